@@ -160,9 +160,18 @@ def test_an_erased_key_is_not_shown_again(server):
     assert "secret" not in done.stdout and copy_of(lines(done)) == contents(client, "t")
     client.flushall()
     done = server.run("changes", "t", "--cursor", cursor)
-    assert "secret" not in done.stdout and "cursor_expired" in done.stderr
+    assert done.returncode == 0 and "secret" not in done.stdout and "public" in done.stdout
     assert "purged" in server.run("erase", "purge").stdout
     assert problem(server, f"cursor={cursor}") == (410, "cursor_expired")
+
+
+def test_an_erased_key_stays_hidden_when_it_changes_its_table(server):
+    cursor = lines(server.run("changes", "default"))[-1]["cursor"]
+    server.redis().mset({"t:ann": "secret", "t:bob": "public"})
+    assert server.run("erase", "t:ann").returncode == 0
+    assert server.run("table", "drop", "t").returncode == 0
+    shown = server.run("changes", "default", "--cursor", cursor).stdout
+    assert "t:ann" not in shown and "secret" not in shown and "public" in shown
 
 
 def test_a_new_table_takes_its_keys_out_of_the_default_feed(server, follow):

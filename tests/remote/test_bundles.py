@@ -2,11 +2,12 @@
 
 import json
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 import redis
-from harness import wait_until
+from harness import Node, wait_until
 from sites import Sites, converge, exchange, export, fill, kill, load, refusal, state
 
 
@@ -113,6 +114,51 @@ def test_placements_homes_and_erasures(sites: Sites) -> None:
     wait_until(lambda: earth.redis().get("person") is None, "the late write is deleted without another bundle")
     wait_until(lambda: exchange(earth, mars) or erasure()["state"] == "purged", "bundles confirm it", timeout_s=90)
     assert mars.redis().get("person") is None
+
+
+def has_in_files(node: Node, text: str) -> bool:
+    def has(file: Path) -> bool:
+        with suppress(OSError):
+            return text.encode() in file.read_bytes()
+        return False
+
+    return any(map(has, (node.directory / "data").rglob("*")))
+
+
+def test_an_absent_region_does_not_delay_an_erasure_in_a_table_that_it_never_stored(sites: Sites) -> None:
+    earth = sites.node("earth")
+    mars = sites.node("mars", earth, remote=True)
+    exchange(earth, mars)
+    assert earth.run("table", "create", "private", "--placement", "earth").returncode == 0
+    earth.redis().mset({"private:ann": "Zq8x1Lw", "kept": 1})
+    mars.redis().set("own", 1)
+    erasure = json.loads(earth.run("erase", "private:ann", "--now", "--json").stdout)
+    assert [erasure["state"]] + [node["state"] for node in erasure["nodes"]] == ["purged", "purged", "exempt"]
+    assert not has_in_files(earth, "Zq8x1Lw") and earth.redis().set("private:ann", "new")
+    load(mars, export(earth, "mars", "--full"))
+    converge(earth, mars)
+    assert mars.redis().mget("kept", "own") == ["1", "1"]
+
+
+@pytest.mark.parametrize("options", [(), ("--full",)])
+def test_a_bundle_after_the_request_does_not_carry_the_erased_value(sites: Sites, options: tuple[str, ...]) -> None:
+    earth = sites.node("earth")
+    mars = sites.node("mars", earth, remote=True)
+    earth.redis().hincrby("person", "visits", 3)
+    exchange(earth, mars)
+    earth.redis().hset("person", mapping={"visits": "Zq8x1Lw", "Zq8x1Lw": 1})
+    earth.redis().mset({"string": "Zq8x1Lw", "kept": "Kp3v9Rt"})
+    name = json.loads(earth.run("erase", "person", "string", "--now", "--no-wait", "--json").stdout)["id"]
+    load(mars, export(earth, "mars", *options))
+    assert mars.redis().keys() == ["kept"] and not has_in_files(mars, "Zq8x1Lw")
+    assert options or has_in_files(mars, "Kp3v9Rt")
+
+    def is_purged() -> bool:
+        exchange(earth, mars)
+        return earth.http("GET", f"/v1/erasures/{name}")[1]["state"] == "purged"
+
+    wait_until(is_purged, "bundles confirm the erasure", timeout_s=90)
+    converge(earth, mars)
 
 
 def test_a_write_before_a_narrowing_is_imported_where_its_table_is_stored(sites: Sites) -> None:

@@ -271,3 +271,145 @@ def test_a_purge_says_what_it_waits_for(nodes: Nodes) -> None:
     node.stop(is_crash=True)
     node.config.write_text(settings)
     assert "purged" in node.start().cli("erase", "purge") and files_with_canaries(node.directory, secret) == []
+
+
+def test_the_list_outlives_its_table_and_every_flush(nodes: Nodes, tmp_path: Path) -> None:
+    node, backups = nodes.init("us-east").start(), tmp_path / "backups"
+    backup = ("backup", "--region", "us-east", "--to", backups)
+    node.cli("table", "create", "users")
+    node.redis.mset({"users:ann": "Dublin", "users:bob": "Cork"})
+    node.cli(*backup)
+    node.cli("erase", "users:ann")
+    listed = node.cli("erase", "export")
+    node.cli("table", "drop", "users")
+    assert (node.cli("erase", "export"), node.redis.dbsize()) == (listed, 1)
+    for flush in (node.redis.flushall, node.redis.flushdb):
+        flush()
+        assert (node.cli("erase", "export"), node.redis.dbsize()) == (listed, 0)
+    node.redis.set("users:ann", "new")
+    node.cli(*backup)
+    for name, expected in (("0001", [None, "Cork"]), ("0002", ["new", None])):
+        new = nodes.init("us-east")
+        new.restore("--from", backups / name)
+        assert new.start().redis.mget("users:ann", "users:bob") == expected
+        wait_until(lambda new=new: new.cli("erase", "export") == listed, "the restored cluster has the list")
+
+
+def test_an_officer_erases_a_spreadsheets_keys_from_the_backups_below_a_directory(nodes: Nodes, tmp_path: Path) -> None:
+    node, backups = nodes.init("us-east").start(), tmp_path / "backups" / "2027" / "us-east"
+    node.redis.mset({"ann": "Dublin", "bob": "Cork"})
+    node.cli("backup", "--region", "us-east", "--to", backups)
+    node.cli("user", "set", "officer", "on >one right:erase")
+    (token := tmp_path / "token").write_text("officer:one\n")
+    token.chmod(0o600)
+    (keys := tmp_path / "keys.csv").write_text("\ufeffann\r\nnobody\r\n")
+    erase = ("erase", "--keys-from", keys, "--token-file", token, "--at", node.url, "--backups")
+
+    (tmp_path / "other" / "photos").mkdir(parents=True)
+    refused = lightcone(*erase, tmp_path / "other")
+    assert refused.returncode != 0 and "no backups or archives" in refused.stderr and node.redis.get("ann") == "Dublin"
+    assert "--config" in lightcone(*erase, "s3://shop/archive").stderr
+
+    done = lightcone(*erase, tmp_path / "backups", "--json")
+    assert done.returncode == 0 and "1 of the 2 keys had no record" in done.stderr, done.stderr
+    shown = json.loads(done.stdout)
+    assert (shown["found"], shown["backups"]) == (1, [{"place": str(backups), "is_listed": True, "readable": ["0001"]}])
+    assert "nothing was examined" in node.cli("erase", "status", shown["id"], "--backups", tmp_path / "other" / "photos")
+    new = nodes.init("us-east")
+    new.restore("--from", backups)
+    assert new.start().redis.mget("ann", "bob") == [None, "Cork"]
+
+
+@pytest.mark.parametrize("narrowing", ["from everywhere", "from two regions", "global fields", "new table"])
+def test_the_archive_of_a_former_region_does_not_bring_a_key_back(nodes: Nodes, tmp_path: Path, narrowing: str) -> None:
+    archive, secret = tmp_path / "archive", unique()
+    archive.mkdir()
+    eu = nodes.init("eu-west").start()
+    us = nodes.join(eu, "us-east").archive_to(url=archive, location="us-east").start()
+    created, changed = {
+        "from everywhere": (["--placement", "everywhere"], ["alter", "users", "--placement", "eu-west"]),
+        "from two regions": (["--placement", "eu-west,us-east"], ["alter", "users", "--placement", "eu-west"]),
+        "global fields": (["--placement", "eu-west", "--global-fields", "plan"], ["alter", "users", "--global-fields", "none"]),
+        "new table": ([], ["create", "users", "--placement", "eu-west"]),
+    }[narrowing]
+    # The hashes must not reach a region that never stored the table, so the operator takes them to the archive.
+    options = ["--backups", archive] if narrowing == "from two regions" else []
+    if options:
+        asia = nodes.join(eu, "ap-northeast").start()
+    if created:
+        wait_until(lambda: eu.cli("table", "create", "users", *created), "the table is created")
+    us.wait_archived(1)
+    eu.redis.hset("users:1", "plan", secret)
+    wait_until(lambda: us.redis.hget("users:1", "plan") == secret, "us-east has the value")
+    us.cli("backup", "--region", "us-east", "--to", tmp_path / "backups")
+    us.wait_archived(before := moment())
+    wait_until(lambda: eu.cli("table", *changed), "the table is narrowed")
+    name = json.loads(eu.cli("erase", "users:1", "--json", *options))["id"]
+    wait_until(lambda: "restores leave the keys out" in eu.cli("erase", "status", name, "--backups", archive), "it is listed")
+    if options:
+        assert json.loads(asia.cli("erase", "export"))["erased"] == []
+    assert "would bring the keys back" in eu.cli("erase", "status", name, "--backups", tmp_path / "backups")
+    eu.cli("erase", "export", "--backups", tmp_path / "backups")
+    for source in ((archive, "--to-time", utc(before)), (tmp_path / "backups",)):
+        new = nodes.init("us-east")
+        new.restore("--from", *source)
+        assert files_with_canaries(new.data, secret) == []
+
+
+def test_reports_and_raft_logs_lose_an_erased_value(start_cluster: Callable[..., Cluster]) -> None:
+    cluster, customer = start_cluster(options=FAST), unique()
+    cluster.create_table("orders", "--placement", "eu-west")
+    keys = [f"orders:{number}" for number in range(25)]
+    for key in keys:
+        cluster.redis("eu-west").hset(key, mapping={"customer": customer, "city": "Dublin", "total": 10})
+    create = ("--table", "orders", "--sum", "total", "--group-by")
+    assert cluster.json("report", "create", "cities", *create, "city", "--person", "customer")["groups"] == []
+    assert "one person" in cluster.run("report", "create", "x", *create, "customer", "--person", "customer").stderr
+    assert customer in cluster.cli("report", "create", "sales", *create, "customer")
+    assert files_with_canaries(cluster.directory("us-east") / "data", customer) != []
+
+    assert cluster.json("erase", *keys, "--now", node="eu-west")["state"] == "purged"
+    assert files_with_canaries(cluster.data, customer) == []
+    for node in cluster.nodes:
+        cluster.fault("kill", node)
+        cluster.fault("start", node)
+    wait_until(lambda: cluster.http("GET", "/v1/reports/sales")[1].get("complete"), "the report is counted again")
+    assert customer not in cluster.cli("report", "show", "sales")
+
+
+def test_only_nodes_that_may_have_the_keys_are_awaited(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    cluster, secret, older = start_cluster(options=FAST), unique(), unique()
+    eu = cluster.redis("eu-west")
+    eu.execute_command("WITH", "ACK", "all", "SET", "people:older", older)
+    cluster.create_table("people", "--placement", "eu-west")
+    cluster.cli("backup", "--region", "us-east", "--to", str(tmp_path / "us"))
+    cluster.fault("kill", "ap-northeast")
+    eu.mset({"people:ann": secret, "kept": 1})
+    erase = ("erase", "people:ann", "--now", "--backups", str(tmp_path / "us"), "--json")
+    first = json.loads(wait_until(lambda: cluster.run(*erase, node="eu-west").stdout, "an erasure", timeout_s=120))
+    wait_state(cluster, first["id"], "purged")
+    assert states(cluster, first["id"]) == {"us-east": "purged", "eu-west": "purged", "ap-northeast": "exempt"}
+    assert files_with_canaries(cluster.data, secret) == []
+    assert first["backups"][0]["readable"] == [] and not (tmp_path / "us" / "erasures.json").exists()
+
+    second = cluster.json("erase", "people:older", "--now", "--no-wait", node="eu-west")["id"]
+    expected = {"us-east": "waiting", "eu-west": "waiting", "ap-northeast": "unreachable"}
+    wait_until(lambda: states(cluster, second) == expected, "a key from before its table waits for every node")
+    cluster.fault("start", "ap-northeast")
+    wait_state(cluster, second, "purged")
+    wait_until(lambda: states(cluster, first["id"])["ap-northeast"] == "purged", "the exempt node has purged")
+    assert files_with_canaries(cluster.data, older) == [] and cluster.redis("ap-northeast").get("kept") == "1"
+
+
+def test_a_narrowed_placement_can_be_purged(start_cluster: Callable[..., Cluster]) -> None:
+    cluster, secret = start_cluster(options=FAST), unique()
+    cluster.create_table("users")
+    cluster.redis("us-east").execute_command("WITH", "ACK", "all", "SET", "users:ann", secret)
+    assert cluster.cli("erase", "purge") == "no erasures\n"
+    assert "erase purge" in wait_until(lambda: cluster.cli("table", "alter", "users", "--placement", "eu-west"), "a narrowing")
+    assert files_with_canaries(cluster.directory("us-east"), secret) != []
+    for _ in range(2):
+        purges = cluster.json("erase", "purge")["erasures"]
+        assert [(it["state"], it["keys"], it["tables"]) for it in purges] == [("purged", 0, ["users"])]
+    assert [bool(files_with_canaries(cluster.directory(node), secret)) for node in cluster.nodes] == [False, True, False]
+    assert cluster.redis("eu-west").get("users:ann") == secret

@@ -42,7 +42,7 @@ pub struct Erasure {
     pub state: String,
     /// The tables of its keys.
     pub tables: Vec<String>,
-    /// The number of keys.
+    /// The number of keys; 0 in the purge of narrowed placements.
     pub keys: u32,
     /// When it was requested, Unix ms.
     pub requested_ms: u64,
@@ -50,6 +50,12 @@ pub struct Erasure {
     pub purge_due_ms: u64,
     /// When the last node had purged, or it failed, Unix ms.
     pub ended_ms: Option<u64>,
+    /// How many of the keys had a record at the request. Only the response to that request has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found: Option<u32>,
+    /// The regions that have never stored its tables, so that their backups cannot have the keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub never_in: Vec<String>,
     /// Every node, by id.
     pub nodes: Vec<NodeProgress>,
 }
@@ -64,7 +70,8 @@ pub struct NodeProgress {
     pub node: u16,
     /// Its region.
     pub region: String,
-    /// A state of an erasure, or `waiting` (for other nodes), `unreachable` or `removed` (before it had purged).
+    /// A state of an erasure, or `waiting` (for other nodes), `unreachable`, `exempt` (absent and not awaited) or
+    /// `removed` (before it had purged).
     pub state: String,
     /// What delays the node; often empty.
     pub why: String,

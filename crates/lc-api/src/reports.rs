@@ -16,7 +16,10 @@ pub struct NewReport {
     pub sum: Option<String>,
     /// The most that one record adds to a sum, or subtracts from it.
     pub clamp: Option<u64>,
-    /// Groups with fewer records in a table are withheld. Default: 20.
+    /// The field that identifies a record's person. Default: each record is another person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
+    /// Groups with fewer people in a table are withheld. Default: 20.
     pub min_group: Option<u32>,
     /// Counts are rounded to a multiple of this. Default: 10, or `min_group` if that is less.
     pub round_to: Option<u32>,
@@ -44,6 +47,9 @@ pub struct Report {
     pub sum: Option<String>,
     /// See [`NewReport::clamp`].
     pub clamp: Option<u64>,
+    /// See [`NewReport::person`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
     /// See [`NewReport::min_group`].
     pub min_group: u32,
     /// See [`NewReport::round_to`].

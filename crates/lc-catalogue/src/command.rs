@@ -316,7 +316,8 @@ impl Change {
                 Level::CONSENSUS
             }
             Change::Traffic(_) | Change::InviteRemote { .. } => Level::CONSENSUS,
-            Change::Erasure(_) | Change::Report(_) => Level::CONSENSUS,
+            Change::Erasure(change) => change.level(),
+            Change::Report(change) => change.level(),
             Change::Access(_) | Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,

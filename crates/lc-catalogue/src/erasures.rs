@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lc_core::Level;
 use serde::{Deserialize, Serialize};
 
-/// One request to erase keys.
+/// One request to erase keys, or without keys the purge of narrowed placements.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Erasure {
@@ -28,6 +29,12 @@ pub struct Erasure {
     pub nodes: BTreeSet<u16>,
     /// When it completed or failed, Unix ms.
     pub ended_ms: Option<u64>,
+    /// The nodes that were absent and had never stored the tables. They purge once the erasure is complete.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excused: BTreeSet<u16>,
+    /// Set in the purge of narrowed placements: it covers their changes up to this version of the catalogue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub narrowed_upto: Option<u64>,
 }
 
 /// The stages of an erasure. Each starts when every node has finished the previous one.
@@ -80,12 +87,39 @@ pub enum ErasureChange {
     },
     /// Makes the purge of every unfinished erasure due.
     PurgeNow,
+    /// Stops waiting for absent nodes, unless they may have the erased values.
+    Excuse {
+        /// The erasures.
+        ids: BTreeSet<u64>,
+        /// The absent nodes.
+        nodes: BTreeSet<u16>,
+    },
+    /// Starts a purge without keys, if a placement has been narrowed since the last one.
+    PurgeNarrowed {
+        /// Its id.
+        id: u64,
+    },
+}
+
+impl ErasureChange {
+    /// The level of a cluster whose members can all read the change.
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            ErasureChange::Excuse { .. } | ErasureChange::PurgeNarrowed { .. } => Level::LIFECYCLE,
+            _ => Level::CONSENSUS,
+        }
+    }
 }
 
 impl Erasure {
     /// Whether writes to its keys are refused.
     pub fn is_fenced(&self) -> bool {
         matches!(self.stage, ErasureStage::Fencing | ErasureStage::Deleting)
+    }
+
+    /// Whether its purge is due. A clock that is behind does not delay a purge that was requested at once.
+    pub fn is_due(&self, now_ms: u64) -> bool {
+        self.ended_ms.is_some() || self.purge_due_ms <= now_ms.max(self.requested_ms)
     }
 
     /// An upper bound of its encoded size, with a report of every node.

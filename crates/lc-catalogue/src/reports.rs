@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lc_core::Level;
 use serde::{Deserialize, Serialize};
 
 /// What a report counts. It cannot be changed, because the difference of two similar reports can identify a person.
@@ -16,7 +17,10 @@ pub struct ReportDefinition {
     pub sum: Option<String>,
     /// The most that one record adds to a sum, or subtracts from it.
     pub clamp: Option<u64>,
-    /// Groups with fewer records in a table are withheld.
+    /// The field that identifies a record's person; `None`: each record is another person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
+    /// Groups with fewer people in a table are withheld.
     pub min_group: u32,
     /// Counts are rounded to a multiple of this.
     pub round_to: u32,
@@ -96,6 +100,16 @@ pub enum ReportChange {
         /// The result.
         result: ReportResult,
     },
+}
+
+impl ReportChange {
+    /// The level of a cluster whose members can all read the change.
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            ReportChange::Create { definition, .. } if definition.person.is_some() => Level::LIFECYCLE,
+            _ => Level::CONSENSUS,
+        }
+    }
 }
 
 impl ReportDefinition {

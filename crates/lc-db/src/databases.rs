@@ -259,19 +259,29 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if of_database == 0 && txn.part().is_none() && !txn.in_scope(0, |txn| has_other_databases(txn))? {
         // The other databases have to stay empty until the write is committed.
         txn.in_scope(!1, |_| ());
-        function::clear_all_other_keys(txn)?;
-        return Ok(Reply::OK);
+        if function::clear_all_other_keys(txn)? {
+            return Ok(Reply::OK);
+        }
     }
-    txn.in_scope(1 << of_database, |txn| delete_keys(txn, of_database))
+    txn.in_scope(1 << of_database, |txn| delete_keys(txn, Some(of_database)))
 }
 
-fn delete_keys(txn: &mut Txn<'_>, of_database: u8) -> Result<Reply, Error> {
+/// Removes the keys of all databases.
+pub(crate) fn flush_all(txn: &mut Txn<'_>) -> Result<Reply, Error> {
+    if txn.part().is_none() && function::clear_all_other_keys(txn)? {
+        return Ok(Reply::OK);
+    }
+    txn.in_scope(u16::MAX, |txn| delete_keys(txn, None))
+}
+
+/// `None` stands for all databases.
+fn delete_keys(txn: &mut Txn<'_>, of_database: Option<u8>) -> Result<Reply, Error> {
     let from = if let Some(Part::From(from)) = txn.part() { from } else { 0 };
     let (mut keys, mut bytes, mut last, mut next) = (Vec::new(), 0, from, None);
     let (room, length_max) = (txn.bounds().copy_entry_bytes, txn.part_length_max());
     txn.view().each_key(from, &mut |hash, key, _| {
         // No entry begins at another database's key. An empty last entry would not wait for acknowledgements.
-        if number_of(key) != of_database || key == FUNCTIONS_KEY {
+        if of_database.is_some_and(|number| number_of(key) != number) || key == FUNCTIONS_KEY {
             return true;
         }
         // The next entry begins with a hash, so keys with equal ones stay together.

@@ -531,6 +531,19 @@ impl<'a> Txn<'a> {
         self.in_scope(0, Txn::emit_clear)
     }
 
+    /// The lists of erased keys, to be written again after [`Txn::clear`]. `None` if they are too large: the caller
+    /// then deletes the keys one by one, which is refused wherever a clear would be.
+    pub(crate) fn saved_erasure_lists(&self) -> Result<Option<crate::erasure::SavedLists>, Error> {
+        let undeclared = Tables::default();
+        let tables = self.catalogue.unwrap_or(&undeclared);
+        let lists = crate::erasure::SavedLists::read(&self.view(), tables)?;
+        if lists.is_none() {
+            crate::check_clears(tables)?;
+            tables.withheld_from(self.region).try_for_each(|table| Err(Error::elsewhere(table, self.region)))?;
+        }
+        Ok(lists)
+    }
+
     /// The number of the database that a key belongs to, as in [`Rows::declare_scope`].
     pub fn database_of(key: &[u8]) -> u8 {
         crate::databases::number_of(key)

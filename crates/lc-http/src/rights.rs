@@ -22,7 +22,7 @@ pub(crate) fn needed(route: &Route) -> Option<Right> {
         "/v1/commands" | "/v1/sessions" | "/v1/sessions/wait" | "/v1/openapi.json" => None,
         "/v1/audit" | "/v1/audit/report" if is_get => Some(Right::Audit),
         "/v1/audit/search" => Some(Right::Audit),
-        _ if is_below(&["/v1/erasures"]) => Some(Right::Erase),
+        _ if is_below(&["/v1/erasures", "/v1/erased-keys"]) => Some(Right::Erase),
         _ if is_get && is_below(WITHOUT_DATA) => Some(Right::Monitor),
         _ => Some(Right::Admin),
     }
@@ -38,7 +38,7 @@ pub(crate) fn check(route: &Route, asked: &mut Asked) -> Result<(), Problem> {
     let Some(user) = &asked.exchange.user else { return Ok(()) };
     // The progress of erasures shows no keys.
     if route.verb == Verb::Get
-        && needed(route) == Some(Right::Erase)
+        && route.path.starts_with("/v1/erasures")
         && asked.exchange.node()?.has_right(user, Right::Monitor)
     {
         return Ok(());

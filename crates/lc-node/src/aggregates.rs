@@ -61,6 +61,7 @@ async fn compute(node: &Node, name: &str, table: &Table) -> Result<(), Refusal> 
     let Some(report) = catalogue.reports().get(name).filter(|it| is_my_turn(node, &catalogue, it, table)) else {
         return Ok(());
     };
+    let _counting = node.erasing.reports.lock().await;
     let tally = scan(node, &report.definition, &table.name).await?;
     let (requested_ms, region) = (report.requested_ms, node.config.region.clone());
     let empty = ReportResult { requested_ms, computed_ms: node.right_ms(), region, ..ReportResult::default() };
@@ -102,22 +103,25 @@ fn scan_step(node: &Node, table: &str, from: Option<&[u8]>, tally: &mut Tally<'_
     let next = next.map_err(|error| Error::Unavailable(error.to_string()))?;
     let mut records = Vec::new();
     let (outcome, _) = member.read(node.wall_ms(), 0, &[], &mut |view| {
-        let names = [definition.group_by.as_deref(), definition.sum.as_deref()];
+        let names = [definition.group_by.as_deref(), definition.sum.as_deref(), definition.person.as_deref()];
         records = keys.iter().map(|key| fields_of(view, key, names)).collect::<Result<_, _>>()?;
         Ok(Reply::OK)
     });
     drop(member);
     outcome?;
-    records.iter().for_each(|[group, number]| tally.add(group.as_deref(), number.as_deref()));
+    records
+        .iter()
+        .for_each(|[group, number, person]| tally.add(group.as_deref(), number.as_deref(), person.as_deref()));
     Ok(next)
 }
 
 /// Fields of a hash, or top-level members of a string that holds a JSON object.
-fn fields_of(view: &View<'_>, key: &[u8], names: [Option<&str>; 2]) -> Result<[Option<Bytes>; 2], Error> {
-    Ok(match view.kind(key)?.filter(|_| names != [None, None]) {
+fn fields_of(view: &View<'_>, key: &[u8], names: [Option<&str>; 3]) -> Result<[Option<Bytes>; 3], Error> {
+    Ok(match view.kind(key)?.filter(|_| names != [None; 3]) {
         Some(Kind::Hash) => {
-            let [group, number] = names.map(|name| name.map_or(Ok(None), |name| view.field(key, name.as_bytes())));
-            [group?, number?]
+            let [group, number, person] =
+                names.map(|name| name.map_or(Ok(None), |name| view.field(key, name.as_bytes())));
+            [group?, number?, person?]
         }
         Some(Kind::String) => {
             let document: Value = view.string(key)?.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
@@ -127,7 +131,7 @@ fn fields_of(view: &View<'_>, key: &[u8], names: [Option<&str>; 2]) -> Result<[O
                 other => Some(other.to_string().into()),
             })
         }
-        _ => [None, None],
+        _ => [None, None, None],
     })
 }
 

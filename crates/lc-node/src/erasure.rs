@@ -1,5 +1,6 @@
 //! Takes this node through the stages of erasures. docs/internals/erasure.md has the protocol.
 
+mod absence;
 mod deletion;
 pub(crate) mod lists;
 mod purge;
@@ -26,6 +27,9 @@ pub(crate) struct Erasing {
     delays: Mutex<Delays>,
     /// Shared by the requests whose deletions are on their way. A stage is reported only between requests.
     pub(crate) requests: tokio::sync::RwLock<()>,
+    /// Held from the start of a report's count until its result is published. A deletion is reported only between
+    /// counts, so that no later result includes the deleted records.
+    pub(crate) reports: tokio::sync::Mutex<()>,
 }
 
 /// Why a node has not finished a stage; empty if nothing delays it.
@@ -45,6 +49,8 @@ impl Erasing {
 pub(crate) fn start(node: &Arc<Node>) {
     node.update_erasure_fence();
     tokio::spawn(lists::import_restored(node.clone()));
+    tokio::spawn(lists::index_older_lists(node.clone()));
+    tokio::spawn(absence::follow(node.clone()));
     tokio::spawn(deletion::follow(node.clone()));
     tokio::spawn(purge::follow(node.clone()));
 }
@@ -56,7 +62,7 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let mut now = BTreeMap::new();
         for erasure in catalogue.erasures().iter().filter(|erasure| erasure.is_fenced()) {
-            // The keys stay fenced if a FLUSHALL removes their list.
+            // The keys stay fenced if a FLUSHALL of release 7458f05 removes their list.
             let known = fenced.get(&erasure.id).filter(|known| known.len() == self.lists_held(erasure).count());
             now.insert(erasure.id, known.cloned().unwrap_or_else(|| self.listed_keys(erasure).unwrap_or_default()));
         }
@@ -91,7 +97,9 @@ impl Node {
     fn awaiting_erasures(&self, catalogue: &Catalogue, stage: ErasureStage) -> Vec<Erasure> {
         let me = self.config.node_id;
         let is_active = catalogue.storing_nodes().any(|node| node.id.0 == me);
-        let awaits = |erasure: &&Erasure| is_active && erasure.stage == stage && catalogue.awaits_erasure(erasure, me);
+        // An excused node purges when the erasure is complete.
+        let stage_of = |it: &Erasure| if it.stage == ErasureStage::Complete { ErasureStage::Purging } else { it.stage };
+        let awaits = |it: &&Erasure| is_active && stage_of(it) == stage && catalogue.awaits_erasure(it, me);
         catalogue.erasures().iter().filter(awaits).cloned().collect()
     }
 
@@ -151,10 +159,15 @@ impl Node {
         self.durable(end).await.map_err(|error| error.to_string())
     }
 
-    /// Waits until an erasure is unfinished, or a fence must be lifted. False once the node is stopping.
+    /// Waits until an erasure is unfinished here or elsewhere, or a fence must be lifted. False once the node is stopping.
     async fn wait_for_erasures(&self) -> bool {
         tokio::time::sleep(INTERVAL).await;
-        let has_work = |catalogue: &Catalogue| catalogue.erasures().iter().any(|erasure| erasure.ended_ms.is_none());
+        let has_work = |catalogue: &Catalogue| {
+            catalogue
+                .erasures()
+                .iter()
+                .any(|it| it.ended_ms.is_none() || catalogue.awaits_erasure(it, self.config.node_id))
+        };
         while !self.stopping.load(Ordering::Relaxed) {
             let is_fencing = !self.erasing.fenced.lock().is_empty();
             if is_fencing || self.control_plane.wait_until(IDLE, has_work).await {

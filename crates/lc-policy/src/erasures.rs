@@ -1,17 +1,14 @@
 //! The hidden keys that an erasure uses, and the hidden keys that it removes with a record.
 
 use crate::global_copies::{GLOBAL_COPIES_TABLE, global_copy_key, owner_key};
-use crate::tables::{Tables, stranded_key, without_mark};
+use crate::tables::{stranded_key, without_mark};
 
 /// The name of the list that every region has. It lists the erased keys that have a global copy.
 pub const GLOBAL_ERASURE_LIST: &str = GLOBAL_COPIES_TABLE;
 
-impl Tables {
-    /// The names of all lists of erased keys that may exist.
-    pub fn erasure_lists(&self) -> impl Iterator<Item = &str> {
-        self.iter().map(|table| table.name.as_str()).chain([GLOBAL_ERASURE_LIST])
-    }
-}
+/// The key of the hash whose fields name the tables that have a list of erased keys, dropped ones too. Every region
+/// has it.
+pub const ERASURE_INDEX_KEY: &[u8] = b"\0erased tables\0stranded\0\0global\0";
 
 /// The key of the hash that lists a table's erased keys. It ends like [`stranded_key`], because the same rules apply:
 /// it follows the table's placement, every holder may write it, and no failover discards its writes.
@@ -24,6 +21,11 @@ pub fn erasure_list_key(table: &str) -> Vec<u8> {
     [&stranded[..stranded.len() - suffix.len()], b"\0erased", &suffix].concat()
 }
 
+/// Whether a key is that of a table's stranded writes, and not of its list of erased keys.
+pub fn has_stranded_writes(key: &[u8]) -> bool {
+    crate::is_stranded(key) && !key.ends_with(b"\0erased\0stranded\0")
+}
+
 /// The client's key that a stored key belongs to: the key itself, or the record of a stored reply or a global copy.
 pub fn record_key(key: &[u8]) -> &[u8] {
     without_mark(owner_key(key))
@@ -31,13 +33,14 @@ pub fn record_key(key: &[u8]) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use super::{erasure_list_key, record_key};
-    use crate::{is_mark, mark_of, table_of};
+    use super::{ERASURE_INDEX_KEY, erasure_list_key, record_key};
+    use crate::{is_global_copy, is_mark, mark_of, table_of};
 
     #[test]
     fn the_list_is_hidden_in_its_table_and_a_stored_reply_belongs_to_its_record() {
         assert_eq!(erasure_list_key("users"), b"users:\0erased\0stranded\0");
         assert!(is_mark(&erasure_list_key("users")) && table_of(&erasure_list_key("default")).is_empty());
+        assert!(is_global_copy(ERASURE_INDEX_KEY) && crate::slot_of(ERASURE_INDEX_KEY).is_none());
         assert_eq!(record_key(&mark_of(b"users:7", b"request")), b"users:7");
     }
 }

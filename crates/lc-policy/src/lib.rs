@@ -52,7 +52,7 @@ pub use client_keys::{client_key, stored_key};
 pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;
 pub use drain::Drain;
-pub use erasures::{GLOBAL_ERASURE_LIST, erasure_list_key, record_key};
+pub use erasures::{ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, erasure_list_key, has_stranded_writes, record_key};
 pub use error::Error;
 pub use explanation::{Exclusion, Explanation, Latency, Measured, explain, explain_towards};
 pub use failback::Failback;

@@ -305,7 +305,7 @@ impl Tables {
 
     /// The rule by which concurrent values of this key merge.
     pub fn merge_of(&self, key: &[u8]) -> &Merge {
-        if is_stranded(key) || is_locks(key) { &Merge::Typed } else { &self.of_key(key).policy.merge }
+        if is_stranded(owner_key(key)) || is_locks(key) { &Merge::Typed } else { &self.of_key(key).policy.merge }
     }
 
     /// The nodes that decide for home regions.

@@ -21,10 +21,12 @@ pub(super) fn all() -> Value {
             "requested_ms": whole,
             "purge_due_ms": whole,
             "ended_ms": time,
+            "found": { "type": "integer", "description": "How many keys had a record. Only in the response to the request." },
+            "never_in": list_of(text("A region that has never stored the tables.")),
             "nodes": list_of(object(&["node", "region", "state"], json!({
                 "node": whole,
                 "region": { "type": "string" },
-                "state": text("A state of an erasure, or `waiting`, `unreachable` or `removed`."),
+                "state": text("A state of an erasure, or `waiting`, `unreachable`, `exempt` or `removed`."),
                 "why": text("What delays the node."),
             }))),
         })),

@@ -11,6 +11,7 @@ pub(super) fn all() -> Value {
         "group_by": name,
         "sum": name,
         "clamp": number,
+        "person": name,
         "min_group": number,
         "round_to": number,
         "every_ms": number,

@@ -1,8 +1,11 @@
 //! Applies changes of erasures.
 
+mod past_placements;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::Level;
+use lc_core::{Level, NodeId};
+use lc_policy::GLOBAL_ERASURE_LIST;
 
 use super::{Catalogue, Done};
 use crate::{Command, Erasure, ErasureChange, ErasureStage, Outcome, Refused};
@@ -14,40 +17,71 @@ impl Catalogue {
     }
 
     /// Whether an erasure needs a report from a node. If the last node that it waited for was removed, any report ends
-    /// the stage.
+    /// the stage. An excused node reports its purge after the erasure is complete.
     pub fn awaits_erasure(&self, erasure: &Erasure, node: u16) -> bool {
-        let is_done = |node: u16| erasure.done.contains_key(&node);
-        erasure.ended_ms.is_none() && (!is_done(node) || self.storing_nodes().all(|node| is_done(node.id.0)))
+        let is_done = erasure.done.contains_key(&node);
+        match erasure.stage {
+            ErasureStage::Failed => false,
+            ErasureStage::Complete => !is_done && erasure.excused.contains(&node),
+            _ => !self.is_exempt(erasure, node) && (!is_done || self.has_all_reports(erasure)),
+        }
+    }
+
+    /// Whether an erasure continues without a node. A wider placement ends the exemption.
+    pub fn is_exempt(&self, erasure: &Erasure, node: u16) -> bool {
+        erasure.excused.contains(&node) && self.may_excuse(erasure, node)
+    }
+
+    /// Whether a node can have none of an erasure's values: not in records, global copies or the results of reports.
+    pub fn may_excuse(&self, erasure: &Erasure, node: u16) -> bool {
+        let Some(node) = self.node(NodeId(node)) else { return false };
+        let has_left_placement = |table: &str| self.had_global_fields(table) || self.may_report_a_person(table);
+        let mut tables = erasure.tables.iter().filter(|table| *table != GLOBAL_ERASURE_LIST);
+        tables.all(|table| !self.may_have_stored(node, table) && (erasure.keys == 0 || !has_left_placement(table)))
+    }
+
+    /// The restricted tables whose placements have changed since the last purge of narrowed placements.
+    pub fn unpurged_narrowings(&self) -> BTreeSet<String> {
+        let purged = self.erasures.iter().filter_map(|erasure| erasure.narrowed_upto).max().unwrap_or(0);
+        self.restricted_after(purged).map(str::to_owned).collect()
+    }
+
+    fn has_all_reports(&self, erasure: &Erasure) -> bool {
+        self.storing_nodes().all(|node| erasure.done.contains_key(&node.id.0) || self.is_exempt(erasure, node.id.0))
     }
 
     pub(super) fn change_erasures(&mut self, command: &Command, change: &ErasureChange) -> Result<Done, Refused> {
-        if self.level() < Level::CONSENSUS {
+        if self.level() < change.level() {
             return Err(Refused::bounds("format level", self.level().0, "erasure needs every node to be upgraded"));
         }
-        let nodes: BTreeSet<u16> = self.storing_nodes().map(|node| node.id.0).collect();
         let (mut after, at_ms) = (self.erasures.clone(), command.at_ms);
         match change {
-            ErasureChange::Begin { id, .. } if after.iter().any(|erasure| erasure.id == *id) => {}
+            ErasureChange::Begin { id, .. } | ErasureChange::PurgeNarrowed { id }
+                if after.iter().any(|erasure| erasure.id == *id) => {}
             ErasureChange::Begin { id, tables, keys, listed, purge_now } => {
-                after.push(Erasure {
-                    id: *id,
-                    tables: tables.clone(),
-                    keys: *keys,
-                    requested_ms: at_ms,
-                    purge_due_ms: if *purge_now { at_ms } else { at_ms.saturating_add(PURGE_WITHIN_MS) },
-                    stage: ErasureStage::Fencing,
-                    after: vec![*listed],
-                    done: BTreeMap::new(),
-                    nodes,
-                    ended_ms: None,
-                });
+                let purge_due_ms = if *purge_now { at_ms } else { at_ms.saturating_add(PURGE_WITHIN_MS) };
+                let new = self.new_erasure(*id, tables.clone(), at_ms);
+                after.push(Erasure { keys: *keys, purge_due_ms, after: vec![*listed], ..new });
                 fit(&mut after, at_ms)?;
             }
+            ErasureChange::PurgeNarrowed { id } => {
+                let new = self.new_erasure(*id, self.unpurged_narrowings(), at_ms);
+                if !new.tables.is_empty() {
+                    after.push(Erasure { stage: ErasureStage::Purging, narrowed_upto: Some(self.version), ..new });
+                    fit(&mut after, at_ms)?;
+                }
+            }
             ErasureChange::Done { node, stage, ids, last } => {
-                let unfinished = after.iter_mut().filter(|it| it.ended_ms.is_none() && nodes.contains(node));
-                for erasure in unfinished.filter(|it| it.stage == *stage && ids.contains(&it.id)) {
-                    erasure.done.insert(*node, *last);
-                    if nodes.iter().all(|node| erasure.done.contains_key(node)) {
+                for erasure in after.iter_mut().filter(|it| ids.contains(&it.id)) {
+                    self.note_stage(erasure, (*node, *stage, *last), at_ms);
+                }
+            }
+            ErasureChange::Excuse { ids, nodes } => {
+                for erasure in after.iter_mut().filter(|it| ids.contains(&it.id) && it.ended_ms.is_none()) {
+                    let absent: Vec<u16> =
+                        nodes.iter().copied().filter(|node| self.may_excuse(erasure, *node)).collect();
+                    erasure.excused.extend(absent);
+                    if !erasure.done.is_empty() && self.has_all_reports(erasure) {
                         advance(erasure, at_ms);
                     }
                 }
@@ -59,9 +93,54 @@ impl Catalogue {
             }
             ErasureChange::PurgeNow => make_due(&mut after, at_ms),
         }
-        let changed = after != self.erasures;
-        self.erasures = after;
-        Ok(Done { changed, outcome: Outcome::Noted })
+        let before = std::mem::replace(&mut self.erasures, after);
+        self.withdraw_results_of_deleted(&before);
+        Ok(Done { changed: before != self.erasures, outcome: Outcome::Noted })
+    }
+
+    fn new_erasure(&self, id: u64, tables: BTreeSet<String>, at_ms: u64) -> Erasure {
+        Erasure {
+            id,
+            tables,
+            keys: 0,
+            requested_ms: at_ms,
+            purge_due_ms: at_ms,
+            stage: ErasureStage::Fencing,
+            after: Vec::new(),
+            done: BTreeMap::new(),
+            nodes: self.storing_nodes().map(|node| node.id.0).collect(),
+            ended_ms: None,
+            excused: BTreeSet::new(),
+            narrowed_upto: None,
+        }
+    }
+
+    fn note_stage(&self, erasure: &mut Erasure, (node, stage, last): (u16, ErasureStage, (u16, u64)), at_ms: u64) {
+        if !self.storing_nodes().any(|it| it.id.0 == node) {
+            return;
+        }
+        if erasure.ended_ms.is_none() && erasure.stage == stage {
+            erasure.done.insert(node, last);
+            if self.has_all_reports(erasure) {
+                advance(erasure, at_ms);
+            }
+        } else if erasure.ended_ms.is_some() && stage == ErasureStage::Purging && self.awaits_erasure(erasure, node) {
+            erasure.done.insert(node, last);
+        }
+    }
+
+    /// Once an erasure's records are deleted, removes the results of reports that have counted them.
+    fn withdraw_results_of_deleted(&mut self, before: &[Erasure]) {
+        // Members of earlier releases would keep the results, and have another catalogue.
+        if self.level() < Level::LIFECYCLE {
+            return;
+        }
+        let fenced: BTreeSet<u64> = before.iter().filter(|it| it.is_fenced()).map(|it| it.id).collect();
+        let deleted = self.erasures.iter().filter(|it| it.stage == ErasureStage::Purging && fenced.contains(&it.id));
+        let tables: BTreeSet<String> = deleted.flat_map(|erasure| erasure.tables.iter().cloned()).collect();
+        if !tables.is_empty() {
+            self.withdraw_results(&tables);
+        }
     }
 }
 

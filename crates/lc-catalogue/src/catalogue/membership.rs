@@ -19,6 +19,8 @@ impl Catalogue {
         if self.cluster.is_some() {
             self.version += VERSIONS_SKIPPED;
             self.preparation = None;
+            // The group's first snapshot is kept for good, so no erasure could remove these from it.
+            self.reports.values_mut().for_each(|report| report.results.clear());
         }
         self
     }

@@ -1,8 +1,6 @@
 //! Applies changes of aggregate reports.
 
-use std::collections::BTreeMap;
-
-use lc_core::Level;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Catalogue, Done};
 use crate::{Command, Outcome, Refused, Report, ReportChange, ReportDefinition, ReportResult, names};
@@ -13,8 +11,23 @@ impl Catalogue {
         &self.reports
     }
 
+    /// Whether the name of a group, which every node gets, may be a value of one person in this table.
+    pub(super) fn may_report_a_person(&self, table: &str) -> bool {
+        let mut definitions = self.reports.values().map(|report| &report.definition);
+        definitions.any(|it| it.includes(table) && it.group_by.is_some() && it.person.is_none())
+    }
+
+    /// Removes the results of these tables, which makes new ones due. The results of dropped tables go too, because
+    /// their keys may belong to one of these by now.
+    pub(super) fn withdraw_results(&mut self, tables: &BTreeSet<String>) {
+        let is_declared = |table: &String| self.tables.get(table).is_some_and(|it| it.policy().is_some());
+        for report in self.reports.values_mut() {
+            report.results.retain(|table, _| is_declared(table) && !tables.contains(table));
+        }
+    }
+
     pub(super) fn change_reports(&mut self, command: &Command, change: &ReportChange) -> Result<Done, Refused> {
-        if self.level() < Level::CONSENSUS {
+        if self.level() < change.level() {
             return Err(Refused::bounds("format level", self.level().0, "reports need every node to be upgraded"));
         }
         let mut after = self.reports.clone();
@@ -57,8 +70,10 @@ fn accepts(report: &Report, table: &str, result: &ReportResult) -> bool {
 }
 
 fn check(definition: &ReportDefinition) -> Result<(), Refused> {
-    let ReportDefinition { tables, group_by, sum, clamp, min_group, round_to, every_ms } = definition;
-    if let Some(field) = group_by.iter().chain(sum).find(|field| !(1..=FIELD_BYTES_MAX).contains(&field.len())) {
+    let ReportDefinition { tables, group_by, sum, clamp, person, min_group, round_to, every_ms } = definition;
+    if let Some(field) =
+        group_by.iter().chain(sum).chain(person).find(|field| !(1..=FIELD_BYTES_MAX).contains(&field.len()))
+    {
         let right = format!("it must have 1 to {FIELD_BYTES_MAX}");
         return Err(Refused::bounds("bytes of a field's name", field.len(), right));
     }
@@ -72,6 +87,9 @@ fn check(definition: &ReportDefinition) -> Result<(), Refused> {
         }
         () if *every_ms < EVERY_MS_MIN => Refused::bounds("every_ms", every_ms, "the shortest interval is 1 minute"),
         () if clamp.is_some() && sum.is_none() => Refused::bounds("clamp", "set", "the report has no sum"),
+        () if person.is_some() && person == group_by => {
+            Refused::bounds("person", "the field of group_by", "every group would be one person, and be withheld")
+        }
         () if *clamp == Some(0) => Refused::bounds("clamp", 0, "it must be at least 1"),
         () => return Ok(()),
     })

@@ -7,6 +7,7 @@ use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::parameter::{Parameter, ParameterKind};
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -32,7 +33,7 @@ pub(super) static ROUTES: &[Route] = &[
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "The erasures.", body: Body::Json("Erasures") }],
         problems: &[],
-        answer: |asked| Box::pin(look(asked, async |node| Ok(node.erasures().await))),
+        answer: |asked| Box::pin(list(asked)),
     },
     Route {
         verb: Verb::Get,
@@ -50,25 +51,29 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/erasures/purge",
         group: Group::Erasures,
-        summary: "Makes the nodes purge their files now, for every unfinished erasure.",
+        summary: "Makes the nodes purge their files now, for every unfinished erasure and narrowed placement.",
         query: &[],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "The purge is due.", body: Body::Json("Erasures") }],
         problems: &[],
-        answer: |asked| Box::pin(change(asked, StatusCode::OK, async |node| node.purge_erasures().await)),
+        answer: |asked| Box::pin(purge(asked)),
     },
     Route {
         verb: Verb::Get,
         path: "/v1/erased-keys",
         group: Group::Erasures,
         summary: "Lists the hashes of the erased keys in this region's tables. A restore needs them.",
-        query: &[],
+        query: &[Parameter {
+            name: "for",
+            kind: ParameterKind::Text,
+            meaning: "The region whose backups get the list. Tables that it has never stored are left out.",
+        }],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "The list.", body: Body::Json("ErasureList") }],
         problems: &[],
-        answer: |asked| Box::pin(look(asked, async |node| node.erased_keys(&node.config().region).await)),
+        answer: |asked| Box::pin(erased_keys(asked)),
     },
 ];
 
@@ -83,4 +88,25 @@ async fn erase(asked: &mut Asked) -> Result<Response, Problem> {
 async fn progress(asked: &mut Asked) -> Result<Response, Problem> {
     let id = asked.place_text("erasure")?;
     look(asked, async move |node| node.erasure(&id).await).await
+}
+
+async fn list(asked: &mut Asked) -> Result<Response, Problem> {
+    look(asked, async |node| {
+        let mut erasures = lc_api::to_json(&node.erasures().await);
+        erasures["cluster"] = node.config().cluster.clone().into();
+        Ok(erasures)
+    })
+    .await
+}
+
+async fn purge(asked: &mut Asked) -> Result<Response, Problem> {
+    let id = asked.relayed.and_then(|relayed| relayed.erasure_id);
+    change(asked, StatusCode::OK, async move |node| node.purge_erasures(id).await).await
+}
+
+async fn erased_keys(asked: &mut Asked) -> Result<Response, Problem> {
+    match asked.parameter("for").map(str::to_owned) {
+        Some(region) => look(asked, async move |node| node.erased_keys_for_backups(&region).await).await,
+        None => look(asked, async |node| node.erased_keys(&node.config().region).await).await,
+    }
 }

@@ -112,6 +112,9 @@ fn add_erasure(sum: &mut Value, other: &Value) {
         sum["state"] = other["state"].clone();
     }
     sum["ended_ms"] = json!(sum["ended_ms"].as_u64().zip(other["ended_ms"].as_u64()).map(|(a, b)| a.max(b)));
+    if sum.get("found").is_some() {
+        add_numbers(sum, other, &["found"]);
+    }
     append(sum, other, "nodes");
 }
 

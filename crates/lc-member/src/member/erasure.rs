@@ -2,12 +2,12 @@
 //! writes, and ends the journal segment that has their old values. docs/internals/erasure.md has the protocol.
 
 use bytes::Bytes;
-use lc_core::{Dot, ReplicaId};
+use lc_core::{Dot, NodeId, ReplicaId};
 use lc_crdt::{Entry, Kind, Op};
-use lc_db::erasure::{ErasedKeys, KeyHashes};
+use lc_db::erasure::{ErasedKeys, KeyHashes, list_names, oldest_write_ms};
 use lc_db::{Bounds, Error, Reply, View};
 use lc_journal::Position;
-use lc_policy::{erasure_list_key, is_stranded, stranded_key};
+use lc_policy::{Tables, erasure_list_key, is_stranded};
 
 use super::Member;
 use crate::placement::encoded;
@@ -41,11 +41,23 @@ impl Member {
     /// The tables that have a list of erased keys here, each with the number of fields in that list.
     pub fn erasure_lists(&self) -> Result<Vec<(String, u64)>, Error> {
         let (view, mut lists) = (View::new(&self.records, 0, 0), Vec::new());
-        for table in self.tables.erasure_lists() {
-            let length = view.length(&erasure_list_key(table), Kind::Hash)?;
-            lists.extend((length > 0).then(|| (table.to_owned(), length)));
+        for table in list_names(&view, &self.tables)? {
+            let length = view.length(&erasure_list_key(&table), Kind::Hash)?;
+            lists.extend((length > 0).then_some((table, length)));
         }
         Ok(lists)
+    }
+
+    /// Whether a table has a list of erased keys here that would not be found after the table is dropped.
+    pub fn has_unindexed_list(&self, table: &str) -> Result<bool, Error> {
+        let view = View::new(&self.records, 0, 0);
+        let exists = view.length(&erasure_list_key(table), Kind::Hash)? > 0;
+        Ok(exists && !list_names(&view, &Tables::default())?.contains(table))
+    }
+
+    /// When the oldest known value of a record was written, Unix ms; `None` if there is no record.
+    pub fn oldest_write_ms(&self, wall_ms: u64, key: &[u8]) -> Result<Option<u64>, Error> {
+        oldest_write_ms(&View::new(&self.records, self.clocks.right(wall_ms), 0), key)
     }
 
     /// Fails with the reason unless the records have these writes durably and completely, and no rollback or state
@@ -76,18 +88,17 @@ impl Member {
         Ok(View::new(&self.records, 0, 0).stored_head(key)?.is_none())
     }
 
-    /// Removes the ops on erased keys from a page of a table's stranded writes. Returns the cursor of the next page;
+    /// Removes the ops on erased keys from a page of the stranded writes under `key`. Returns the cursor of the next page;
     /// the first is 0.
     pub fn redact_stranded(
         &mut self,
         wall_ms: u64,
-        table: &str,
+        key: &[u8],
         cursor: u32,
         erased: &KeyHashes,
     ) -> Result<Option<u32>, Error> {
-        let key = stranded_key(table);
         let (mut redacted, mut bytes, mut next) = (Vec::new(), 0, None);
-        View::new(&self.records, 0, 0).each_element(&key, Kind::Hash, cursor, &mut |place, id, cell| {
+        View::new(&self.records, 0, 0).each_element(key, Kind::Hash, cursor, &mut |place, id, cell| {
             next = (bytes > PAGE_BYTES && place > cursor).then_some(place);
             if next.is_none() {
                 bytes += cell.siblings.iter().map(|sibling| sibling.value.len()).sum::<usize>();
@@ -100,8 +111,8 @@ impl Member {
             self.decide(wall_ms, 0, &mut |txn| {
                 txn.bound(Bounds { value_bytes_max: lc_core::limits::ENTRY_BYTES_MAX, ..Bounds::default() });
                 match entry.ops.is_empty() {
-                    true => txn.remove_element(&key, Kind::Hash, &id)?,
-                    false => txn.put_element(&key, Kind::Hash, &id, &bytes)?,
+                    true => txn.remove_element(key, Kind::Hash, &id)?,
+                    false => txn.put_element(key, Kind::Hash, &id, &bytes)?,
                 };
                 Ok(Reply::OK)
             })?;
@@ -113,6 +124,11 @@ impl Member {
     /// which is a conflict with that write as its value, so those conflicts go too.
     pub fn forget_erased_conflicts(&mut self, erased: &KeyHashes) -> Result<(), crate::Error> {
         self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || erased.covers(key)).map(drop)
+    }
+
+    /// Stops keeping the journal before `end` for these absent nodes, if they can get records in place of its entries.
+    pub fn release_journal(&mut self, end: Position, absent: Vec<NodeId>) {
+        self.upkeep.retention.released = (end, absent);
     }
 
     /// Starts a new journal segment with an empty entry, so that retention can drop everything that is durable now.

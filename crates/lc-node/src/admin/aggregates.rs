@@ -14,19 +14,19 @@ use crate::aggregates::sources;
 impl Node {
     /// Declares a report. If the future is dropped, it may still be declared.
     pub async fn create_report(&self, name: &str, new: NewReport) -> Result<api::Report, Refusal> {
-        if !self.reaches_level(Level::CONSENSUS).await {
+        if !self.reaches_level(if new.person.is_some() { Level::LIFECYCLE } else { Level::CONSENSUS }).await {
             return Err(Refusal::unavailable(
                 "reports can be created once every node runs a release that supports them",
             ));
         }
-        let NewReport { tables, group_by, sum, clamp, min_group, round_to, every_ms } = new;
+        let NewReport { tables, group_by, sum, clamp, person, min_group, round_to, every_ms } = new;
         if let Some(unknown) = tables.iter().find(|table| !self.has_table(table)) {
             return Err(Refusal::new(RefusalKind::NoSuchTable, format!("there is no table {unknown:?}")));
         }
         let min_group = min_group.unwrap_or(MIN_GROUP);
         let (round_to, every_ms) = (round_to.unwrap_or(ROUND_TO.min(min_group)), every_ms.unwrap_or(EVERY_MS));
         let tables = tables.into_iter().collect();
-        let definition = ReportDefinition { tables, group_by, sum, clamp, min_group, round_to, every_ms };
+        let definition = ReportDefinition { tables, group_by, sum, clamp, person, min_group, round_to, every_ms };
         if self.control_plane.catalogue().reports().get(name).is_some_and(|report| report.definition != definition) {
             let text = format!("report {name:?} already exists with another definition; drop it first");
             return Err(Refusal::new(RefusalKind::Exists, text));
@@ -81,6 +81,7 @@ fn shown(catalogue: &Catalogue, name: &str, report: &Report, now_ms: u64) -> api
         group_by: definition.group_by,
         sum: definition.sum,
         clamp: definition.clamp,
+        person: definition.person,
         min_group: definition.min_group,
         round_to: definition.round_to,
         every_ms: definition.every_ms,

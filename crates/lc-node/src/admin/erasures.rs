@@ -11,7 +11,7 @@ use lc_catalogue::{Catalogue, Erasure, ErasureChange, ErasureStage};
 use lc_core::{Level, limits};
 use lc_db::erasure::{ErasedKeys, hash_of};
 use lc_env::{Random, RealRandom};
-use lc_policy::GLOBAL_ERASURE_LIST;
+use lc_policy::{GLOBAL_ERASURE_LIST, Table};
 
 use super::{Refusal, RefusalKind};
 use crate::erasure::Delays;
@@ -33,7 +33,7 @@ impl Node {
         if self.config.remote.is_some() {
             return Err(Refusal::new(RefusalKind::NotOffered, "a remote region cannot start an erasure; use another"));
         }
-        let lists = self.lists_of(id, &keys)?;
+        let (lists, found) = self.lists_of(id, &keys)?;
         let refused = |why: String| Refusal::unavailable(format!("{why}; nothing was erased"));
         let barrier = self.control_plane.group().read_barrier().await;
         barrier.map_err(|error| refused(format!("an erasure needs the catalogue: {error}")))?;
@@ -56,7 +56,10 @@ impl Node {
         let erasure = catalogue.erasures().iter().find(|erasure| erasure.id == id);
         let late = || Refusal::new(RefusalKind::Unknown, "the erasure has started, but this node does not show it yet");
         let delays = catalogue.active_nodes().map(|node| (node.id.0, Delays::default())).collect();
-        Ok(progress(&catalogue, erasure.ok_or_else(late)?, &delays, self.right_ms()))
+        Ok(api::Erasure {
+            found: Some(found),
+            ..progress(&catalogue, erasure.ok_or_else(late)?, &delays, self.right_ms())
+        })
     }
 
     /// The unfinished erasures and the latest finished ones. Safe to cancel.
@@ -78,36 +81,67 @@ impl Node {
         self.erasures().await.erasures.into_iter().find(|erasure| erasure.id == id).ok_or_else(unknown)
     }
 
-    /// Makes the purge of every unfinished erasure due. If the future is dropped, that may still happen.
-    pub async fn purge_erasures(&self) -> Result<Erasures, Refusal> {
-        if !self.control_plane.catalogue().erasures().is_empty() {
+    /// Makes the purge of every unfinished erasure due, and purges the placements that were narrowed since the last
+    /// time. `id` is the id of that purge in every shard. If the future is dropped, both may still happen.
+    pub async fn purge_erasures(&self, id: Option<u64>) -> Result<Erasures, Refusal> {
+        let catalogue = self.control_plane.catalogue();
+        if !catalogue.erasures().is_empty() {
             self.change_erasures(ErasureChange::PurgeNow).await?;
+        }
+        if !catalogue.unpurged_narrowings().is_empty() {
+            if self.config.bucket.is_some() {
+                let text = "a narrowed placement cannot be purged from records in a bucket";
+                return Err(Refusal::new(RefusalKind::NotOffered, text));
+            }
+            // Until every node is upgraded, only erasures are purged.
+            if self.reaches_level(Level::LIFECYCLE).await {
+                self.change_erasures(ErasureChange::PurgeNarrowed { id: id.unwrap_or_else(|| RealRandom.u64()) })
+                    .await?;
+            }
         }
         Ok(self.erasures().await)
     }
 
-    /// The keys' hashes by table. No error repeats a key, because a key can be personal data.
-    fn lists_of(&self, id: u64, keys: &BTreeSet<Bytes>) -> Result<Vec<ErasedKeys>, Refusal> {
-        let (tables, requested_ms) = (self.tables(), self.right_ms());
-        let mut lists = BTreeMap::new();
+    /// The keys' hashes by list, and the number of keys that have a record. No error repeats a key, because a key can
+    /// be personal data.
+    fn lists_of(&self, id: u64, keys: &BTreeSet<Bytes>) -> Result<(Vec<ErasedKeys>, u32), Refusal> {
+        let (tables, catalogue, requested_ms) = (self.tables(), self.control_plane.catalogue(), self.right_ms());
+        let (mut lists, mut pasts, mut found) = (BTreeMap::new(), BTreeMap::new(), 0);
         for key in keys {
             let table = tables.of_key(key);
             if !table.is_held_in(&self.config.region) {
                 let elsewhere = lc_db::Error::elsewhere(table, &self.config.region);
                 return Err(Refusal::new(RefusalKind::Conflict, format!("{elsewhere}; nothing was erased")));
             }
-            let global = table.has_global_copy(key).then_some(GLOBAL_ERASURE_LIST);
-            for list in global.into_iter().chain([table.name.as_str()]) {
+            // A record that cannot be read is erased like any other.
+            let written_ms =
+                self.read_records(|member| member.oldest_write_ms(self.wall_ms(), key)).unwrap_or(Some(u64::MAX));
+            found += u32::from(written_ms.is_some());
+            // The backups of other regions may have the key, and their restores need its hash.
+            let (was_everywhere, with_copies): &(bool, Vec<Table>) = pasts
+                .entry(&table.name)
+                .or_insert_with(|| (catalogue.was_narrowed_from_all(table), catalogue.with_past_global_fields(table)));
+            let is_global = *was_everywhere
+                || table.has_global_copy(key)
+                || with_copies.iter().any(|past| past.has_global_copy(key));
+            let earlier = written_ms.and_then(|at_ms| catalogue.table_before_declaration(&table.name, at_ms));
+            let is_wider =
+                |it: &Table| it.policy.placement != table.policy.placement && it.is_held_in(&self.config.region);
+            let earlier = earlier.filter(|name| tables.named(name).is_some_and(|it| is_wider(it)));
+            for list in is_global.then_some(GLOBAL_ERASURE_LIST).into_iter().chain(earlier).chain([table.name.as_str()])
+            {
                 let new = || ErasedKeys { id, table: list.to_owned(), requested_ms, ..ErasedKeys::default() };
                 lists.entry(list).or_insert_with(new).hashes.push(hash_of(key));
             }
         }
-        Ok(lists.into_values().collect())
+        Ok((lists.into_values().collect(), found))
     }
 
     async fn delete_by_name(self: &Arc<Node>, keys: BTreeSet<Bytes>) {
         let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
-        for key in keys {
+        // Each shard counts and deletes its own keys.
+        let shard = self.tables().shard();
+        for key in keys.into_iter().filter(|key| shard.is_none_or(|shard| shard.owns(key))) {
             let _ = connection.call(&[Bytes::from_static(b"DEL"), key], Asked::default()).await;
         }
     }
@@ -135,7 +169,7 @@ fn decoded(keys: Vec<Key>) -> Result<BTreeSet<Bytes>, Refusal> {
 fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Delays>, now_ms: u64) -> api::Erasure {
     let state = match erasure.stage {
         ErasureStage::Fencing | ErasureStage::Deleting => "deleting",
-        ErasureStage::Purging if now_ms.max(erasure.requested_ms) < erasure.purge_due_ms => "deleted",
+        ErasureStage::Purging if !erasure.is_due(now_ms) => "deleted",
         ErasureStage::Purging => "purging",
         ErasureStage::Complete => "purged",
         ErasureStage::Failed => "failed",
@@ -147,6 +181,9 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
             _ if !is_done && !erasure.nodes.contains(&node.id.0) && (has_ended || !node.is_active()) => return None,
             _ if erasure.stage == ErasureStage::Failed => (state, LIST_LOST),
             _ if is_done && !erasure.is_fenced() => ("purged", ""),
+            _ if erasure.excused.contains(&node.id.0) && (has_ended || catalogue.is_exempt(erasure, node.id.0)) => {
+                ("exempt", EXEMPT)
+            }
             _ if !node.is_active() => ("removed", "it left the cluster before it had purged; destroy its disk"),
             None if node.remote.is_some() && !is_done => ("waiting", "for the report of this remote region"),
             None if node.remote.is_some() => ("waiting", "for the other nodes"),
@@ -163,7 +200,11 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
             why: why.into(),
         })
     };
+    let regions: BTreeSet<&String> = catalogue.storing_nodes().map(|node| &node.region).collect();
+    let is_never_in = |region: &&String| erasure.tables.iter().all(|table| catalogue.has_never_stored(region, table));
     api::Erasure {
+        found: None,
+        never_in: regions.into_iter().filter(is_never_in).cloned().collect(),
         id: format!("{:016x}", erasure.id),
         state: state.to_owned(),
         tables: erasure.tables.iter().filter(|table| *table != GLOBAL_ERASURE_LIST).cloned().collect(),
@@ -175,7 +216,8 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
     }
 }
 
-const LIST_LOST: &str = "a FLUSHALL or the loss of a node has removed the list of the keys; erase them again";
+const LIST_LOST: &str = "the list of the keys was lost before every node had it; erase them again";
+const EXEMPT: &str = "it was absent, and has never stored these tables";
 /// Their hashes are one field of 16 KB.
 const KEYS_MAX: usize = 1000;
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -49,6 +49,7 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
         if node.startable(&catalogue, ready.clone())?.len() < ready.len() {
             return Ok(());
         }
+        drop(node.erasing.reports.lock().await);
         let me = node.config.node_id;
         node.change_erasure_lists(&lists, |keys, txn| keys.add_to_list(txn).and(keys.mark_deleted(txn, me))).await?;
     }
@@ -108,11 +109,12 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
     if erased.is_empty() {
         return Ok(0);
     }
-    let (mut found, mut left) = (Vec::new(), 0);
+    let (mut found, mut left, mut stranded) = (Vec::new(), 0, Vec::new());
     let mut collect = |key: &[u8], _: usize, _: bool| match erased.covers(key) {
         true if found.len() < FOUND_MAX => found.push(key.to_vec()),
         true => left += 1,
-        false => {}
+        // These include the stranded writes of dropped tables.
+        false => stranded.extend(lc_policy::has_stranded_writes(key).then(|| key.to_vec())),
     };
     node.visit_all_rows(false, &mut collect).await.map_err(|refusal| refusal.text)?;
     for key in &found {
@@ -122,11 +124,10 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
         left += usize::from(!is_gone);
         tokio::task::yield_now().await;
     }
-    let tables: Vec<String> = node.tables().iter().map(|table| table.name.clone()).collect();
-    for table in &tables {
+    for key in &stranded {
         let mut next = Some(0);
         while let Some(cursor) = next {
-            let step = node.member.write().redact_stranded(node.wall_ms(), table, cursor, erased);
+            let step = node.member.write().redact_stranded(node.wall_ms(), key, cursor, erased);
             next = step.map_err(|error| error.to_string())?;
             tokio::task::yield_now().await;
         }

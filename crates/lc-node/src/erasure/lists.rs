@@ -1,12 +1,14 @@
 //! The lists of erased keys outside the records: exported for restores, and imported by a restored node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use lc_api::erasures::{self as api, ErasureList};
+use lc_core::Level;
 use lc_db::Reply;
 use lc_db::erasure::ErasedKeys;
+use lc_policy::erasure_list_key;
 
 use super::RETRY;
 use crate::Node;
@@ -16,23 +18,39 @@ use crate::admin::Refusal;
 pub(crate) const RESTORED_ERASURES: &str = "restored-erasures";
 
 impl Node {
-    /// The tables with erased keys whose lists may be stored in the region `location`, each with a number that grows
-    /// with its list.
+    /// The tables with erased keys whose lists may be stored in the region `location`, because it stores the table or
+    /// did so earlier. Each comes with a number that grows with its list.
     pub fn erasure_lists(&self, location: &str) -> Result<Vec<(String, u64)>, Refusal> {
+        let (tables, catalogue) = (self.tables(), self.control_plane.catalogue());
+        self.own_lists(|table| {
+            tables.may_hold(location, &erasure_list_key(table)) || catalogue.has_stored(location, table)
+        })
+    }
+
+    /// The hashes of the erased keys in [`Node::erasure_lists`]. Safe to cancel.
+    pub async fn erased_keys(&self, location: &str) -> Result<ErasureList, Refusal> {
+        self.read_lists(self.erasure_lists(location)?).await
+    }
+
+    /// The hashes of the erased keys that any backup of a region may have. Safe to cancel.
+    pub async fn erased_keys_for_backups(&self, region: &str) -> Result<ErasureList, Refusal> {
+        let catalogue = self.control_plane.catalogue();
+        let lists = self.own_lists(|table| !catalogue.has_never_stored(region, table))?;
+        self.read_lists(lists).await
+    }
+
+    fn own_lists(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, u64)>, Refusal> {
         let mut lists = self
             .read_records(|member| member.erasure_lists())
             .map_err(|error| Refusal::unavailable(error.to_string()))?;
         let tables = self.tables();
-        let may_hold = |region: &str, table: &str| tables.may_hold(region, &lc_policy::erasure_list_key(table));
-        lists.retain(|(table, _)| may_hold(location, table) && may_hold(&self.config.region, table));
+        lists.retain(|(table, _)| is_wanted(table) && tables.may_hold(&self.config.region, &erasure_list_key(table)));
         Ok(lists)
     }
 
-    /// The hashes of all erased keys that this node knows, and that may be stored in the region `location`. Safe to
-    /// cancel.
-    pub async fn erased_keys(&self, location: &str) -> Result<ErasureList, Refusal> {
+    async fn read_lists(&self, lists: Vec<(String, u64)>) -> Result<ErasureList, Refusal> {
         let mut erased = Vec::new();
-        for (table, _) in self.erasure_lists(location)? {
+        for (table, _) in lists {
             let (mut found, mut next) = (BTreeMap::new(), Some(0));
             while let Some(cursor) = next {
                 let (outcome, _) = self.read_records(|member| {
@@ -84,13 +102,13 @@ pub(super) async fn import_restored(node: Arc<Node>) {
         Ok(lists) => lists,
         Err(error) => return tracing::error!(error, file = RESTORED_ERASURES, "cannot read the restored erasures"),
     };
-    while let Some(keys) = lists.last_mut() {
-        let (tables, me) = (node.tables(), node.config.node_id);
-        let table = tables.of_key(&lc_policy::erasure_list_key(&keys.table));
-        keys.table.clone_from(&table.name);
+    let tables: BTreeSet<String> = lists.iter().map(|keys| keys.table.clone()).collect();
+    while let Some(keys) = lists.last() {
+        let me = node.config.node_id;
         let import =
             |keys: &ErasedKeys, txn: &mut lc_db::Txn<'_>| keys.add_to_list(txn).and(keys.mark_deleted(txn, me));
-        let is_elsewhere = !node.control_plane.restored.is_pending() && !table.is_held_in(&node.config.region);
+        let is_elsewhere = !node.control_plane.restored.is_pending()
+            && !node.tables().may_hold(&node.config.region, &erasure_list_key(&keys.table));
         if is_elsewhere || node.change_erasure_lists(std::slice::from_ref(keys), import).await.is_ok() {
             lists.pop();
         } else if node.stopping.load(Ordering::Relaxed) {
@@ -99,7 +117,40 @@ pub(super) async fn import_restored(node: Arc<Node>) {
             tokio::time::sleep(RETRY / 20).await;
         }
     }
+    // The catalogue does not know the tables that were dropped before the restore.
+    if !index_lists(&node, &tables).await {
+        return;
+    }
     if let Err(error) = std::fs::remove_file(&path) {
         tracing::warn!(%error, file = RESTORED_ERASURES, "cannot remove a file that is no longer needed");
     }
+}
+
+/// Adds the lists that were written before level 14 to the index of lists.
+pub(super) async fn index_older_lists(node: Arc<Node>) {
+    index_lists(&node, &BTreeSet::new()).await;
+}
+
+/// Waits for level 14, and indexes the lists of the catalogue's tables and of `others`. False if the node stops first.
+async fn index_lists(node: &Node, others: &BTreeSet<String>) -> bool {
+    while !node.stopping.load(Ordering::Relaxed) {
+        if node.tables().level() >= Level::LIFECYCLE
+            && let Ok(lists) = unindexed_lists(node, others)
+            && (lists.is_empty() || node.change_erasure_lists(&lists, ErasedKeys::add_to_index).await.is_ok())
+        {
+            return true;
+        }
+        tokio::time::sleep(RETRY / 4).await;
+    }
+    false
+}
+
+fn unindexed_lists(node: &Node, others: &BTreeSet<String>) -> Result<Vec<ErasedKeys>, lc_db::Error> {
+    let (catalogue, mut lists) = (node.control_plane.catalogue(), Vec::new());
+    for table in catalogue.table_names().chain(others.iter().map(String::as_str)) {
+        if node.read_records(|member| member.has_unindexed_list(table))? {
+            lists.push(ErasedKeys { table: table.to_owned(), ..ErasedKeys::default() });
+        }
+    }
+    Ok(lists)
 }

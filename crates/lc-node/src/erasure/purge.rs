@@ -1,4 +1,5 @@
-//! The last stage of an erasure: removes the deleted values from the journal and the record store's files.
+//! The last stage of an erasure: removes the deleted values from the journal, the record store's files and the
+//! Raft log.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,6 +9,7 @@ use lc_journal::Position;
 use lc_member::Kept;
 use lc_store::Store;
 
+use super::absence::absent_nodes;
 use super::{INTERVAL, RETRY, hashes_of};
 use crate::Node;
 
@@ -29,9 +31,13 @@ async fn run(node: &Node) -> Result<(), String> {
     let catalogue = node.control_plane.catalogue();
     let awaiting = node.awaiting_erasures(&catalogue, ErasureStage::Purging);
     let now_ms = node.right_ms();
-    let is_due = |erasure: &Erasure| erasure.purge_due_ms <= now_ms.max(erasure.requested_ms);
+    let is_due = |erasure: &Erasure| erasure.is_due(now_ms);
     if !awaiting.iter().any(is_due) {
         return Ok(());
+    }
+    // The member must know of a narrowed placement, and then is not settled until it has deleted the table's rows.
+    if node.tables().placement_version() < catalogue.tables().placement_version() {
+        return Err("waiting for a change of placement".to_owned());
     }
     let ready = node.startable(&catalogue, awaiting)?;
     if !ready.iter().any(is_due) {
@@ -40,12 +46,16 @@ async fn run(node: &Node) -> Result<(), String> {
     let lists = ready.iter().map(|erasure| node.listed_keys(erasure)).collect::<Result<Vec<_>, _>>()?;
     let erased = hashes_of(lists.iter().flatten());
     node.member.write().forget_erased_conflicts(&erased).map_err(|error| error.to_string())?;
+    // The Raft log has the earlier results of reports. A remote node keeps only the latest catalogue.
+    if node.config.remote.is_none() {
+        node.control_plane.group().purge_log().await.map_err(|error| format!("truncating the Raft log: {error}"))?;
+    }
     node.observation.monitoring.clear_slow_log();
     let end = node.member.write().end_journal_segment(node.wall_ms()).map_err(|error| error.to_string())?;
     node.sync_journal().await?;
     node.flush_for_backup().await.map_err(|refusal| refusal.text)?;
     // The journal goes first, because that frees space for the store's rewrite.
-    wait_while(node, || journal_delay(node, end)).await?;
+    wait_while(node, || journal_delay(node, end, &ready)).await?;
     wait_while(node, || store_delay(node)).await?;
     node.erasing.delays.lock().purge = "rewriting the record store".to_owned();
     repeat_on_store(node, |store| store.purge()).await?;
@@ -55,7 +65,13 @@ async fn run(node: &Node) -> Result<(), String> {
     Ok(())
 }
 
-fn journal_delay(node: &Node, end: Position) -> Option<String> {
+/// Releases the journal from the nodes that are exempt and still absent, and says what else keeps it.
+fn journal_delay(node: &Node, end: Position, erasures: &[Erasure]) -> Option<String> {
+    let catalogue = node.control_plane.catalogue();
+    let served = || catalogue.erasures().iter().filter(|it| erasures.iter().any(|ready| ready.id == it.id));
+    let mut absent = absent_nodes(node, &catalogue);
+    absent.retain(|id| served().any(|erasure| catalogue.is_exempt(erasure, id.0)));
+    node.member.write().release_journal(end, absent);
     let journal = node.member.read().journal_view();
     (journal.dropped_bytes < end.0).then(|| match journal.kept {
         Some(Kept::Newcomers) => "the journal is never truncated; set storage.journal_truncate = true".to_owned(),

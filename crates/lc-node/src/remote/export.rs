@@ -51,6 +51,7 @@ impl Node {
             (false, true) => (Start::After(contact.exported), contact.exported_catalogue),
             (false, false) => (Start::After(VersionVector::new()), contact.confirmed_catalogue),
         };
+        self.update_erasure_fence();
         let export = self.member.read().begin_export(NodeId(recipient), start)?;
         let (mut salt, created_ms) = ([0; 32], self.right_ms());
         RealRandom.fill(&mut salt);

@@ -2,6 +2,7 @@
 
 pub(crate) mod list;
 pub(crate) mod options;
+mod places;
 mod remains;
 
 use std::fmt::Write;
@@ -13,6 +14,7 @@ use lc_api::to_json;
 use lc_env::{Clock, RealClock};
 
 use self::options::{EraseAction, EraseOptions};
+use self::places::Place;
 use crate::Error;
 use crate::client::endpoint::{Body, NodeDoor};
 use crate::client::http::segment;
@@ -20,20 +22,18 @@ use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
+use crate::server::config::load_archive_access;
 
 /// Sends the request and prints the response. If the future is dropped, the erasure continues.
-pub async fn run(mut options: EraseOptions) -> Result<(), Error> {
+pub async fn run(options: EraseOptions) -> Result<(), Error> {
     let node = NodeDoor::open(&options.door)?;
     if options.action.is_some() && (!options.keys.is_empty() || options.keys_from.is_some()) {
         return Err(Error::Usage("pass either keys or an action; put `--` before a key with an action's name".into()));
     }
-    if let Some(missing) = options.backups.iter().find(|at| !at.contains("://") && !Path::new(at).is_dir()) {
-        return Err(Error::Usage(format!("--backups {missing}: there is no such directory")));
-    }
-    options.backups = options.backups.iter().flat_map(|place| super::backup::shards::directories(place)).collect();
+    let places = places_of(&node, &options).await?;
     match &options.action {
-        None => erase(&node, &options).await,
-        Some(EraseAction::Status { id: Some(id) }) => print_one(&ask(&node, id).await?, &options).await,
+        None => erase(&node, &places, &options).await,
+        Some(EraseAction::Status { id: Some(id) }) => print_one(&ask(&node, id).await?, None, &places, &options).await,
         Some(EraseAction::Status { id: None }) => print_all(&node, &options).await,
         Some(EraseAction::Purge) => {
             let Erasures { erasures } = node.ask("POST", "/v1/erasures/purge", None, &[]).await?.parse()?;
@@ -45,25 +45,52 @@ pub async fn run(mut options: EraseOptions) -> Result<(), Error> {
         Some(EraseAction::Export) if options.backups.is_empty() => {
             terminal::print(&format!("{}\n", node.ask("GET", list::ROUTE, None, &[]).await?.text))
         }
-        Some(EraseAction::Export) => export(&node, &options).await,
+        Some(EraseAction::Export) => export(&node, &places).await,
     }
 }
 
-async fn erase(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
+/// The places of `--backups`. A directory that has other things, but no backups, is probably the wrong one.
+async fn places_of(node: &NodeDoor, options: &EraseOptions) -> Result<Vec<Place>, Error> {
+    if options.backups.is_empty() {
+        return Ok(Vec::new());
+    }
+    let access = options.config.as_deref().map(load_archive_access).transpose()?.unwrap_or_default();
+    let (cluster, mut all) = (node.ask("GET", "/v1/erasures", None, &[]).await?.cluster(), Vec::new());
+    for at in &options.backups {
+        let found = places::find(at, &access, cluster.as_deref()).await?;
+        if found.is_empty() {
+            let names = super::backup::manifest::names(Path::new(at))?;
+            let is_export = matches!(options.action, Some(EraseAction::Export));
+            if !is_export && !names.is_empty() && !names.iter().any(|name| name == list::FILE) {
+                return Err(Error::Usage(format!("--backups {at}: there are no backups or archives in or below it")));
+            }
+            all.push(Place::empty(at));
+        }
+        all.extend(found);
+    }
+    Ok(all)
+}
+
+async fn erase(node: &NodeDoor, places: &[Place], options: &EraseOptions) -> Result<(), Error> {
     let request = to_json(&NewErasure { keys: keys_of(options)?, purge_now: options.now });
     let started = node.ask("POST", "/v1/erasures", Some(&request), &[]).await?;
-    let id = started.parse::<Erasure>()?.id;
+    let Erasure { id, keys, found, .. } = started.parse()?;
     if !options.door.json {
         eprintln!("{}", started.in_cluster(format!("started erasure {}", printable(&id))));
     }
-    export(node, options).await?;
+    if let Some(found) = found.filter(|found| *found < keys) {
+        eprintln!("warning: {} of the {keys} keys had no record; check their spelling", keys - found);
+    }
+    let unlisted =
+        |_: &Error| eprintln!("the erasure continues; store its list with `lightcone erase export --backups DIR`");
+    export(node, places).await.inspect_err(unlisted)?;
     if options.no_wait {
-        return print_one(&started, options).await;
+        return print_one(&started, found, places, options).await;
     }
     let body = follow(node, &id, options.now, options).await?;
     // The list now has the time of the deletion too.
-    export(node, options).await?;
-    print_one(&body, options).await?;
+    export(node, places).await.inspect_err(unlisted)?;
+    print_one(&body, found, places, options).await?;
     check_reached(&body.parse()?, options.now)
 }
 
@@ -73,15 +100,22 @@ fn keys_of(options: &EraseOptions) -> Result<Vec<Key>, Error> {
         Some(path) if path == Path::new("-") => std::io::read_to_string(std::io::stdin()),
         Some(path) => std::fs::read_to_string(path),
     };
-    let text = text.map_err(Error::system("read --keys-from"))?;
-    let lines = text.lines().filter(|line| !line.is_empty()).map(str::to_owned);
+    let lines = lines_of(&text.map_err(Error::system("read --keys-from"))?)?;
     Ok(options.keys.iter().cloned().chain(lines).map(Key::Text).collect())
 }
 
-/// Nodes write to their archives themselves.
-async fn export(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
-    for directory in options.backups.iter().filter(|at| !remains::is_archive(at)) {
-        list::update(node, Path::new(directory)).await?;
+/// The keys in a file, as spreadsheets and editors write it. Files that were joined have several byte order marks.
+fn lines_of(text: &str) -> Result<Vec<String>, Error> {
+    if text.contains('\0') {
+        return Err(Error::Usage("--keys-from: the file has zero bytes, as in UTF-16; save it as UTF-8".to_owned()));
+    }
+    let lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches('\u{feff}'));
+    Ok(lines.filter(|line| !line.is_empty()).map(str::to_owned).collect())
+}
+
+async fn export(node: &NodeDoor, places: &[Place]) -> Result<(), Error> {
+    for place in places {
+        place.update_list(node).await?;
     }
     Ok(())
 }
@@ -128,7 +162,7 @@ fn check_reached(erasure: &Erasure, needs_purge: bool) -> Result<(), Error> {
 
 /// The nodes that hold the erasure up.
 fn pending(erasure: &Erasure) -> String {
-    let is_pending = |node: &&NodeProgress| !["purged", "waiting", "deleted"].contains(&node.state.as_str());
+    let is_pending = |node: &&NodeProgress| !["purged", "waiting", "deleted", "exempt"].contains(&node.state.as_str());
     // If no node is at work, the erasure waits for a remote region.
     let has_workers = erasure.nodes.iter().any(|node| is_pending(&node));
     let is_pending = |node: &&NodeProgress| if has_workers { is_pending(node) } else { node.why.contains("remote") };
@@ -139,18 +173,24 @@ fn pending(erasure: &Erasure) -> String {
     printable(&erasure.nodes.iter().filter(is_pending).map(shown).collect::<Vec<_>>().join("; "))
 }
 
-async fn print_one(body: &Body, options: &EraseOptions) -> Result<(), Error> {
+/// `found` is the number of keys that had a record at the request.
+async fn print_one(body: &Body, found: Option<u32>, places: &[Place], options: &EraseOptions) -> Result<(), Error> {
     let erasure: Erasure = body.parse()?;
-    let remains = remains::find(&erasure, &options.backups, options.backup_keys.as_deref()).await?;
+    let remains = remains::find(&erasure, places, options.backup_keys.as_deref()).await?;
     if options.door.json {
         let mut json = body.json()?;
         if !options.backups.is_empty() {
             json["backups"] = to_json(&remains);
         }
+        if let Some(found) = found {
+            json["found"] = found.into();
+        }
         return terminal::print(&format!("{json}\n"));
     }
     let Erasure { id, state, keys, tables, .. } = &erasure;
-    let mut text = printable(&format!("erasure {id} is {state}; keys: {keys}; tables: {}", tables.join(", "))) + "\n";
+    let (tables, found) =
+        (tables.join(", "), found.map(|found| format!("; records found: {found}")).unwrap_or_default());
+    let mut text = printable(&format!("erasure {id} is {state}; keys: {keys}; tables: {tables}{found}")) + "\n";
     let mut table = TextTable::new(["node", "region", "state", ""]);
     for NodeProgress { shard, node, region, state, why } in &erasure.nodes {
         table.row([
@@ -166,7 +206,7 @@ async fn print_one(body: &Body, options: &EraseOptions) -> Result<(), Error> {
         let _ =
             writeln!(text, "the purge is due at {} UTC; `lightcone erase purge` starts it", utc(erasure.purge_due_ms));
     }
-    terminal::print(&(text + &remains::text(&remains)))
+    terminal::print(&(text + &remains::text(&remains, *keys > 0)))
 }
 
 async fn print_all(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
@@ -174,7 +214,8 @@ async fn print_all(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error>
     let Erasures { erasures } = body.parse()?;
     let mut table = TextTable::new(["id", "requested (UTC)", "keys", "tables", "state", "pending"]);
     for erasure in &erasures {
-        let (tables, keys) = (erasure.tables.join(","), erasure.keys.to_string());
+        let tables = erasure.tables.join(",");
+        let keys = if erasure.keys == 0 { "(placement)".to_owned() } else { erasure.keys.to_string() };
         let cells = [&erasure.id, &utc(erasure.requested_ms), &keys, &tables, &erasure.state, &pending(erasure)];
         table.row(cells.map(|cell| printable(cell)));
     }
@@ -187,3 +228,14 @@ async fn print_all(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error>
 
 const INTERVAL: Duration = Duration::from_millis(200);
 const UNREACHABLE_MAX: Duration = Duration::from_secs(10);
+
+#[cfg(test)]
+mod tests {
+    use super::lines_of;
+
+    #[test]
+    fn byte_order_marks_and_line_endings_are_no_part_of_a_key() {
+        assert_eq!(lines_of("\u{feff}a\r\nb\rc d\n\n\u{feff}e").expect("valid"), ["a", "b", "c d", "e"]);
+        assert!(lines_of("a\0\n\0").is_err());
+    }
+}

@@ -23,8 +23,8 @@ pub async fn run(options: ReportOptions) -> Result<(), Error> {
         false => terminal::print(&text),
     };
     let body = match options.action {
-        ReportAction::Create { name, table, group_by, sum, clamp, min_group, round_to, every } => {
-            let new = NewReport { tables: table, group_by, sum, clamp, min_group, round_to, every_ms: every };
+        ReportAction::Create { name, table, group_by, sum, clamp, person, min_group, round_to, every } => {
+            let new = NewReport { tables: table, group_by, sum, clamp, person, min_group, round_to, every_ms: every };
             node.ask("PUT", &path(&name), Some(&lc_api::to_json(&new)), &[]).await?;
             wait_for_results(&node, &name).await?
         }
@@ -92,10 +92,11 @@ fn text(report: &Report) -> String {
         names => format!("INCOMPLETE: the figures leave out {names}\n"),
     };
     format!(
-        "{groups}\n{}{incomplete}each table rounds its counts to {} and withholds groups of fewer than {} records\n",
+        "{groups}\n{}{incomplete}each table rounds its counts to {} and withholds groups of fewer than {} {}\n",
         sources.text(bold),
         report.round_to,
-        report.min_group
+        report.min_group,
+        if report.person.is_some() { "people" } else { "records" }
     )
 }
 

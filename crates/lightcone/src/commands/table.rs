@@ -143,7 +143,8 @@ impl Change {
         let moved = moved_lines(name, &answer, false);
         let more = format!("`lightcone table show {name}` shows its dials, guarantees and costs");
         let ended = temporary::ended(&answer);
-        let text = format!("table {name} was changed{version}{collapsed}\n{ended}{summary}{more}\n{moved}");
+        let purge = dials::removed(&answer).map_or("", |_| PURGE_HINT);
+        let text = format!("table {name} was changed{version}{collapsed}\n{ended}{summary}{more}\n{moved}{purge}");
         Ok((body, text))
     }
 
@@ -191,6 +192,8 @@ fn moved_lines(name: &str, answer: &Value, dry_run: bool) -> String {
     }
     lines
 }
+
+const PURGE_HINT: &str = "the old values stay in their files until `lightcone erase purge` removes them\n";
 
 fn path(table: &str) -> String {
     format!("/v1/tables/{}", segment(table))

@@ -23,7 +23,7 @@ use lc_db::Credential;
 use lc_net::LinkShape;
 use lc_node::{LinkConfig, Peer, Queues};
 
-pub use archive::{ArchiveConfig, ArchiveTarget};
+pub use archive::{ArchiveConfig, ArchiveTarget, load_archive_access};
 pub use dns::DnsConfig;
 pub use encryption::load_provider;
 pub use error::Error;

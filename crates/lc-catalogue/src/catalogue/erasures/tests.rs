@@ -1,17 +1,56 @@
 use lc_core::{Level, NodeId};
 
-use crate::catalogue::testing::{apply, three_regions};
-use crate::{Catalogue, Change, ErasureChange, ErasureStage, Refused};
+use crate::catalogue::testing::{alter, apply, create, three_regions};
+use crate::{Catalogue, Change, ErasureChange, ErasureStage, Refused, ReportChange, ReportDefinition, ReportResult};
 
 fn cluster() -> Catalogue {
     let mut catalogue = three_regions();
     let nodes = [1, 2, 3].map(NodeId).into();
-    apply(&mut catalogue, 20, Change::Level { level: Level::CONSENSUS.0, nodes }).expect("raised");
+    apply(&mut catalogue, 20, Change::Level { level: Level::LIFECYCLE.0, nodes }).expect("raised");
     catalogue
 }
 
+/// Leaves out kyiv, which has node 3.
+const RESTRICTED: (&str, &str) = ("placement", "oslo,paris");
+
+/// A cluster with the table `eu`.
+fn with_eu(dials: &[(&str, &str)]) -> Catalogue {
+    let mut catalogue = cluster();
+    apply(&mut catalogue, 30, create("eu", dials)).expect("declared");
+    catalogue
+}
+
+fn excuse(catalogue: &mut Catalogue, nodes: &[u16]) -> bool {
+    let excuse = ErasureChange::Excuse { ids: [0].into(), nodes: nodes.iter().copied().collect() };
+    apply(catalogue, 2000, Change::Erasure(excuse)).expect("noted").changed
+}
+
+fn add_report(catalogue: &mut Catalogue, person: Option<&str>) {
+    let (name, table) = (|| "sales".to_owned(), "eu".to_owned());
+    let definition = ReportDefinition {
+        tables: [table.clone()].into(),
+        group_by: Some("city".to_owned()),
+        sum: None,
+        clamp: None,
+        person: person.map(str::to_owned),
+        min_group: 5,
+        round_to: 1,
+        every_ms: 60_000,
+    };
+    let result = ReportResult { requested_ms: 40, computed_ms: 40, ..ReportResult::default() };
+    for change in
+        [ReportChange::Create { name: name(), definition }, ReportChange::Publish { name: name(), table, result }]
+    {
+        assert!(apply(catalogue, 40, Change::Report(change)).expect("accepted").changed);
+    }
+}
+
 fn begin(catalogue: &mut Catalogue, id: u64) -> Result<bool, Refused> {
-    let tables = ["default".to_owned()].into();
+    begin_in(catalogue, id, "default")
+}
+
+fn begin_in(catalogue: &mut Catalogue, id: u64, table: &str) -> Result<bool, Refused> {
+    let tables = [table.to_owned()].into();
     let begin = ErasureChange::Begin { id, tables, keys: 1, listed: (1, 7), purge_now: false };
     apply(catalogue, 1000, Change::Erasure(begin)).map(|answer| answer.changed)
 }
@@ -52,4 +91,65 @@ fn many_erasures_are_purged_early_and_only_finished_ones_are_dropped() {
     apply(&mut catalogue, 2000, Change::Erasure(ErasureChange::Fail { id: 5 })).expect("noted");
     assert_eq!(begin(&mut catalogue, refused), Ok(true));
     assert!(catalogue.erasures().iter().all(|erasure| erasure.id != 5));
+}
+
+#[test]
+fn an_absent_node_that_never_stored_the_table_purges_after_the_others() {
+    let mut catalogue = with_eu(&[RESTRICTED]);
+    begin_in(&mut catalogue, 0, "eu").expect("begun");
+    assert_eq!(report(&mut catalogue, ErasureStage::Fencing, &[1, 2]), ErasureStage::Fencing);
+    assert!(!excuse(&mut catalogue, &[2, 9]) && excuse(&mut catalogue, &[3]));
+    assert!(!catalogue.awaits_erasure(&catalogue.erasures()[0], 3));
+    assert_eq!(report(&mut catalogue, ErasureStage::Deleting, &[1, 2]), ErasureStage::Purging);
+    assert_eq!(report(&mut catalogue, ErasureStage::Purging, &[1, 2]), ErasureStage::Complete);
+    assert!(catalogue.awaits_erasure(&catalogue.erasures()[0], 3));
+    report(&mut catalogue, ErasureStage::Purging, &[3]);
+    assert!(!catalogue.awaits_erasure(&catalogue.erasures()[0], 3));
+}
+
+#[test]
+fn a_node_that_may_have_the_values_is_never_excused() {
+    let (mut narrowed, mut reported) = (with_eu(&[]), with_eu(&[RESTRICTED]));
+    apply(&mut narrowed, 40, alter("eu", &[RESTRICTED], None)).expect("narrowed");
+    add_report(&mut reported, None);
+    for mut catalogue in [narrowed, reported, with_eu(&[RESTRICTED, ("global_fields", "plan")])] {
+        begin_in(&mut catalogue, 0, "eu").expect("begun");
+        assert!(!excuse(&mut catalogue, &[3]));
+    }
+}
+
+#[test]
+fn a_wider_placement_ends_an_exemption() {
+    let mut catalogue = with_eu(&[RESTRICTED]);
+    add_report(&mut catalogue, Some("customer"));
+    begin_in(&mut catalogue, 0, "eu").expect("begun");
+    assert!(excuse(&mut catalogue, &[3]));
+    apply(&mut catalogue, 2000, alter("eu", &[("placement", "everywhere")], None)).expect("widened");
+    assert_eq!(report(&mut catalogue, ErasureStage::Fencing, &[1, 2]), ErasureStage::Fencing);
+}
+
+#[test]
+fn reports_lose_their_results_once_the_records_are_deleted() {
+    let mut catalogue = with_eu(&[RESTRICTED]);
+    add_report(&mut catalogue, None);
+    begin_in(&mut catalogue, 0, "eu").expect("begun");
+    report(&mut catalogue, ErasureStage::Fencing, &[1, 2, 3]);
+    assert_eq!(catalogue.reports()["sales"].results.len(), 1);
+    assert!(catalogue.clone().begun_anew().reports()["sales"].results.is_empty());
+    report(&mut catalogue, ErasureStage::Deleting, &[1, 2, 3]);
+    assert!(catalogue.reports()["sales"].results.is_empty());
+}
+
+#[test]
+fn each_narrowing_is_purged_once() {
+    let mut catalogue = with_eu(&[]);
+    let purge = |catalogue: &mut Catalogue, id| {
+        apply(catalogue, 50, Change::Erasure(ErasureChange::PurgeNarrowed { id })).expect("noted").changed
+    };
+    assert!(!purge(&mut catalogue, 0));
+    apply(&mut catalogue, 40, alter("eu", &[RESTRICTED], None)).expect("narrowed");
+    assert!(purge(&mut catalogue, 0) && !purge(&mut catalogue, 1));
+    assert_eq!(report(&mut catalogue, ErasureStage::Purging, &[1, 2, 3]), ErasureStage::Complete);
+    apply(&mut catalogue, 60, alter("eu", &[("placement", "oslo")], None)).expect("narrowed");
+    assert!(purge(&mut catalogue, 1));
 }

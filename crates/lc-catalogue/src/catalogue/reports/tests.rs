@@ -19,6 +19,7 @@ fn each_period_has_one_result() {
         group_by: None,
         sum: None,
         clamp: None,
+        person: None,
         min_group: 5,
         round_to: 1,
         every_ms: 60_000,

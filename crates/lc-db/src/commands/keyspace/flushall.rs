@@ -1,7 +1,7 @@
 //! `FLUSHALL`, `FLUSHDB`: remove every key, of all databases or of one. Clients' `FLUSHDB` is carried out in `databases.rs`.
 
 use crate::arguments::{Args, is};
-use crate::commands::scripts::function::clear_all_other_keys;
+use crate::databases::flush_all;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
 
 pub(crate) static FLUSHALL: Command = Command {
@@ -30,8 +30,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     if args.len() > 1 || args.iter().any(|word| !is(word, "async") && !is(word, "sync")) {
         return Err(Error::Syntax);
     }
-    clear_all_other_keys(txn)?;
-    Ok(Reply::OK)
+    flush_all(txn)
 }
 
 #[cfg(test)]

@@ -82,11 +82,14 @@ fn named(view: &View<'_>, name: &[u8]) -> Result<Option<(String, Function)>, Err
     }
 }
 
-/// Removes every key, and then stores the libraries again: they belong to no database.
-pub(crate) fn clear_all_other_keys(txn: &mut Txn<'_>) -> Result<(), Error> {
+/// Removes every key, and then stores the libraries and the lists of erased keys again: they belong to no database.
+/// Returns false, and removes nothing, if these lists are too large for that.
+pub(crate) fn clear_all_other_keys(txn: &mut Txn<'_>) -> Result<bool, Error> {
+    let Some(lists) = txn.saved_erasure_lists()? else { return Ok(false) };
     let fields = if txn.view().kind(KEY)? == Some(Kind::Hash) { txn.view().pairs(KEY)? } else { Vec::new() };
     txn.clear()?;
-    fields.iter().try_for_each(|(field, value)| txn.put_element(KEY, Kind::Hash, field, value).map(drop))
+    fields.iter().try_for_each(|(field, value)| txn.put_element(KEY, Kind::Hash, field, value).map(drop))?;
+    lists.write(txn).map(|()| true)
 }
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use lc_core::wire::put_varint;
 use lc_core::{Dot, NodeId, ReplicaId, Span, VersionVector};
-use lc_crdt::{Known, Room, SpanWriter};
+use lc_crdt::{Entry, Known, Room, SpanWriter};
 use lc_journal::Position;
 use lc_repl::Message;
 
@@ -119,7 +119,11 @@ impl Member {
 
     /// The manifest of the parts that were read.
     pub fn finish_export(&self, export: &Export) -> Manifest {
-        let digest = self.digest_with(export.recipient).map(|digest| (self.replicator.applied().clone(), digest));
+        // Bundles leave out the values of keys that are being erased, so the rows may differ until these are deleted.
+        let digest = self
+            .digest_with(export.recipient)
+            .filter(|_| self.erasing.is_empty())
+            .map(|digest| (self.replicator.applied().clone(), digest));
         Manifest { reports: self.reports(), digest, ..export.manifest.clone() }
     }
 
@@ -130,7 +134,7 @@ impl Member {
         }
         let (mut rows, mut room) = (SpanWriter::default(), Room { bytes: PART_BYTES / 4, cells: CELLS_MAX });
         let (mut span, none) = (Span { from, to: Bytes::new() }, Bytes::new());
-        let wanted = |key: &[u8]| self.tables.may_receive(&export.region, key);
+        let wanted = |key: &[u8]| self.tables.may_receive(&export.region, key) && !self.erasing.covers(key);
         let (cut, fetches) = lc_store::without_waiting(|| {
             rows.read(&self.records, &span, (&Known::new(&none), 0, 0), &wanted, &mut room)
         });
@@ -172,7 +176,7 @@ impl Member {
                     held = Some(entry);
                     break;
                 };
-                entries.push(bytes);
+                entries.push(self.without_erased_values(export.recipient, bytes)?);
                 export.covered.raise(dot.replica, dot.seq);
                 export.manifest.upto.raise(dot.replica, dot.seq);
             }
@@ -189,6 +193,16 @@ impl Member {
         let outgoing = Outgoing { to: export.recipient, frame, label: Label::Entries };
         outgoing.check_placement(&self.outlines, &self.tables, &export.region).map_err(failed)?;
         Ok(ExportStep::Part([&[ENTRIES][..], &outgoing.frame].concat().into()))
+    }
+
+    /// An entry without the values of keys that are being erased. A remote node sends its entries as they are, because
+    /// the other regions pass them on to each other, and must all have the same ones.
+    fn without_erased_values(&self, recipient: NodeId, bytes: Bytes) -> Result<Bytes, BundleError> {
+        if self.erasing.is_empty() || self.as_remote().is_some() {
+            return Ok(bytes);
+        }
+        let mut entry = Entry::decode(bytes.clone()).map_err(failed)?;
+        Ok(if self.erasing.remove_values(&mut entry, recipient) { placement::encoded(entry).1 } else { bytes })
     }
 
     fn not_final(&self, dot: Dot) -> String {

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Entry, Kind};
-use lc_db::erasure::{KeyHash, hash_of};
+use lc_db::erasure::{KeyHash, hash_of, indexed_lists};
 use lc_db::{Error, View};
-use lc_policy::erasure_list_key;
+use lc_policy::{DEFAULT_TABLE, erasure_list_key, parent_of};
 
 use crate::Member;
 
-/// The erasures of a table whose keys a feed may still meet.
+/// The erasures whose keys a feed may still meet.
 #[derive(Default)]
 pub(super) struct Erased {
     /// The erasures that the catalogue knows as not purged, each with a vector that covers its keys' old writes.
     pub unpurged: Vec<(u64, VersionVector)>,
-    /// The number of fields in the table's list when it was read.
+    /// The number of fields in the lists when they were read.
     length: u64,
     listed: BTreeSet<u64>,
     erasures: Vec<Erasure>,
@@ -40,25 +40,32 @@ pub(super) struct ErasedKey {
 }
 
 impl Erased {
-    /// Reads the table's list again if it has changed. `passed` are the entries that the feed does not read any more.
+    /// Reads the lists again if they have changed. `passed` are the entries that the feed does not read any more.
+    ///
+    /// The lists of other tables count too, because a key may have belonged to one of them when it was erased.
     pub(super) fn refresh(&mut self, member: &Member, table: &str, passed: &VersionVector) -> Result<(), Error> {
-        let (view, list) = (View::new(&member.records, 0, 0), erasure_list_key(table));
-        let length = view.stored_head(&list)?.map_or(0, |head| head.length(Kind::Hash));
+        let view = View::new(&member.records, 0, 0);
+        let mut names = indexed_lists(&view)?;
+        names.extend([table, DEFAULT_TABLE].into_iter().chain(parent_of(table)).map(str::to_owned));
+        let lists: Vec<Vec<u8>> = names.iter().map(|name| erasure_list_key(name)).collect();
+        let length = lists.iter().map(|list| view.length(list, Kind::Hash)).sum::<Result<u64, Error>>()?;
         if length == self.length {
             return Ok(());
         }
-        let mut found = BTreeMap::<u64, Erasure>::new();
-        view.each_element(&list, Kind::Hash, 0, &mut |_, field, cell| {
-            if let (Some((id, node)), Some(winner)) = (field.split_first_chunk(), cell.winner()) {
-                let erasure = found.entry(u64::from_be_bytes(*id)).or_default();
-                match node.is_empty() {
-                    true => erasure.stored = winner.value.clone(),
-                    false => erasure.marks.push(winner.dot),
+        let mut found = BTreeMap::<(u64, usize), Erasure>::new();
+        for (number, list) in lists.iter().enumerate() {
+            view.each_element(list, Kind::Hash, 0, &mut |_, field, cell| {
+                if let (Some((id, node)), Some(winner)) = (field.split_first_chunk(), cell.winner()) {
+                    let erasure = found.entry((u64::from_be_bytes(*id), number)).or_default();
+                    match node.is_empty() {
+                        true => erasure.stored = winner.value.clone(),
+                        false => erasure.marks.push(winner.dot),
+                    }
                 }
-            }
-            true
-        })?;
-        (self.length, self.listed) = (length, found.keys().copied().collect());
+                true
+            })?;
+        }
+        (self.length, self.listed) = (length, found.keys().map(|(id, _)| *id).collect());
         let is_ahead = |it: &Erasure| it.marks.is_empty() || !it.marks.iter().all(|mark| passed.covers(*mark));
         self.erasures = found.into_values().filter(is_ahead).collect();
         for erasure in &mut self.erasures {
@@ -78,7 +85,7 @@ impl Erased {
         Some(ErasedKey { hash, accepts_writes: later.all(|erasure| !erasure.marks.is_empty()) })
     }
 
-    /// Whether a write may have keys of an erasure that a `FLUSHALL` has removed from the list.
+    /// Whether a write may have keys of an erasure whose list a `FLUSHALL` of release 7458f05 has removed.
     pub(super) fn cannot_filter(&self, dot: Dot) -> bool {
         self.unpurged.iter().any(|(id, old_writes)| !self.listed.contains(id) && old_writes.covers(dot))
     }

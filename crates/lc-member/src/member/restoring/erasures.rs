@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_crdt::{Cell, Kind, RowError, Rows, element_prefix, head_of, head_span};
 use lc_db::View;
-use lc_db::erasure::{ErasedKeys, KeyHashes};
-use lc_policy::{is_mark, is_stranded, stranded_key};
+use lc_db::erasure::{ErasedKeys, KeyHashes, list_names};
+use lc_policy::{has_stranded_writes, is_mark, is_stranded};
 
 use super::Restoring;
 use crate::Error;
@@ -15,9 +15,9 @@ use crate::placement::encoded;
 /// What a restore must do for earlier erasures.
 #[derive(Debug, Default)]
 pub struct Erased {
-    /// The erasures that the restored records have not finished.
+    /// The erasures that the restored records do not list as finished. The restored node adds them to its lists.
     pub unfinished: Vec<ErasedKeys>,
-    /// Their keys, which must be left out.
+    /// The keys that must be left out.
     pub keys: KeyHashes,
     /// The number of records among them.
     pub records: u64,
@@ -29,8 +29,9 @@ impl Restoring {
     /// Applies the erasures in `known` and in the records' own lists. Cleans the ledger and the stranded writes; the
     /// caller leaves the keys out in [`Restoring::finish`], which keeps the ledger if the node `has_all_tables`.
     pub fn apply_erasures(&mut self, known: &[ErasedKeys], has_all_tables: bool) -> Result<Erased, Error> {
-        let declared = self.records.tables.erasure_lists().map(str::to_owned);
-        let tables: BTreeSet<String> = declared.chain(known.iter().map(|keys| keys.table.clone())).collect();
+        let listed = list_names(&View::new(&self.records, 0, 0), &self.records.tables)
+            .map_err(|error| RowError(error.to_string()))?;
+        let tables: BTreeSet<&String> = listed.iter().chain(known.iter().map(|keys| &keys.table)).collect();
         let mut own = Vec::new();
         for table in &tables {
             let (view, mut found, mut next) = (View::new(&self.records, 0, 0), BTreeMap::new(), Some(0));
@@ -40,7 +41,7 @@ impl Restoring {
             }
             own.extend(found.into_values());
         }
-        let unfinished = unfinished(known, &own, self.standing.hlc.ms());
+        let mut unfinished = unfinished(known, &own, self.standing.hlc.ms());
         let all: KeyHashes = known.iter().chain(&own).flat_map(|keys| keys.hashes.iter().copied()).collect();
         if all.is_empty() {
             return Ok(Erased::default());
@@ -50,23 +51,29 @@ impl Restoring {
         let keys: KeyHashes = unfinished.iter().flat_map(|keys| keys.hashes.iter().copied()).collect();
         // Rows that the replayed entries have deleted are still in the store's files.
         let needs_copy = !keys.is_empty() || own.iter().any(|keys| keys.may_be_in(None, self.rows_ms));
+        // The restored cluster's backups must carry every known erasure, also one whose keys these records never had.
+        let finished = own.iter().filter(|keys| keys.deleted_ms.is_some() && listed.contains(&keys.table));
+        let finished: BTreeSet<(u64, &String)> = finished.map(|keys| (keys.id, &keys.table)).collect();
+        let is_known: BTreeSet<(u64, &str)> = known.iter().map(|keys| (keys.id, keys.table.as_str())).collect();
+        unfinished.retain(|keys| !is_known.contains(&(keys.id, keys.table.as_str())));
+        unfinished.extend(known.iter().filter(|keys| !finished.contains(&(keys.id, &keys.table))).cloned());
         let mut erased = Erased { unfinished, keys, records: 0, needs_copy };
         if erased.keys.is_empty() {
             return Ok(erased);
         }
-        let (from, to) = head_span(0);
+        let ((from, to), mut stranded) = (head_span(0), Vec::new());
         self.records.scan(&from, &to, &mut |row, _| {
             erased.records += u64::from(erased.keys.covers(head_of(row)) && !is_mark(head_of(row)));
+            stranded.extend(has_stranded_writes(head_of(row)).then(|| head_of(row).to_vec()));
             true
         })?;
-        tables.iter().try_for_each(|table| self.redact_stranded(table, &erased.keys))?;
+        stranded.iter().try_for_each(|key| self.redact_stranded(key, &erased.keys))?;
         Ok(erased)
     }
 
-    fn redact_stranded(&mut self, table: &str, erased: &KeyHashes) -> Result<(), RowError> {
-        let key = stranded_key(table);
+    fn redact_stranded(&mut self, key: &[u8], erased: &KeyHashes) -> Result<(), RowError> {
         let mut changed = Vec::new();
-        self.records.scan(&element_prefix(&key, Kind::Hash), &element_prefix(&key, Kind::Set), &mut |row, value| {
+        self.records.scan(&element_prefix(key, Kind::Hash), &element_prefix(key, Kind::Set), &mut |row, value| {
             let Ok(mut cell) = Cell::decode(value.clone()) else { return true };
             for sibling in &mut cell.siblings {
                 if let Some(entry) = erased.redact(&sibling.value) {
@@ -85,7 +92,13 @@ impl Restoring {
 
 /// The erasures whose keys may still be in records that have the lists `own`, and no write after `latest_ms`.
 fn unfinished(known: &[ErasedKeys], own: &[ErasedKeys], latest_ms: u64) -> Vec<ErasedKeys> {
-    let by_id: BTreeMap<u64, &ErasedKeys> = own.iter().map(|keys| (keys.id, keys)).collect();
+    let mut by_id = BTreeMap::<u64, Vec<&ErasedKeys>>::new();
+    own.iter().for_each(|keys| by_id.entry(keys.id).or_default().push(keys));
+    // A region that does not store a table knows its erasures only from the global list.
+    let own_item = |keys: &ErasedKeys| {
+        let items = by_id.get(&keys.id)?;
+        items.iter().find(|it| it.table == keys.table).or(items.first()).copied()
+    };
     let mut finished_ms = BTreeMap::new();
     for keys in own.iter().filter(|keys| keys.deleted_ms.is_some()) {
         for hash in &keys.hashes {
@@ -93,11 +106,11 @@ fn unfinished(known: &[ErasedKeys], own: &[ErasedKeys], latest_ms: u64) -> Vec<E
             *at_ms = keys.requested_ms.max(*at_ms);
         }
     }
-    let open = known.iter().chain(own).filter(|keys| keys.may_be_in(by_id.get(&keys.id).copied(), latest_ms));
+    let open = known.iter().chain(own).filter(|keys| keys.may_be_in(own_item(keys), latest_ms));
     // A later erasure of a key also finishes an earlier one that was interrupted.
     let rest = |keys: &ErasedKeys| {
         let mut keys = keys.clone();
-        keys.hashes.retain(|hash| finished_ms.get(hash).is_none_or(|at_ms| *at_ms < keys.requested_ms));
+        keys.hashes.retain(|hash| finished_ms.get(hash).is_none_or(|at_ms| *at_ms <= keys.requested_ms));
         keys
     };
     open.map(rest).filter(|keys| !keys.hashes.is_empty()).collect()

@@ -539,7 +539,9 @@ impl Records {
         let homed = self.tables.iter().filter(|_| has_primaries);
         let keys = homed.flat_map(|table| [table.locks_key(), lc_policy::stranded_key(&table.name)]);
         // The list of erased global copies is one of them, and so is not among the keys in the first place.
-        let keys = keys.chain(self.tables.iter().map(|table| lc_policy::erasure_list_key(&table.name)));
+        let mut lists = lc_db::erasure::indexed_lists(&lc_db::View::new(self, 0, 0)).unwrap_or_default();
+        lists.extend(self.tables.iter().map(|table| table.name.clone()));
+        let keys = keys.chain(lists.iter().map(|table| lc_policy::erasure_list_key(table)));
         keys.filter(|key| self.table.get(&head_row(key)).is_ok_and(|head| life_of(head.as_ref()).0)).count() as u64
     }
 

@@ -30,6 +30,8 @@ pub(crate) struct Retention {
     /// The node's archive has everything before this position; `None` without continuous backup.
     pub(crate) archived: Option<Position>,
     pub(in crate::member) feeds: FeedRetention,
+    /// A purge needs the journal before this position dropped, and does not wait for these nodes.
+    pub(in crate::member) released: (Position, Vec<NodeId>),
 }
 
 /// Why the oldest part of the journal is still there.
@@ -182,6 +184,7 @@ impl Member {
             flushed: self.upkeep.retention.flushed,
             archived: self.upkeep.retention.archived,
             for_feeds,
+            released: (self.upkeep.retention.released.0, &self.upkeep.retention.released.1),
             appended: self.write_path.journal.appended(),
             peers: peers.collect(),
             begun_ms: &self.upkeep.retention.begun_ms,
@@ -273,6 +276,8 @@ struct Facts<'a> {
     archived: Option<Position>,
     /// Recent entries from this position on are kept for change feeds.
     for_feeds: Option<Position>,
+    /// For these nodes, the entries before this position count as beyond the retention limit.
+    released: (Position, &'a [NodeId]),
     appended: Position,
     /// Every other node of the cluster.
     peers: Vec<PeerFacts<'a>>,
@@ -320,7 +325,9 @@ impl Facts<'_> {
         let is_in =
             |have: &&VersionVector| span.upto.iter().all(|(&replica, &needs)| have.get(ReplicaId(replica)) >= needs);
         let refillable = |peer: &PeerFacts<'_>| peer.refill.iter().any(is_in);
-        let counted = self.peers.iter().filter(|peer| !(self.is_past(span, peer.absence_max_ms) && refillable(peer)));
+        let is_released = |peer: &PeerFacts<'_>| span.first < self.released.0 && self.released.1.contains(&peer.node);
+        let is_past = |peer: &PeerFacts<'_>| is_released(peer) || self.is_past(span, peer.absence_max_ms);
+        let counted = self.peers.iter().filter(|peer| !(is_past(peer) && refillable(peer)));
         let lacks = counted.flat_map(|&PeerFacts { node, have, .. }| {
             span.upto.iter().filter_map(move |(&replica, &needs)| {
                 let origin = ReplicaId(replica);
@@ -385,6 +392,7 @@ mod tests {
             flushed: Position(1000),
             archived: None,
             for_feeds: None,
+            released: (Position(0), &[]),
             appended: Position(1050),
             peers: peers
                 .iter()
@@ -437,6 +445,18 @@ mod tests {
         assert_eq!(kept(0, 5000), (Position(700), Some(Kept::ChangeFeeds)));
         assert_eq!(kept(0, 150), (Position(800), Some(Kept::ChangeFeeds)));
         assert_eq!(kept(1000, 5000), (Position(1000), None));
+    }
+
+    #[test]
+    fn a_purge_drops_the_entries_of_an_excused_node_only_if_it_can_get_records_instead() {
+        let (none, all) = (BTreeMap::new(), vector(1000, 1000));
+        let dropped = |excused, refill| {
+            let peers = vec![PeerFacts { node: NodeId(2), have: None, refill, absence_max_ms: 0 }];
+            let (facts, excused) = (facts(&none, &[]), [NodeId(excused)]);
+            let bounds = DiskBounds { journal_retain_bytes: 1 << 30, ..facts.bounds };
+            Facts { peers, bounds, released: (Position(300), &excused), ..facts }.decide(&spans()).0.0
+        };
+        assert_eq!([dropped(2, vec![&all]), dropped(3, vec![&all]), dropped(2, Vec::new())], [300, 0, 0]);
     }
 
     #[test]

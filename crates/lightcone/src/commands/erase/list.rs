@@ -9,10 +9,12 @@ use lc_api::erasures::ErasureList;
 use crate::Error;
 use crate::archive::store::Store;
 use crate::client::endpoint::NodeDoor;
+use crate::client::http::segment;
 
 /// The route that returns a node's list.
 pub const ROUTE: &str = "/v1/erased-keys";
-const FILE: &str = "erasures.json";
+/// The list in a directory of backups.
+pub const FILE: &str = "erasures.json";
 
 /// Reads a list that `erase export` has printed.
 pub fn read_file(path: &Path) -> Result<ErasureList, Error> {
@@ -42,7 +44,22 @@ pub fn read(directory: &Path) -> Result<ErasureList, Error> {
 
 /// Adds a node's list to that of a directory of backups.
 pub async fn update(node: &NodeDoor, directory: &Path) -> Result<(), Error> {
-    let new = node.ask("GET", ROUTE, None, &[]).await?.parse()?;
+    add(node.ask("GET", ROUTE, None, &[]).await?.parse()?, directory)
+}
+
+/// The part of a node's list that the backups of a region need.
+pub async fn for_region(node: &NodeDoor, region: &str) -> Result<ErasureList, Error> {
+    match node.ask("GET", &format!("{ROUTE}?for={}", segment(region)), None, &[]).await {
+        // Release 7458f05 has one list for all regions.
+        Err(error) if error.to_string().contains("unknown parameter") => {
+            node.ask("GET", ROUTE, None, &[]).await?.parse()
+        }
+        answer => answer?.parse(),
+    }
+}
+
+/// Adds to the list of a directory of backups.
+pub fn add(new: ErasureList, directory: &Path) -> Result<(), Error> {
     let failed = || Error::system(format!("write {}", directory.join(FILE).display()));
     // Without the lock, one of two concurrent commands would lose its erasure.
     let lock = File::open(directory).and_then(|file| file.lock().map(|()| file)).map_err(failed())?;
@@ -77,13 +94,13 @@ pub async fn read_archive(store: &Store, cluster_folder: &str) -> Result<Erasure
 }
 
 /// Adds to one node's list in an archive.
-pub async fn update_archive(
-    store: &Store,
-    cluster_folder: &str,
-    node: u16,
-    mut list: ErasureList,
-) -> Result<(), Error> {
+pub async fn update_archive(store: &Store, cluster_folder: &str, node: u16, new: ErasureList) -> Result<(), Error> {
     let key = format!("{cluster_folder}/erasures/{node}");
-    list.merge(read_object(store, &key).await?);
+    let old = read_object(store, &key).await?;
+    let mut list = old.clone();
+    list.merge(new);
+    if list == old {
+        return Ok(());
+    }
     store.put(&key, lc_api::to_json(&list).to_string().into_bytes()).await
 }

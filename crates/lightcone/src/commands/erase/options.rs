@@ -23,10 +23,14 @@ pub struct EraseOptions {
     /// Purge the nodes' files now, and wait for that. Default: within a day, together with other erasures.
     #[arg(long)]
     pub now: bool,
-    /// A directory of backups, or an archive. The output lists its backups that still contain the keys. `erase` and
-    /// `erase export` also store the list of erased keys in a directory of backups. Can be repeated.
+    /// A directory of backups, an archive, or a directory above such places. The output lists the backups that still
+    /// contain the keys. `erase` and `erase export` also store the list of erased keys there. Can be repeated.
     #[arg(long, value_name = "DIR", global = true)]
     pub backups: Vec<String>,
+    /// A TOML file, such as a node's configuration, whose `[archive]` section has the endpoint and the credentials for
+    /// --backups s3://BUCKET/PREFIX.
+    #[arg(long, value_name = "FILE", global = true)]
+    pub config: Option<PathBuf>,
     /// The directory of the backups' keys, which records the retired chains. Default: the folder `keys` of the backups.
     #[arg(long, value_name = "DIR", global = true)]
     pub backup_keys: Option<std::path::PathBuf>,
@@ -49,8 +53,8 @@ pub enum EraseAction {
         /// The erasure's id.
         id: Option<String>,
     },
-    /// Purge the nodes' files now, for every unfinished erasure.
+    /// Purge the nodes' files now, for every unfinished erasure and narrowed placement.
     Purge,
-    /// Store the list of erased keys in each directory of --backups, or else print it for `restore --erasures`.
+    /// Store the list of erased keys in each place of --backups, or else print it for `restore --erasures`.
     Export,
 }

@@ -1,16 +1,18 @@
 //! Finds the backups that still contain erased keys. The nodes do not know where their backups are.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use lc_api::erasures::{Erasure, ErasureList};
 use serde::Serialize;
 
 use super::list;
+use super::places::{Content, Place};
 use crate::Error;
-use crate::archive::listing::{self, MARKER};
+use crate::archive::listing::{self, Timeline};
+use crate::archive::store::Store;
 use crate::commands::backup::chain_keys;
-use crate::commands::backup::manifest::{Backup, names, number};
-use crate::server::config::ArchiveConfig;
+use crate::commands::backup::manifest::Backup;
 
 /// What one directory of backups or one archive has of an erasure.
 #[derive(Serialize)]
@@ -20,67 +22,88 @@ pub struct Remains {
     is_listed: bool,
     /// The backups and timelines that began before the purge ended, and can still be read.
     readable: Vec<String>,
-}
-
-/// Whether a place is an archive, and not a directory of backups.
-pub fn is_archive(place: &str) -> bool {
-    place.contains("://") || Path::new(place).join(MARKER).exists()
+    /// Whether the place has no backups, so that nothing was examined.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_empty: bool,
+    /// Whether all its backups are of regions that have never stored the keys' tables.
+    #[serde(skip)]
+    is_unrelated: bool,
 }
 
 /// Looks at each place.
-pub async fn find(erasure: &Erasure, places: &[String], keys: Option<&Path>) -> Result<Vec<Remains>, Error> {
+pub async fn find(erasure: &Erasure, places: &[Place], keys: Option<&Path>) -> Result<Vec<Remains>, Error> {
     let purged_ms = erasure.ended_ms.filter(|_| erasure.state == "purged").unwrap_or(u64::MAX);
+    let may_have = |region: &str| erasure.never_in.iter().all(|other| other != region);
     let mut found = Vec::new();
     for place in places {
-        let (list, readable) = match is_archive(place) {
-            true => in_archive(place, purged_ms).await?,
-            false => (list::read(Path::new(place))?, in_directory(Path::new(place), keys, purged_ms)?),
+        let (list, readable) = match &place.content {
+            Content::Archive(store, timelines) => {
+                let timelines: Vec<Timeline> = timelines.iter().filter(|it| may_have(&it.region)).cloned().collect();
+                in_archive(store, &timelines, purged_ms).await?
+            }
+            Content::Backups(backups) => {
+                let (directory, backups) = (Path::new(&place.name), backups.iter());
+                let backups = backups.filter(|backup| may_have(&backup.manifest.region));
+                (list::read(directory)?, in_directory(backups, &chain_keys::directory(keys, directory), purged_ms))
+            }
         };
-        let is_listed = list.erased.iter().any(|keys| keys.id == erasure.id);
-        found.push(Remains { place: place.clone(), is_listed, readable });
+        let sources = place.sources();
+        found.push(Remains {
+            place: place.name.clone(),
+            is_listed: list.erased.iter().any(|keys| keys.id == erasure.id),
+            readable,
+            is_empty: sources.is_empty(),
+            is_unrelated: !sources.iter().any(|(_, region)| may_have(region)),
+        });
     }
     Ok(found)
 }
 
 /// An increment is as old as the full backup that it builds on.
-fn in_directory(directory: &Path, keys: Option<&Path>, purged_ms: u64) -> Result<Vec<String>, Error> {
-    let mut names: Vec<String> = names(directory)?.into_iter().filter(|name| number(name).is_some()).collect();
-    names.sort_by_key(|name| number(name));
+fn in_directory<'a>(backups: impl Iterator<Item = &'a Backup>, keys: &Path, purged_ms: u64) -> Vec<String> {
     let mut readable = Vec::new();
-    for name in names {
-        let manifest = Backup::open(&directory.join(&name))?.manifest;
-        if manifest.key.is_some_and(|key| key.is_retired(&chain_keys::directory(keys, directory))) {
-            continue;
-        }
-        if manifest.made_ms <= purged_ms || manifest.parent.is_some_and(|parent| readable.contains(&parent.name)) {
-            readable.push(name);
+    for backup in backups.filter(|backup| !backup.manifest.key.as_ref().is_some_and(|key| key.is_retired(keys))) {
+        let has_older_parent = backup.manifest.parent.as_ref().is_some_and(|parent| readable.contains(&parent.name));
+        if backup.manifest.made_ms <= purged_ms || has_older_parent {
+            readable.push(backup.name());
         }
     }
-    Ok(readable)
+    readable
 }
 
-async fn in_archive(url: &str, purged_ms: u64) -> Result<(ErasureList, Vec<String>), Error> {
-    let (store, timelines) = crate::commands::archive::open(Some(url), &ArchiveConfig::default(), Vec::new()).await?;
+async fn in_archive(
+    store: &Store,
+    timelines: &[Timeline],
+    purged_ms: u64,
+) -> Result<(ErasureList, Vec<String>), Error> {
     let mut list = ErasureList::default();
-    for cluster in timelines.iter().map(|timeline| &timeline.cluster).collect::<std::collections::BTreeSet<_>>() {
-        list.merge(list::read_archive(&store, cluster).await?);
+    for cluster in timelines.iter().map(|timeline| &timeline.cluster).collect::<BTreeSet<_>>() {
+        list.merge(list::read_archive(store, cluster).await?);
     }
-    let older = listing::restorable(&store, &timelines).await?.into_iter().filter(|it| it.start_ms() <= purged_ms);
+    let older = listing::restorable(store, timelines).await?.into_iter().filter(|it| it.start_ms() <= purged_ms);
     Ok((list, older.map(|found| found.timeline.key("")).collect()))
 }
 
-/// One or two lines for each place.
-pub fn text(remains: &[Remains]) -> String {
-    let lines = |Remains { place, is_listed, readable }: &Remains| match (readable.join(", "), is_listed) {
-        (older, _) if older.is_empty() => format!("{place}: no readable backup contains the keys\n"),
-        (older, true) => format!("{place}: pending, still readable: {older}; restores leave the keys out\n"),
-        (older, false) => format!(
-            "{place}: pending, still readable: {older}; a restore would bring the keys back, because the list there \
-             lacks this erasure; run `lightcone erase export --backups DIR`\n"
-        ),
+/// One line for each place. `has_keys` is false for the purge of narrowed placements, which no restore looks at.
+pub fn text(remains: &[Remains], has_keys: bool) -> String {
+    let line = |remains: &Remains| {
+        let (place, older) = (&remains.place, remains.readable.join(", "));
+        match () {
+            () if remains.is_empty => format!("{place}: nothing was examined, because there are no backups\n"),
+            () if remains.is_unrelated => format!("{place}: its regions have never stored these tables\n"),
+            () if older.is_empty() => format!("{place}: no readable backup contains the keys\n"),
+            () if !has_keys => format!("{place}: older than the purge, and still readable: {older}\n"),
+            () if remains.is_listed => {
+                format!("{place}: pending, still readable: {older}; restores leave the keys out\n")
+            }
+            () => format!(
+                "{place}: pending, still readable: {older}; a restore would bring the keys back, because the list there \
+                 lacks this erasure; run `lightcone erase export --backups DIR` in a region that stores the tables\n"
+            ),
+        }
     };
     match remains {
         [] => "backups were not checked; pass --backups DIR\n".to_owned(),
-        _ => remains.iter().map(lines).collect(),
+        _ => remains.iter().map(line).collect(),
     }
 }

@@ -35,7 +35,11 @@ pub enum ReportAction {
         /// The most that one record adds to a sum, so that no outlier stands out. Default: unlimited.
         #[arg(long, value_name = "N", requires = "sum")]
         clamp: Option<u64>,
-        /// Withhold groups that have fewer records in a table or partition. At least 5. Default: 20.
+        /// The field that identifies a record's person, such as the customer of an order. Default: each record is
+        /// another person.
+        #[arg(long, value_name = "FIELD")]
+        person: Option<String>,
+        /// Withhold groups that have fewer people in a table or partition. At least 5. Default: 20.
         #[arg(long, value_name = "N")]
         min_group: Option<u32>,
         /// Round counts to a multiple of this. Default: 10, or --min-group if that is less.

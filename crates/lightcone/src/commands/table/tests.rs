@@ -142,7 +142,10 @@ async fn a_narrower_placement_says_who_removes_copies() {
         "{text}"
     );
     let text = ask(&door, &words).await.expect("changed");
-    assert!(text.ends_with("\n\nthese regions remove their copies: us-east\n"), "{text}");
+    assert!(
+        text.contains("\n\nthese regions remove their copies: us-east\nthe old values stay in their files"),
+        "{text}"
+    );
     let error = ask(&door, &["alter", "carts", "--placement", "everywhere"]).await.expect_err("elsewhere");
     assert!(
         error.ends_with("ask a node of eu-west\nnothing was changed; select a node of that region with --at"),

@@ -30,6 +30,15 @@ pub struct ArchiveTarget {
     pub lag_alarm_ms: u64,
 }
 
+/// Reads only how to reach a bucket from the `[archive]` section of a file.
+pub fn load_archive_access(path: &std::path::Path) -> Result<ArchiveConfig, Error> {
+    let text =
+        lc_env::read_text(path).map_err(|source| Error::Read { file: path.to_owned(), key: String::new(), source })?;
+    let file = super::File::parse(path, &text)?;
+    let access = access(&file.section("archive"))?;
+    Ok(ArchiveConfig { target: None, access })
+}
+
 pub(super) fn archive(archive: &Reading<'_>) -> Result<ArchiveConfig, Error> {
     let access = access(archive)?;
     let Some(url) = archive.text_if_any("url")? else { return Ok(ArchiveConfig { target: None, access }) };

@@ -64,6 +64,11 @@ class Node:
         self.config.write_text(self.config.read_text() + archive_section(**settings))
         return self
 
+    def as_shard(self, number: int, slots: str, seed: "Node | None" = None) -> "Node":
+        seeds = f'seeds = "127.0.0.1:{seed.port + 2}"\n' if seed else ""
+        self.config.write_text(f'{self.config.read_text()}\n[shard]\nnumber = {number}\nslots = "{slots}"\n{seeds}')
+        return self
+
     def restore(self, *arguments: object) -> Any:
         return json.loads(must("restore", "--config", self.config, "--json", *arguments))
 

@@ -258,7 +258,7 @@ def test_writes_that_a_failover_discarded_are_not_restored(nodes: Nodes, archive
     wait_until(lambda: eu.redis.mget("orders:discarded", "orders:later") == [None, "1"], "eu-west has rolled back")
     eu.wait_archived()
     late = nodes.init("eu-west")
-    late.restore("--from", archive)
+    late.restore("--from", archive, "--wait-for", "none")
     assert late.start().redis.mget("orders:discarded", "orders:later") == [None, "1"]
     assert wait_until(lambda: late.redis.incr("orders:n"), "the usual home is the primary") == 1
 

@@ -13,9 +13,11 @@ from restoring import (
     Nodes,
     holds,
     lightcone,
+    moment,
     must,
     restore_cluster,
     running_nodes,
+    utc,
     wait_agreeing,
 )
 
@@ -114,6 +116,100 @@ def test_tables_stop_waiting_for_a_region_that_is_removed(nodes: Nodes, backup: 
     us.start().cli("region", "remove", "eu-west", "--anew-in", "us-east")
     assert wait_until(lambda: us.redis.incr("orders:n"), "us-east is the home") == 8
     assert us.redis.get(SECRET_KEY) is None and us.redis.set("papers:2", "new")
+
+
+PAY = """
+if redis.call('GET', KEYS[1]) ~= '100' then return 'poor' end
+redis.call('SET', KEYS[1], 0) redis.call('SET', KEYS[2], 100) return 'paid'
+"""
+
+
+@pytest.fixture(scope="module")
+def uneven_backups(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Backups of two regions. Ann has paid Bob only in that of eu-west, and `bank` has its home in us-east."""
+    directory = tmp_path_factory.mktemp("uneven")
+    with running_nodes(directory) as nodes:
+        us = nodes.init("us-east").start()
+        eu = nodes.join(us, "eu-west").start()
+        us.cli("table", "create", "bank", "--writers", "home(us-east)")
+        wait_until(lambda: us.redis.set("bank:ann", 100), "the table takes writes")
+        us.cli("backup", "--region", "us-east", "--to", directory / "us-east")
+        assert us.redis.eval(PAY, 2, "bank:ann", "bank:bob") == "paid"
+        wait_agreeing(us, eu)
+        eu.cli("backup", "--region", "eu-west", "--to", directory / "eu-west")
+    return directory
+
+
+def test_a_primary_executes_no_write_before_it_has_a_newer_backup(nodes: Nodes, uneven_backups: Path) -> None:
+    us = nodes.init("us-east")
+    assert us.restore("--from", uneven_backups / "us-east")["awaited_regions"] == ["eu-west"]
+    with pytest.raises(redis.RedisError, match="these regions have joined.*: eu-west"):
+        us.start().redis.eval(PAY, 2, "bank:ann", "bank:kim")
+    eu = nodes.join(us, "eu-west")
+    eu.restore("--from", uneven_backups / "eu-west")
+    eu.spawn()
+    assert wait_until(lambda: us.redis.eval(PAY, 2, "bank:ann", "bank:kim"), "the table opens") == "poor"
+    assert us.redis.mget("bank:ann", "bank:bob", "bank:kim") == ["0", "100", None]
+
+
+@pytest.mark.long
+def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_backups: Path) -> None:
+    us = nodes.init("us-east")
+    assert "regions of the old cluster" in us.refuses_restore("--from", uneven_backups / "us-east", "--wait-for", "mars")
+    us.restore("--from", uneven_backups / "us-east", "--wait-for", "none")
+    assert us.start().redis.eval(PAY, 2, "bank:ann", "bank:kim") == "paid"
+    eu = nodes.join(us, "eu-west")
+    eu.restore("--from", uneven_backups / "eu-west")
+    eu.spawn()
+    wait_until(lambda: "--wait-for eu-west" in eu.get("/status")["trouble"], "the catalogue rejects the backup")
+    assert [peer["have"] for peer in us.get("/status")["peers"]] == [{}], "us-east never learns of the newer writes"
+    assert us.redis.mget("bank:bob", "bank:kim") == [None, "100"]
+
+
+@pytest.mark.long
+def test_a_table_opens_without_a_region_that_is_never_restored(nodes: Nodes, uneven_backups: Path) -> None:
+    us = nodes.init("us-east")
+    us.restore("--from", uneven_backups / "us-east")
+    us.start()
+    assert "eu-west" in wait_until(lambda: us.alarms().get("no-writes:restore"), "the alarm", timeout_s=120)["text"]
+    us.cli("region", "remove", "eu-west")
+    assert us.redis.eval(PAY, 2, "bank:ann", "bank:kim") == "paid"
+
+
+@pytest.mark.long
+def test_the_first_node_is_restored_in_place_and_never_sells_an_old_share(nodes: Nodes, tmp_path: Path) -> None:
+    node = nodes.init("us-east").start()
+    node.redis.execute_command("QUOTA.CREATE", "seats", 10)
+    # The second incarnation writes nothing, so only the backup's provenance shows that it existed.
+    for incarnation in (1, 2):
+        node.cli("backup", "--region", "us-east", "--to", tmp_path / "backup")
+        node.stop()
+        shutil.rmtree(node.data)
+        assert node.restore("--from", tmp_path / "backup")["incarnation"] == incarnation
+        node.start()
+    with pytest.raises(redis.RedisError, match="NOSHARE"):
+        node.redis.execute_command("QUOTA.RESERVE", "seats", 1)
+    node.cli("table", "create", "later")
+
+
+@pytest.mark.long
+def test_a_dev_cluster_is_restored_to_a_time(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    cluster = start_cluster(regions=["us-east", "eu-west"], options=("--archive", str(tmp_path / "archive")))
+
+    def wait_archived(ms: int) -> None:
+        def regions() -> set[str]:
+            listed = lightcone("restore-points", "--from", tmp_path / "archive", "--json").stdout or '{"timelines": []}'
+            return {it["region"] for it in json.loads(listed)["timelines"] if (it["complete_ms"] or 0) >= ms}
+
+        wait_until(lambda: len(regions()) == 2, "both regions have archived")
+
+    wait_archived(1)
+    cluster.redis("us-east").set("key", "kept")
+    before = moment()
+    cluster.redis("us-east").flushall()
+    wait_archived(moment())
+    restore_cluster(cluster, "--to-time", utc(before))
+    assert cluster.redis("eu-west").get("key") == "kept"
 
 
 def test_a_consumer_group_gets_an_entry_that_arrived_late(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Backups and archives bring back the users, the roles and the audit log's settings."""
+"""Backups and archives bring back the users and the audit log's settings. Users and restrictions stay the latest."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -7,7 +7,7 @@ import pytest
 import redis
 from encryption import KeyFile
 from harness import wait_until
-from restoring import Node, Nodes, moment, running_nodes, utc
+from restoring import Node, Nodes, holds, lightcone, moment, running_nodes, utc
 
 
 @pytest.fixture
@@ -78,6 +78,60 @@ def test_no_restore_undoes_a_revocation(nodes: Nodes, tmp_path: Path) -> None:
     second.restore("--from", archive, "--to-time", utc(before), "--source-region", "us-east")
     assert names(second.start()) == names(first) == {"default", "ann"}
     assert signed_in(second, "ann").get("a") == "1"
+
+
+@pytest.mark.parametrize("kind", ["archive", "backups"])
+def test_no_restore_lifts_a_restriction_unless_it_is_asked_to(nodes: Nodes, tmp_path: Path, kind: str) -> None:
+    archive, backups, secret = tmp_path / "archive", tmp_path / "backups", "papers:zq7-only-in-the-eu"
+    archive.mkdir()
+    us = nodes.init("us-east").archive_to(url=archive, location="us-east").start()
+    eu = nodes.join(us, "eu-west", "--jurisdictions", "eu").start()
+    us.cli("table", "create", "papers")
+    us.cli("user", "set", "bob", "on >bob +@all ~*")
+    us.wait_archived()
+    us.redis.set(secret, "signed")
+    us.cli("backup", "--region", "us-east", "--to", backups)
+    us.wait_archived(before := moment())
+    us.cli("table", "alter", "papers", "--within", "eu", "--placement", "eu-west")
+    us.cli("user", "delete", "bob")
+    wait_until(lambda: lightcone("backup", "--region", "us-east", "--to", backups, "--at", us.url).returncode == 0, "a backup")
+    us.wait_archived()
+    us.stop()
+    eu.stop()
+    source = ("--from", archive, "--to-time", utc(before)) if kind == "archive" else ("--from", backups / "0001")
+
+    new_us = nodes.init("us-east")
+    assert new_us.restore(*source)["restrictions_kept"] == ["papers"]
+    assert new_us.start().get("/v1/tables/papers")["policy"]["within"] == "eu"
+    assert names(new_us) == {"default"} and not holds(new_us.directory, secret)
+    new_eu = nodes.join(new_us, "eu-west", "--jurisdictions", "eu")
+    new_eu.restore(*source, *(["--source-region", "us-east"] if kind == "archive" else []))
+    assert new_eu.start().redis.get(secret) == "signed"
+
+    earlier = nodes.init("us-east")
+    assert earlier.restore(*source, "--roll-back", "restrictions,users")["restrictions_kept"] == []
+    assert names(earlier.start()) == {"default", "bob"} and earlier.redis.get(secret) == "signed"
+
+
+def test_a_revocation_in_a_restored_cluster_applies_to_its_predecessor(nodes: Nodes, tmp_path: Path) -> None:
+    archive = tmp_path / "archive"
+    archive.mkdir()
+    first = nodes.init("us-east").archive_to(url=archive, location="us-east").start()
+    first.cli("user", "set", "bob", "on >bob +@all ~*")
+    first.wait_archived(1)
+    first.wait_archived(before := moment())
+    first.stop()
+    second = nodes.init("us-east").archive_to(url=archive, location="us-east")
+    second.restore()
+    second.start().cli("user", "delete", "bob")
+    second.wait_archived()
+    second.stop()
+    unrelated = nodes.init("us-east").archive_to(url=archive, location="us-east").start()
+    unrelated.cli("user", "set", "eva", "on >eva +@all ~*")
+    unrelated.wait_archived()
+    third = nodes.init("us-east")
+    third.restore("--from", archive, "--to-time", utc(before))
+    assert names(third.start()) == {"default"}
 
 
 def test_two_jurisdictions_are_restored_from_one_archive_with_their_own_keys(nodes: Nodes, tmp_path: Path) -> None:

@@ -1,36 +1,145 @@
-"""Continuous backup across a split."""
+"""Backups of shards: one archive across a split, and the restore of all shards or of one."""
 
+import json
+import shutil
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
+import pytest
+import redis
 from harness import wait_until
-from redis.crc import key_slot
-from restoring import lightcone, moment, running_nodes, utc
+from restoring import Node, Nodes, lightcone, moment, running_nodes, utc
+
+LOWER, UPPER = "0-8191", "8192-16383"
 
 
-def test_each_half_is_restored_from_its_archive(tmp_path: Path) -> None:
-    archives = [tmp_path / "archive-0", tmp_path / "archive-1"]
-    for archive in archives:
-        archive.mkdir()
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[Nodes]:
     with running_nodes(tmp_path) as nodes:
-        first = nodes.init("us-east").archive_to(url=archives[0], location="us-east").start()
-        second = nodes.join(first, "us-east").archive_to(url=archives[1], location="us-east").start()
-        keys = [f"key:{number}" for number in range(600)]
-        first.redis.mset(dict.fromkeys(keys[:500], "old"))
-        second.wait_archived(1)
-        wait_until(lambda: second.redis.dbsize() == 500, "the keys are replicated")
-        before = moment()
-        for node in (first, second):
-            node.wait_archived(before)
-        for step in ("enable", "split"):
-            wait_until(lambda step=step: lightcone("shard", step, "--at", first.url).returncode == 0, step)
-        for key in keys[500:]:
-            first.redis.set(key, "new")
-        for is_upper, node in enumerate((first, second)):
-            node.wait_archived()
-            restored = nodes.init("us-east")
-            restored.restore("--from", archives[is_upper])
-            expected = [key for key in keys if (key_slot(key.encode()) >= 8192) == is_upper]
-            assert sorted(restored.start().redis.keys()) == sorted(expected)
-        whole = nodes.init("us-east")
-        whole.restore("--from", archives[1], "--to-time", utc(before))
-        assert whole.start().redis.dbsize() == 500
+        yield nodes
+
+
+@pytest.fixture
+def archive(tmp_path: Path) -> Path:
+    (tmp_path / "archive").mkdir()
+    return tmp_path / "archive"
+
+
+def eventually(node: Node, *arguments: object) -> None:
+    wait_until(lambda: lightcone(*arguments, "--at", node.url).returncode == 0, " ".join(map(str, arguments)))
+
+
+def split(node: Node) -> None:
+    for step in ("enable", "split"):
+        eventually(node, "shard", step)
+
+
+def listing(archive: Path) -> Any:
+    return json.loads(lightcone("restore-points", "--from", archive, "--json").stdout or '{"timelines": [], "periods": []}')
+
+
+def wait_covered(archive: Path) -> int:
+    """Returns a time after all writes so far, at which the archive has every slot."""
+    now = moment()
+    periods = wait_until(lambda: [it for it in listing(archive)["periods"] if it["end_ms"] >= now], "all slots are archived")
+    return max(now, periods[0]["start_ms"])
+
+
+@pytest.mark.short
+def test_both_halves_are_restored_from_one_archive(nodes: Nodes, archive: Path) -> None:
+    first = nodes.init("us-east").archive_to(url=archive, location="us-east").start()
+    second = nodes.join(first, "us-east").archive_to(url=archive, location="us-east").start()
+    keys = [f"key:{number}" for number in range(600)]
+    first.redis.mset(dict.fromkeys(keys[:500], "old"))
+    wait_until(lambda: second.redis.dbsize() == 500, "the keys are replicated")
+    before = wait_covered(archive)
+    split(first)
+    for key in keys[500:]:
+        first.redis.set(key, "new")
+    after = wait_covered(archive)
+    first.stop()
+    second.stop()
+
+    whole = nodes.init("us-east")
+    for time in ([], ["--to-time", utc(after)]):
+        assert f'number = 1, slots = "{UPPER}"' in whole.refuses_restore("--from", archive, *time)
+    assert whole.restore("--from", archive, "--to-time", utc(before))["keys"] == 500
+
+    lower = nodes.init("us-east").as_shard(0, LOWER)
+    upper = nodes.init("us-east", "--shard-of", str(lower.directory)).as_shard(1, UPPER, lower)
+    assert "all slots" in lower.refuses_restore("--from", archive, "--to-time", utc(before))
+    for node in (lower, upper):
+        node.restore("--from", archive, "--to-time", utc(after))
+    with pytest.raises(redis.RedisError, match="newest tables and users"):
+        lower.start().redis.get("bar")
+    upper.start()
+    assert sorted(wait_until(lambda: lower.redis.keys(), "every slot has an owner")) == sorted(keys)
+
+
+def test_nodes_with_one_id_in_two_shards_prune_only_their_own_timelines(nodes: Nodes, archive: Path) -> None:
+    settings = {"url": archive, "location": "us-east", "snapshot_interval_s": 1, "retain_s": 2}
+    first = nodes.init("us-east").archive_to(**settings).start()
+    second = nodes.join(first, "us-east")
+    shutil.copy(first.directory / "authority.key", second.directory)
+    second.config.write_text(second.config.read_text().replace("[link]\n", '[link]\nauthority_key_file = "authority.key"\n'))
+    second.start()
+    first.wait_archived(1)
+    split(first)
+    lower, upper = (nodes.join(inviter, "us-east").archive_to(**settings).start() for inviter in (first, second))
+
+    def starts(node: int) -> dict[int | None, int]:
+        return {it["shard"]: it["from_ms"] for it in listing(archive)["timelines"] if it["node"] == node}
+
+    wait_until(lambda: starts(3).keys() == {0, 1}, "both nodes 3 have a timeline")
+    upper.stop()
+    stopped = moment()
+    wait_until(lambda: starts(3).get(0, 0) > stopped, "the other node 3 has pruned everything from before the stop")
+    assert 1 in starts(3)
+    wait_until(lambda: starts(1).keys() == {0}, "node 1 has pruned its timeline from before the split")
+    assert lower.get("/status")["archive"]["error"] is None
+
+
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_a_new_shard_0_adopts_the_definitions_of_the_others(nodes: Nodes, tmp_path: Path, has_backup: bool) -> None:
+    us = nodes.init("us-east").start()
+    eu, us_upper, eu_upper = (nodes.join(us, region).start() for region in ("eu-west", "us-east", "eu-west"))
+    us.cli("table", "create", "patients")
+    us.cli("user", "set", "bob", "on >bob +@all ~*")
+    split(us)
+    eventually(us, "backup", "--region", "us-east", "--to", tmp_path / "backup")
+    us.cli("user", "set", "bob", "off")
+    eventually(us, "table", "alter", "patients", "--placement", "eu-west")
+    eventually(us, "table", "create", "newer")
+    wait_until(lambda: eu_upper.redis.set("patients:{foo}", "private"), "shard 1 takes writes")
+    us.stop(is_crash=True)
+    eu.stop(is_crash=True)
+
+    new = nodes.init("us-east", "--shard-of", str(us.directory)).as_shard(0, LOWER, us_upper)
+    if has_backup:
+        new.restore("--from", tmp_path / "backup" / "shard-0")
+    new.start()
+    if has_backup:
+        with pytest.raises(redis.RedisError, match="newest tables and users"):
+            new.redis.set("patients:{bar}", "must not be stored in us-east")
+    nodes.join(new, "eu-west").start()
+    wait_until(lambda: new.get("/v1/tables/patients")["policy"]["placement"] == ["eu-west"], "shard 0 adopts")
+    eventually(new, "user", "set", "ann", "on >ann +@all ~*")
+    for node in (new, us_upper):
+        assert node.get("/v1/tables/newer") and node.get("/v1/tables/patients")["policy"]["placement"] == ["eu-west"]
+        assert redis.Redis(port=node.port, username="ann", password="ann").ping()
+        with pytest.raises(redis.AuthenticationError):
+            redis.Redis(port=node.port, username="bob", password="bob", retry=None).ping()
+    assert eu_upper.redis.get("patients:{foo}") == "private"
+
+
+def test_a_restored_cluster_can_be_split(nodes: Nodes, tmp_path: Path) -> None:
+    old = nodes.init("us-east").start()
+    old.redis.mset({"foo": 1, "bar": 2})
+    old.cli("backup", "--region", "us-east", "--to", tmp_path / "backup")
+    first = nodes.init("us-east")
+    first.restore("--from", tmp_path / "backup")
+    second = nodes.join(first.start(), "us-east").start()
+    split(first)
+    eventually(first, "table", "create", "later")
+    assert second.get("/v1/tables/later") and second.redis.mget("foo", "bar") == ["1", "2"]

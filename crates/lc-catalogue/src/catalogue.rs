@@ -266,7 +266,7 @@ impl Catalogue {
             witnesses: self.witnesses(),
             temporary: self.temporary(&homes),
             declared: self.primaries.declared.clone(),
-            waiting: self.waiting_tables(),
+            waiting: self.waits(),
             ..homes
         };
         tables

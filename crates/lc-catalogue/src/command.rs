@@ -292,6 +292,7 @@ impl Change {
             _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
         };
         match self {
+            Change::Restore(restore) if restore.origin.is_some() || restore.merged.is_some() => Level::LIFECYCLE,
             _ if self.concerns_residency() => Level::CONSENSUS,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.rehome.window().is_some()

@@ -11,6 +11,13 @@ use crate::hex;
 #[serde(transparent)]
 pub struct ClusterId(#[serde(with = "hex")] pub [u8; 16]);
 
+impl ClusterId {
+    /// The first 8 hexadecimal digits, which name the cluster's folder in an archive.
+    pub fn short(&self) -> String {
+        hex::text(&self.0[..4])
+    }
+}
+
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&hex::text(&self.0))

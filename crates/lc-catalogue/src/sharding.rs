@@ -42,12 +42,13 @@ pub struct ShardNode {
     pub address: String,
 }
 
-/// The last complete copy of shard 0's definitions.
+/// The latest copy of shard 0's definitions. In shard 0 it marks that the other shards' copies have been adopted.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Copied {
-    /// When shard 0 was founded, Unix ms. A restore founds it again, and its versions begin again.
-    pub founded_ms: u64,
+    /// See [`Edition::generation`](crate::Edition::generation).
+    #[serde(rename = "founded_ms")]
+    pub generation: u64,
     /// The version of shard 0's catalogue.
     pub version: u64,
     /// A checksum of each table's home in shard 0. A home is copied only when it changes there, so that the copy does
@@ -63,7 +64,7 @@ pub enum ShardChange {
     Enable(Shard),
     /// Stores the hint about another shard.
     Learn(u16, OtherShard),
-    /// Records a complete copy of shard 0's definitions.
+    /// Records a copy of shard 0's definitions.
     Copied(Copied),
     /// Replaces the users, the roles and the audit log's settings with those of shard 0.
     Access(crate::Access),

@@ -364,17 +364,16 @@ fn by(primary: &Primary<'_>) -> String {
     }
 }
 
-pub(crate) fn awaits_regions(table: &str) -> Error {
+pub(crate) fn awaits_regions(table: &str, awaited: &str) -> Error {
     Error::Unavailable(format!(
-        "table {table} was restored from a backup, and has no primary until the regions that its dials need have \
-         joined; the command was not executed"
+        "table {table} was restored from a backup, and has no primary until {awaited}; the command was not executed"
     ))
 }
 
 fn no_home(key: &[u8], why: &NoHome) -> Error {
-    let NoHome { table, named, right } = why;
-    if right.is_empty() {
-        return awaits_regions(table);
+    let NoHome { table, named, right, awaited } = why;
+    if let Some(awaited) = awaited {
+        return awaits_regions(table, awaited);
     }
     let right = right.join(", ");
     Error::caller(match named {

@@ -81,6 +81,7 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
 
 /// Changes a definition in shard 0, and waits until the other shards have copied it.
 async fn change_definition(route: &'static Route, asked: &mut Asked, node: &Arc<Node>) -> Result<Response, Problem> {
+    node.check_can_publish()?;
     let mut homes = Vec::new();
     if route.path.starts_with("/v1/tables") && route.verb != Verb::Delete {
         let request = request_of(route, asked).await?;

@@ -28,7 +28,7 @@ pub mod wire;
 
 pub use error::Error;
 pub use identity::Identity;
-pub use member::archiving::{entry_for_archive, is_row_for_archive};
+pub use member::archiving::{entry_for_archive, is_row_for_archive, slot_of_row};
 pub use member::blocking::waiters::WaitKeys;
 pub use member::bundles;
 pub use member::changes;

@@ -371,8 +371,7 @@ pub fn encode_lease(pulse: &LeaseHeartbeat) -> Bytes {
 
 /// The lease heartbeat in a frame; `None` for any other frame, which is recognized by its first bytes.
 pub(crate) fn decode_lease(frame: &Bytes) -> Option<LeaseHeartbeat> {
-    // The protobuf key of `Control::lease`: field 6, length-delimited.
-    match frame.starts_with(&[CONTROL, 6 << 3 | 2]).then(|| decode(frame.clone()))? {
+    match frame.starts_with(LEASE_START).then(|| decode(frame.clone()))? {
         Ok(Frame::Lease(pulse)) => Some(pulse),
         _ => None,
     }
@@ -433,6 +432,14 @@ pub fn is_bulk(frame: &[u8]) -> bool {
 }
 
 const BULK_ENTRIES_MIN: u8 = 4;
+
+/// Whether a frame is one of a member's, other than a lease heartbeat. These frames carry or announce records.
+pub fn concerns_records(frame: &[u8]) -> bool {
+    matches!(frame.first(), Some(&(CONTROL | ENTRIES | URGENT_ENTRIES | RANGES))) && !frame.starts_with(LEASE_START)
+}
+
+/// The tag, and the protobuf key of `Control::lease`: field 6, length-delimited.
+const LEASE_START: &[u8] = &[CONTROL, 6 << 3 | 2];
 
 /// Reads what [`encode`] wrote; every bound is checked.
 pub fn decode(frame: Bytes) -> Result<Frame, FrameError> {

@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::{NodeId, Numbering, ReplicaId, VersionVector};
+pub use lc_catalogue::{Edition, Provenance};
+use lc_core::{Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_journal::{Position, ReadJob};
 use lc_member::backup::{Item, items, put_entry, put_row};
+pub use lc_member::slot_of_row;
 use lc_member::{BackupMoment, Member, entry_for_archive, frozen_rows, is_row_for_archive};
-use lc_policy::{DiscardedRange, Homes, Tables};
+use lc_policy::{DiscardedRange, Homes, Shard, Tables};
 use lc_store::Frozen;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -43,6 +45,9 @@ pub struct Continuity {
     /// The catalogue version of the last split, which removes rows without an entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<u64>,
+    /// The node's shard, if the cluster has several and has reached level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<Shard>,
     /// The region in which the archive is stored.
     pub location: String,
     /// The tables that the archive lacks, because of their placements.
@@ -77,12 +82,27 @@ pub struct Definitions {
     /// Whether the cluster's replica ids have the [legacy numbering](Numbering::Legacy).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_numbering: bool,
+    /// The cluster; absent below level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provenance: Option<Provenance>,
+}
+
+impl Definitions {
+    /// Whether these differ from `other` at most in their version, which every change of the catalogue raises.
+    pub fn is_equivalent(&self, other: &Definitions) -> bool {
+        let without_version = |definitions: &Definitions| {
+            let mut definitions = definitions.clone();
+            definitions.provenance.iter_mut().for_each(|provenance| provenance.edition.version = 0);
+            definitions
+        };
+        without_version(self) == without_version(other)
+    }
 }
 
 /// A node at one moment, as its archive sees it.
 #[derive(Clone)]
 pub struct State {
-    /// The cluster's id, hexadecimal.
+    /// The cluster's short id.
     pub cluster_id: String,
     /// The moment, Unix ms.
     pub at_ms: u64,
@@ -189,7 +209,10 @@ impl Node {
     fn state_of(&self, member: &Member, location: &str, level: u32) -> Result<State, Refusal> {
         let (tables, catalogue, region) = (self.tables(), self.control_plane.catalogue(), &self.config.region);
         let has_joined = self.control_plane.has_place(&catalogue) && !self.control_plane.restored.is_pending();
-        let cluster = catalogue.cluster().filter(|_| has_joined && tables.version > 0);
+        // Until the catalogue names a new shard, its records would pass for those of a whole cluster.
+        let is_shard = self.config.shard.founds.is_some() || catalogue.awaits_definitions();
+        let knows_slots = !is_shard || tables.shard().is_some();
+        let cluster = catalogue.cluster().filter(|_| has_joined && knows_slots && tables.version > 0);
         let cluster = cluster.ok_or_else(|| Refusal::unavailable("this node has not joined its cluster yet"))?;
         let left_out = tables.restricted().iter().filter(|it| !it.is_held_in(region) || !it.is_held_in(location));
         let names = |keep: &dyn Fn(&lc_policy::Table) -> bool| -> Vec<String> {
@@ -199,6 +222,7 @@ impl Node {
             instance: self.control_plane.instance(),
             transfers: member.transfers_begun().map_err(unavailable)?,
             split: Some(tables.splits().last_version).filter(|version| *version > 0),
+            shard: tables.shard().filter(|shard| *shard != Shard::WHOLE && tables.level() >= Level::LIFECYCLE),
             location: location.to_owned(),
             left_out: names(&|_| true),
             tagged: names(&|table| table.policy.hash_tags),
@@ -212,7 +236,7 @@ impl Node {
         let staleness = ages.try_fold(Duration::ZERO, |worst, age| Some(worst.max(age?)));
         let staleness_ms = staleness.map(|staleness| staleness.as_millis() as u64 + CLOCK_MARGIN_MS);
         Ok(State {
-            cluster_id: cluster.id.0.iter().map(|byte| format!("{byte:02x}")).collect(),
+            cluster_id: cluster.id.short(),
             at_ms,
             complete_ms: staleness_ms.map(|staleness_ms| at_ms.saturating_sub(staleness_ms)),
             checkpoint: Checkpoint::of(&moment, has_digest),
@@ -241,7 +265,8 @@ impl State {
         let access = crate::restored::access_to_json(self.catalogue.access());
         let tables = crate::restored::tables::to_json(&self.tables);
         let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
-        Definitions { tables, discards, level: self.level, access, legacy_numbering }
+        let provenance = self.catalogue.provenance().filter(|_| self.tables.level() >= Level::LIFECYCLE);
+        Definitions { tables, discards, level: self.level, access, legacy_numbering, provenance }
     }
 
     /// Whether a node in `region` has rows that the archive must not have.

@@ -343,7 +343,7 @@ pub(crate) fn why_wait_of(node: &Node, member: &Member) -> Option<String> {
     }
     let known = control_plane.catalogue().node(NodeId(node.config.node_id)).and_then(|node| node.instance);
     match known {
-        _ if control_plane.restored.is_pending() => Some(restored_tables::DECLARING.to_owned()),
+        _ if control_plane.restored.is_pending() => Some(control_plane.restored.why_pending()),
         Some(known) if known == control_plane.instance() => None,
         Some(_) if node.config.remote.is_some() => Some(format!("{COPIED}; {}", remote::COPY_REMEDY)),
         Some(_) => Some(format!("{COPIED}; {AMENDS}")),
@@ -370,6 +370,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     tokio::spawn(bootstrap::take_part(node.clone()));
     tokio::spawn(arrivals::tell(node.clone()));
     tokio::spawn(readiness::tell(node.clone()));
+    tokio::spawn(restored_tables::report_merges(node.clone()));
     tokio::spawn(split::follow(node.clone()));
     tokio::spawn(failover::follow(node.clone()));
     tokio::spawn(handovers::follow(node.clone()));

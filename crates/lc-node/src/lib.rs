@@ -83,6 +83,7 @@ pub use memory::MemoryStatus;
 pub use metrics::{Alert, Metric, Sample, SampleKind, Section, Severity, all as metrics};
 pub use node::{Node, check_data_owner};
 pub use peer_queries::{Monitor, PeerResponse};
+pub use restored::tables::keep_restrictions;
 pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lacking, placed_elsewhere};
 pub use routing::Locator;
 pub use shards::{AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange};

@@ -23,7 +23,10 @@ impl Node {
     /// Sends one frame. Returns false if the placement check refused it, its link is down, or the link's queue is full.
     pub(crate) fn send_frame(&self, outgoing: Outgoing) -> bool {
         let Some(wired) = self.links.get() else { return false };
-        if !self.passes_placement_check(&outgoing) {
+        // The catalogue may refuse a restored node's records, or restrict them.
+        let is_withheld =
+            self.control_plane.restored.is_pending() && lc_member::wire::concerns_records(&outgoing.frame);
+        if is_withheld || !self.passes_placement_check(&outgoing) {
             return false;
         }
         #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]

@@ -2,7 +2,7 @@
 
 pub(crate) mod tables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
-use lc_catalogue::{Access, Restore, RestoredTable};
+use lc_catalogue::{Access, Origin, Provenance, Restore, RestoredWrites};
 use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
 use lc_member::{BackupMoment, Restoring};
-use lc_policy::{Table, Tables};
+use lc_policy::{Table, Tables, Writers};
 use lc_store::Store;
 use serde::Deserialize;
 use serde_json::Value;
@@ -35,7 +35,6 @@ pub struct Draft {
     store: Arc<dyn Store>,
     restoring: Restoring,
     tables: Arc<Tables>,
-    declarations: Vec<RestoredTable>,
     keys: Option<Arc<dyn Keys>>,
 }
 
@@ -69,8 +68,24 @@ pub struct Target<'a> {
     pub only: &'a [String],
     /// The erasures that are known beside the backup.
     pub erasures: &'a ErasureList,
-    /// The backup's users and audit settings; null if it has none.
+    /// The tables to declare: those of the backup, or the result of [`keep_restrictions`](tables::keep_restrictions).
+    pub tables: &'a Value,
+    /// The users and audit settings to declare; null if there are none.
     pub access: &'a Value,
+    /// The old cluster, as far as the backup records it.
+    pub provenance: &'a Provenance,
+    /// The regions whose backups the tables with a home wait for.
+    pub awaited: &'a BTreeSet<String>,
+    /// Whether the node has only some of the slots.
+    pub is_shard: bool,
+    /// Whether the node begins the new cluster, although its configuration is that of a member.
+    pub begins_cluster: bool,
+}
+
+impl Target<'_> {
+    fn wants(&self, table: &Table) -> bool {
+        self.only.is_empty() || self.only.contains(&table.name)
+    }
 }
 
 /// The result of a restore.
@@ -92,6 +107,8 @@ pub struct Restored {
     pub has_ledger: bool,
     /// The number of records that were left out because they have been erased.
     pub erased: u64,
+    /// The regions for which some table with a home waits.
+    pub awaited: Vec<String>,
 }
 
 /// A table that the node would begin without, although its region is to have the records or the backup has them.
@@ -107,14 +124,18 @@ pub struct Lacking {
 
 /// The tables that the target would lack after restoring a backup with these tables.
 pub fn lacking(tables: &Value, source: &Source, target: &Target<'_>) -> Result<Vec<Lacking>, Error> {
-    let tables = tables_of(tables)?;
-    let expected = tables.iter().filter(|table| target.only.is_empty() || target.only.contains(&table.name));
-    // A table that neither region may have is not missed.
-    let lacking = expected.filter(|table| source.has(table) != table.is_held_in(target.in_place_of));
-    let lacking = lacking.map(|table| Lacking {
-        table: table.name.clone(),
-        placement: table.policy.placement.to_string(),
-        is_in_backup: source.has(table),
+    let (old, declared) = (tables_of(tables)?, tables_of(target.tables)?);
+    let lacking = declared.iter().filter_map(|table| {
+        let before = old.named_or_enclosing(&table.name);
+        let is_in_backup = source.has(before);
+        // A table that neither region may have is not missed, nor is one that was taken from this region since.
+        let is_missed = match table.is_held_in(target.in_place_of) {
+            true => !is_in_backup,
+            false => is_in_backup && !before.is_held_in(target.in_place_of),
+        };
+        let placement = if is_in_backup { &table.policy.placement } else { &before.policy.placement };
+        let lacking = Lacking { table: table.name.clone(), placement: placement.to_string(), is_in_backup };
+        (is_missed && target.wants(before)).then_some(lacking)
     });
     Ok(lacking.collect())
 }
@@ -132,12 +153,12 @@ impl Draft {
     pub fn begin(place: &Path, source: Source, tables: &Value, keys: Option<Arc<dyn Keys>>) -> Result<Draft, Error> {
         refuse_taken(place)?;
         let draft = draft_of(place)?;
-        let (declarations, tables) = (declarations_of(tables)?, Arc::new(tables_of(tables)?));
+        let tables = Arc::new(tables_of(tables)?);
         clear(&draft)?;
         fs::create_dir_all(&draft).and_then(|()| fs::write(draft.join(MARK), MARK_TEXT)).map_err(on(&draft))?;
         let store = create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?;
         let restoring = Restoring::new(store.clone(), &source.region, tables.clone())?;
-        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, declarations, keys })
+        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, keys })
     }
 
     /// The directory that will become the data directory.
@@ -206,25 +227,29 @@ impl Draft {
                 "the backup has records of format level {level}; this release reads up to {newest}"
             )));
         }
-        // Earlier releases would ignore the file with the restored tables.
-        self.restoring.needs(level.max(Level::CONSENSUS));
+        // Earlier releases cannot read the file with the restored tables.
+        self.restoring.needs(level.max(Level::LIFECYCLE));
         Ok(())
     }
 
-    /// Moves the directory to its place. Leaves out the tables that the target must not have by the backup's
+    /// Moves the directory to its place. Leaves out the tables that the target must not have by the declared
     /// placements, and those that it does not want.
     pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
-        let Draft { place, source, draft, store, mut restoring, tables, declarations, keys } = self;
-        let Target { cluster, node_id, in_place_of, only, .. } = *target;
-        let is_here = |table: &Table| {
-            source.has(table) && table.is_held_in(in_place_of) && (only.is_empty() || only.contains(&table.name))
+        let Draft { place, source, draft, store, mut restoring, tables, keys } = self;
+        let (Target { cluster, node_id, in_place_of, .. }, declared) = (*target, tables_of(target.tables)?);
+        // Records are in the backup by their table of that time, and may be here by their table in the new cluster.
+        let is_here = |then: &Table, now: &Table| source.has(then) && target.wants(then) && now.is_held_in(in_place_of);
+        // Tables that were never in the backup need not be removed, unless they have claimed tagged keys since.
+        let is_absent = |then: &Table, now: &Table| {
+            let is_elsewhere = !then.receives(&source.region) || !then.receives(&source.location);
+            is_elsewhere && then.policy.hash_tags == now.policy.hash_tags
         };
-        // Tables that were never in the backup need not be removed.
-        let is_absent = |table: &Table| !table.receives(&source.region) || !table.receives(&source.location);
-        let has_all = tables.iter().all(|table| is_here(table) || is_absent(table));
-        let left_out = tables.iter().filter(|table| !is_here(table)).map(|table| table.name.clone()).collect();
+        let pairs = || declared.iter().map(|now| (tables.named_or_enclosing(&now.name), now));
+        let has_all = pairs().all(|(then, now)| is_here(then, now) || is_absent(then, now));
+        let left_out = pairs().filter(|&(then, now)| !is_here(then, now)).map(|(_, now)| now.name.clone()).collect();
+        restoring.follow_incarnation(target.provenance.incarnations.get(&node_id).copied().unwrap_or(0));
         let erased = restoring.apply_erasures(&imported(target.erasures).map_err(Error::Restore)?, has_all)?;
-        let keep = |key: &[u8]| is_here(tables.of_key(key)) && !erased.keys.covers(key);
+        let keep = |key: &[u8]| is_here(tables.of_key(key), declared.of_key(key)) && !erased.keys.covers(key);
         let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy);
         let disk = encryption::with_keys(RealDisk::open(&draft)?, keys.as_ref());
         if keys.is_some() {
@@ -238,7 +263,7 @@ impl Draft {
             let kept = create_store(&draft.join("kept"), keys.as_ref())?;
             restoring.finish(disk.as_ref(), cluster, node, Some((kept, &keep)))?
         };
-        let restore = serde_json::to_vec(&declaration(declarations, &moment.vector, target)?);
+        let restore = serde_json::to_vec(&declaration(&moment.vector, target)?);
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         if !erased.unfinished.is_empty() {
             let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
@@ -250,7 +275,7 @@ impl Draft {
             fs::remove_dir_all(&records).map_err(on(&draft))?;
             fs::rename(draft.join("kept"), records).map_err(on(&draft))?;
         }
-        keep_beginning(&draft, &place).and_then(|()| put_in_place(&draft, &place)).map_err(on(&place))?;
+        put_in_place(&draft, &place, target.begins_cluster).map_err(on(&place))?;
         Ok(Restored {
             keys: moment.keys,
             vector: moment.vector.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
@@ -260,22 +285,43 @@ impl Draft {
             left_out,
             has_ledger: has_all,
             erased: erased.records,
+            awaited: awaited_by_homes(&declared, target),
         })
     }
 }
 
+fn awaited_by_homes(tables: &Tables, target: &Target<'_>) -> Vec<String> {
+    let is_needed =
+        |region: &&String| tables.iter().any(|it| it.policy.writers != Writers::Any && it.is_held_in(region));
+    target.awaited.iter().filter(is_needed).cloned().collect()
+}
+
 /// What the restored node tells the catalogue at its first start.
-fn declaration(tables: Vec<RestoredTable>, vector: &VersionVector, target: &Target<'_>) -> Result<Restore, Error> {
-    // Replicas ascend by incarnation, so the last one of each node stays.
-    let unused = vector.iter().map(|(replica, _)| (replica.node().0, replica.incarnation() + 1));
+fn declaration(vector: &VersionVector, target: &Target<'_>) -> Result<Restore, Error> {
+    let mut used: BTreeMap<u16, u16> = target.provenance.incarnations.clone();
+    for (replica, _) in vector.iter() {
+        let highest = used.entry(replica.node().0).or_default();
+        *highest = replica.incarnation().max(*highest);
+    }
+    let vector = vector.iter().map(|(replica, seq)| (replica.0, seq)).collect();
+    let origin = Origin {
+        writes: RestoredWrites { node: target.node_id, vector },
+        region: target.region.to_owned(),
+        awaited: target.awaited.clone(),
+        edition: target.provenance.edition,
+        clusters: target.provenance.clusters.clone(),
+        is_shard: target.is_shard,
+    };
     let Target { region, in_place_of, .. } = *target;
     let invalid = |error| Error::Restore(format!("invalid users in the backup: {error}"));
     let mut access = Option::<Access>::deserialize(target.access).map_err(invalid)?.unwrap_or_default();
     access.directory.rename_region(in_place_of, region);
     Ok(Restore {
         access,
-        incarnations: unused.collect::<BTreeMap<_, _>>().into_iter().collect(),
-        tables: tables.into_iter().map(|table| table.renamed(in_place_of, region)).collect(),
+        origin: Some(origin),
+        merged: None,
+        incarnations: used.into_iter().map(|(node, incarnation)| (node, incarnation.saturating_add(1))).collect(),
+        tables: declarations_of(target.tables)?.into_iter().map(|table| table.renamed(in_place_of, region)).collect(),
         replaces: (in_place_of != region).then(|| (in_place_of.to_owned(), region.to_owned())),
     })
 }
@@ -290,19 +336,14 @@ pub fn discard_draft(place: &Path) -> Result<(), Error> {
     clear(&draft_of(place)?)
 }
 
-/// A node that begins a cluster does so with the restored records.
-fn keep_beginning(draft: &Path, place: &Path) -> io::Result<()> {
-    match fs::copy(place.join(BEGINS_CLUSTER), draft.join(BEGINS_CLUSTER)) {
-        Ok(_) => File::open(draft.join(BEGINS_CLUSTER))?.sync_all(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(error),
+fn put_in_place(draft: &Path, place: &Path, begins_cluster: bool) -> io::Result<()> {
+    let has_marker = place.join(BEGINS_CLUSTER).try_exists()?;
+    if begins_cluster || has_marker {
+        File::create(draft.join(BEGINS_CLUSTER))?.sync_all()?;
     }
-}
-
-fn put_in_place(draft: &Path, place: &Path) -> io::Result<()> {
     fs::remove_file(draft.join(MARK))?;
     File::open(draft)?.sync_all()?;
-    if draft.join(BEGINS_CLUSTER).exists() {
+    if has_marker {
         fs::remove_file(place.join(BEGINS_CLUSTER))?;
     }
     // `rename` replaces an empty directory and nothing else, in one step.

@@ -100,8 +100,9 @@ impl Node {
 
     /// Takes this node's shard from the catalogue that has just come into force.
     pub(crate) fn refresh_shard(&self, catalogue: &lc_catalogue::Catalogue) {
-        let founds = self.config.shard.founds;
+        let (founds, has_declared) = (self.config.shard.founds, self.control_plane.restored.is_declared_in(catalogue));
         let packed = match catalogue.sharding() {
+            _ if catalogue.awaits_definitions() || founds.is_some() && !has_declared => STARTING,
             None if founds.is_some() => STARTING,
             None => UNSHARDED,
             Some(it) if it.shard.number != 0 && founds == Some(it.shard) && it.copied.version == 0 => STARTING,

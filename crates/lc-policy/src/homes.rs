@@ -39,8 +39,8 @@ pub struct Homes {
     pub temporary: Vec<TemporaryPrimary>,
     /// For tables whose `writers` dial names a temporary primary's region: the regions that it named before.
     pub declared: BTreeMap<String, Vec<String>>,
-    /// Restored tables that have no primary until the regions that their dials need have joined.
-    pub waiting: BTreeSet<String>,
+    /// Restored tables that have no primary yet, each with the condition that it waits for, in words.
+    pub waiting: BTreeMap<String, String>,
 }
 
 /// Writes that do not count, because another node had taken the place of the one that decided them.

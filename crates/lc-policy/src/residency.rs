@@ -74,6 +74,24 @@ impl Residency {
     }
 }
 
+impl Policy {
+    /// Whether these dials forbid some data to be in a region, or to be read there, where `earlier` allowed it.
+    pub fn restricts_more_than(&self, earlier: &Policy) -> bool {
+        let loses_region = match &earlier.placement {
+            Placement::Everywhere => self.placement != Placement::Everywhere,
+            Placement::Regions(names) => names.iter().any(|name| !self.placement.holds(name)),
+        };
+        let (now, then) = (&self.residency, &earlier.residency);
+        loses_region
+            || self.placement != Placement::Everywhere && self.hash_tags && !earlier.hash_tags
+            || now.within.is_some() && now.within != then.within
+            || now.is_partitioned && !then.is_partitioned
+            || then.global_fields.iter().any(|field| !now.global_fields.contains(field))
+            || then.outside == Outside::Forward && now.outside == Outside::Refuse
+            || then.allows_any_keys && !now.allows_any_keys
+    }
+}
+
 impl ResidencyChange {
     pub(crate) fn apply(&self, to: &Residency) -> Residency {
         Residency {
@@ -246,6 +264,23 @@ mod tests {
         assert_eq!(serde_json::to_string(&lifting).expect("JSON"), json);
         let lifted = lifting.apply(&policy).residency;
         assert!(lifted.within.is_none() && lifted.global_fields.is_empty() && lifted.is_partitioned);
+    }
+
+    #[test]
+    fn every_residency_dial_restricts_in_one_direction() {
+        for (dial, wide, narrow) in [
+            ("placement", "everywhere", "paris,rome"),
+            ("placement", "paris,rome", "rome"),
+            ("within", "anywhere", "eu"),
+            ("partitioned", "off", "on"),
+            ("global_fields", "plan,visits", "plan"),
+            ("outside", "forward", "refuse"),
+            ("key_names", "any", "opaque"),
+        ] {
+            let [wide, narrow] = [wide, narrow].map(|setting| Policy::from_words([(dial, setting)]).expect("valid"));
+            assert!(narrow.restricts_more_than(&wide), "{dial}");
+            assert!(!wide.restricts_more_than(&narrow) && !narrow.restricts_more_than(&narrow), "{dial}");
+        }
     }
 
     #[test]

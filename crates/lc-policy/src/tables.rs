@@ -127,8 +127,10 @@ pub struct NoHome {
     pub table: String,
     /// The name in the key that should be a region's; `None`: the key has no such part.
     pub named: Option<String>,
-    /// Regions that it may name; none while a restored table waits for its regions.
+    /// Regions that it may name.
     pub right: Vec<String>,
+    /// The condition for which a restored table waits, in words.
+    pub awaited: Option<String>,
 }
 
 /// A change of placement that is applied once every region is ready for it.
@@ -259,8 +261,8 @@ impl Tables {
             return Ok(Primary::Anybody);
         }
         let named = home.of_key(key).map(|name| String::from_utf8_lossy(name).into_owned());
-        if self.homes.waiting.contains(&table.name) {
-            return Err(NoHome { table: table.name.clone(), named, right: Vec::new() });
+        if let Some(awaited) = self.homes.waiting.get(&table.name) {
+            return Err(NoHome { table: table.name.clone(), named, right: Vec::new(), awaited: Some(awaited.clone()) });
         }
         let heirs = self.homes.heirs.get(&table.name);
         let region = named.as_ref().map(|name| heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name));
@@ -270,7 +272,7 @@ impl Tables {
             Some((region, node)) => Ok(Primary::Node(node, region)),
             None => {
                 let right = self.homes.nodes.keys().filter(|region| table.is_held_in(region)).cloned().collect();
-                Err(NoHome { table: table.name.clone(), named, right })
+                Err(NoHome { table: table.name.clone(), named, right, awaited: None })
             }
         }
     }

@@ -59,6 +59,11 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
         let action = "run `lightcone status` to check which regions can reach a majority of the voting nodes";
         found.push(Finding::new(Kind::Catalogue, Severity::Warning, "", text.to_owned(), action).after(LEADER_MS));
     }
+    found.extend(reading.waiting_table.iter().map(|(table, awaited)| {
+        let text = format!("table {table} was restored from a backup, and has no primary until {awaited}");
+        let action = "finish the restore: docs/operate/disaster-recovery.md";
+        Finding::new(Kind::NoWrites, Severity::Warning, "restore", text, action).after(LEADER_MS)
+    }));
     found.extend(reading.removed_voter.iter().map(|text| {
         let action = "start the remaining nodes and the removed one: docs/operate/control-plane.md";
         Finding::new(Kind::Catalogue, Severity::Warning, "removal", text.clone(), action).after(LEADER_MS)

@@ -261,6 +261,9 @@ pub struct DevOptions {
     /// Share of the machine's memory that the regions' nodes divide among them, in percent.
     #[arg(long, value_name = "PERCENT", default_value_t = 50.0)]
     pub memory_percent: f64,
+    /// Turn on continuous backup of all nodes to this directory, which is created if it does not exist.
+    #[arg(long, value_name = "DIR")]
+    pub archive: Option<PathBuf>,
     /// Encrypt the files of all nodes, with a key file for each region in the data directory.
     #[arg(long)]
     pub encrypt: bool,

@@ -344,6 +344,7 @@ impl Catalogue {
         self.regions.remove(name);
         self.inherit(name);
         self.traffic.forget(name);
+        self.stop_awaiting(name);
         self.preparation = None;
         self.invitations.retain(|_, invitation| invitation.region != name || !invitation.is_open(at_ms));
     }

@@ -3,17 +3,22 @@
 //! A restored cluster grows one node at a time, but its nodes must know every placement from their first start.
 //! Otherwise they would treat restricted keys as keys of `default`, and send them everywhere. So restored tables are
 //! declared even if they name regions that have not joined yet. Such a table *waits*: it has no primary until the
-//! cluster can keep its dials.
+//! cluster can keep its dials, and until its nodes have merged their backups (`origins`).
+
+mod origins;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{Level, NodeId, Numbering};
-use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Writers};
+use lc_core::{NodeId, Numbering};
+use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Topology, Writers};
 use serde::{Deserialize, Serialize};
 
+use self::origins::Origins;
 use super::{Catalogue, Done};
 use crate::placements::Placed;
-use crate::{Access, Command, NodeClaim, Outcome, Refused, TableHistory, dials, limits, names};
+use crate::{
+    Access, Command, Edition, NodeClaim, Origin, Outcome, Refused, RestoredWrites, TableHistory, dials, limits, names,
+};
 
 /// A restored node's report about its backup. Reports add up, so every restored node sends its own, in any order and
 /// in as many parts as it needs.
@@ -22,7 +27,7 @@ use crate::{Access, Command, NodeClaim, Outcome, Refused, TableHistory, dials, l
 pub struct Restore {
     /// For each node id that wrote records of the backup, the first incarnation that wrote none.
     pub incarnations: Vec<(u16, u16)>,
-    /// Tables of the backup. Those that the catalogue already knows are ignored.
+    /// Tables of the backup. One that the catalogue knows is replaced only by a later restriction.
     pub tables: Vec<RestoredTable>,
     /// A region of the old cluster, and the region that replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,6 +36,12 @@ pub struct Restore {
     /// late node cannot bring a deleted user back.
     #[serde(default, skip_serializing_if = "Access::is_empty")]
     pub access: Access,
+    /// The backup; absent in the reports of release 7458f05.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+    /// The restored writes that a node has by now. Any node reports them, and then nothing else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merged: Option<RestoredWrites>,
 }
 
 impl Restore {
@@ -73,11 +84,13 @@ impl RestoredTable {
 #[serde(deny_unknown_fields)]
 pub(super) struct Restored {
     incarnations: BTreeMap<u16, u16>,
-    /// Restored tables whose dials the present regions cannot keep.
+    /// Restored tables whose dials the present regions cannot keep, or whose backups are not merged yet.
     waiting: BTreeSet<String>,
     /// Whether users or audit settings were changed other than by a restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_access: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origins: Option<Origins>,
 }
 
 impl Restored {
@@ -107,6 +120,9 @@ impl Catalogue {
     }
 
     pub(super) fn add_restore(&mut self, command: &Command, restore: &Restore) -> Result<Done, Refused> {
+        if let Some(merged) = &restore.merged {
+            return Ok(Done { changed: self.note_merged(merged), outcome: Outcome::Noted });
+        }
         let numbering = self.numbering().max(restore.numbering());
         if numbering > self.numbering_max() {
             let right = "a backup of a node that was reinitialized more than 511 times needs node ids up to 63";
@@ -114,32 +130,44 @@ impl Catalogue {
         }
         let mut after = self.clone();
         // A restored data directory has this level, and a node links only with releases that can read its records.
-        after.level = after.level.max(Level::CONSENSUS.0);
+        after.level = after.level.max(command.change.level().0);
         let first = || Restored { has_own_access: !self.access.is_empty(), ..Restored::default() };
         let restored = after.restored.get_or_insert_with(first);
-        if !restored.has_own_access {
-            after.access.directory.add_missing(&restore.access.directory);
-            after.access.audit = after.access.audit.take().or_else(|| restore.access.audit.clone());
-        }
         for &(node, incarnation) in &restore.incarnations {
             Refused::check_node_id(NodeId(node))?;
             let first = restored.incarnations.entry(node).or_default();
             *first = incarnation.min(numbering.incarnation_max(NodeId(node))).max(*first);
         }
-        // Each table gets at most one version per command, so the tables that are declared below come renamed.
+        let is_newest = after.add_origin(restore)?;
+        after.restore_access(restore, self.restored_edition());
+        // Each table gets at most one version per command, so the tables that are declared here come renamed.
+        for table in &restore.tables {
+            let table = after.replacements().fold(table.clone(), |table, (old, new)| table.renamed(old, new));
+            after.declare_restored(command, &table, is_newest)?;
+        }
         if let Some((old, new)) = &restore.replaces {
             after.replace_region(command, old, new)?;
-        }
-        for table in &restore.tables {
-            after.declare_restored(command, table)?;
-        }
-        if let Some((old, new)) = &restore.replaces {
             after.inherit_keys(old, new);
         }
         after.end_waits();
         let changed = after != *self;
         *self = after;
         Ok(Done { changed, outcome: Outcome::Noted })
+    }
+
+    /// Takes the users of the newest backup, so that an older one brings no deleted or disabled user back. `known` is
+    /// the newest edition before this report.
+    fn restore_access(&mut self, restore: &Restore, known: Edition) {
+        let edition = restore.origin.as_ref().map_or(known, |origin| origin.edition);
+        let has_copy = restore.origin.is_some() && self.copied().is_some();
+        if has_copy || edition < known || self.restored.as_ref().is_some_and(|restored| restored.has_own_access) {
+            return;
+        }
+        if self.restored_edition() > known {
+            self.access = Access::default();
+        }
+        self.access.directory.add_missing(&restore.access.directory);
+        self.access.audit = self.access.audit.take().or_else(|| restore.access.audit.clone());
     }
 
     /// The incarnation with which a node starts. It is above 0 in a restored cluster, so that a node with an empty data
@@ -169,28 +197,65 @@ impl Catalogue {
     /// Whether a restored table waits for this region to join.
     pub(super) fn awaits_region(&self, region: &str) -> bool {
         let mut waiting = self.declared().filter(|table| self.is_waiting(table.name()));
-        !self.regions.contains_key(region)
-            && waiting.any(|table| table.policy().is_some_and(|policy| names_region(policy, region)))
+        let is_named = waiting.any(|table| table.policy().is_some_and(|policy| names_region(policy, region)));
+        !self.regions.contains_key(region) && (is_named || self.origins().is_some_and(|it| it.awaited.contains(region)))
     }
 
-    /// Ends the wait of every table whose dials can be kept by now. Automatic failover is no reason to wait: it starts
-    /// to work when enough nodes have joined.
-    pub(super) fn end_waits(&mut self) {
-        let mut waiting = self.waiting_tables();
+    /// The tables that wait, each with the condition that it waits for.
+    pub(super) fn waits(&self) -> BTreeMap<String, String> {
+        let waiting = self.waiting_tables();
         if waiting.is_empty() {
-            return;
+            return BTreeMap::new();
         }
         let topology = self.placeless();
-        waiting.retain(|name| {
-            let placed = self.history(name).and_then(TableHistory::placed);
-            placed.is_some_and(|placed| placed.within(&topology).check(name, &topology).is_err())
-        });
-        self.restored.get_or_insert_default().waiting = waiting;
+        waiting.into_iter().filter_map(|name| self.wait_of(&name, &topology).map(|wait| (name, wait))).collect()
     }
 
-    fn declare_restored(&mut self, command: &Command, table: &RestoredTable) -> Result<(), Refused> {
+    /// Automatic failover is no reason to wait: it starts to work when enough nodes have joined.
+    fn wait_of(&self, table: &str, topology: &Topology) -> Option<String> {
+        let placed = self.history(table)?.placed()?;
+        self.unmerged(&placed.policy).or_else(|| {
+            let refused = placed.within(topology).check(table, topology).err();
+            refused.map(|_| "the regions that its dials need have joined".to_owned())
+        })
+    }
+
+    /// Ends the wait of every table whose condition is met.
+    pub(super) fn end_waits(&mut self) {
+        if !self.waiting_tables().is_empty() {
+            let waiting = self.waits().into_keys().collect();
+            self.restored.get_or_insert_default().waiting = waiting;
+        }
+    }
+
+    /// Whether a newer backup's dials replace those that an older one has declared.
+    fn is_restricted_since(&self, known: &TableHistory, policy: &Policy) -> Result<bool, Refused> {
+        let name = known.name();
+        let Some(old) = known.policy().filter(|_| known.latest().note == NOTE || self.is_waiting(name)) else {
+            return Ok(false);
+        };
+        let old = self.replacements().fold(old.clone(), |policy, (old, new)| renamed(&policy, old, new));
+        let is_restricted = self.confined(name, policy).restricts_more_than(&old);
+        // A primary that is executing writes changes only through a preparation.
+        if is_restricted && !self.is_waiting(name) && old.writers != Writers::Any && old.writers != policy.writers {
+            let why = format!(
+                "this node's backup is newer, and has placement={} and writers={}; give the table these dials first",
+                policy.placement, policy.writers
+            );
+            return Err(Refused::Policy { table: name.to_owned(), why, not_yet: false });
+        }
+        Ok(is_restricted)
+    }
+
+    fn declare_restored(&mut self, command: &Command, table: &RestoredTable, is_newest: bool) -> Result<(), Refused> {
         let RestoredTable { name, policy, heirs } = table;
         match self.history(name) {
+            Some(known) if is_newest && self.is_restricted_since(known, policy)? => {
+                // The table keeps its floor and its temporary primaries, unless its writers change.
+                if known.policy().is_some_and(|old| old.writers == policy.writers) {
+                    return self.record_restored(command, name, policy);
+                }
+            }
             Some(known) if name != DEFAULT_TABLE || known.version() > 1 || known.policy() == Some(policy) => {
                 return Ok(());
             }
@@ -201,20 +266,20 @@ impl Catalogue {
             }
             None => names::check_table(name)?,
         }
-        dials::check_encoding(policy)?;
-        self.record(
-            command,
-            name,
-            Some(Placed { policy: self.confined(name, policy), target: None }),
-            "restored from a backup",
-        )?;
-        // The floor is empty, because no node serves clients before it has the restored records.
+        self.record_restored(command, name, policy)?;
+        // The floor is empty, because the table waits until every node that stores it has the restored writes.
         self.decides_from(name, Vec::new());
         for (gone, heir) in heirs {
             [gone, heir].into_iter().try_for_each(|region| names::check_place("region", region))?;
             self.primaries.inherit(name, gone, heir);
         }
-        self.restored.get_or_insert_default().waiting.insert(name.clone());
+        Ok(())
+    }
+
+    fn record_restored(&mut self, command: &Command, name: &str, policy: &Policy) -> Result<(), Refused> {
+        dials::check_encoding(policy)?;
+        self.record(command, name, Some(Placed { policy: self.confined(name, policy), target: None }), NOTE)?;
+        self.restored.get_or_insert_default().waiting.insert(name.to_owned());
         Ok(())
     }
 
@@ -272,6 +337,9 @@ fn renamed(policy: &Policy, old: &str, new: &str) -> Policy {
     }
     policy
 }
+
+/// The note in the history of a table.
+const NOTE: &str = "restored from a backup";
 
 #[cfg(test)]
 mod tests;

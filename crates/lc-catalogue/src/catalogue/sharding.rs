@@ -6,7 +6,7 @@ use lc_core::Level;
 use lc_policy::Shard;
 
 use super::{Catalogue, Done};
-use crate::{Copied, OtherShard, Outcome, Refused, ShardChange, ShardNode, Sharding};
+use crate::{Copied, Edition, OtherShard, Outcome, Refused, ShardChange, ShardNode, Sharding};
 
 impl Catalogue {
     /// This shard and the hints about the others; `None` while shards are not enabled.
@@ -17,6 +17,38 @@ impl Catalogue {
     /// This shard; `None` while shards are not enabled.
     pub fn shard(&self) -> Option<Shard> {
         self.sharding.as_ref().map(|sharding| sharding.shard)
+    }
+
+    /// The latest copy of shard 0's definitions, if there is one.
+    pub fn copied(&self) -> Option<&Copied> {
+        self.sharding.as_ref().map(|sharding| &sharding.copied).filter(|copied| copied.version > 0)
+    }
+
+    /// Whether this is a restored shard whose definitions may be older than those of another shard.
+    pub fn awaits_definitions(&self) -> bool {
+        self.origins().is_some_and(|origins| origins.is_shard) && self.copied().is_none()
+    }
+
+    /// The edition of the backup from which the tables and users were restored; the default if there is none.
+    pub fn restored_edition(&self) -> Edition {
+        self.origins().map(|origins| origins.edition).unwrap_or_default()
+    }
+
+    /// The edition of the tables and users in this catalogue. The first generation is the time of founding, which
+    /// release 7458f05 compares.
+    pub fn edition(&self) -> Edition {
+        let is_source = self.shard().is_none_or(|shard| shard.number == 0);
+        match self.copied() {
+            Some(copied) if is_source => Edition { generation: copied.generation, version: self.version },
+            Some(copied) => Edition { generation: copied.generation, version: copied.version },
+            None if self.awaits_definitions() => self.restored_edition(),
+            None if is_source => {
+                let founded_ms = self.cluster.as_ref().map_or(0, |cluster| cluster.founded_ms);
+                let generation = founded_ms.max(self.restored_edition().generation.saturating_add(1));
+                Edition { generation, version: self.version }
+            }
+            None => Edition::default(),
+        }
     }
 
     /// This shard as the other shards store it.

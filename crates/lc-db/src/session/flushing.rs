@@ -88,8 +88,9 @@ impl Session {
         }
         let (tables, database) = (engine.tables(), (command.name == "flushdb").then_some(self.database));
         // Such a table has no share, so its keys would stay.
-        if let Some(table) = tables_of(&tables, database).find(|table| tables.homes().waiting.contains(&table.name)) {
-            return Err(awaits_regions(&table.name));
+        let waiting = &tables.homes().waiting;
+        if let Some((table, awaited)) = tables_of(&tables, database).find_map(|it| waiting.get_key_value(&it.name)) {
+            return Err(awaits_regions(table, awaited));
         }
         let shares = share_keys(&tables, database);
         let mut groups: Vec<Vec<Bytes>> = Vec::new();

@@ -287,7 +287,7 @@ fn transaction(slot: u16, mut queued: Vec<Words>, watch: Watch, id: Option<&Byte
 }
 
 const STARTING: &str =
-    "this shard has not yet copied the tables and users of shard 0; `lightcone shard list` shows why";
+    "this shard does not have the cluster's newest tables and users yet; `lightcone shard list` shows why";
 const NO_TRACKING: &str = "CLIENT TRACKING is not supported for plain clients of a cluster with several shards, because \
     a node sees only the changes of its own shard; use a cluster client";
 

@@ -11,6 +11,11 @@ use super::backup::is_ledger;
 use super::storage::missing::key_of_any;
 use crate::{Error, placement};
 
+/// The slot of the key that a row belongs to; `None` for rows that every shard has.
+pub fn slot_of_row(row: &[u8]) -> Option<u16> {
+    key_of_any(row).filter(|_| !is_ledger(row)).and_then(lc_policy::slot_of)
+}
+
 impl Member {
     /// How many state transfers and repairs have begun in this data directory. They change rows without an entry, so an
     /// archive needs a new snapshot whenever this number has changed.

@@ -42,6 +42,8 @@ pub struct Restoring {
     cut: Option<(Cut, Arc<Tables>)>,
     /// The time of the last write before the replayed entries, Unix ms.
     rows_ms: u64,
+    /// The highest incarnation that the node's id is known to have had.
+    used_incarnation: u16,
     /// Whether a copy of the records includes the conflict ledger.
     copies_ledger: bool,
 }
@@ -62,6 +64,7 @@ impl Restoring {
             level,
             cut: None,
             rows_ms: 0,
+            used_incarnation: 0,
             copies_ledger: false,
         })
     }
@@ -69,6 +72,11 @@ impl Restoring {
     /// The records are of a cluster of this level.
     pub fn needs(&mut self, level: Level) {
         self.level = self.level.max(level);
+    }
+
+    /// The node's id had this incarnation in the old cluster, even if it wrote nothing then.
+    pub fn follow_incarnation(&mut self, incarnation: u16) {
+        self.used_incarnation = incarnation;
     }
 
     /// Leaves out the entries from `before_ms` on, and the writes that `tables` lists as discarded by a failover.
@@ -158,7 +166,7 @@ impl Restoring {
         let standing =
             Standing { digest: self.records.digest, keys: self.records.keys, databases: None, ..self.standing };
         flush(&mut self.records, Some(&standing))?;
-        let incarnation = unused_incarnation(&standing.applied, node)?;
+        let incarnation = unused_incarnation(&standing.applied, node, self.used_incarnation)?;
         let identity = Identity { level: self.level, ..Identity::new(cluster, node, incarnation) };
         identity.write(disk)?;
         let before: BTreeMap<u16, u64> = standing.applied.iter().map(|(replica, seq)| (replica.0, seq)).collect();
@@ -190,13 +198,13 @@ fn drop_locks(records: &mut Records) -> Result<(), Error> {
 
 /// The incarnation above every one of the node that wrote anything, because a dot is never used twice. It is never 0,
 /// like that of every node in a restored cluster.
-fn unused_incarnation(vector: &VersionVector, node: NodeId) -> Result<u16, Error> {
+fn unused_incarnation(vector: &VersionVector, node: NodeId, known: u16) -> Result<u16, Error> {
     let numbering = Numbering::of_process();
     if numbering == Numbering::Legacy && node.0 > NodeId::SHORT_MAX {
         return Err(wrong("the backup's cluster reinitialized a node more than 511 times; choose a node id up to 63"));
     }
     let used = vector.iter().filter(|(replica, _)| replica.node() == node).map(|(replica, _)| replica.incarnation());
-    let incarnation = used.max().unwrap_or(0) + 1;
+    let incarnation = used.fold(known, u16::max).saturating_add(1);
     if incarnation > numbering.incarnation_max(node) {
         return Err(wrong(&format!("node id {} has been used {incarnation} times; choose another node id", node.0)));
     }

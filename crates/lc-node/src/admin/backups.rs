@@ -227,7 +227,11 @@ impl Node {
         if !self.erasure_lists(&self.config.region).is_ok_and(|lists| lists.is_empty()) {
             told["has_erasures"] = true.into();
         }
-        let access = crate::restored::access_to_json(self.control_plane.catalogue().access());
+        let catalogue = self.control_plane.catalogue();
+        if let Some(provenance) = catalogue.provenance() {
+            told["provenance"] = json!(provenance);
+        }
+        let access = crate::restored::access_to_json(catalogue.access());
         if !access.is_null() {
             told["access"] = access;
         }

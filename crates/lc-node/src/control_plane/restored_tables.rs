@@ -1,23 +1,25 @@
 //! The first start of a restored node: it declares its backup's tables in the catalogue.
 //!
 //! Until the catalogue has them, the node accepts no writes and follows the tables in the file that the restore left.
-//! So it never treats a restricted key as a key of `default`, and never deletes rows that are placed here.
+//! So it never treats a restricted key as a key of `default`, and never deletes rows that are placed here. It
+//! sends no records either. Afterwards every node reports how far it has merged the other nodes' backups.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lc_catalogue::{Access, Catalogue, Change, Restore, RestoredTable, limits};
-use lc_core::Level;
+use lc_core::NodeId;
 use lc_env::Disk;
-use lc_policy::{Table, Tables};
+use lc_policy::{Table, Tables, Writers};
+use parking_lot::Mutex;
 
 use crate::admin::Refusal;
 use crate::{Error, Node};
 
 /// The file in a restored data directory: a [`Restore`] as JSON. It is removed once the catalogue has its content.
 pub(crate) const RESTORED_TABLES: &str = "restored-tables";
-pub(super) const DECLARING: &str = "it was restored from a backup, and the catalogue does not have the backup's \
+const DECLARING: &str = "it was restored from a backup, and the catalogue does not have the backup's \
      tables yet; this needs a majority of the nodes";
 
 /// The tables of a restore that the catalogue may not have yet.
@@ -27,6 +29,8 @@ pub(crate) struct RestoredTables {
     tables: Arc<Tables>,
     /// The version from which the catalogue has the tables; 0 if this node was not restored, or has declared them.
     declared_at: AtomicU64,
+    /// Why the catalogue has rejected the backup. The node keeps trying.
+    rejection: Mutex<Option<String>>,
 }
 
 impl RestoredTables {
@@ -46,26 +50,44 @@ impl RestoredTables {
             target: None,
         };
         let tables = Arc::new(Tables::new(0, restore.tables.iter().map(table).collect()));
-        Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX) })
+        Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX), rejection: Mutex::default() })
     }
 
     /// The tables that are in force on this node.
     pub(super) fn or_those_of(&self, catalogue: &Catalogue) -> Arc<Tables> {
-        match catalogue.version() < self.declared_at.load(Ordering::SeqCst) {
-            true => self.tables.clone(),
-            false => Arc::new(catalogue.tables()),
-        }
+        if self.is_declared_in(catalogue) { Arc::new(catalogue.tables()) } else { self.tables.clone() }
+    }
+
+    /// Whether the catalogue has this node's backup, or the node was not restored.
+    pub(crate) fn is_declared_in(&self, catalogue: &Catalogue) -> bool {
+        catalogue.version() >= self.declared_at.load(Ordering::SeqCst)
     }
 
     /// The users that are in force on this node. Restored records must never be open to an unrestricted default user.
     pub(crate) fn access_or_that_of<'a>(&'a self, catalogue: &'a Catalogue) -> &'a Access {
-        let is_declared = catalogue.version() >= self.declared_at.load(Ordering::SeqCst);
+        let is_declared = self.is_declared_in(catalogue);
         if is_declared || !catalogue.access().is_empty() { catalogue.access() } else { &self.restore.access }
+    }
+
+    /// Why the node has not declared the tables yet.
+    pub(super) fn why_pending(&self) -> String {
+        let rejection = self.rejection.lock();
+        rejection.as_ref().map_or(DECLARING.to_owned(), |why| format!("the catalogue rejected its backup: {why}"))
     }
 
     /// Whether the node has yet to declare the tables.
     pub(crate) fn is_pending(&self) -> bool {
         self.declared_at.load(Ordering::SeqCst) > 0
+    }
+}
+
+impl Node {
+    /// A restored table with a home that has no primary yet, and the condition that it waits for.
+    pub fn waiting_table(&self) -> Option<(String, String)> {
+        let tables = self.tables();
+        let has_home = |name: &str| tables.named(name).is_some_and(|table| table.policy.writers != Writers::Any);
+        let waiting = tables.homes().waiting.iter().find(|(name, _)| has_home(name));
+        waiting.map(|(name, awaited)| (name.clone(), awaited.clone()))
     }
 }
 
@@ -76,14 +98,16 @@ pub(super) async fn declare(node: &Node) -> bool {
         return true;
     }
     // Nodes of earlier releases cannot read the command.
-    if !control_plane.newcomer.founds && control_plane.catalogue().level() < Level::CONSENSUS {
+    let level = Change::Restore(Restore { origin: restored.restore.origin.clone(), ..Restore::default() }).level();
+    if !control_plane.newcomer.founds && control_plane.catalogue().level() < level {
         return false;
     }
     let version = match propose(node, &restored.restore).await {
         Ok(version) => version,
         Err(refusal) => {
-            if refusal.is_final() {
-                tracing::error!(%refusal, "the catalogue rejected the tables of the backup");
+            if refusal.is_final() && restored.rejection.lock().replace(refusal.text.clone()).is_none() {
+                tracing::error!(%refusal, "the catalogue rejected this node's backup");
+                node.member.write().wait_with_writes(Some(restored.why_pending()));
             }
             return false;
         }
@@ -104,6 +128,25 @@ pub(super) async fn declare(node: &Node) -> bool {
     true
 }
 
+/// Reports this node's restored writes while a table waits for them, until the node stops.
+pub(super) async fn report_merges(node: Arc<Node>) {
+    let control_plane = &node.control_plane;
+    let mut published = control_plane.published.clone();
+    while !node.stopping.load(Ordering::Relaxed) {
+        let catalogue = published.borrow_and_update().clone();
+        let is_due = catalogue.is_merging_backups();
+        if is_due && control_plane.has_place(&catalogue) && !control_plane.restored.is_pending() {
+            let applied = node.member.read().backup_moment().vector;
+            if let Some(report) = catalogue.merge_report(NodeId(node.config.node_id), &applied)
+                && let Err(refusal) = control_plane.propose(node.wall_ms(), node.actor(), Change::Restore(report)).await
+            {
+                tracing::debug!(%refusal, "cannot report this node's restored writes; retrying");
+            }
+        }
+        let _ = tokio::time::timeout(if is_due { REPORT_INTERVAL } else { IDLE_INTERVAL }, published.changed()).await;
+    }
+}
+
 /// Returns the version from which the catalogue has the tables.
 async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
     let mut version = node.control_plane.restored.declared_at.load(Ordering::SeqCst);
@@ -118,14 +161,11 @@ async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
 
 /// Splits a restore into parts that each fit into a command.
 fn parts(restore: &Restore) -> Vec<Restore> {
-    let Restore { incarnations, tables, replaces, access } = restore;
-    let common = Restore { incarnations: incarnations.clone(), replaces: replaces.clone(), ..Restore::default() };
+    let Restore { incarnations, tables, replaces, access, origin, merged: _ } = restore;
+    let of_all = Restore { incarnations: incarnations.clone(), origin: origin.clone(), ..Restore::default() };
+    let common = Restore { replaces: replaces.clone(), ..of_all.clone() };
     let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
-    let users = users.map(|directory| Restore {
-        incarnations: incarnations.clone(),
-        access: Access { directory, audit: None },
-        ..Restore::default()
-    });
+    let users = users.map(|directory| Restore { access: Access { directory, audit: None }, ..of_all.clone() });
     let audit = Access { audit: access.audit.clone(), ..Access::default() };
     let tables = batches(tables).into_iter().map(|tables| Restore { tables, access: audit.clone(), ..common.clone() });
     users.chain(tables).collect()
@@ -147,6 +187,9 @@ fn batches(tables: &[RestoredTable]) -> Vec<Vec<RestoredTable>> {
 }
 
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+/// How soon the task notices that the node has stopped.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

@@ -125,7 +125,11 @@ impl Node {
         let of_seeds = why(self.config.shard.seeds.iter().find_map(|seed| failure(&seed.to_string())));
         add("slots", true, map.flaw().map(|flaw| flaw + &of_seeds));
         let is_starting = self.shards.ownership() == Ownership::Starting;
-        add("start", true, is_starting.then(|| "this shard has not copied the definitions of shard 0 yet".to_owned()));
+        add(
+            "start",
+            true,
+            is_starting.then(|| "this shard serves no key until it has the newest definitions".to_owned()),
+        );
         add("listener", true, self.shards.listener_trouble.lock().clone());
         add("definitions", false, self.shards.copier.trouble());
         for &number in map.shards.keys().filter(|number| Some(**number) != map.own) {

@@ -2,14 +2,16 @@
 //!
 //! Shard 0 pushes a change and waits for the copies. Each shard's leader also compares in the background, so a shard
 //! that was unreachable catches up. Only a leader copies, one version at a time, so an older version never wins.
+//! A shard 0 that was founded again first adopts the newest copy (`adoption`).
 
+mod adoption;
 mod difference;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_catalogue::{Change, Copied, ShardChange};
+use lc_catalogue::{Change, Copied, Edition, ShardChange};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -21,8 +23,8 @@ use crate::admin::{Refusal, RefusalKind};
 /// The state of a shard that copies.
 #[derive(Default)]
 pub(super) struct Copier {
-    /// The founding time and the version of shard 0's catalogue that were copied last. Locked while copying.
-    latest: tokio::sync::Mutex<(u64, u64)>,
+    /// The edition that was copied last. Locked while copying.
+    latest: tokio::sync::Mutex<Edition>,
     trouble: Mutex<Option<String>>,
 }
 
@@ -40,7 +42,11 @@ pub(super) async fn follow(node: Arc<Node>) {
         tokio::time::sleep(INTERVAL).await;
         let catalogue = node.control_plane.catalogue();
         if catalogue.shard().is_none_or(|shard| shard.number == 0) || !node.leads_catalogue() {
-            *node.shards.copier.trouble.lock() = None;
+            let failure = adoption::adopt_if_due(&node).await.err();
+            // A shard 0 that serves its own definitions has no problem with a shard that has not started yet.
+            let trouble = failure.as_ref().filter(|_| catalogue.awaits_definitions());
+            *node.shards.copier.trouble.lock() =
+                trouble.map(|why| format!("cannot adopt the newest definitions: {why}"));
             compared = None;
             continue;
         }
@@ -61,7 +67,7 @@ pub(super) async fn follow(node: Arc<Node>) {
 impl Node {
     /// This shard's definitions, if it is shard 0.
     pub(super) fn definitions(&self) -> Result<Definitions, Refusal> {
-        self.check_is_restored()?;
+        self.check_can_publish()?;
         let catalogue = self.control_plane.catalogue();
         let definitions = Definitions::of(&catalogue).filter(|_| catalogue.shard().is_some_and(|it| it.number == 0));
         definitions.ok_or_else(|| Refusal::unavailable("this node is not in shard 0"))
@@ -75,21 +81,25 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let sharding = catalogue.sharding().filter(|it| it.shard.number != 0 && self.leads_catalogue());
         let copied = &sharding.ok_or_else(|| Refusal::unavailable(NOT_THE_LEADER))?.copied;
-        let version = (source.founded_ms, source.version);
-        if version < (*latest).max((copied.founded_ms, copied.version)) {
+        let (edition, own) = (source.edition(), catalogue.edition().max(*latest));
+        if ![0, edition.generation].contains(&own.generation) && !source.is_reconciled {
+            *self.shards.copier.trouble.lock() = Some(NOT_ADOPTED.to_owned());
+            return Err(Refusal::unavailable(NOT_ADOPTED));
+        }
+        if edition < own {
             return self.shards.copier.trouble().map_or(Ok(catalogue.version()), |why| Err(Refusal::unavailable(why)));
         }
-        *latest = version;
+        *latest = edition;
         let changes = source.changes_for(&catalogue, homes);
-        let (has_changes, mut failure) = (!changes.is_empty(), None);
-        // One change that this shard refuses must not hold back the others, least of all that of a user.
-        for (what, change) in changes {
-            if let Err(refusal) = self.copy_change(change).await {
-                failure.get_or_insert(format!("cannot copy {what}: {refusal}"));
-            }
+        let (has_changes, mut failure) = (!changes.is_empty(), self.copy_changes(changes).await.err());
+        let now = Copied { generation: edition.generation, version: edition.version, homes: source.homes() };
+        let is_new = (copied.generation, copied.version) != (now.generation, now.version);
+        if failure.is_some() && copied.version > 0 && is_new {
+            // A restored shard 0 must see that the changes which did succeed are newer than its backup.
+            let partial = Copied { homes: copied.homes.clone(), ..now.clone() };
+            let _ = self.copy_change(Change::Shard(ShardChange::Copied(partial))).await;
         }
-        let now = Copied { founded_ms: source.founded_ms, version: source.version, homes: source.homes() };
-        if failure.is_none() && (has_changes || copied.version == 0 || copied.homes != now.homes) {
+        if failure.is_none() && (has_changes || copied.generation != now.generation || copied.homes != now.homes) {
             failure = self.copy_change(Change::Shard(ShardChange::Copied(now))).await.err().map(|it| it.text);
         }
         self.shards.copier.trouble.lock().clone_from(&failure);
@@ -100,6 +110,30 @@ impl Node {
     fn check_is_restored(&self) -> Result<(), Refusal> {
         let is_pending = self.control_plane.restored.is_pending();
         if is_pending { Err(Refusal::unavailable("the shard is still being restored")) } else { Ok(()) }
+    }
+
+    /// Fails while this is a restored shard whose definitions may be outdated. It neither publishes nor changes them.
+    pub fn check_can_publish(&self) -> Result<(), Refusal> {
+        self.check_is_restored()?;
+        if !self.control_plane.catalogue().awaits_definitions() {
+            return Ok(());
+        }
+        Err(Refusal::unavailable(
+            "shard 0 was restored, and has not adopted the newest definitions of the other shards yet; nothing was \
+             changed, see `lightcone shard list`",
+        ))
+    }
+
+    /// Returns the first failure. One change that this shard refuses must not hold back the others, least of all that of
+    /// a user.
+    async fn copy_changes(&self, changes: Vec<(String, Change)>) -> Result<(), String> {
+        let mut failure = None;
+        for (what, change) in changes {
+            if let Err(refusal) = self.copy_change(change).await {
+                failure.get_or_insert(format!("cannot copy {what}: {refusal}"));
+            }
+        }
+        failure.map_or(Ok(()), Err)
     }
 
     async fn copy_change(&self, change: Change) -> Result<(), Refusal> {
@@ -146,11 +180,7 @@ impl Node {
     async fn push_to(&self, number: u16, request: &Request) -> Result<(), Refusal> {
         let deadline = self.now() + LEADER_MAX;
         let version: u64 = loop {
-            let leader = {
-                let map = self.shards.map.read();
-                let id = map.nodes(number).find_map(|node| map.live(number, node)?.leader);
-                map.nodes(number).find(|node| Some(node.id) == id).map(|node| node.address.clone())
-            };
+            let leader = self.shards.map.read().leader_of(number);
             let outcome = match leader {
                 Some(address) => self.request_shard(&address, request, COPY_MAX).await,
                 None => Err(Refusal::new(RefusalKind::Unreachable, "it is unreachable, or has no leader")),
@@ -173,6 +203,7 @@ impl Node {
 }
 
 const NOT_THE_LEADER: &str = "its leader has changed";
+const NOT_ADOPTED: &str = "keeps its definitions until the new shard 0 has adopted those of all shards";
 const INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const FETCH_MAX: Duration = Duration::from_secs(5);

@@ -123,6 +123,12 @@ impl ShardMap {
         contact.description.as_ref().filter(|description| description.number == number)
     }
 
+    /// The address of a shard's leader, as one of its nodes has named it.
+    pub(super) fn leader_of(&self, number: u16) -> Option<String> {
+        let id = self.nodes(number).find_map(|node| self.live(number, node)?.leader);
+        self.nodes(number).find(|node| Some(node.id) == id).map(|node| node.address.clone())
+    }
+
     /// Whether any node of a shard responds.
     pub(super) fn is_heard(&self, number: u16) -> bool {
         Some(number) == self.own || self.nodes(number).any(|node| self.live(number, node).is_some())

@@ -23,6 +23,8 @@ pub(super) enum Request {
     Describe { from: Option<(u16, OtherShard)>, wants_others: bool },
     /// Asks a node of shard 0 for its [`Definitions`].
     Definitions,
+    /// Asks the leader of another shard for its copy of them. Needs level 14.
+    KeptDefinitions,
     /// Asks a shard's leader to copy these, and the homes of the named tables in any case. The response is the version
     /// of its catalogue.
     Copy { definitions: Box<Definitions>, homes: Vec<String> },
@@ -83,6 +85,7 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
         }
         _ if !is_member => Err(format!("no shard that this node knows has {}", link.peer)),
         Request::Definitions => node.definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
+        Request::KeptDefinitions => node.kept_definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
         Request::Copy { definitions, homes } => {
             node.copy_definitions(&definitions, &homes).await.map(|it| json!(it)).map_err(|refusal| refusal.text)
         }

@@ -3,6 +3,8 @@
 //! A *timeline* is an unbroken log of one node's journal, with snapshots from which the log can be replayed. A node
 //! starts another timeline whenever its rows change in another way than by journal entries.
 
+use lc_node::Shard;
+
 use super::store::Store;
 use crate::Error;
 
@@ -14,12 +16,23 @@ pub const MARKER: &str = "lightcone-archive";
 pub struct Timeline {
     /// The cluster's name and the start of its id: `shop.1a2b3c4d`.
     pub cluster: String,
+    /// The node's shard. `None` in a cluster without other shards, and for every timeline below format level 14.
+    pub shard: Option<ShardFolder>,
     /// The node's region.
     pub region: String,
     /// The node's id.
     pub node: u16,
     /// When the timeline began, Unix ms.
     pub began_ms: u64,
+}
+
+/// The folder of a shard's nodes. Node ids repeat between shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ShardFolder {
+    /// The shard's number, and the slots of all timelines in the folder.
+    pub shard: Shard,
+    /// Rises whenever the shard gets other slots: the catalogue version of its last split, or 0.
+    pub generation: u64,
 }
 
 /// The name of a log segment.
@@ -90,6 +103,33 @@ impl Timeline {
         Ok(names.iter().filter_map(|name| Some(Timeline { began_ms: name.parse().ok()?, ..self.clone() })).collect())
     }
 
+    /// The timelines with this region and node id in all folders of the cluster, oldest first. Those in other folders
+    /// may belong to another shard's node.
+    pub async fn namesakes(&self, store: &Store) -> Result<Vec<Timeline>, Error> {
+        let mut timelines = Vec::new();
+        for shard in shard_folders(store, &self.cluster).await? {
+            timelines.extend(Timeline { shard, ..self.clone() }.siblings(store).await?);
+        }
+        timelines.sort_by_key(|timeline| timeline.began_ms);
+        Ok(timelines)
+    }
+
+    /// Creates the objects that mark the archive and name the shard's slots, unless they exist.
+    pub async fn mark(&self, store: &Store) -> Result<(), Error> {
+        let slots = self.shard.map(|it| (format!("{}/{SLOTS}", self.shard_folder()), format!("{}\n", it.shard.slots)));
+        for (key, text) in [(MARKER.to_owned(), MARKER_TEXT.to_owned())].into_iter().chain(slots) {
+            if store.get(&key).await?.is_none() {
+                store.put(&key, text.into_bytes()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The folder that has the nodes of this timeline's shard, or of its cluster.
+    pub fn shard_folder(&self) -> String {
+        folder_of(&self.cluster, self.shard)
+    }
+
     /// The complete snapshots, oldest first.
     pub async fn snapshots(&self, store: &Store) -> Result<Vec<Snapshot>, Error> {
         let names = store.objects(&self.key("snapshots"), "").await?;
@@ -120,7 +160,7 @@ impl Timeline {
     }
 
     fn node_folder(&self) -> String {
-        format!("{}/{}.{}", self.cluster, self.region, self.node)
+        format!("{}/{}.{}", self.shard_folder(), self.region, self.node)
     }
 }
 
@@ -138,19 +178,48 @@ impl Snapshot {
     }
 }
 
-/// Every timeline in the archive, by cluster, node and age.
+/// Every timeline in the archive, by cluster, shard, node and age.
 pub async fn timelines(store: &Store) -> Result<Vec<Timeline>, Error> {
     let mut timelines = Vec::new();
     for cluster in store.folders("").await?.into_iter().filter(|name| name.contains('.')) {
-        for name in store.folders(&cluster).await? {
-            let Some((region, Ok(node))) = name.rsplit_once('.').map(|(region, id)| (region, id.parse())) else {
-                continue;
-            };
-            let of_node = Timeline { cluster: cluster.clone(), region: region.to_owned(), node, began_ms: 0 };
-            timelines.extend(of_node.siblings(store).await?);
+        for shard in shard_folders(store, &cluster).await? {
+            // A shard's folder looks like a node's, but has no timelines.
+            for name in store.folders(&folder_of(&cluster, shard)).await? {
+                let Some((region, Ok(node))) = name.rsplit_once('.').map(|(region, id)| (region, id.parse())) else {
+                    continue;
+                };
+                let of_node =
+                    Timeline { cluster: cluster.clone(), shard, region: region.to_owned(), node, began_ms: 0 };
+                timelines.extend(of_node.siblings(store).await?);
+            }
         }
     }
     Ok(timelines)
+}
+
+/// The folders of a cluster that can have nodes: its own, followed by those of its shards.
+async fn shard_folders(store: &Store, cluster: &str) -> Result<Vec<Option<ShardFolder>>, Error> {
+    let mut folders = vec![None];
+    for name in store.folders(cluster).await? {
+        let parts = name.strip_prefix("shard-").and_then(|rest| rest.split_once('.'));
+        let Some((Ok(number), Ok(generation))) = parts.map(|(number, rest)| (number.parse(), rest.parse())) else {
+            continue;
+        };
+        // A region may be called `shard-1` too.
+        let key = format!("{cluster}/{name}/{SLOTS}");
+        let Some(text) = store.get(&key).await? else { continue };
+        let slots = String::from_utf8_lossy(&text).trim().parse();
+        let slots = slots.map_err(|why: String| Error::Usage(format!("{}/{key} is corrupt: {why}", store.url())))?;
+        folders.push(Some(ShardFolder { shard: Shard { number, slots }, generation }));
+    }
+    Ok(folders)
+}
+
+fn folder_of(cluster: &str, shard: Option<ShardFolder>) -> String {
+    match shard {
+        Some(ShardFolder { shard, generation }) => format!("{cluster}/shard-{}.{generation}", shard.number),
+        None => cluster.to_owned(),
+    }
 }
 
 /// Those of the timelines that can be restored.
@@ -166,3 +235,7 @@ fn numbers(name: &str) -> Option<(u64, u64)> {
     let (first, second) = name.split_once('-')?;
     Some((first.parse().ok()?, second.parse().ok()?))
 }
+
+/// The object in a shard's folder that has its slots as text. It is not encrypted, so that a listing needs no key.
+const SLOTS: &str = "slots";
+const MARKER_TEXT: &str = "This is a Lightcone archive. `lightcone restore-points` lists what it can restore.\n";

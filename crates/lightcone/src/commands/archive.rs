@@ -1,11 +1,15 @@
 //! `lightcone restore-points`: lists the times to which an archive can restore.
 
+mod periods;
+
 use std::path::PathBuf;
 
 use clap::Args;
 use lc_keys::Provider;
+use lc_node::SlotRange;
 use serde_json::json;
 
+use self::periods::{Period, covered_periods};
 use crate::Error;
 use crate::archive::listing::{self, MARKER, Restorable, Timeline};
 use crate::archive::objects::SegmentHeader;
@@ -40,8 +44,11 @@ pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
     let (archive, own) = config.map(|config| (config.archive, config.encryption)).unwrap_or_default();
     let providers = super::keys::providers(own.as_ref(), &options.key_config)?;
     let (store, timelines) = open(options.from.as_deref(), &archive, providers).await?;
-    let mut table = TextTable::new(["cluster", "region", "node", "from (UTC)", "until", "complete until", "left out"]);
-    let mut listed = Vec::new();
+    let has_shards = timelines.iter().any(|timeline| timeline.shard.is_some());
+    let of_shards: &[&str] = if has_shards { &["shard", "slots"] } else { &[] };
+    let titles = ["region", "node", "from (UTC)", "until", "complete until", "left out"];
+    let mut table = TextTable::new([&["cluster"], of_shards, &titles].concat());
+    let (mut listed, mut spans) = (Vec::new(), Vec::new());
     for mut found in listing::restorable(&store, &timelines).await? {
         let is_foreign = own_region.as_ref().is_some_and(|region| *region != found.timeline.region);
         let header = match end_before_damage(&store, &mut found).await {
@@ -55,17 +62,26 @@ pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
         let (from_ms, until_ms, left_out) = (found.start_ms(), found.last.until_ms, header.continuity.left_out);
         let complete = header.complete_ms.map_or("unknown".to_owned(), utc);
         let times = [utc(from_ms), utc(until_ms), complete];
-        table.row(
-            [cluster.clone(), region.clone(), node.to_string()].into_iter().chain(times).chain([left_out.join(",")]),
-        );
+        let shard = found.timeline.shard.map(|folder| folder.shard);
+        let (number, slots) = (shard.map(|it| it.number), shard.map(|it| it.slots.to_string()));
+        let of_shard = [number.map(|it| it.to_string()), slots.clone()].map(|cell| cell.unwrap_or("-".to_owned()));
+        let place = [cluster.clone()].into_iter().chain(of_shard.into_iter().filter(|_| has_shards));
+        table.row(place.chain([region.clone(), node.to_string()]).chain(times).chain([left_out.join(",")]));
         listed.push(json!({
             "cluster": cluster, "region": region, "node": node, "from_ms": from_ms, "until_ms": until_ms,
             "complete_ms": header.complete_ms, "snapshots": found.snapshots.len(), "left_out": left_out,
+            "shard": number, "slots": slots, "timeline": found.timeline.key(""),
         }));
+        let whole = header.continuity.split.is_none().then_some(SlotRange::ALL);
+        spans.extend(
+            shard.map(|it| it.slots).or(whole).map(|slots| (slots, Period { start_ms: from_ms, end_ms: until_ms })),
+        );
     }
+    let periods = covered_periods(&spans);
     terminal::print(&match (options.json, listed.is_empty()) {
-        (true, _) => format!("{}\n", json!({ "url": store.url(), "timelines": listed })),
+        (true, _) => format!("{}\n", json!({ "url": store.url(), "timelines": listed, "periods": periods })),
         (false, true) => format!("{} has no complete snapshot yet\n", store.url()),
+        (false, false) if has_shards => table.text(false) + &periods::text(&periods),
         (false, false) => table.text(false),
     })
 }

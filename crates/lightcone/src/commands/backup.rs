@@ -186,6 +186,7 @@ async fn take(
         users: users::write(&draft.dir, &told["access"], key.map(NewKey::keyring).as_ref())?,
         key: None,
         shard: options.of_shard,
+        provenance: serde_json::from_value(told["provenance"].clone()).map_err(|error| broken(&error.to_string()))?,
     };
     let seconds = progress.elapsed().as_secs_f64();
     let megabytes = progress.bytes() as f64 / 1e6;

@@ -2,9 +2,13 @@
 
 mod from_archive;
 mod from_backups;
+mod latest;
 pub mod tables;
 pub mod time;
+mod timeline_choice;
+mod timeline_slots;
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,20 +17,42 @@ use lc_api::erasures::ErasureList;
 use lc_env::encryption::Keys;
 use lc_env::{Clock, RealClock, RealDisk};
 use lc_keys::{DirectoryKeys, Provider};
-use lc_node::{Draft, Lacking, Restored, Source, Target, lacking};
+use lc_node::{Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
 use serde_json::{Value, json};
 
-use self::from_archive::{Plan, Wanted};
+use self::from_archive::Plan;
+use self::latest::Latest;
+use self::timeline_choice::Wanted;
 use super::erase::list;
 use crate::Error;
 use crate::archive::listing::MARKER;
 use crate::cli::RestoreOptions;
+use crate::commands::backup::options::RollBack;
 use crate::commands::backup::{chain_keys, users};
 use crate::commands::keys::providers;
 use crate::output::terminal;
 use crate::output::utc::utc;
 use crate::server::config;
 use crate::server::encryption::{DATA, context};
+
+/// What a restore knows about its source before it reads the records.
+struct Content<'a> {
+    source: Source,
+    /// The tables and the users at the restored time.
+    tables: &'a Value,
+    access: &'a Value,
+    latest: &'a Latest,
+    erasures: ErasureList,
+}
+
+/// A finished restore.
+struct Outcome {
+    restored: Restored,
+    /// The time before which an archive has the writes of all nodes, if that is known.
+    complete_ms: Option<u64>,
+    /// The tables that have their latest dials, because those restrict more.
+    restricted: Vec<String>,
+}
 
 /// Makes the data directory, completely or not at all. If the future is dropped, the next restore removes its draft.
 pub async fn run(options: RestoreOptions) -> Result<(), Error> {
@@ -38,9 +64,11 @@ pub async fn run(options: RestoreOptions) -> Result<(), Error> {
 }
 
 async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Error> {
-    if options.to_time.is_some() || options.source_region.is_some() || options.source_cluster.is_some() {
+    let names = [&options.source_region, &options.source_cluster, &options.source_timeline];
+    if options.to_time.is_some() || names.iter().any(|name| name.is_some()) {
         return Err(Error::Usage(format!(
-            "{} is not an archive of continuous backup, which --to-time, --source-region and --source-cluster need",
+            "{} is not an archive of continuous backup, which --to-time, --source-region, --source-cluster and \
+             --source-timeline need",
             from.display()
         )));
     }
@@ -56,12 +84,14 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     super::backup::shards::check_target(&last.manifest, &node)?;
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
     let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
+    let latest = latest::of_backups(last, &access, (options.keys.as_deref(), &providers)).await?;
     let fill = async |draft: &mut Draft| {
-        chain.iter().zip(&keys).try_for_each(|(backup, keys)| from_backups::take(draft, backup, keys.as_ref()))
+        let mut backups = chain.iter().zip(&keys);
+        backups.try_for_each(|(backup, keys)| from_backups::take(draft, backup, keys.as_ref())).map(|()| None)
     };
-    let (restored, ()) =
-        restore(&node, encryption.as_ref(), options, (source, &last.manifest.tables, &access, erasures), fill).await?;
-    print(&node, &restored, options, json!({ "backup": last.dir.display().to_string() }), "")
+    let content = Content { source, tables: &last.manifest.tables, access: &access, latest: &latest, erasures };
+    let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
+    print(&node, &outcome, options, json!({ "backup": last.dir.display().to_string() }), "")
 }
 
 async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
@@ -69,15 +99,18 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let providers = providers(encryption.as_ref(), &options.key_config)?;
     let (store, timelines) = super::archive::open(options.from.as_deref(), &archive, providers).await?;
     let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
-    let wanted = Wanted { cluster: options.source_cluster.as_deref(), region, before_ms: options.to_time };
+    let (cluster, timeline) = (options.source_cluster.as_deref(), options.source_timeline.as_deref());
+    let shard = node.shard.founds.unwrap_or(Shard::WHOLE);
+    let wanted = Wanted { cluster, region, timeline, shard, before_ms: options.to_time };
     let url = store.url().to_owned();
     let plan = Plan::make(store.clone(), &timelines, &wanted).await?;
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = Source { region: region.clone(), location: plan.location.clone() };
     let fill = async |draft: &mut Draft| plan.fill(draft).await;
     let (tables, access) = (&plan.definitions.tables, &plan.definitions.access);
-    let (restored, complete_ms) =
-        restore(&node, encryption.as_ref(), options, (source, tables, access, erasures), fill).await?;
+    let content = Content { source, tables, access, latest: &plan.latest, erasures };
+    let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
+    let (restored, complete_ms) = (&outcome.restored, outcome.complete_ms);
     let timeline = format!("{url}/{}", plan.timeline.key(""));
     let mut notes = format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms));
     if complete_ms < Some(plan.time_ms) {
@@ -91,26 +124,45 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let details = json!({
         "backup": timeline, "time_ms": plan.time_ms, "complete_ms": complete_ms, "discarded": restored.discarded,
     });
-    print(&node, &restored, options, details, &notes)
+    print(&node, &outcome, options, details, &notes)
 }
 
-/// Checks the tables, lets `fill` write the records, and moves the data directory into place.
-async fn restore<T>(
+/// Checks the tables, lets `fill` write the records, and moves the data directory into place. `fill` returns
+/// [`Outcome::complete_ms`].
+async fn restore(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     options: &RestoreOptions,
-    (source, tables, access, mut erasures): (Source, &Value, &Value, ErasureList),
-    fill: impl AsyncFnOnce(&mut Draft) -> Result<T, Error>,
-) -> Result<(Restored, T), Error> {
+    Content { source, tables, access, latest, mut erasures }: Content<'_>,
+    fill: impl AsyncFnOnce(&mut Draft) -> Result<Option<u64>, Error>,
+) -> Result<Outcome, Error> {
     for file in &options.erasures {
         erasures.merge(list::read_file(file)?);
     }
+    let (declared, restricted) = match options.roll_back.contains(&RollBack::Restrictions) {
+        true => (tables.clone(), Vec::new()),
+        false => keep_restrictions(tables, &latest.tables)?,
+    };
     check_tables(tables, "--table", &options.table)?;
-    check_tables(tables, "--may-leave-out", &options.may_leave_out)?;
+    check_tables(&declared, "--may-leave-out", &options.may_leave_out)?;
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
-    check_jurisdictions(tables, node, in_place_of)?;
-    let (cluster, region, only) = (&node.cluster, &node.region, &options.table);
-    let target = Target { cluster, node_id: node.node_id, region, in_place_of, only, erasures: &erasures, access };
+    check_jurisdictions(&declared, node, in_place_of)?;
+    let mut awaited = awaited_regions(&options.wait_for, &latest.provenance.regions)?;
+    awaited.retain(|region| region != in_place_of && *region != node.region);
+    let target = Target {
+        cluster: &node.cluster,
+        node_id: node.node_id,
+        region: &node.region,
+        in_place_of,
+        only: &options.table,
+        erasures: &erasures,
+        tables: &declared,
+        access: if options.roll_back.contains(&RollBack::Users) { access } else { &latest.access },
+        provenance: &latest.provenance,
+        awaited: &awaited,
+        is_shard: node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE),
+        begins_cluster: is_first_node(node),
+    };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
     let keys = match provider {
         Some(provider) => {
@@ -124,7 +176,13 @@ async fn restore<T>(
         keys.write(&RealDisk::open(draft.directory()).map_err(lc_keys::Error::from)?)?;
     }
     let outcome = match fill(&mut draft).await {
-        Ok(filled) => draft.finish(&target).map(|restored| (restored, filled)).map_err(Error::from),
+        Ok(complete_ms) => {
+            // No other archive has more writes from before a time until which this one is complete.
+            let has_all = options.wait_for.is_empty() && options.to_time.is_some_and(|ms| complete_ms >= Some(ms));
+            let none = BTreeSet::new();
+            let finished = draft.finish(&Target { awaited: if has_all { &none } else { &awaited }, ..target });
+            finished.map(|restored| Outcome { restored, complete_ms, restricted }).map_err(Error::from)
+        }
         Err(error) => {
             drop(draft);
             Err(error)
@@ -132,6 +190,26 @@ async fn restore<T>(
     };
     // If this fails as well, the next restore removes the draft.
     outcome.inspect_err(|_| drop(lc_node::discard_draft(&node.data_dir)))
+}
+
+/// Whether `lightcone cluster init` has written the configuration. It names no peer, so the node cannot join a cluster.
+fn is_first_node(node: &lc_node::Config) -> bool {
+    node.joined && node.peers.is_empty() && node.remote.is_none()
+}
+
+/// The regions that `--wait-for` names, or else those of the old cluster. Backups of earlier releases record none.
+fn awaited_regions(named: &[String], old: &BTreeSet<String>) -> Result<BTreeSet<String>, Error> {
+    let is_wrong =
+        |name: &&String| !config::is_label(name) || *name == "none" || !old.is_empty() && !old.contains(*name);
+    match (named, named.iter().find(is_wrong)) {
+        ([], _) => Ok(old.clone()),
+        ([only], _) if only == "none" => Ok(BTreeSet::new()),
+        (_, None) => Ok(named.iter().cloned().collect()),
+        (_, Some(wrong)) => {
+            let known: String = old.iter().map(|region| format!(", such as {region}")).take(1).collect();
+            Err(Error::Usage(format!("--wait-for {wrong}: must be none, or regions of the old cluster{known}")))
+        }
+    }
 }
 
 /// Refuses a node that would take the place of a table's region without being in that table's jurisdiction.
@@ -197,12 +275,12 @@ fn refuse_lacking(lacking: &[Lacking], source: &Source, region: &str, options: &
 
 fn print(
     node: &lc_node::Config,
-    restored: &Restored,
+    Outcome { restored, restricted, .. }: &Outcome,
     options: &RestoreOptions,
     mut details: Value,
     notes: &str,
 ) -> Result<(), Error> {
-    let Restored { keys, vector, digest, incarnation, left_out, has_ledger, .. } = restored;
+    let Restored { keys, vector, digest, incarnation, left_out, has_ledger, awaited, .. } = restored;
     let data_dir = node.data_dir.display().to_string();
     if options.json {
         if restored.erased > 0 {
@@ -211,7 +289,7 @@ fn print(
         let shared = json!({
             "data_dir": data_dir, "cluster": node.cluster, "region": node.region, "node": node.node_id,
             "incarnation": incarnation, "keys": keys, "digest": digest, "vector": vector, "left_out": left_out,
-            "ledger_left_out": !has_ledger,
+            "ledger_left_out": !has_ledger, "restrictions_kept": restricted, "awaited_regions": awaited,
         });
         shared.as_object().into_iter().flatten().for_each(|(name, value)| details[name] = value.clone());
         return terminal::print(&format!("{details}\n"));
@@ -228,6 +306,21 @@ fn print(
     if !has_ledger {
         text.push_str("also left out: the conflict ledger (`lightcone conflicts` starts empty)\n");
     }
+    if !restricted.is_empty() {
+        let undo = "--roll-back restrictions would restore the earlier ones";
+        let _ = writeln!(
+            text,
+            "tables that were restricted since have their latest dials ({undo}): {}",
+            restricted.join(", ")
+        );
+    }
+    if !awaited.is_empty() && (is_first_node(node) || !node.joined) {
+        let unless = "unless they are removed with `lightcone region remove`";
+        let _ = writeln!(text, "tables with a home wait for these regions, {unless}: {}", awaited.join(", "));
+    }
     let _ = writeln!(text, "next: start node {} of {}. It declares the backup's tables", node.node_id, node.cluster);
+    if is_first_node(node) {
+        text.push_str("it begins a new cluster: stop all old nodes first, and add the others with `lightcone join`\n");
+    }
     terminal::print(&text)
 }

@@ -26,6 +26,8 @@ pub struct Plan {
     pub routing: RoutingOptions,
     /// Whether regions without a key get one.
     pub encrypts: bool,
+    /// The absolute path of the nodes' archive, if they have one.
+    pub archive: Option<PathBuf>,
     /// The port on which the world takes orders.
     control_port: u16,
     /// Share of the machine's memory for all nodes together.
@@ -101,6 +103,7 @@ impl Plan {
         let members = members(options, &places, directory)?;
         let claimed = claim(options, &members)?;
         let control_port = options.control_port;
+        let archive = options.archive.as_deref().map(std::path::absolute).transpose();
         Ok((
             Plan {
                 members,
@@ -108,6 +111,7 @@ impl Plan {
                 memory_percent: within("--memory-percent", options.memory_percent, MEMORY_PERCENT_MIN, 95.0)?,
                 routing: (*options.routing).clone(),
                 encrypts: options.encrypt,
+                archive: archive.map_err(Error::system("find the directory of --archive"))?,
                 control_port,
             },
             claimed,
@@ -199,6 +203,10 @@ impl Plan {
         );
         text += &self.routing.dns_toml(own.resp_port - self.members[0].resp_port);
         text += &self.shard_toml(own);
+        if let Some(archive) = &self.archive {
+            let url = toml::Value::from(archive.display().to_string());
+            text += &format!("\n[archive]\nurl = {url}\nlocation = \"{}\"\n", own.place.region);
+        }
         for (to, peer) in self.members.iter().enumerate().filter(|(to, peer)| *to != at && peer.shard == own.shard) {
             let link = faults.emulation(at, to, peer.node_id);
             // Writing to a String cannot fail.

@@ -39,6 +39,9 @@ impl World {
     pub fn prepare(plan: Plan, faults: Faults) -> Result<World, Error> {
         let executable = std::env::current_exe().map_err(Error::system("find the path of this program"))?;
         let authority = authority(&plan.directory)?;
+        if let Some(archive) = &plan.archive {
+            fs::create_dir_all(archive).map_err(Error::system(format!("create {}", archive.display())))?;
+        }
         for member in &plan.members {
             fs::create_dir_all(&member.directory)
                 .map_err(Error::system(format!("create {}", member.directory.display())))?;

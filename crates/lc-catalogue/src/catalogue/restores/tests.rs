@@ -1,11 +1,12 @@
 use std::collections::BTreeMap;
 
-use lc_core::{Level, NodeId};
+use lc_acl::{Directory, UserChange};
+use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::Primary;
 
 use super::{Restore, RestoredTable};
-use crate::catalogue::testing::{apply, claim, create};
-use crate::{Catalogue, Change, ClusterId, FencedAt, NodeClaim, Secret};
+use crate::catalogue::testing::{apply, claim, create, genesis};
+use crate::{Catalogue, Change, ClusterId, Edition, FencedAt, NodeClaim, Origin, Refused, RestoredWrites, Secret};
 
 fn table(name: &str, dials: &[(&str, &str)]) -> RestoredTable {
     let Change::CreateTable { name, policy, .. } = create(name, dials) else { panic!("a declaration") };
@@ -104,4 +105,117 @@ fn a_region_that_will_not_return_can_be_removed() {
     apply(&mut catalogue, 21, Change::RemoveRegion { region: "kyiv".to_owned() }).expect("a table waits for it");
     assert_eq!((primary(&catalogue, "orders:1"), primary(&catalogue, "accounts:1")), (Some(1), None));
     assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue));
+}
+
+/// The report of a node whose backup has `writes` entries of the old node 1, and the definitions of that version.
+fn report(node: u16, region: &str, writes: u64, awaited: &[&str], tables: Vec<RestoredTable>) -> Restore {
+    let origin = Origin {
+        writes: RestoredWrites { node, vector: [(1, writes)].into() },
+        region: region.to_owned(),
+        awaited: awaited.iter().map(|region| (*region).to_owned()).collect(),
+        edition: Edition { generation: 7, version: writes },
+        clusters: vec!["0badcafe".to_owned()],
+        is_shard: false,
+    };
+    Restore { incarnations: vec![(1, 1)], tables, origin: Some(origin), ..Restore::default() }
+}
+
+fn founded_by(first: Restore) -> Catalogue {
+    let mut catalogue = Catalogue::default();
+    apply(&mut catalogue, 1, genesis(vec![NodeClaim { incarnation: 1, ..claim(1, "oslo") }])).expect("a new cluster");
+    submit(&mut catalogue, first).expect("the first report");
+    catalogue
+}
+
+fn submit(catalogue: &mut Catalogue, restore: Restore) -> Result<(), Refused> {
+    apply(catalogue, 20, Change::Restore(restore.clone()))?;
+    assert!(!apply(catalogue, 21, Change::Restore(restore))?.changed, "a retry changes nothing");
+    assert_eq!(Catalogue::restore(&catalogue.snapshot()).as_ref(), Ok(&*catalogue));
+    Ok(())
+}
+
+/// A node reports that it has applied `writes` entries of the old node 1, and some of the new cluster.
+fn merge(catalogue: &mut Catalogue, node: u16, writes: u64) {
+    let applied = [(ReplicaId(1), writes), (ReplicaId::new(NodeId(1), 1), 99)].into_iter().collect();
+    submit(catalogue, catalogue.merge_report(NodeId(node), &applied).expect("news")).expect("never refused");
+    assert_eq!(catalogue.merge_report(NodeId(node), &applied), None);
+}
+
+fn bank() -> Vec<RestoredTable> {
+    vec![table("bank", &[("writers", "home(oslo)")])]
+}
+
+#[test]
+fn a_table_opens_once_every_node_has_the_writes_of_every_backup() {
+    let mut catalogue = founded_by(report(1, "oslo", 10, &["kyiv", "paris"], bank()));
+    assert_eq!(catalogue.level(), Level::LIFECYCLE);
+    assert!(catalogue.waits()["bank"].ends_with("kyiv, paris"));
+    join(&mut catalogue, 2, "kyiv");
+    join(&mut catalogue, 3, "paris");
+    submit(&mut catalogue, report(2, "kyiv", 12, &[], bank())).expect("in time");
+    assert!(catalogue.waits()["bank"].starts_with("node 1 in oslo"));
+    merge(&mut catalogue, 1, 12);
+    assert_eq!(primary(&catalogue, "bank:ann"), None, "node 3 could become the primary");
+    merge(&mut catalogue, 3, 12);
+    assert_eq!((primary(&catalogue, "bank:ann"), catalogue.is_merging_backups()), (Some(1), false));
+}
+
+#[test]
+fn a_table_waits_neither_for_removed_regions_nor_for_those_outside_its_placement() {
+    let local = table("local", &[("writers", "home(oslo)"), ("placement", "oslo")]);
+    let mut catalogue = founded_by(report(1, "oslo", 10, &["kyiv", "paris"], [bank(), vec![local]].concat()));
+    assert_eq!(primary(&catalogue, "local:1"), Some(1));
+    join(&mut catalogue, 2, "kyiv");
+    submit(&mut catalogue, report(2, "kyiv", 12, &[], bank())).expect("it does not store the open table");
+    for region in ["paris", "kyiv"] {
+        assert_eq!(primary(&catalogue, "bank:ann"), None);
+        apply(&mut catalogue, 30, Change::RemoveRegion { region: region.to_owned() }).expect("awaited or present");
+    }
+    assert_eq!(primary(&catalogue, "bank:ann"), Some(1));
+}
+
+#[test]
+fn an_open_table_admits_an_older_backup_but_no_newer_one() {
+    let mut catalogue = founded_by(report(1, "oslo", 10, &[], bank()));
+    join(&mut catalogue, 2, "kyiv");
+    let refused = submit(&mut catalogue, report(2, "kyiv", 11, &[], bank())).expect_err("too late");
+    assert!(refused.to_string().contains("--wait-for kyiv"), "{refused}");
+    submit(&mut catalogue, report(2, "kyiv", 9, &[], bank())).expect("nothing new");
+    assert_eq!(primary(&catalogue, "bank:ann"), Some(1));
+}
+
+#[test]
+fn a_backup_with_writes_of_a_running_replica_is_refused() {
+    let mut catalogue = founded_by(report(1, "oslo", 10, &["kyiv"], bank()));
+    let mut later = report(2, "kyiv", 10, &[], bank());
+    later.origin.as_mut().expect("set").writes.vector.insert(ReplicaId::new(NodeId(1), 1).0, 3);
+    assert!(submit(&mut catalogue, later).is_err_and(|why| why.to_string().contains("begin with the newest backup")));
+}
+
+#[test]
+fn the_newest_backup_gives_the_users_and_restrictions_in_either_order() {
+    let backup = |node, region, version, placement, users: &[&str]| {
+        let mut restore = report(node, region, version, &[], vec![table("papers", &[("placement", placement)])]);
+        restore.access.directory = users.iter().fold(Directory::default(), |directory, name| {
+            let change = UserChange::SetUser { name: (*name).to_owned(), rules: vec!["on".to_owned()] };
+            directory.apply(&change, true).expect("valid")
+        });
+        restore
+    };
+    let states = [(10, "everywhere", &["ann", "bob"][..]), (12, "kyiv", &["ann"][..])];
+    for [first, second] in [states, [states[1], states[0]]] {
+        let mut catalogue = founded_by(backup(1, "oslo", first.0, first.1, first.2));
+        join(&mut catalogue, 2, "kyiv");
+        submit(&mut catalogue, backup(2, "kyiv", second.0, second.1, second.2)).expect("no table has a home");
+        assert_eq!(["ann", "bob"].map(|name| catalogue.access().directory.user(name).is_some()), [true, false]);
+        assert!(!catalogue.tables().may_receive("oslo", b"papers:1"));
+    }
+}
+
+#[test]
+fn a_backup_of_a_restored_cluster_is_newer_although_its_clock_is_behind() {
+    let provenance = founded_by(report(1, "oslo", 10, &[], bank())).provenance().expect("level 14");
+    assert_eq!(provenance.edition.generation, 8);
+    assert_eq!(provenance.clusters, ["09090909", "0badcafe"]);
+    assert_eq!(provenance.incarnations, BTreeMap::from([(1, 1)]));
 }

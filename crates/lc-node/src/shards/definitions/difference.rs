@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use lc_catalogue::{Access, Alteration, Catalogue, Change, SessionKeys, ShardChange, Traffic, TrafficChange};
-use lc_policy::{Dial, Home, Policy, PolicyChange, Writers};
+use lc_catalogue::{Access, Alteration, Catalogue, Change, Edition, SessionKeys, ShardChange, Traffic, TrafficChange};
+use lc_policy::{DEFAULT_TABLE, Dial, Home, Policy, PolicyChange, Writers, parent_of};
 use serde::{Deserialize, Serialize};
 
 /// What all shards have in common. It contains secrets, and goes only to nodes of the cluster.
 #[derive(Clone, Serialize, Deserialize)]
 pub(in crate::shards) struct Definitions {
-    /// When shard 0 was founded, Unix ms. A restore founds it again, and its versions begin again.
-    pub founded_ms: u64,
-    pub version: u64,
+    #[serde(rename = "founded_ms")]
+    generation: u64,
+    version: u64,
+    /// Whether the sender has compared its definitions with another shard's: by a copy, or in shard 0 by an adoption.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reconciled: bool,
     tables: BTreeMap<String, Policy>,
     access: Access,
     /// Without canaries, which run in shard 0, and without latencies, which each shard collects.
@@ -21,16 +24,36 @@ pub(in crate::shards) struct Definitions {
 
 impl Definitions {
     pub(super) fn of(catalogue: &Catalogue) -> Option<Definitions> {
-        let cluster = catalogue.cluster()?;
+        let (cluster, Edition { generation, version }) = (catalogue.cluster()?, catalogue.edition());
         let Traffic { services, weights, drains, .. } = catalogue.traffic().clone();
         Some(Definitions {
-            founded_ms: cluster.founded_ms,
-            version: catalogue.version(),
+            generation,
+            version,
+            is_reconciled: catalogue.copied().is_some(),
             tables: declared_tables(catalogue),
             access: catalogue.access().clone(),
             traffic: Traffic { services, weights, drains, ..Traffic::default() },
             session_keys: cluster.session_keys.clone(),
         })
+    }
+
+    pub(super) fn edition(&self) -> Edition {
+        Edition { generation: self.generation, version: self.version }
+    }
+
+    /// The same definitions with the users of `other`.
+    pub(super) fn with_users_of(&self, other: &Definitions) -> Definitions {
+        Definitions { access: other.access.clone(), ..self.clone() }
+    }
+
+    /// The dials that a table needs before it can be dropped, if it lacks them: those of the table that gets its keys.
+    fn dials_for_drop(&self, name: &str, present: &Policy) -> Option<Policy> {
+        let heir = parent_of(name).and_then(|parent| self.tables.get(parent)).or(self.tables.get(DEFAULT_TABLE))?;
+        let mut policy = Policy { hash_tags: present.hash_tags, merge: present.merge.clone(), ..heir.clone() };
+        policy.residency = Default::default();
+        let is_ready = (&present.placement, &present.writers, &present.residency)
+            == (&policy.placement, &policy.writers, &policy.residency);
+        (!is_ready).then_some(policy)
     }
 
     /// A checksum of the home of each table that has one.
@@ -53,7 +76,15 @@ impl Definitions {
         let copied = catalogue.sharding().map(|sharding| &sharding.copied.homes);
         let note = || "copied from shard 0".to_owned();
         // A partition's name sorts after that of its table: it is created later, and dropped earlier.
-        for name in own.tables.keys().rev().filter(|name| !self.tables.contains_key(*name)) {
+        for (name, present) in own.tables.iter().rev().filter(|(name, _)| !self.tables.contains_key(*name)) {
+            // A restored shard has missed the changes that preceded the drop.
+            if let Some(policy) = self.dials_for_drop(name, present) {
+                let (name, alteration) = (name.clone(), Alteration::Replace(policy));
+                let subject = format!("the removal of table {name}");
+                let change =
+                    Change::AlterTable { name, alteration, expect_version: None, collapse: true, note: note() };
+                changes.push((subject, change));
+            }
             let change = Change::DropTable { name: name.clone(), expect_version: None, note: note() };
             changes.push((format!("the removal of table {name}"), change));
         }

@@ -53,6 +53,9 @@ pub struct Manifest {
     /// The node's shard, if the cluster has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<lc_node::Shard>,
+    /// The node's cluster; absent below format level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provenance: Option<lc_node::archive::Provenance>,
 }
 
 /// The backup that an increment follows, in the same directory.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 use super::retire::RetireOptions;
 use crate::cli::DoorOptions;
@@ -65,6 +65,19 @@ pub struct RestoreOptions {
     /// match.
     #[arg(long, value_name = "NAME")]
     pub source_cluster: Option<String>,
+    /// The node or timeline whose archive is read, such as us-east.2. Needed only if an archive of an earlier release
+    /// does not show which shard it has.
+    #[arg(long, value_name = "NAME")]
+    pub source_timeline: Option<String>,
+    /// Also take these back to the restored time: restrictions, users. By default they are the latest that the archive
+    /// or the directory of backups has. Every restored node must get the same value.
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    pub roll_back: Vec<RollBack>,
+    /// The regions that will be restored from their own backups, or `none`. Tables with a home accept no writes until
+    /// those regions have merged. Only the first node's value counts. Default: all regions of the old cluster, or none
+    /// if the archive is complete until --to-time.
+    #[arg(long, value_name = "REGIONS", value_delimiter = ',')]
+    pub wait_for: Vec<String>,
     /// The new node's configuration file. Its data directory must be empty or absent.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
@@ -93,6 +106,15 @@ pub struct RestoreOptions {
     /// Print the output as JSON.
     #[arg(long)]
     pub json: bool,
+}
+
+/// What a restore takes back in time only on request.
+#[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RollBack {
+    /// Placements and residency dials.
+    Restrictions,
+    /// Users, roles and the audit log's settings.
+    Users,
 }
 
 /// `lightcone restore-tables`.

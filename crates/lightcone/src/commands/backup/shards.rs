@@ -89,6 +89,10 @@ pub fn check_target(manifest: &Manifest, node: &lc_node::Config) -> Result<(), E
              node's configuration",
             shard.number, shard.slots
         ))),
+        None if node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE) => Err(Error::Usage(
+            "this backup has all slots, and the node is configured as one of several shards; remove the section [shard]"
+                .to_owned(),
+        )),
         _ => Ok(()),
     }
 }

@@ -1,5 +1,6 @@
 //! The list of erased keys beside backups and in archives. A restore of an older backup leaves these keys out.
 
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
@@ -94,7 +95,12 @@ pub async fn read_archive(store: &Store, cluster_folder: &str) -> Result<Erasure
 }
 
 /// Adds to one node's list in an archive.
-pub async fn update_archive(store: &Store, cluster_folder: &str, node: u16, new: ErasureList) -> Result<(), Error> {
+pub async fn update_archive(
+    store: &Store,
+    cluster_folder: &str,
+    node: impl Display,
+    new: ErasureList,
+) -> Result<(), Error> {
     let key = format!("{cluster_folder}/erasures/{node}");
     let old = read_object(store, &key).await?;
     let mut list = old.clone();

@@ -7,21 +7,13 @@ use lc_node::archive::{Definitions, Discards, Vector};
 use lc_node::backup::{Item, items};
 use serde::de::DeserializeOwned;
 
+use super::latest::{self, Latest};
+use super::timeline_choice::{Wanted, choose};
 use crate::Error;
-use crate::archive::listing::{self, Restorable, Segment, Snapshot, Timeline};
+use crate::archive::listing::{Restorable, Segment, Snapshot, Timeline};
 use crate::archive::objects::{SegmentHeader, SnapshotHeader};
 use crate::archive::store::Store;
 use crate::output::utc::utc;
-
-/// What the operator asked for.
-pub struct Wanted<'a> {
-    /// The cluster's name or folder.
-    pub cluster: Option<&'a str>,
-    /// The region whose nodes' timelines may be used.
-    pub region: &'a str,
-    /// Writes from this time on are left out, Unix ms; `None` restores everything.
-    pub before_ms: Option<u64>,
-}
 
 /// The objects that a restore needs.
 pub struct Plan {
@@ -33,8 +25,10 @@ pub struct Plan {
     before_ms: Option<u64>,
     /// The time to which the plan restores, Unix ms.
     pub time_ms: u64,
-    /// The tables at that time, with the latest discards and users that any node of the cluster has archived.
+    /// The tables and users at that time, with the latest discards that any node of the shard has archived.
     pub definitions: Definitions,
+    /// The latest tables and users.
+    pub latest: Latest,
     /// The region in which the archive is stored.
     pub location: String,
 }
@@ -42,12 +36,12 @@ pub struct Plan {
 impl Plan {
     /// Chooses the timeline and the snapshot, and checks that no segment up to the time is missing.
     pub async fn make(store: Store, timelines: &[Timeline], wanted: &Wanted<'_>) -> Result<Plan, Error> {
-        let of_region = candidates(store.url(), timelines, wanted)?;
-        let found = choose(store.url(), listing::restorable(&store, &of_region).await?, wanted)?;
+        let choice = choose(&store, timelines, wanted).await?;
+        let found = &choice.found;
         let time_ms = wanted.before_ms.unwrap_or(found.last.until_ms);
-        let latest = latest_definitions(&store, timelines, &found.timeline).await?;
-        let (discards, access) = latest.map(|latest| (latest.discards, latest.access)).unwrap_or_default();
-        let snapshot = snapshot_for(&store, &found, time_ms, &discards).await?;
+        let of_shard = latest::of_shard(&store, timelines, &choice).await?;
+        let discards = of_shard.as_ref().map(|latest| latest.discards.clone()).unwrap_or_default();
+        let snapshot = snapshot_for(&store, found, time_ms, &discards).await?;
         let segments = found.timeline.segments(&store, snapshot.0.first_segment).await?;
         let at_time = match wanted.before_ms {
             Some(_) => segments.iter().position(|segment| segment.until_ms >= time_ms),
@@ -55,16 +49,23 @@ impl Plan {
         };
         let at_time = at_time.ok_or_else(|| Error::Asked("the archive was pruned meanwhile; retry".to_owned()))?;
         let (header, _) = store.read::<SegmentHeader>(&found.timeline.segment_key(segments[at_time])).await?;
-        let (definitions, _) = store.read(&found.timeline.tables_key(header.catalogue_version)).await?;
+        if header.continuity.shard != found.timeline.shard.map(|folder| folder.shard) {
+            let (url, folder) = (store.url(), found.timeline.shard_folder());
+            return Err(Error::Usage(format!("{url}/{folder}/slots is corrupt: its timelines have other slots")));
+        }
+        let (definitions, _) = store.read::<Definitions>(&found.timeline.tables_key(header.catalogue_version)).await?;
+        let of_shard = of_shard.unwrap_or_else(|| definitions.clone());
+        let latest = latest::of_archive(&store, timelines, &choice, of_shard).await;
         let needed = if wanted.before_ms.is_some() { segments.len() } else { at_time + 1 };
         Ok(Plan {
             store,
-            timeline: found.timeline,
+            timeline: found.timeline.clone(),
             snapshot,
             segments: segments[..needed].to_vec(),
             before_ms: wanted.before_ms,
             time_ms,
-            definitions: Definitions { discards, access, ..definitions },
+            definitions: Definitions { discards, ..definitions },
+            latest,
             location: header.continuity.location,
         })
     }
@@ -146,73 +147,6 @@ fn covers(vector: &Vector, other: &Vector) -> bool {
     other.iter().all(|(replica, seq)| vector.get(replica).unwrap_or(&0) >= seq)
 }
 
-/// The timelines of the wanted cluster and region. Another region's may contain tables that must not come here, so it
-/// is never chosen automatically.
-fn candidates(url: &str, timelines: &[Timeline], wanted: &Wanted<'_>) -> Result<Vec<Timeline>, Error> {
-    let is_named = |timeline: &&Timeline| {
-        wanted.cluster.is_none_or(|name| timeline.cluster == name || timeline.cluster.starts_with(&format!("{name}.")))
-    };
-    let of_cluster: Vec<&Timeline> = timelines.iter().filter(is_named).collect();
-    if let Some(name) = wanted.cluster.filter(|_| of_cluster.is_empty()) {
-        let known = listed(timelines.iter().map(|timeline| timeline.cluster.clone()));
-        return Err(Error::Usage(format!("{url} has no cluster {name}; it has: {known}")));
-    }
-    let of_region: Vec<Timeline> =
-        of_cluster.iter().filter(|it| it.region == wanted.region).map(|it| (*it).clone()).collect();
-    if of_region.is_empty() && !of_cluster.is_empty() {
-        let known = listed(of_cluster.iter().map(|timeline| timeline.region.clone()));
-        let region = wanted.region;
-        return Err(Error::Usage(format!(
-            "{url} has no archive of {region}; pass --source-region with one of: {known}"
-        )));
-    }
-    Ok(of_region)
-}
-
-/// The timeline that includes the time and goes on for longest.
-fn choose(url: &str, all: Vec<Restorable>, wanted: &Wanted<'_>) -> Result<Restorable, Error> {
-    let includes =
-        |it: &&Restorable| wanted.before_ms.is_none_or(|ms| (it.start_ms()..=it.last.until_ms).contains(&ms));
-    let Some(best) = all.iter().filter(includes).max_by_key(|found| found.last.until_ms) else {
-        let ranges = listed(all.iter().map(|it| format!("{} to {}", utc(it.start_ms()), utc(it.last.until_ms))));
-        return Err(Error::Usage(match wanted.before_ms.filter(|_| !all.is_empty()) {
-            Some(ms) => format!("{} UTC is outside the archive of {}, which covers {ranges}", utc(ms), wanted.region),
-            None => format!("{url} has no complete snapshot of {}", wanted.region),
-        }));
-    };
-    if all.iter().filter(includes).any(|other| other.timeline.cluster != best.timeline.cluster) {
-        let clusters = listed(all.iter().filter(includes).map(|found| found.timeline.cluster.clone()));
-        return Err(Error::Usage(format!("{url} has several clusters; pass --source-cluster with one of: {clusters}")));
-    }
-    Ok(best.clone())
-}
-
-/// A primary that was cut off may never have learned of its failover, so every node's archive is consulted. Users are
-/// the latest too: going back in time must not undo a revocation. Another region's archive may be encrypted with a key
-/// that this region lacks, and is then left out with a warning.
-async fn latest_definitions(
-    store: &Store,
-    timelines: &[Timeline],
-    own: &Timeline,
-) -> Result<Option<Definitions>, Error> {
-    let mut latest = Vec::new();
-    for timeline in timelines.iter().filter(|timeline| timeline.cluster == own.cluster) {
-        latest.extend(timeline.catalogue_version(store).await?.map(|version| (version, timeline)));
-    }
-    latest.sort_by_key(|(version, timeline)| (*version, timeline.region == own.region));
-    for (version, timeline) in latest.into_iter().rev() {
-        match store.read(&timeline.tables_key(version)).await {
-            Err(error @ Error::Key(_)) if timeline.region != own.region => eprintln!(
-                "warning: the archive of {} has a later catalogue, whose failovers and users are ignored: {error}; \
-                 pass its key with --key-config if you have it",
-                timeline.region
-            ),
-            read => return Ok(Some(read?.0)),
-        }
-    }
-    Ok(None)
-}
-
 /// The newest snapshot from before the time that contains no discarded write.
 async fn snapshot_for(
     store: &Store,
@@ -233,47 +167,7 @@ async fn snapshot_for(
     )))
 }
 
-fn listed(names: impl Iterator<Item = String>) -> String {
-    names.collect::<std::collections::BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ")
-}
-
 /// The log is read this much further than the time, for the writes of a node whose clock was behind.
 const CLOCK_SKEW_MS: u64 = 60_000;
 /// Each download holds up to about 20 MiB.
 const DOWNLOADS_MAX: usize = 8;
-
-#[cfg(test)]
-mod tests {
-    use super::{Wanted, choose};
-    use crate::archive::listing::{Restorable, Segment, Snapshot, Timeline};
-
-    fn found(cluster: &str, node: u16, from_ms: u64, until_ms: u64) -> Restorable {
-        Restorable {
-            timeline: Timeline { cluster: cluster.to_owned(), region: "oslo".to_owned(), node, began_ms: from_ms },
-            snapshots: vec![Snapshot { from_ms, first_segment: 1 }],
-            last: Segment { number: 9, until_ms },
-        }
-    }
-
-    fn chosen(all: &[Restorable], before_ms: Option<u64>) -> Result<(u16, u64), String> {
-        let chosen = choose("url", all.to_vec(), &Wanted { cluster: None, region: "oslo", before_ms });
-        chosen.map(|it| (it.timeline.node, it.timeline.began_ms)).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn a_neighbour_covers_a_gap_and_a_time_in_no_timeline_is_refused() {
-        let all = [found("a.1", 1, 10, 20), found("a.1", 1, 40, 90), found("a.1", 2, 15, 30)];
-        let times = [Some(10), Some(18), Some(30), Some(90), None];
-        assert_eq!(times.map(|time| chosen(&all, time)), [(1, 10), (2, 15), (2, 15), (1, 40), (1, 40)].map(Ok));
-        for outside in [9, 35, 91] {
-            assert!(chosen(&all, Some(outside)).is_err_and(|why| why.contains("is outside the archive of oslo")));
-        }
-    }
-
-    #[test]
-    fn the_time_or_the_operator_must_tell_a_restored_cluster_from_its_source() {
-        let all = [found("a.1", 1, 10, 20), found("a.2", 1, 50, 60)];
-        assert_eq!(chosen(&all, Some(15)), Ok((1, 10)));
-        assert!(chosen(&all, None).is_err_and(|why| why.ends_with("--source-cluster with one of: a.1, a.2")));
-    }
-}

@@ -49,6 +49,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
             .collect(),
         merge_failures: node.merge_failures().into_iter().map(|(table, it)| (table, it.cause, it.last_ms)).collect(),
         has_leader: status.control_plane.leader.is_some() || node.config().remote.is_some(),
+        waiting_table: node.waiting_table(),
         removed_voter: status.control_plane.warning.clone(),
         data_dir: node.config().data_dir.display().to_string(),
         disk_failure: status.disk.failure.clone(),

@@ -4,6 +4,7 @@ use lc_node::Node;
 
 use super::refused;
 use crate::Error;
+use crate::archive::listing::Timeline;
 use crate::commands::erase::list;
 use crate::server::config::ArchiveTarget;
 
@@ -13,11 +14,13 @@ pub struct Erasures(Vec<(String, u64)>);
 
 impl Erasures {
     /// Uploads the node's list if it has changed.
-    pub async fn upload(&mut self, node: &Node, target: &ArchiveTarget, cluster_folder: &str) -> Result<(), Error> {
+    pub async fn upload(&mut self, node: &Node, target: &ArchiveTarget, timeline: &Timeline) -> Result<(), Error> {
         let lists = node.erasure_lists(&target.location).map_err(refused)?;
         if lists != self.0 {
             let list = node.erased_keys(&target.location).await.map_err(refused)?;
-            list::update_archive(&target.store, cluster_folder, node.config().node_id, list).await?;
+            // Node ids repeat between shards, and two writers of one object could undo each other's additions.
+            let shard = timeline.shard.map(|folder| format!(".shard-{}", folder.shard.number)).unwrap_or_default();
+            list::update_archive(&target.store, &timeline.cluster, format!("{}{shard}", timeline.node), list).await?;
             self.0 = lists;
         }
         Ok(())

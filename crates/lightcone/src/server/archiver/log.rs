@@ -9,7 +9,7 @@ use super::erasures::Erasures;
 use super::refused;
 use super::snapshots::Snapshots;
 use crate::Error;
-use crate::archive::listing::{MARKER, Segment, Timeline};
+use crate::archive::listing::{Segment, ShardFolder, Timeline};
 use crate::archive::objects::SegmentHeader;
 use crate::archive::store::Store;
 use crate::server::config::ArchiveTarget;
@@ -62,9 +62,7 @@ impl Log {
         // The newest timeline must sort last, even after the clock went back.
         let last = timeline.siblings(store).await?.pop();
         timeline.began_ms = last.map_or(0, |last| last.began_ms + 1).max(state.at_ms);
-        if store.get(MARKER).await?.is_none() {
-            store.put(MARKER, MARKER_TEXT.into()).await?;
-        }
+        timeline.mark(store).await?;
         Ok(Log::at(store, timeline, state, (state.checkpoint.vector.clone(), state.position)))
     }
 
@@ -123,7 +121,7 @@ impl Log {
 
     /// Uploads the list of erased keys if it has changed.
     pub async fn upload_erasures(&mut self, node: &Node, target: &ArchiveTarget) -> Result<(), Error> {
-        self.erasures.upload(node, target, &self.timeline.cluster).await
+        self.erasures.upload(node, target, &self.timeline).await
     }
 
     /// Uploads the entries up to the moment of `state`. An idle node uploads an empty segment now and then, and always
@@ -172,7 +170,8 @@ impl Log {
             return Ok(uploaded.version);
         }
         let definitions = state.definitions();
-        if let Some(uploaded) = self.tables.as_mut().filter(|uploaded| uploaded.definitions == definitions) {
+        if let Some(uploaded) = self.tables.as_mut().filter(|uploaded| uploaded.definitions.is_equivalent(&definitions))
+        {
             uploaded.same_until = version;
             return Ok(uploaded.version);
         }
@@ -187,11 +186,12 @@ impl Log {
 fn timeline_of(node: &Node, state: &State) -> Timeline {
     let config = node.config();
     // A restored cluster often has the name and the archive of the old one.
-    let cluster = format!("{}.{}", config.cluster, &state.cluster_id[..8]);
-    Timeline { cluster, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
+    let cluster = format!("{}.{}", config.cluster, state.cluster_id);
+    let generation = state.continuity.split.unwrap_or(0);
+    let shard = state.continuity.shard.map(|shard| ShardFolder { shard, generation });
+    Timeline { cluster, shard, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
 }
 
-const MARKER_TEXT: &str = "This is a Lightcone archive. `lightcone restore-points` lists what it can restore.\n";
 /// The interval of empty segments.
 const IDLE_MS: u64 = 10_000;
 /// Empty segments continue for this long after a write, until they prove that no earlier write is still on its way.

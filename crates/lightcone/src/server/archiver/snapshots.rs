@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use super::refused;
 use crate::Error;
 use crate::archive::listing::{Snapshot, Timeline};
-use crate::archive::objects::SnapshotHeader;
+use crate::archive::objects::{SegmentHeader, SnapshotHeader};
 use crate::archive::store::Store;
 use crate::server::config::ArchiveTarget;
 
@@ -63,7 +63,8 @@ impl Snapshots {
                 (node.clone(), target.clone(), timeline.clone(), continuity.clone());
             self.upload = Some(tokio::spawn(async move {
                 let from_ms = upload(&node, &target.store, (&timeline, &continuity, first_segment)).await?;
-                if let Err(error) = prune(&target.store, &timeline, from_ms.saturating_sub(target.retain_ms)).await {
+                let horizon_ms = from_ms.saturating_sub(target.retain_ms);
+                if let Err(error) = prune(&target.store, (&timeline, &continuity), horizon_ms).await {
                     tracing::warn!(%error, "cannot delete old parts of the archive; retrying after the next snapshot");
                 }
                 Ok(from_ms)
@@ -104,9 +105,14 @@ async fn upload(
 
 /// Deletes everything of this node that no restore to `horizon_ms` or later needs. Manifests go first, so that an
 /// interrupted deletion leaves nothing that looks restorable.
-async fn prune(store: &Store, current: &Timeline, horizon_ms: u64) -> Result<(), Error> {
+async fn prune(store: &Store, (current, continuity): (&Timeline, &Continuity), horizon_ms: u64) -> Result<(), Error> {
     let mut has_base = false;
-    for timeline in current.siblings(store).await?.iter().rev().filter(|it| it.began_ms <= current.began_ms) {
+    for timeline in current.namesakes(store).await?.iter().rev().filter(|it| it.began_ms <= current.began_ms) {
+        // Below format level 14, the shards of a split share one folder.
+        let has_own_folder = timeline.shard == current.shard && (current.shard.is_some() || continuity.split.is_none());
+        if !has_own_folder && !is_written_by(store, timeline, continuity.instance).await? {
+            continue;
+        }
         let snapshots = timeline.snapshots(store).await?;
         let base = snapshots.iter().rposition(|snapshot| snapshot.from_ms <= horizon_ms);
         if has_base || snapshots.is_empty() {
@@ -124,6 +130,16 @@ async fn prune(store: &Store, current: &Timeline, horizon_ms: u64) -> Result<(),
         }
     }
     Ok(())
+}
+
+/// Whether the data directory with this number has written the timeline. False if its last segment is unreadable.
+async fn is_written_by(store: &Store, timeline: &Timeline, instance: u64) -> Result<bool, Error> {
+    let Some(last) = timeline.segments(store, 0).await?.pop() else { return Ok(false) };
+    match store.read::<SegmentHeader>(&timeline.segment_key(last)).await {
+        Ok((header, _)) => Ok(header.continuity.instance == instance),
+        Err(Error::Usage(_) | Error::Key(_)) => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 /// Deletes the rows of snapshots that were interrupted or deleted.

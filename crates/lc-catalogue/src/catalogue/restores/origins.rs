@@ -1,0 +1,195 @@
+//! The backups from which a cluster's nodes were restored, which may be from different moments.
+//!
+//! A primary that lacks a restored write would execute the next write on an outdated record. So a table with a home
+//! waits until all regions that stored it have joined, and all nodes that store it have the same restored writes. Any of
+//! them can then become the primary. A node that brings further writes after that is refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lc_core::{Level, NodeId, ReplicaId, VersionVector};
+use lc_policy::{Policy, Writers};
+use serde::{Deserialize, Serialize};
+
+use super::Restore;
+use crate::{Catalogue, Edition, Node, Origin, Provenance, Refused, RestoredWrites, names};
+
+type Vector = BTreeMap<u16, u64>;
+
+/// The catalogue's state about the backups.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::catalogue) struct Origins {
+    /// The restored writes of each node that has reported them.
+    vectors: BTreeMap<u16, Vector>,
+    /// The regions of the old cluster that were neither removed nor replaced.
+    pub awaited: BTreeSet<String>,
+    /// The regions that replace those of the old cluster.
+    replaced: BTreeMap<String, String>,
+    /// The edition of the newest backup, and the node that has reported it first.
+    pub edition: Edition,
+    newest: u16,
+    /// The clusters from which this one descends, the nearest first.
+    clusters: Vec<String>,
+    /// Whether the old cluster had other shards.
+    pub is_shard: bool,
+}
+
+impl Catalogue {
+    /// What a backup records about this cluster; `None` below the level of that format.
+    pub fn provenance(&self) -> Option<Provenance> {
+        let own = self.cluster().filter(|_| self.level() >= Level::LIFECYCLE)?.id.short();
+        let ancestors = self.origins().into_iter().flat_map(|origins| origins.clusters.iter().cloned());
+        let unused = self.restored.iter().flat_map(|restored| &restored.incarnations);
+        let used = unused.map(|(node, first)| (*node, first.saturating_sub(1)));
+        let mut incarnations = BTreeMap::<u16, u16>::new();
+        for (node, incarnation) in used.chain(self.nodes().map(|node| (node.id.0, node.incarnation))) {
+            let highest = incarnations.entry(node).or_default();
+            *highest = incarnation.max(*highest);
+        }
+        incarnations.retain(|_, incarnation| *incarnation > 0);
+        Some(Provenance {
+            clusters: std::iter::once(own).chain(ancestors).take(CLUSTERS_MAX).collect(),
+            edition: self.edition(),
+            regions: self.regions.keys().cloned().collect(),
+            incarnations,
+        })
+    }
+
+    /// Whether some table waits for the nodes' reports of their restored writes.
+    pub fn is_merging_backups(&self) -> bool {
+        self.origins().is_some() && self.restored.as_ref().is_some_and(|restored| !restored.waiting.is_empty())
+    }
+
+    /// The report of a node that has applied these entries; `None` if the catalogue has it already.
+    pub fn merge_report(&self, node: NodeId, applied: &VersionVector) -> Option<Restore> {
+        let origins = self.origins()?;
+        // Entries of the new cluster are left out, or the reports would never end.
+        let restored = union(origins.vectors.values()).into_iter();
+        let held = restored.map(|(replica, seq)| (replica, seq.min(applied.get(ReplicaId(replica)))));
+        let vector: Vector = held.filter(|(_, seq)| *seq > 0).collect();
+        let is_new = origins.vectors.get(&node.0) != Some(&vector);
+        is_new.then(|| Restore { merged: Some(RestoredWrites { node: node.0, vector }), ..Restore::default() })
+    }
+
+    pub(in crate::catalogue) fn origins(&self) -> Option<&Origins> {
+        self.restored.as_ref()?.origins.as_ref()
+    }
+
+    fn origins_mut(&mut self) -> Option<&mut Origins> {
+        self.restored.as_mut()?.origins.as_mut()
+    }
+
+    /// No table waits for the backup of a region that is removed.
+    pub(in crate::catalogue) fn stop_awaiting(&mut self, region: &str) {
+        if let Some(origins) = self.origins_mut() {
+            origins.awaited.remove(region);
+        }
+    }
+
+    /// Each region of the old cluster that has another name now, with that name.
+    pub(super) fn replacements(&self) -> impl Iterator<Item = (&str, &str)> {
+        let replaced = self.origins().into_iter().flat_map(|origins| &origins.replaced);
+        replaced.map(|(old, new)| (old.as_str(), new.as_str()))
+    }
+
+    /// Returns whether the catalogue has changed.
+    pub(super) fn note_merged(&mut self, RestoredWrites { node, vector }: &RestoredWrites) -> bool {
+        let is_known = self.node(NodeId(*node)).is_some();
+        let origins = self.origins_mut().filter(|_| is_known);
+        origins.is_some_and(|origins| origins.vectors.insert(*node, vector.clone()).as_ref() != Some(vector))
+    }
+
+    /// Adds the backup of a report. Returns whether it is the newest one so far.
+    pub(super) fn add_origin(&mut self, restore: &Restore) -> Result<bool, Refused> {
+        // A node that starts from a backup of this very cluster brings nothing new.
+        let own = self.cluster().map(|cluster| cluster.id.short());
+        let Some(origin) = restore.origin.as_ref().filter(|it| it.clusters.first() != own.as_ref()) else {
+            return Ok(false);
+        };
+        let Origin { writes: RestoredWrites { node, vector }, awaited, edition, clusters, is_shard, .. } = origin;
+        Refused::check_node_id(NodeId(*node))?;
+        awaited.iter().try_for_each(|region| names::check_place("region", region))?;
+        self.check_not_too_late(origin)?;
+        let replaces = restore.replaces.clone().filter(|(old, _)| !self.regions.contains_key(old));
+        let first = || Origins {
+            awaited: awaited.clone(),
+            newest: *node,
+            clusters: clusters.iter().take(CLUSTERS_MAX).cloned().collect(),
+            is_shard: *is_shard,
+            ..Origins::default()
+        };
+        let origins = self.restored.get_or_insert_default().origins.get_or_insert_with(first);
+        origins.vectors.insert(*node, vector.clone());
+        if *edition > origins.edition {
+            (origins.edition, origins.newest) = (*edition, *node);
+        }
+        if let Some((old, new)) = replaces {
+            origins.awaited.remove(&old);
+            origins.replaced.insert(old, new);
+        }
+        Ok(origins.newest == *node && origins.edition == *edition)
+    }
+
+    /// Refuses a backup with writes that the cluster can no longer merge safely.
+    fn check_not_too_late(&self, origin: &Origin) -> Result<(), Refused> {
+        let (region, vector) = (&origin.region, &origin.writes.vector);
+        let is_reused = |other: &&Node| {
+            let has_used =
+                |replica: ReplicaId| replica.node() == other.id && replica.incarnation() >= other.incarnation;
+            other.has_started() && vector.keys().copied().map(ReplicaId).any(has_used)
+        };
+        if let Some(other) = self.active_nodes().find(is_reused).filter(|_| !origin.clusters.is_empty()) {
+            let is = format!("has writes of node {} in its present incarnation", other.id.0);
+            let right = "two writes must not have one id: restore the cluster again, and begin with the newest backup";
+            return Err(Refused::bounds("the backup", is, right));
+        }
+        let Some(origins) = self.origins() else { return Ok(()) };
+        let is_behind = |policy: &Policy| {
+            let holders = self.nodes().filter(|node| policy.placement.holds(&node.region));
+            let reported: Vec<&Vector> = holders.filter_map(|node| origins.vectors.get(&node.id.0)).collect();
+            let has_home_here = policy.writers != Writers::Any && policy.placement.holds(region);
+            has_home_here && !reported.is_empty() && !covers(&union(reported.into_iter()), vector)
+        };
+        let mut open = self.declared().filter(|table| !self.is_waiting(table.name()));
+        open.find(|table| table.policy().is_some_and(is_behind)).map_or(Ok(()), |table| {
+            let why = format!(
+                "its primary already executes writes, and lacks some of this node's backup; restore the cluster again \
+                 with --wait-for {region} on its first node, or remove this node and let it join without a restore"
+            );
+            Err(Refused::Policy { table: table.name().to_owned(), why, not_yet: false })
+        })
+    }
+
+    /// The condition that a table with these dials waits for, until its nodes have the same restored writes.
+    pub(super) fn unmerged(&self, policy: &Policy) -> Option<String> {
+        let origins = self.origins().filter(|_| policy.writers != Writers::Any)?;
+        let is_absent = |region: &&String| policy.placement.holds(region) && !self.regions.contains_key(*region);
+        let absent: Vec<&str> = origins.awaited.iter().filter(is_absent).map(String::as_str).collect();
+        if !absent.is_empty() {
+            return Some(format!(
+                "these regions have joined, or were removed with `lightcone region remove`: {}",
+                absent.join(", ")
+            ));
+        }
+        let holders = || self.active_nodes().filter(|node| policy.placement.holds(&node.region));
+        let all = union(holders().filter_map(|node| origins.vectors.get(&node.id.0)));
+        let lagging = holders().find(|node| origins.vectors.get(&node.id.0).is_none_or(|own| !covers(own, &all)))?;
+        Some(format!("node {} in {} has started and has the writes of all backups", lagging.id.0, lagging.region))
+    }
+}
+
+fn union<'a>(vectors: impl Iterator<Item = &'a Vector>) -> Vector {
+    let mut all = Vector::new();
+    for (replica, seq) in vectors.flatten() {
+        let last = all.entry(*replica).or_default();
+        *last = (*last).max(*seq);
+    }
+    all
+}
+
+fn covers(vector: &Vector, other: &Vector) -> bool {
+    other.iter().all(|(replica, seq)| vector.get(replica).unwrap_or(&0) >= seq)
+}
+
+/// The longest list of clusters that a backup records.
+const CLUSTERS_MAX: usize = 32;

@@ -1,0 +1,57 @@
+//! What a backup records about its cluster, and what a restored node reports about its backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+/// Orders the states of a cluster's definitions (tables, users and routing), across shards and restores.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Edition {
+    /// Rises when shard 0, or a cluster without shards, is restored. 0: unknown.
+    pub generation: u64,
+    /// The version of that shard's catalogue.
+    pub version: u64,
+}
+
+/// The cluster of a backup. With shards it describes the node's shard.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Provenance {
+    /// The short id of the cluster, followed by those of the clusters from which it was restored.
+    pub clusters: Vec<String>,
+    /// The edition of the backup's tables and users.
+    pub edition: Edition,
+    /// The regions, without remote ones.
+    pub regions: BTreeSet<String>,
+    /// The highest incarnation of each node id, if it is above 0. A replica that has written nothing is in no version
+    /// vector, but it may own a share of a quota.
+    pub incarnations: BTreeMap<u16, u16>,
+}
+
+/// A restored node's description of its backup.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Origin {
+    /// The node and its restored writes.
+    pub writes: RestoredWrites,
+    /// The node's region. The catalogue may not know the node yet.
+    pub region: String,
+    /// The regions whose backups may have more writes.
+    pub awaited: BTreeSet<String>,
+    /// The edition of the restored tables and users.
+    pub edition: Edition,
+    /// See [`Provenance::clusters`]; empty if the backup does not record them.
+    pub clusters: Vec<String>,
+    /// Whether the old cluster had other shards.
+    pub is_shard: bool,
+}
+
+/// The writes of the old cluster that a node has.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestoredWrites {
+    /// The node's id.
+    pub node: u16,
+    /// The last sequence number of each replica.
+    pub vector: BTreeMap<u16, u64>,
+}

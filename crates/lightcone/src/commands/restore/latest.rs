@@ -1,0 +1,147 @@
+//! Finds the latest users and tables of a cluster, so that a restore to an earlier time undoes no revocation and lifts
+//! no restriction.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use lc_keys::Provider;
+use lc_node::archive::{Definitions, Provenance};
+use serde_json::Value;
+
+use super::timeline_choice::Choice;
+use crate::Error;
+use crate::archive::listing::Timeline;
+use crate::archive::store::Store;
+use crate::commands::backup::manifest::{Backup, names, number};
+use crate::commands::backup::{chain_keys, shards, users};
+
+/// The latest known state of the old cluster.
+pub struct Latest {
+    /// The tables, as in a backup's manifest.
+    pub tables: Value,
+    /// The users and audit settings; null if there are none.
+    pub access: Value,
+    /// The restored cluster or shard, with the edition of `tables` and `access`.
+    pub provenance: Provenance,
+}
+
+impl Latest {
+    /// Takes the definitions of a later state, which may be from another shard or from a restored cluster.
+    fn advance(&mut self, tables: Value, access: Value, provenance: Option<&Provenance>) {
+        (self.tables, self.access) = (tables, access);
+        self.provenance.edition = provenance.map(|it| it.edition).unwrap_or_default().max(self.provenance.edition);
+    }
+}
+
+/// The state in the newest readable backup beside `restored`, whose users are `access`. The backups of shards count too.
+pub async fn of_backups(
+    restored: &Backup,
+    access: &Value,
+    (keys, providers): (Option<&Path>, &[Provider]),
+) -> Result<Latest, Error> {
+    let provenance = restored.manifest.provenance.clone().unwrap_or_default();
+    let mut latest = Latest { tables: restored.manifest.tables.clone(), access: access.clone(), provenance };
+    for backup in later_backups(restored)?.into_iter().rev() {
+        let unlocked = chain_keys::unlock(&backup, &chain_keys::directory(keys, &backup.dir), providers).await;
+        match unlocked.and_then(|keys| users::read(&backup, keys.as_ref())) {
+            Ok(access) => {
+                latest.advance(backup.manifest.tables, access, backup.manifest.provenance.as_ref());
+                break;
+            }
+            Err(error) => warn_ignored(&backup.dir.display().to_string(), &error),
+        }
+    }
+    Ok(latest)
+}
+
+/// The later backups of the same cluster, or of one that was restored from it, oldest first.
+fn later_backups(restored: &Backup) -> Result<Vec<Backup>, Error> {
+    let Some(parent) = restored.dir.parent().filter(|_| number(&restored.name()).is_some()) else {
+        return Ok(Vec::new());
+    };
+    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+    let (own, mut later) = (&restored.manifest, Vec::new());
+    let is_later = |other: &Backup| match (&own.provenance, &other.manifest.provenance) {
+        (Some(own), Some(other)) => {
+            other.edition > own.edition && own.clusters.first().is_some_and(|id| other.clusters.contains(id))
+        }
+        _ => other.manifest.cluster == own.cluster && other.manifest.made_ms > own.made_ms,
+    };
+    for directory in shards::directories(&parent.display().to_string()).into_iter().map(PathBuf::from) {
+        for name in names(&directory)?.into_iter().filter(|name| number(name).is_some()) {
+            match Backup::open(&directory.join(&name)) {
+                Ok(backup) => later.extend(Some(backup).filter(is_later)),
+                Err(error) => warn_ignored(&name, &error),
+            }
+        }
+    }
+    later.sort_by_key(|backup| (backup.manifest.provenance.as_ref().map(|it| it.edition), backup.manifest.made_ms));
+    Ok(later)
+}
+
+/// The latest definitions of the chosen timeline's shard. A primary that was cut off may never have learned of its
+/// failover, so the archives of all its nodes are consulted. Replica ids repeat between shards.
+pub async fn of_shard(store: &Store, timelines: &[Timeline], choice: &Choice) -> Result<Option<Definitions>, Error> {
+    let own = &choice.found.timeline;
+    let is_of_shard = |other: &&Timeline| {
+        let is_own_node = (&other.region, other.node) == (&own.region, own.node);
+        (&other.cluster, other.shard) == (&own.cluster, own.shard) && (is_own_node || !choice.is_folder_shared)
+    };
+    newest(store, timelines.iter().filter(is_of_shard).collect(), &own.region).await
+}
+
+/// The state in `definitions`, unless another shard or a successor of the cluster has archived a later one. A successor
+/// was restored from the cluster after its end, unlike a copy for tests.
+pub async fn of_archive(store: &Store, timelines: &[Timeline], choice: &Choice, definitions: Definitions) -> Latest {
+    let own = &choice.found.timeline;
+    let (name, id) = own.cluster.rsplit_once('.').unwrap_or_default();
+    let of_folder = || Provenance { clusters: vec![id.to_owned()], ..Provenance::default() };
+    let provenance = definitions.provenance.unwrap_or_else(of_folder);
+    let mut latest = Latest { tables: definitions.tables, access: definitions.access, provenance };
+    let began_later = |cluster: &str| {
+        let mut its_timelines = timelines.iter().filter(|it| it.cluster == cluster);
+        cluster.starts_with(&format!("{name}.")) && its_timelines.all(|it| it.began_ms > choice.cluster_until_ms)
+    };
+    let mut folders = BTreeMap::<String, Vec<&Timeline>>::new();
+    for timeline in timelines.iter().filter(|it| it.cluster == own.cluster || began_later(&it.cluster)) {
+        folders.entry(timeline.shard_folder()).or_default().push(timeline);
+    }
+    folders.remove(&own.shard_folder());
+    for (folder, timelines) in folders {
+        let edition = latest.provenance.edition;
+        let is_later = |it: &Provenance| it.edition > edition && it.clusters.iter().any(|other| other == id);
+        match newest(store, timelines, &own.region).await {
+            Ok(Some(found)) if found.provenance.as_ref().is_some_and(is_later) => {
+                latest.advance(found.tables, found.access, found.provenance.as_ref());
+            }
+            Ok(_) => {}
+            Err(error) => warn_ignored(&folder, &error),
+        }
+    }
+    latest
+}
+
+/// The newest definitions in timelines of one catalogue. Another region's archive may be encrypted with a key that this
+/// region lacks, and is then left out with a warning.
+async fn newest(store: &Store, timelines: Vec<&Timeline>, region: &str) -> Result<Option<Definitions>, Error> {
+    let mut latest = Vec::new();
+    for timeline in timelines {
+        latest.extend(timeline.catalogue_version(store).await?.map(|version| (version, timeline)));
+    }
+    latest.sort_by_key(|(version, timeline)| (*version, timeline.region == region));
+    for (version, timeline) in latest.into_iter().rev() {
+        match store.read(&timeline.tables_key(version)).await {
+            Err(error @ Error::Key(_)) if timeline.region != region => eprintln!(
+                "warning: the archive of {} has a later catalogue, whose failovers, users and restrictions are ignored: \
+                 {error}; pass its key with --key-config if you have it",
+                timeline.region
+            ),
+            read => return Ok(Some(read?.0)),
+        }
+    }
+    Ok(None)
+}
+
+fn warn_ignored(place: &str, error: &Error) {
+    eprintln!("warning: {place} may have later users and restrictions, which are ignored: {error}");
+}

@@ -144,8 +144,12 @@ const COMMAND_ERRORS: &[(&str, Kind)] = &[
 ];
 
 /// The problem for an error whose code is the first word of its text.
-const RAISED_ERRORS: &[(&str, Kind)] =
-    &[("SOLDOUT", Kind::SOLD_OUT), ("NOSHARE", Kind::NO_SHARE), ("NOQUOTA", Kind::NO_SUCH_RECORD)];
+const RAISED_ERRORS: &[(&str, Kind)] = &[
+    ("SOLDOUT", Kind::SOLD_OUT),
+    ("NOSHARE", Kind::NO_SHARE),
+    ("NOQUOTA", Kind::NO_SUCH_RECORD),
+    ("NOPERM", Kind::FORBIDDEN),
+];
 
 impl From<lc_db::Error> for Problem {
     fn from(error: lc_db::Error) -> Problem {

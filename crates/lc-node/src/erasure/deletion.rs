@@ -118,9 +118,10 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
     };
     node.visit_all_rows(false, &mut collect).await.map_err(|refusal| refusal.text)?;
     for key in &found {
+        // The error's text may name the key, and monitors see why an erasure waits.
         let is_gone = node
             .write_records(|member| member.delete_erased(node.wall_ms(), key))
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| format!("cannot delete a key yet: {}", error.code()))?;
         left += usize::from(!is_gone);
         tokio::task::yield_now().await;
     }

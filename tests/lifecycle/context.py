@@ -33,6 +33,10 @@ class Run:
         self.model.canaries[text] = Canary(table)
         return text
 
+    def add_restore_point(self, **source: Any) -> None:
+        layout = {"regions": self.cluster.regions, "shards": self.cluster.shards}
+        self.model.add_restore_point(**layout, is_upgraded=self.cluster.is_upgraded, **source)
+
     def nodes_for(self, key: str) -> list[Server]:
         """The nodes that must serve a key under the present faults."""
         table, nodes = self.model.table_of(key), self.cluster.serving

@@ -78,12 +78,17 @@ class Deployment:
     def found(self, region: str, shard: int = 0, beside: Server | None = None, program: Path | None = None) -> Server:
         """Creates the first node of a shard. `beside` is a node of another shard that has the CA key."""
         node = self.create(region, program or self.program, ["--shard-of", str(beside.directory)] if beside else [])
-        if self.shards > 1:
-            width, seeds = SLOTS // self.shards, f'seeds = "127.0.0.1:{beside.port + 2}"' if beside else ""
-            node.configure(f'[shard]\nnumber = {shard}\nslots = "{shard * width}-{(shard + 1) * width - 1}"\n{seeds}')
         node.shard = shard
         self.nodes.append(node)
         return node
+
+    def configure_shard(self, node: Server, seed: Server | None) -> None:
+        """Adds the section `[shard]` that a restore needs. `seed` is a node of another shard."""
+        if self.shards > 1:
+            width = SLOTS // self.shards
+            slots = f"{node.shard * width}-{(node.shard + 1) * width - 1}"
+            node.configure(f'[shard]\nnumber = {node.shard}\nslots = "{slots}"')
+            node.configure(f'seeds = "127.0.0.1:{seed.port + 2}"' if seed else "")
 
     def join(self, region: str, shard: int = 0) -> Server:
         signer = self.signer(self.select(shard=shard))

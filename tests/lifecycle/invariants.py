@@ -88,7 +88,8 @@ def no_file_leaks(run: Run) -> None:
             assert not run.cluster.is_encrypted, f"{found}, but the node is encrypted"
             assert node.region in canary.holders, f"{found}, but {canary.table} was never placed in {node.region}"
             why = "erased" if canary.is_erased else f"removed from {node.region}"
-            assert node.region in canary.unpurged or path.is_relative_to(storage), f"{found}, which was {why} and purged"
+            may_remain = node.region in canary.unpurged or path.is_relative_to(storage)
+            assert may_remain, f"{found}, which was {why} and purged"
 
 
 def tables_can_change(run: Run) -> None:
@@ -132,7 +133,7 @@ def archives_cover_the_present(run: Run) -> None:
         periods = {node: archived_periods(node) for node in run.cluster.nodes}
         missing = {at: [it for it in periods if not any(a <= at <= b for a, b in periods[it])] for at in times}
         if covered := [at for at in times if not missing[at]]:
-            run.model.restore_point(run.cluster.regions, run.cluster.shards, time_ms=covered[0])
+            run.add_restore_point(time_ms=covered[0])
             return []
         return min(missing.values(), key=len)
 

@@ -1,4 +1,4 @@
-"""What the cluster must contain. The model does no I/O: the workload and the steps update it, and the checks read it."""
+"""What the cluster must contain. The workload and the steps update the model, and the checks read it."""
 
 import copy
 from collections.abc import Callable, Iterable
@@ -77,8 +77,10 @@ class Canary:
 class RestorePoint:
     records: dict[str, Record]
     tables: dict[str, Table]
+    users: dict[str, bool]
     regions: list[str]
     shards: int
+    is_upgraded: bool
     # A time that the archives cover, or else the backup of each region and shard.
     time_ms: int | None = None
     backups: dict[tuple[str, int], Path] = field(default_factory=dict)
@@ -124,9 +126,8 @@ class Model:
         for canary in canaries:
             self.canaries[canary].is_erased = True
 
-    def restore_point(self, regions: list[str], shards: int, **source: Any) -> None:
-        records, tables = copy.deepcopy((self.records, self.tables))
-        self.restore_points.append(RestorePoint(records, tables, regions, shards, **source))
+    def add_restore_point(self, **details: Any) -> None:
+        self.restore_points.append(RestorePoint(*copy.deepcopy((self.records, self.tables, self.users)), **details))
 
     def rewind(self, point: RestorePoint, is_restored: Callable[[str], bool]) -> None:
         for key in filter(is_restored, self.records):
@@ -138,14 +139,18 @@ class Model:
         self.private_tables.clear()
         self.retirements += 1
 
-    def rewind_tables(self, point: RestorePoint) -> None:
-        """Tables go back in time, but an archive also knows the latest restrictions."""
+    def rewind_tables(self, point: RestorePoint, latest: dict[str, Table]) -> None:
+        """A table goes back in time, unless it was narrowed between the restore point and `latest`."""
         for name, table in point.tables.items():
-            latest = self.tables[name].placement
-            if point.time_ms and latest is not None:
-                table.placement, table.is_dropped = latest & (table.placement or frozenset(point.regions)), False
-            self.tables[name] = table
+            allowed = latest[name].placement
+            is_narrowed = allowed is not None and (table.placement is None or not table.placement <= allowed)
+            self.tables[name] = latest[name] if is_narrowed else table
         self.reports.clear()
+
+    def remove_region(self, region: str) -> None:
+        for table in self.tables.values():
+            table.placement = table.placement and table.placement - {region}
+        self.retirements += 1
 
     def reply_problem(self, text: str, region: str, user: str | None) -> str | None:
         """The reason why a reply must not contain a canary."""

@@ -21,4 +21,4 @@ def back_up(run: Run) -> None:
         for shard in range(run.cluster.shards):
             chain = directory / f"shard-{shard}" if run.cluster.shards > 1 else directory
             backups[region, shard] = max(chain.glob("[0-9][0-9][0-9][0-9]"))
-    run.model.restore_point(run.cluster.regions, run.cluster.shards, backups=backups)
+    run.add_restore_point(backups=backups)

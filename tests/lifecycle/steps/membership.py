@@ -26,7 +26,11 @@ def add_node(run: Run) -> None:
     run.cluster.join(run.random.choice(run.cluster.regions), run.random.randrange(run.cluster.shards)).start()
 
 
-@step(when=lambda run: run.cluster.regions != list(REGIONS) and len(run.cluster.nodes) + run.cluster.shards <= NODES_MAX)
+def can_add_region(run: Run) -> bool:
+    return len(run.cluster.regions) < len(REGIONS) and len(run.cluster.nodes) + run.cluster.shards <= NODES_MAX
+
+
+@step(when=can_add_region)
 def add_region(run: Run) -> None:
     region = run.random.choice([region for region in REGIONS if region not in run.cluster.regions])
     for shard in range(run.cluster.shards):
@@ -53,9 +57,7 @@ def remove_region(run: Run) -> None:
     run.cluster.signer([node for node in run.cluster.nodes if node.region != region])
     run.cluster.anchor().cli("region", "remove", region)
     run.cluster.destroy(run.cluster.select(region))
-    for table in run.model.tables.values():
-        table.placement = table.placement and table.placement - {region}
-    run.model.retirements += 1
+    run.model.remove_region(region)
 
 
 def replaceable_disks(run: Run) -> list[Server]:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from context import Run
 from data import users
-from model import ANCHOR, RestorePoint
+from model import ANCHOR, REGIONS, RestorePoint, Table
 from restoring import utc
 from server import Server
 from workload import background_load
@@ -27,15 +27,17 @@ def points_of_present_shards(run: Run) -> list[RestorePoint]:
 
 @step(when=times, weight=2, under_load=False)
 def restore_to_time(run: Run) -> None:
-    restore_cluster(run, run.random.choice(times(run)))
+    restore_cluster(run, run.random.choice(times(run)), run.model.tables)
 
 
 @step(when=backups, weight=2, under_load=False)
 def restore_backup(run: Run) -> None:
-    """A backup cannot know the later restrictions and users. The operator repeats the changes of users."""
-    restore_cluster(run, run.random.choice(backups(run)))
+    """The restrictions and users are those of the newest backup. The operator repeats later changes of users."""
+    newest = backups(run)[-1]
+    restore_cluster(run, run.random.choice(backups(run)), newest.tables)
     for user, is_enabled in run.model.users.items():
-        users.set_user(run, user, is_enabled)
+        if newest.users.get(user) != is_enabled:
+            users.set_user(run, user, is_enabled)
 
 
 @step(when=points_of_present_shards, weight=4, under_load=False)
@@ -50,16 +52,21 @@ def restore_shard(run: Run) -> None:
         wait_until_writable(run)
 
 
-def restore_cluster(run: Run, point: RestorePoint) -> None:
+def restore_cluster(run: Run, point: RestorePoint, latest_tables: dict[str, Table]) -> None:
     """The application keeps sending requests while the nodes start."""
     old_storage = run.cluster.storage("")
     run.cluster.destroy(run.cluster.with_remote)
     run.cluster.generation, run.cluster.shards = run.cluster.generation + 1, point.shards
     run.model.rewind(point, lambda key: True)
-    run.model.rewind_tables(point)
+    run.model.rewind_tables(point, latest_tables)
     with background_load(run):
         for shard in range(point.shards):
             rebuild_shard(run, point, shard, run.cluster.nodes[0] if shard else None, old_storage)
+        # A later placement can name a region that did not exist yet.
+        for region in (region for region in REGIONS if region not in point.regions):
+            if any(region in (table.placement or ()) for table in run.model.tables.values()):
+                run.cluster.anchor().cli("region", "remove", region)
+                run.model.remove_region(region)
         wait_until_writable(run)
 
 
@@ -69,11 +76,17 @@ def rebuild_shard(run: Run, point: RestorePoint, shard: int, beside: Server | No
     for region in (first, *others):
         node = run.cluster.found(region, shard, beside) if region == first else run.cluster.join(region, shard)
         if region in (first, ANCHOR) or run.random.random() < 0.5:
-            if point.time_ms:
-                node.local_cli("restore", "--from", storage / region / "archive", "--to-time", utc(point.time_ms))
-            else:
-                node.local_cli("restore", "--from", point.backups[region, shard])
+            run.cluster.configure_shard(node, beside)
+            node.local_cli("restore", *restore_options(point, node, storage))
         node.start()
+
+
+def restore_options(point: RestorePoint, node: Server, storage: Path) -> list[object]:
+    if point.time_ms:
+        return ["--from", storage / node.region / "archive", "--to-time", utc(point.time_ms)]
+    # The backups of release 7458f05 do not list the regions that may have newer writes.
+    awaited = [] if point.is_upgraded else ["--wait-for", ",".join(point.regions)]
+    return ["--from", point.backups[node.region, node.shard], *awaited]
 
 
 def wait_until_writable(run: Run) -> None:

@@ -25,7 +25,7 @@ impl TableRoute {
         let (policy, homes) = (&table.policy, tables.homes());
         let holders = regions.clone().filter(|region| table.is_held_in(region)).map(str::to_owned);
         let mut primaries = BTreeMap::new();
-        if policy.writers != Writers::Any && !homes.waiting.contains(&table.name) {
+        if policy.writers != Writers::Any && !homes.waiting.contains_key(&table.name) {
             primaries.extend(regions.map(|region| (region.to_owned(), region.to_owned())));
             primaries.extend(homes.heirs.get(&table.name).cloned().unwrap_or_default());
             primaries.retain(|_, region| table.is_held_in(region));

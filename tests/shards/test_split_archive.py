@@ -95,7 +95,8 @@ def test_nodes_with_one_id_in_two_shards_prune_only_their_own_timelines(nodes: N
     upper.stop()
     stopped = moment()
     wait_until(lambda: starts(3).get(0, 0) > stopped, "the other node 3 has pruned everything from before the stop")
-    assert 1 in starts(3)
+    # A listing fails now and then while the nodes prune, but a deleted timeline would never return.
+    wait_until(lambda: 1 in starts(3), "the stopped node keeps its timeline")
     wait_until(lambda: starts(1).keys() == {0}, "node 1 has pruned its timeline from before the split")
     assert lower.get("/status")["archive"]["error"] is None
 

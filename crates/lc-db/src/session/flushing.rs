@@ -217,7 +217,8 @@ mod tests {
         paris.run("MSET plain 1 orders:1 1");
         let policy = Policy::from_words([("writers", "home(eu-west)")]).unwrap();
         let table = Table { name: "orders".to_owned(), version: 1, policy, placement_version: 0, target: None };
-        let homes = Homes { waiting: ["orders".to_owned()].into(), ..Homes::default() };
+        let homes =
+            Homes { waiting: [("orders".to_owned(), "eu-west has joined".to_owned())].into(), ..Homes::default() };
         let mut paris = paris.under(Arc::new(Tables::new(1, vec![table]).at_level(Level::NEWEST).decided_by(homes)));
         for command in ["FLUSHDB", "FLUSHALL"] {
             assert!(paris.run(command).starts_with("UNAVAILABLE table orders was restored"), "{command}");

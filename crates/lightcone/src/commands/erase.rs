@@ -55,7 +55,9 @@ async fn places_of(node: &NodeDoor, options: &EraseOptions) -> Result<Vec<Place>
         return Ok(Vec::new());
     }
     let access = options.config.as_deref().map(load_archive_access).transpose()?.unwrap_or_default();
-    let (cluster, mut all) = (node.ask("GET", "/v1/erasures", None, &[]).await?.cluster(), Vec::new());
+    // The name matters only for places of several clusters. An export must also work while another shard is down.
+    let cluster = node.ask("GET", "/v1/erasures", None, &[]).await.ok().and_then(|body| body.cluster());
+    let mut all = Vec::new();
     for at in &options.backups {
         let found = places::find(at, &access, cluster.as_deref()).await?;
         if found.is_empty() {

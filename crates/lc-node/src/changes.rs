@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 pub use lc_crdt::Kind;
 pub use lc_member::changes::{Change, Element, Event, FeedError, Record, Value};
+pub use lc_policy::client_key;
 
 use crate::durable::Durable;
 use crate::{Node, OPERATOR};

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use lc_node::changes::{Change, Delivery, Element, Event, Kind, Record, Value};
+use lc_node::changes::{Change, Delivery, Element, Event, Kind, Record, Value, client_key};
 use serde_json::{Value as Json, json};
 
 use crate::Problem;
@@ -65,7 +65,7 @@ fn fields_of(event: &Event) -> (&'static str, Fields) {
 fn of_change(change: &Change) -> Fields {
     let (replica, seq) = (change.dot.replica.0, change.dot.seq);
     let mut fields = vec![("id", json!(format!("{replica}-{seq}-{}", change.index))), ("op", json!(change.op))];
-    fields.extend(change.key.as_ref().map(|key| ("key", show(&lc_policy::client_key(key)))));
+    fields.extend(change.key.as_ref().map(|key| ("key", show(&client_key(key)))));
     if let Some(kind) = change.kind {
         let name = change.element.as_deref().unwrap_or_default();
         fields.push(("type", json!(kind.name())));
@@ -82,7 +82,7 @@ fn of_change(change: &Change) -> Fields {
 
 fn of_record(record: &Record) -> Fields {
     let mut fields = vec![
-        ("key", show(&lc_policy::client_key(&record.key))),
+        ("key", show(&client_key(&record.key))),
         ("type", json!(record.kind.map_or("none", Kind::name))),
         ("replace", json!(record.replaces)),
     ];

@@ -51,7 +51,7 @@ pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
 
 /// The definitions to adopt. `restored` is the edition of `own`.
 ///
-/// A shard that was not restored decides all but the users: a restore may have taken its tables back in time, and no
+/// All but the users come from a shard that was not restored: a restore may have taken tables back in time, and no
 /// backup has the routing or the session keys. Users also change while a shard is unreachable, so a backup's may be newer.
 fn newest(own: &Definitions, restored: Edition, others: &[Definitions]) -> Definitions {
     let newer = others.iter().filter(|other| other.edition() > restored);

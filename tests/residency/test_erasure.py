@@ -259,6 +259,16 @@ def test_a_restore_to_an_earlier_time_leaves_out_erased_keys(nodes: Nodes, tmp_p
     )
 
 
+def test_an_export_of_stranded_writes_leaves_out_erased_values_before_the_purge(nodes: Nodes) -> None:
+    node, secret = nodes.init("us-east").start(), unique()
+    node.redis.mset({"ann": secret, "bob": "kept"})
+    assert secret in node.cli("stranded", "export")
+    node.cli("erase", "ann")
+    node.redis.set("ann", "written again")
+    exported = node.cli("stranded", "export")
+    assert secret not in exported and "kept" in exported and "written again" in exported
+
+
 def test_a_purge_says_what_it_waits_for(nodes: Nodes) -> None:
     node = nodes.init("us-east")
     settings = node.config.read_text()

@@ -30,6 +30,7 @@ use journal::{JournalReader, Slice};
 use records::{Part, RecordReader};
 
 pub use cursor::Cursor;
+pub use erased::ErasedWrites;
 pub use event::{Change, Element, Event, Record, Value};
 pub(super) use retention::FeedRetention;
 

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Entry, Kind};
-use lc_db::erasure::{KeyHash, hash_of, indexed_lists};
+use lc_db::erasure::{KeyHash, hash_of, indexed_lists, list_names};
 use lc_db::{Error, View};
-use lc_policy::{DEFAULT_TABLE, erasure_list_key, parent_of};
+use lc_policy::{DEFAULT_TABLE, erasure_list_key, parent_of, record_key};
 
 use crate::Member;
 
@@ -39,6 +39,25 @@ pub(super) struct ErasedKey {
     pub accepts_writes: bool,
 }
 
+/// The erased writes of all tables, for readers of the journal other than feeds.
+#[derive(Default)]
+pub struct ErasedWrites(Erased);
+
+impl ErasedWrites {
+    /// Reads the lists of the erasures whose writes may still be in the member's journal.
+    pub fn of(member: &Member) -> Result<ErasedWrites, Error> {
+        let (view, mut erased) = (View::new(&member.records, 0, 0), Erased::default());
+        let truncated = crate::log::begins_after(&member.write_path.journal, &VersionVector::new());
+        erased.read(&view, &list_names(&view, &member.tables)?, &truncated)?;
+        Ok(ErasedWrites(erased))
+    }
+
+    /// Whether an entry's write of this stored key has been erased.
+    pub fn covers(&self, key: &[u8], entry: &Entry) -> bool {
+        self.0.find(record_key(key), entry).is_some()
+    }
+}
+
 impl Erased {
     /// Reads the lists again if they have changed. `passed` are the entries that the feed does not read any more.
     ///
@@ -47,6 +66,10 @@ impl Erased {
         let view = View::new(&member.records, 0, 0);
         let mut names = indexed_lists(&view)?;
         names.extend([table, DEFAULT_TABLE].into_iter().chain(parent_of(table)).map(str::to_owned));
+        self.read(&view, &names, passed)
+    }
+
+    fn read(&mut self, view: &View<'_>, names: &BTreeSet<String>, passed: &VersionVector) -> Result<(), Error> {
         let lists: Vec<Vec<u8>> = names.iter().map(|name| erasure_list_key(name)).collect();
         let length = lists.iter().map(|list| view.length(list, Kind::Hash)).sum::<Result<u64, Error>>()?;
         if length == self.length {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
 use lc_journal::Position;
+use lc_member::changes::ErasedWrites;
 use lc_policy::Tables;
 use serde_json::{Value, json};
 
@@ -26,7 +27,7 @@ impl Node {
     pub async fn stranded(&self, after: Option<&str>) -> Result<Value, Refusal> {
         let wrong = || Refusal::invalid("after: invalid cursor; pass `next` of the previous page");
         let after = after.map(|after| after.parse().map_err(|_| wrong())).transpose()?;
-        let elsewhere = self.elsewhere();
+        let elsewhere = self.elsewhere()?;
         let (job, from, end, is_whole) = {
             let member = self.member.read();
             let first = Position(member.journal_view().dropped_bytes);
@@ -53,7 +54,7 @@ impl Node {
         Ok(json!({ "writes": writes, "next": next, "complete": is_whole }))
     }
 
-    fn elsewhere(&self) -> Elsewhere {
+    fn elsewhere(&self) -> Result<Elsewhere, Refusal> {
         let known = self.known();
         let mut witnesses = self.control_plane.removal.witnesses();
         for (node, view) in self.member.read().snapshot().peers {
@@ -62,7 +63,8 @@ impl Node {
             }
         }
         let regions = known.peers.iter().map(|peer| peer.region.clone()).filter(|region| *region != self.config.region);
-        Elsewhere { tables: known.tables.clone(), regions: regions.collect(), witnesses }
+        let erased = ErasedWrites::of(&self.member.read()).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        Ok(Elsewhere { tables: known.tables.clone(), regions: regions.collect(), witnesses, erased })
     }
 }
 
@@ -72,6 +74,8 @@ struct Elsewhere {
     /// All other regions.
     regions: BTreeSet<String>,
     witnesses: Vec<Witness>,
+    /// The journal keeps these writes until the purge. They are never shown.
+    erased: ErasedWrites,
 }
 
 impl Elsewhere {
@@ -96,7 +100,8 @@ impl Elsewhere {
             line["elsewhere"] = json!(lacking);
             Some(line)
         };
-        entry.ops.iter().filter_map(shown).collect()
+        let is_kept = |op: &&Op| op.key().is_none_or(|key| !self.erased.covers(key, &entry));
+        entry.ops.iter().filter(is_kept).filter_map(shown).collect()
     }
 
     /// `None`: a region that should have the write has it. Otherwise whether it is certain that none has it.
@@ -201,6 +206,7 @@ mod tests {
             tables: Arc::new(Tables::new(2, vec![eu])),
             regions: ["lima", "rome"].map(str::to_owned).into(),
             witnesses: witnesses.iter().map(witness).collect(),
+            erased: super::ErasedWrites::default(),
         }
     }
 

@@ -347,13 +347,13 @@ def test_the_archive_of_a_former_region_does_not_bring_a_key_back(nodes: Nodes, 
     if options:
         asia = nodes.join(eu, "ap-northeast").start()
     if created:
-        wait_until(lambda: eu.cli("table", "create", "users", *created), "the table is created")
+        wait_until(lambda: lightcone("table", "create", "users", *created, "--at", eu.url).stdout, "the table is created")
     us.wait_archived(1)
     eu.redis.hset("users:1", "plan", secret)
     wait_until(lambda: us.redis.hget("users:1", "plan") == secret, "us-east has the value")
     us.cli("backup", "--region", "us-east", "--to", tmp_path / "backups")
     us.wait_archived(before := moment())
-    wait_until(lambda: eu.cli("table", *changed), "the table is narrowed")
+    wait_until(lambda: lightcone("table", *changed, "--at", eu.url).stdout, "the table is narrowed")
     name = json.loads(eu.cli("erase", "users:1", "--json", *options))["id"]
     wait_until(lambda: "restores leave the keys out" in eu.cli("erase", "status", name, "--backups", archive), "it is listed")
     if options:
@@ -416,7 +416,7 @@ def test_a_narrowed_placement_can_be_purged(start_cluster: Callable[..., Cluster
     cluster.create_table("users")
     cluster.redis("us-east").execute_command("WITH", "ACK", "all", "SET", "users:ann", secret)
     assert cluster.cli("erase", "purge") == "no erasures\n"
-    assert "erase purge" in wait_until(lambda: cluster.cli("table", "alter", "users", "--placement", "eu-west"), "a narrowing")
+    assert "erase purge" in cluster.cli("table", "alter", "users", "--placement", "eu-west")
     assert files_with_canaries(cluster.directory("us-east"), secret) != []
     for _ in range(2):
         purges = cluster.json("erase", "purge")["erasures"]

@@ -3,6 +3,7 @@
 pub mod groups;
 #[cfg(test)]
 mod released_names;
+mod suggestions;
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -54,7 +55,10 @@ impl Cli {
     /// Reads the command line, and ends the program if that is wrong. An environment variable that is set to nothing counts as not set.
     pub fn read() -> Cli {
         let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.is_empty());
-        let matches = without_variables(groups::command(), &is_empty).get_matches();
+        let matches = without_variables(groups::command(), &is_empty).try_get_matches().unwrap_or_else(|error| {
+            let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into()).collect();
+            suggestions::improve(error, &groups::command(), &words).exit()
+        });
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 }

@@ -26,7 +26,9 @@ fn text(status: &Value, bold: bool) -> String {
     let health = match (status["takes_writes"].as_bool(), status["trouble"].as_str()) {
         (Some(true), None | Some("")) => "accepts reads and writes".to_owned(),
         (Some(true), Some(trouble)) => format!("accepts reads and writes, but: {trouble}"),
-        (_, trouble) => format!("rejects writes: {}", trouble.unwrap_or(UNKNOWN)),
+        (_, trouble) => {
+            format!("rejects writes: {}", trouble.unwrap_or(UNKNOWN).trim_start_matches("this node refuses writes: "))
+        }
     };
     let mut out = format!(
         "{} (node {}, replica {}) of {}, up {}: {health}\n",
@@ -40,7 +42,7 @@ fn text(status: &Value, bold: bool) -> String {
         ("keys", shown(&status["keys"])),
         ("clients", shown(&status["clients"])),
         ("journal", journal(status)),
-        ("records", bytes(&status["store_bytes"])),
+        ("records", format!("{} flushed to disk", bytes(&status["store_bytes"]))),
         ("disk", room(&status["disk"])),
         ("applied", vector(&status["applied"])),
         ("durable", vector(&status["durable"])),
@@ -353,7 +355,7 @@ us-east (node 1, replica r1) of dev, up 75 s: accepts reads and writes
   keys     3
   clients  2
   journal  1.5 MB, covering the last 90 s, retained for eu-west (node 2), which has r1 up to 2 and needs 4
-  records  12 B
+  records  12 B flushed to disk
   disk     2.0 MB free
   applied  r1:4 r2:1
   durable  nothing yet

@@ -246,7 +246,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("read_measured_ms", "read, measured ms"),
     ("unheld_writes", "writes not yet replicated to another region"),
     ("unheld_ms", "age of the oldest such write, ms"),
-    ("entry_bytes", "cross-region bytes per write"),
+    ("entry_bytes", "bytes per write to each other region"),
     ("heartbeat_ms", "heartbeat interval between regions, ms"),
     ("locked_keys", "keys locked at this node"),
     ("lock_waits", "lock waits at this node since its start"),
@@ -342,7 +342,7 @@ Guarantees
 
 Measured
   writes not yet replicated to another region  0
-  cross-region bytes per write                 91
+  bytes per write to each other region         91
 ";
         assert_eq!(table(quiet), expected);
         let busy = table(json!({ "unheld_writes": 4096, "unheld_ms": 70, "unheld_at_least": true }));

@@ -193,7 +193,7 @@ def test_http_checks_commands_and_rights(shared: Cluster, tmp_path: Path) -> Non
     assert reply["error"].startswith("NOPERM")
     assert status("web", "POST", "/v1/commands", {"words": ["GET", "orders:not-web"], "region": EU}) == 403
     assert [status("watch", "GET", path) for path in ("/v1/overview", "/metrics", "/v1/conflicts")] == [200, 200, 403]
-    assert status("watch", "GET", "/status") == 200 and status("watch", "GET", "/v1/reports") == 403
+    assert status("watch", "GET", "/status") == 200 and status("watch", "GET", "/v1/reports") == 200
     public = {"/health", "/v1/join", "/v1/openapi.json", "/v1/commands", "/v1/transactions"}
     for path, methods in shared.http("GET", "/v1/openapi.json")[1]["paths"].items():
         if path not in public and not path.startswith(("/v1/sessions", "/v1/bdbs", "/v1/tables/{table}/records")):

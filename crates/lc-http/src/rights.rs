@@ -128,6 +128,7 @@ const WITHOUT_DATA: &[&str] = &[
     "/v1/canaries",
     "/v1/bdbs",
     "/v1/keys",
+    "/v1/reports",
 ];
 
 /// Paths whose `GET` shows keys or values of any table.

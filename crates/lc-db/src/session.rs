@@ -283,7 +283,7 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
         if let Some(stored) = crate::stored_keys::translated(command, args).filter(|_| !self.has_raw_keys) {
-            return self.run_translated(command, &stored, engine);
+            return self.run_translated(command, args, stored, engine);
         }
         self.check_slots(command, args, engine)?;
         self.tally.begins(command, args, self.queue.is_some());

@@ -4,12 +4,14 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use lc_policy::stored_key;
+use lc_core::wire::Reader;
+use lc_crdt::Kind;
+use lc_policy::{id_of_mark, is_locks, is_stranded, stored_key};
 
-use crate::Command;
 use crate::arguments::Args;
 use crate::commands::key_positions;
 use crate::permissions::keys::has_only_first;
+use crate::{Command, Engine, Error, Reply, View};
 
 /// The arguments with stored keys; `None` if they are the same, as for nearly all commands.
 #[inline]
@@ -27,6 +29,27 @@ fn translate(command: &Command, args: Args<'_>) -> Option<Vec<Bytes>> {
         }
     }
     words
+}
+
+/// Whether this node has a client's record under a key that contains `\0id\0`. Releases below level 14 stored such keys as they are.
+pub(crate) fn has_unescaped_record(engine: &mut dyn Engine, key: &[u8]) -> Result<bool, Error> {
+    if id_of_mark(key).is_none() || is_locks(key) || is_stranded(key) {
+        return Ok(false);
+    }
+    match engine.read(&[key], &mut |view| is_record_of_client(view, key).map(Reply::Bool)) {
+        Err(Error::Later) => Err(Error::Later),
+        // The command itself reports any other error.
+        found => Ok(matches!(found, Ok(Reply::Bool(true)))),
+    }
+}
+
+/// The other records under such keys are stored replies: strings that expire, and that begin with an encoded reply.
+fn is_record_of_client(view: &View<'_>, key: &[u8]) -> Result<bool, Error> {
+    let Some(head) = view.head(key)? else { return Ok(false) };
+    if head.kind() != Some(Kind::String) || head.expires_ms().is_none() {
+        return Ok(true);
+    }
+    Ok(view.string(key)?.is_some_and(|value| Reply::decode(&mut Reader::new(value)).is_err()))
 }
 
 #[cfg(test)]
@@ -68,12 +91,25 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_an_earlier_release_has_stored_can_be_recovered() {
+    fn a_key_that_an_earlier_release_has_stored_is_still_found() {
+        for level in [Level::CONSENSUS, Level::LIFECYCLE] {
+            let mut paris = Replica::new(1).at_level(level);
+            paris.run(r#"WITH RAWKEYS SET "a\x00id\x00b" old"#);
+            assert_eq!(paris.run(r#"GET "a\x00id\x00b""#), "old");
+            assert_eq!(paris.run(r#"SET "a\x00id\x00b" new EX 100"#), "OK");
+            assert_eq!(paris.run(r#"GETDEL "a\x00id\x00b""#), "new");
+            assert_eq!(paris.run(r#"WITH RAWKEYS EXISTS "a\x00id\x00b""#), "0");
+        }
+    }
+
+    #[test]
+    fn a_key_that_an_earlier_release_has_stored_is_listed_after_a_rename() {
         let mut paris = Replica::new(1);
         paris.run(r#"WITH RAWKEYS SET "a\x00id\x00b" old"#);
         assert_eq!(paris.run("KEYS *"), "[]");
-        paris.run(r#"WITH RAWKEYS RENAME "a\x00id\x00b" spare"#);
+        paris.run(r#"RENAME "a\x00id\x00b" spare"#);
         paris.run(r#"RENAME spare "a\x00id\x00b""#);
+        assert_eq!(paris.run("DBSIZE"), "1");
         assert_eq!(paris.run(r#"GET "a\x00id\x00b""#), "old");
     }
 

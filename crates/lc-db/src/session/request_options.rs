@@ -5,6 +5,7 @@ use lc_core::Level;
 
 use super::{Engine, Session, refs};
 use crate::arguments::{Args, is};
+use crate::stored_keys::has_unescaped_record;
 use crate::{Command, ConsistencyOverride, Error, Reply, databases};
 
 /// The options of `WITH`.
@@ -105,18 +106,28 @@ impl Session {
                 || engine.tables().withheld_from(engine.region()).next().is_some())
     }
 
-    /// Runs a command with a key that looks like an internal one. `args` has the stored keys.
+    /// Runs a command with a key that looks like an internal one. `stored` is `args` with the stored keys.
+    /// A record of an earlier release keeps its key until it is deleted.
     #[cold]
     pub(super) fn run_translated(
         &mut self,
         command: &'static Command,
-        args: &[Bytes],
+        args: Args<'_>,
+        mut stored: Vec<Bytes>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        if engine.tables().level() < Level::LIFECYCLE {
+        for (key, stored) in args.iter().zip(&mut stored).filter(|(key, stored)| **key != &stored[..]) {
+            if has_unescaped_record(engine, key)? {
+                *stored = Bytes::copy_from_slice(key);
+            }
+        }
+        if engine.tables().level() < Level::LIFECYCLE && refs(&stored) != args {
             return Err(needs_upgrade("a key with `id`, `locks`, `stranded`, `global` or `copied` between zero bytes"));
         }
-        self.run_command(command, &refs(args), engine).map(|reply| databases::unnamed(command, reply, 0))
+        self.has_raw_keys = true;
+        let outcome = self.run_command(command, &refs(&stored), engine);
+        self.has_raw_keys = false;
+        outcome.map(|reply| databases::unnamed(command, reply, 0))
     }
 }
 

@@ -404,6 +404,7 @@ def write_bundles(site: Site) -> dict[str, Any]:
 def verify_bundles(site: Site, verifier: Verifier) -> None:
     nodes = earth_and_mars(site)
     earth, mars = nodes.values()
+    newest_level = level(earth)
     earth.stop()
     mars.write_secret("bundle.key", (site.files / "bundle.key").read_text().strip())
     for name, node in nodes.items():
@@ -414,8 +415,16 @@ def verify_bundles(site: Site, verifier: Verifier) -> None:
         site.run("bundle", "import", *sorted(site.files.glob(f"{name}-*.bundle")), "--at", node.url)
     verifier.equal(earth.redis().get("from-mars"), "rock", "a bundle of a remote region is imported")
     verifier.usable(mars.redis(), "a remote region that has imported two bundles")
+    verifier.equal(level(earth), level(mars), "the level stays until the remote region is known to be upgraded")
     site.run("bundle", "import", export(site, mars, "earth"), "--at", earth.url)
     verifier.equal(records(earth.redis()), records(mars.redis()), "a new bundle makes both regions equal")
+    wait_until(lambda: level(earth) == newest_level, "that bundle lets the level rise", PATIENCE_S)
+    site.run("bundle", "import", export(site, earth, "mars"), "--at", mars.url)
+    verifier.equal(level(mars), newest_level, "the next bundle raises the remote region's level")
+
+
+def level(node: Node) -> int:
+    return node.http("GET", "/status")[1]["control_plane"]["level"]
 
 
 def authority_of(node: Node) -> Path:

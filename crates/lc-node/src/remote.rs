@@ -13,7 +13,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use lc_api::bundles::{BlockedWrite, DistantNode, NewRemote, RemoteRegions};
 use lc_catalogue::{Change, Remote, Secret};
-use lc_core::NodeId;
+use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
 use lc_member::bundles::BundleError;
 use parking_lot::Mutex;
@@ -30,6 +30,8 @@ pub(crate) struct RemoteState {
     ledger: Mutex<ledger::Ledger>,
     /// The latest status of each linked remote node.
     statuses: Mutex<BTreeMap<u16, Status>>,
+    /// The newest level that each remote node reads, from its last bundle that was imported here since the start.
+    pub(crate) levels: Mutex<BTreeMap<NodeId, Level>>,
     exports: Sessions<export::Session>,
     imports: Sessions<import::Session>,
 }
@@ -41,6 +43,9 @@ struct Status {
     instance: u64,
     /// The version of its catalogue.
     catalogue: u64,
+    /// The newest level that its release reads. Release 7458f05 neither sends nor reads the field.
+    #[serde(default)]
+    level: u32,
     /// The changes that a remote node asks the recipient to propose.
     proposals: Vec<Change>,
     /// The replica, sequence number and tables of the write before which a remote node's bundle had to end.
@@ -143,7 +148,7 @@ impl Node {
 
     fn own_status(&self) -> Status {
         let (instance, catalogue) = (self.control_plane.instance(), self.control_plane.catalogue().version());
-        Status { instance, catalogue, proposals: self.remote_proposals(), blocked: None }
+        Status { instance, catalogue, level: Level::NEWEST.0, proposals: self.remote_proposals(), blocked: None }
     }
 
     /// The key of the bundles between this node and another.

@@ -2,6 +2,9 @@
 //!
 //! A node of an earlier release that comes back afterwards gets no link: it could read neither the catalogue nor the records, and would skip what it
 //! cannot read. So before the leader proposes a level, it ends its own links with releases that do not know the level, and checks again.
+//!
+//! A remote node without a link names its level in its bundles. Only the node that imports them knows it, so in a cluster
+//! with remote regions every node may propose the level.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +22,8 @@ use crate::Node;
 pub(super) async fn raise(node: Arc<Node>) {
     while !node.stopping.load(Ordering::Relaxed) {
         let leads = node.control_plane.status().leader == Some(node.config.node_id);
-        if leads && let Some(level) = within_reach(&node) {
+        let may_propose = leads || !node.known().distant.is_empty();
+        if may_propose && let Some(level) = within_reach(&node) {
             propose(&node, level).await;
         }
         let is_awaited = node.now() < START && node.control_plane.catalogue().level() < Level::NEWEST;
@@ -87,7 +91,7 @@ pub(super) fn noted(member: &mut Member, tables: &Arc<Tables>) -> Arc<Tables> {
 async fn propose(node: &Node, level: Level) {
     follow(node, level.0);
     if within_reach(node) == Some(level) {
-        let nodes = node.control_plane.catalogue().active_nodes().map(|node| node.id).collect();
+        let nodes = node.control_plane.catalogue().storing_nodes().map(|node| node.id).collect();
         let change = Change::Level { level: level.0, nodes };
         match node.control_plane.propose(node.right_ms(), node.actor(), change).await {
             Ok(answer) if answer.changed => {
@@ -103,16 +107,17 @@ async fn propose(node: &Node, level: Level) {
 
 fn within_reach(node: &Node) -> Option<Level> {
     let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-    let spoken = links.iter().filter(|link| link.up).map(|link| (NodeId(link.node_id), Level(link.version)));
+    let mut spoken = node.remote.levels.lock().clone();
+    spoken.extend(links.iter().filter(|link| link.up).map(|link| (NodeId(link.node_id), Level(link.version))));
     // This node has no link with itself; it reads the newest level.
-    let spoken = spoken.chain([(NodeId(node.config.node_id), Level::NEWEST)]).collect();
+    spoken.insert(NodeId(node.config.node_id), Level::NEWEST);
     reached(&node.control_plane.catalogue(), &spoken)
 }
 
-/// The level that every node reads, if it is above the present one. A node without a link counts with the first level: its release is unknown.
+/// The level that every node reads, if it is above the present one. A node whose release is unknown counts with the first level.
 fn reached(catalogue: &Catalogue, spoken: &BTreeMap<NodeId, Level>) -> Option<Level> {
     let read_by = |node: &lc_catalogue::Node| spoken.get(&node.id).copied().unwrap_or(Level::FIRST);
-    let least = catalogue.active_nodes().map(read_by).min()?;
+    let least = catalogue.storing_nodes().map(read_by).min()?;
     Some(least).filter(|level| *level > catalogue.level())
 }
 

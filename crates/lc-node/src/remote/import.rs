@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_api::bundles::{Imported, Transfer};
 use lc_bundle::{Cipher, Envelope, Header};
 use lc_core::wire::{Malformed, Reader};
-use lc_core::{Dot, NodeId, ReplicaId};
+use lc_core::{Dot, Level, NodeId, ReplicaId};
 use lc_member::EntryBatch;
 use lc_member::bundles::{BundleError, Manifest, Part};
 
@@ -44,6 +44,7 @@ impl Node {
         }
         if self.config.remote.is_none() {
             self.admit_sender(header.sender, &status).await?;
+            self.remote.levels.lock().insert(NodeId(header.sender), Level(status.level));
         } else if !catalogue.is_empty() {
             crate::run_blocking(|| self.control_plane.receive_catalogue(&catalogue)).map_err(Refusal::invalid)?;
             self.control_plane.wait_for(status.catalogue).await;

@@ -122,14 +122,13 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
         if node.stopping.load(Ordering::Relaxed) {
             return;
         }
-        let event = match event {
-            LinkEvent::Removed { peer, words } => {
-                control_plane::on_farewell(&node, peer, words);
-                continue;
-            }
-            other if control_plane::is_ignored(&node, &other) => continue,
-            other => other,
-        };
+        if let LinkEvent::Removed { peer, words } = event {
+            control_plane::on_farewell(&node, peer, words);
+            continue;
+        }
+        if control_plane::is_ignored(&node, &event) {
+            continue;
+        }
         if let LinkEvent::Frame { peer, frame, .. } = &event {
             if let Some(capture) = &mut capture {
                 capture.record(frame);

@@ -87,3 +87,12 @@ def test_keys_that_look_internal_work_in_every_region(shared: Cluster) -> None:
     wait_until(lambda: shared.redis(US).mget(keys) == [None, "2", "2", "2"], "the key is erased")
     with pytest.raises(NoPermissionError, match="RAWKEYS"):
         user(shared, "billing", US).execute_command("WITH", "RAWKEYS", "GET", keys[0])
+
+
+def test_a_binary_key_of_an_earlier_release_is_written_once_and_never_skipped_by_an_erasure(shared: Cluster) -> None:
+    key, us = f"bank:{EU}:old\0id\0x", shared.redis(US)
+    us.execute_command("WITH", "RAWKEYS", "SET", key, 5)
+    assert (us.incr(key), shared.redis(EU).get(key)) == (6, "6")
+    status, problem = shared.http("POST", "/v1/erasures", {"keys": [key]}, node=EU)
+    assert status == 409 and "rename that key" in problem["detail"]
+    assert (us.getdel(key), us.get(key)) == ("6", None)

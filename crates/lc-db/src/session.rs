@@ -85,6 +85,8 @@ pub struct Session {
     pub waits_for_replicas: bool,
     /// Whether commands name keys in their stored form, and so may name internal keys.
     pub has_raw_keys: bool,
+    /// The keys of the last translated command under which an earlier release has stored records.
+    unescaped_keys: Option<BTreeSet<Bytes>>,
     /// Whether the session runs a request of a region that does not store its tables.
     serves_other_region: bool,
     /// Set after `MONITOR`.

@@ -2,6 +2,7 @@
 //! internal key.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::wire::Reader;
@@ -31,8 +32,23 @@ fn translate(command: &Command, args: Args<'_>) -> Option<Vec<Bytes>> {
     words
 }
 
-/// Whether this node has a client's record under a key that contains `\0id\0`. Releases below level 14 stored such keys as they are.
-pub(crate) fn has_unescaped_record(engine: &mut dyn Engine, key: &[u8]) -> Result<bool, Error> {
+/// The translated keys that contain `\0id\0` and under which this node has a client's record. Releases below level 14
+/// stored such keys as they are.
+pub(crate) fn unescaped_keys(
+    engine: &mut dyn Engine,
+    args: Args<'_>,
+    stored: &[Bytes],
+) -> Result<BTreeSet<Bytes>, Error> {
+    let mut keys = BTreeSet::new();
+    for (&arg, word) in args.iter().zip(stored) {
+        if arg.len() != word.len() && has_unescaped_record(engine, arg)? {
+            keys.insert(Bytes::copy_from_slice(arg));
+        }
+    }
+    Ok(keys)
+}
+
+fn has_unescaped_record(engine: &mut dyn Engine, key: &[u8]) -> Result<bool, Error> {
     if id_of_mark(key).is_none() || is_locks(key) || is_stranded(key) {
         return Ok(false);
     }

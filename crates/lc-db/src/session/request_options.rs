@@ -5,7 +5,7 @@ use lc_core::Level;
 
 use super::{Engine, Session, refs};
 use crate::arguments::{Args, is};
-use crate::stored_keys::has_unescaped_record;
+use crate::stored_keys::unescaped_keys;
 use crate::{Command, ConsistencyOverride, Error, Reply, databases};
 
 /// The options of `WITH`.
@@ -116,11 +116,17 @@ impl Session {
         mut stored: Vec<Bytes>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        for (key, stored) in args.iter().zip(&mut stored).filter(|(key, stored)| **key != &stored[..]) {
-            if has_unescaped_record(engine, key)? {
-                *stored = Bytes::copy_from_slice(key);
+        // A command that has waited must not look again: the read would discard the answer that it has waited for.
+        let unescaped = match self.unescaped_keys.take().filter(|_| self.guard.is_repeated) {
+            Some(keys) => keys,
+            None => unescaped_keys(engine, args, &stored)?,
+        };
+        for (&arg, word) in args.iter().zip(&mut stored) {
+            if unescaped.contains(arg) {
+                *word = Bytes::copy_from_slice(arg);
             }
         }
+        self.unescaped_keys = Some(unescaped);
         if engine.tables().level() < Level::LIFECYCLE && refs(&stored) != args {
             return Err(needs_upgrade("a key with `id`, `locks`, `stranded`, `global` or `copied` between zero bytes"));
         }

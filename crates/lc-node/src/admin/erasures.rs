@@ -113,6 +113,7 @@ impl Node {
                 let elsewhere = lc_db::Error::elsewhere(table, &self.config.region);
                 return Err(Refusal::new(RefusalKind::Conflict, format!("{elsewhere}; nothing was erased")));
             }
+            self.check_escaped(key)?;
             // A record that cannot be read is erased like any other.
             let written_ms =
                 self.read_records(|member| member.oldest_write_ms(self.wall_ms(), key)).unwrap_or(Some(u64::MAX));
@@ -135,6 +136,16 @@ impl Node {
             }
         }
         Ok((lists.into_values().collect(), found))
+    }
+
+    /// Refuses a key whose record an earlier release has stored without escaping: the erasure would miss that record.
+    fn check_escaped(&self, stored: &[u8]) -> Result<(), Refusal> {
+        let key = lc_policy::client_key(stored);
+        let exists = || matches!(self.read_records(|member| member.oldest_write_ms(self.wall_ms(), &key)), Ok(Some(_)));
+        if lc_policy::id_of_mark(&key).is_some() && exists() {
+            return Err(Refusal::new(RefusalKind::Conflict, UNESCAPED));
+        }
+        Ok(())
     }
 
     async fn delete_by_name(self: &Arc<Node>, keys: BTreeSet<Bytes>) {
@@ -217,6 +228,8 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
 }
 
 const LIST_LOST: &str = "the list of the keys was lost before every node had it; erase them again";
+const UNESCAPED: &str = "an earlier release has stored one of the keys as if it were internal; rename that key to \
+    another name and back, and try again; nothing was erased";
 const EXEMPT: &str = "it was absent, and has never stored these tables";
 /// Their hashes are one field of 16 KB.
 const KEYS_MAX: usize = 1000;

@@ -46,6 +46,10 @@ impl Catalogue {
 
     /// False only if every version of the table since the node joined is known, and excludes its region.
     pub(super) fn may_have_stored(&self, node: &Node, table: &str) -> bool {
+        // The node's backup may be from before a narrowing that the restore has kept.
+        if self.restored.is_some() && node.remote.is_none() {
+            return true;
+        }
         let Some(history) = self.history(table).filter(|history| is_complete(history)) else { return true };
         let ends = history.versions().skip(1).map(|next| next.at_ms).chain([u64::MAX]);
         history.versions().zip(ends).any(|(it, end_ms)| end_ms >= node.joined_ms && places_in(it, &node.region))

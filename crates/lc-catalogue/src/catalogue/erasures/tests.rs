@@ -112,7 +112,9 @@ fn a_node_that_may_have_the_values_is_never_excused() {
     let (mut narrowed, mut reported) = (with_eu(&[]), with_eu(&[RESTRICTED]));
     apply(&mut narrowed, 40, alter("eu", &[RESTRICTED], None)).expect("narrowed");
     add_report(&mut reported, None);
-    for mut catalogue in [narrowed, reported, with_eu(&[RESTRICTED, ("global_fields", "plan")])] {
+    let mut restored = with_eu(&[RESTRICTED]);
+    restored.restored.get_or_insert_default();
+    for mut catalogue in [narrowed, reported, restored, with_eu(&[RESTRICTED, ("global_fields", "plan")])] {
         begin_in(&mut catalogue, 0, "eu").expect("begun");
         assert!(!excuse(&mut catalogue, &[3]));
     }

@@ -193,6 +193,29 @@ def test_the_first_node_is_restored_in_place_and_never_sells_an_old_share(nodes:
 
 
 @pytest.mark.long
+def test_the_first_of_several_nodes_begins_a_new_cluster_only_on_request(nodes: Nodes, uneven_backups: Path) -> None:
+    us, source = nodes.init("us-east"), ("--from", uneven_backups / "us-east")
+    shutil.rmtree(us.data)
+    assert "--new-cluster" in lightcone("restore", "--config", us.config, *source).stderr
+    us.spawn()
+    wait_until(lambda: "--new-cluster" in (us.get("/status")["trouble"] or ""), "the node waits for its cluster")
+    us.stop()
+    shutil.rmtree(us.data)
+    us.restore(*source, "--new-cluster", "--wait-for", "none")
+    assert us.start().redis.eval(PAY, 2, "bank:ann", "bank:kim") == "paid"
+    assert "`lightcone join`" in nodes.join(us, "eu-west").refuses_restore(*source, "--new-cluster")
+
+
+@pytest.mark.long
+def test_a_dev_cluster_with_fewer_regions_waits_for_no_other(
+    start_cluster: Callable[..., Cluster], uneven_backups: Path
+) -> None:
+    cluster = start_cluster(regions=["us-east", "ap-northeast"])
+    restore_cluster(cluster, "--from", uneven_backups / "us-east")
+    assert wait_until(lambda: cluster.redis("us-east").incr("bank:ann"), "the table opens") == 101
+
+
+@pytest.mark.long
 def test_a_dev_cluster_is_restored_to_a_time(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     cluster = start_cluster(regions=["us-east", "eu-west"], options=("--archive", str(tmp_path / "archive")))
 

@@ -23,6 +23,8 @@ pub struct Provenance {
     pub edition: Edition,
     /// The regions, without remote ones.
     pub regions: BTreeSet<String>,
+    /// The number of nodes, without remote ones. 0: unknown.
+    pub nodes: usize,
     /// The highest incarnation of each node id, if it is above 0. A replica that has written nothing is in no version
     /// vector, but it may own a share of a quota.
     pub incarnations: BTreeMap<u16, u16>,

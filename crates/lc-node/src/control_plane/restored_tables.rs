@@ -21,6 +21,9 @@ use crate::{Error, Node};
 pub(crate) const RESTORED_TABLES: &str = "restored-tables";
 const DECLARING: &str = "it was restored from a backup, and the catalogue does not have the backup's \
      tables yet; this needs a majority of the nodes";
+/// The reason of a cluster's first node that was restored in place, while it knows no other node.
+pub(super) const ALONE: &str = "it was restored from a backup, and no other node of its cluster has connected; if none \
+     is left, move its data directory away and run `lightcone restore --new-cluster`";
 
 /// The tables of a restore that the catalogue may not have yet.
 #[derive(Default)]

@@ -17,7 +17,7 @@ use lc_api::erasures::ErasureList;
 use lc_env::encryption::Keys;
 use lc_env::{Clock, RealClock, RealDisk};
 use lc_keys::{DirectoryKeys, Provider};
-use lc_node::{Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
+use lc_node::{BEGINS_CLUSTER, Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
 use serde_json::{Value, json};
 
 use self::from_archive::Plan;
@@ -147,7 +147,7 @@ async fn restore(
     check_tables(&declared, "--may-leave-out", &options.may_leave_out)?;
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
     check_jurisdictions(&declared, node, in_place_of)?;
-    let mut awaited = awaited_regions(&options.wait_for, &latest.provenance.regions)?;
+    let mut awaited = awaited_regions(node, &options.wait_for, &latest.provenance.regions)?;
     awaited.retain(|region| region != in_place_of && *region != node.region);
     let target = Target {
         cluster: &node.cluster,
@@ -161,7 +161,7 @@ async fn restore(
         provenance: &latest.provenance,
         awaited: &awaited,
         is_shard: node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE),
-        begins_cluster: is_first_node(node),
+        begins_cluster: begins_cluster(node, options, latest)?,
     };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
     let keys = match provider {
@@ -197,11 +197,29 @@ fn is_first_node(node: &lc_node::Config) -> bool {
     node.joined && node.peers.is_empty() && node.remote.is_none()
 }
 
+/// Whether a first node that is restored in place begins a new cluster. Other nodes of its cluster may still run, and
+/// two clusters would then accept writes under one name, so that is the operator's decision.
+fn begins_cluster(node: &lc_node::Config, options: &RestoreOptions, latest: &Latest) -> Result<bool, Error> {
+    if options.new_cluster && node.joined && !is_first_node(node) {
+        return Err(Error::Usage(
+            "--new-cluster needs a configuration from `lightcone cluster init`, and this one is from `lightcone join`"
+                .to_owned(),
+        ));
+    }
+    Ok(is_first_node(node) && (options.new_cluster || latest.provenance.nodes == 1))
+}
+
 /// The regions that `--wait-for` names, or else those of the old cluster. Backups of earlier releases record none.
-fn awaited_regions(named: &[String], old: &BTreeSet<String>) -> Result<BTreeSet<String>, Error> {
+fn awaited_regions(
+    node: &lc_node::Config,
+    named: &[String],
+    old: &BTreeSet<String>,
+) -> Result<BTreeSet<String>, Error> {
     let is_wrong =
         |name: &&String| !config::is_label(name) || *name == "none" || !old.is_empty() && !old.contains(*name);
     match (named, named.iter().find(is_wrong)) {
+        // The configuration names all nodes of the new cluster, and the tables wait for those anyway.
+        ([], _) if !node.joined => Ok(BTreeSet::new()),
         ([], _) => Ok(old.clone()),
         ([only], _) if only == "none" => Ok(BTreeSet::new()),
         (_, None) => Ok(named.iter().cloned().collect()),
@@ -273,6 +291,22 @@ fn refuse_lacking(lacking: &[Lacking], source: &Source, region: &str, options: &
     )))
 }
 
+/// Says what the node will wait for before it accepts all writes. A script that uses `--json` shows this too.
+fn warn_of_waits(node: &lc_node::Config, begins_cluster: bool, awaited: &[String]) {
+    if is_first_node(node) && !begins_cluster {
+        eprintln!(
+            "warning: this node accepts no writes until the other nodes of its cluster connect to it; if none is left, \
+             move its data directory away and restore it again with --new-cluster"
+        );
+    } else if !awaited.is_empty() && (begins_cluster || !node.joined) {
+        eprintln!(
+            "warning: tables with a home accept no writes until these regions have joined: {}; to do without them, \
+             restore with --wait-for none, or run `lightcone region remove` for each",
+            awaited.join(", ")
+        );
+    }
+}
+
 fn print(
     node: &lc_node::Config,
     Outcome { restored, restricted, .. }: &Outcome,
@@ -282,6 +316,8 @@ fn print(
 ) -> Result<(), Error> {
     let Restored { keys, vector, digest, incarnation, left_out, has_ledger, awaited, .. } = restored;
     let data_dir = node.data_dir.display().to_string();
+    let begins_cluster = node.data_dir.join(BEGINS_CLUSTER).exists();
+    warn_of_waits(node, begins_cluster, awaited);
     if options.json {
         if restored.erased > 0 {
             details["erased"] = restored.erased.into();
@@ -314,12 +350,8 @@ fn print(
             restricted.join(", ")
         );
     }
-    if !awaited.is_empty() && (is_first_node(node) || !node.joined) {
-        let unless = "unless they are removed with `lightcone region remove`";
-        let _ = writeln!(text, "tables with a home wait for these regions, {unless}: {}", awaited.join(", "));
-    }
     let _ = writeln!(text, "next: start node {} of {}. It declares the backup's tables", node.node_id, node.cluster);
-    if is_first_node(node) {
+    if begins_cluster {
         text.push_str("it begins a new cluster: stop all old nodes first, and add the others with `lightcone join`\n");
     }
     terminal::print(&text)

@@ -51,6 +51,7 @@ impl Catalogue {
             clusters: std::iter::once(own).chain(ancestors).take(CLUSTERS_MAX).collect(),
             edition: self.edition(),
             regions: self.regions.keys().cloned().collect(),
+            nodes: self.active_nodes().count(),
             incarnations,
         })
     }
@@ -153,8 +154,9 @@ impl Catalogue {
         let mut open = self.declared().filter(|table| !self.is_waiting(table.name()));
         open.find(|table| table.policy().is_some_and(is_behind)).map_or(Ok(()), |table| {
             let why = format!(
-                "its primary already executes writes, and lacks some of this node's backup; restore the cluster again \
-                 with --wait-for {region} on its first node, or remove this node and let it join without a restore"
+                "its primary already executes writes, and lacks some of this node's backup; remove this node and let \
+                 it join without a restore, or restore the cluster again: begin with this backup, or pass --wait-for \
+                 {region} on a first node in another region"
             );
             Err(Refused::Policy { table: table.name().to_owned(), why, not_yet: false })
         })
@@ -167,14 +169,19 @@ impl Catalogue {
         let absent: Vec<&str> = origins.awaited.iter().filter(is_absent).map(String::as_str).collect();
         if !absent.is_empty() {
             return Some(format!(
-                "these regions have joined, or were removed with `lightcone region remove`: {}",
+                "these regions have joined, or were removed with `lightcone region remove` (`lightcone restore \
+                 --wait-for none` waits for no region): {}",
                 absent.join(", ")
             ));
         }
         let holders = || self.active_nodes().filter(|node| policy.placement.holds(&node.region));
         let all = union(holders().filter_map(|node| origins.vectors.get(&node.id.0)));
         let lagging = holders().find(|node| origins.vectors.get(&node.id.0).is_none_or(|own| !covers(own, &all)))?;
-        Some(format!("node {} in {} has started and has the writes of all backups", lagging.id.0, lagging.region))
+        let (id, region) = (lagging.id.0, &lagging.region);
+        Some(format!(
+            "node {id} in {region} has started and has the writes of all backups, or was removed with `lightcone \
+             region remove-node {id}`"
+        ))
     }
 }
 

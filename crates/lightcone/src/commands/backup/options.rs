@@ -75,9 +75,13 @@ pub struct RestoreOptions {
     pub roll_back: Vec<RollBack>,
     /// The regions that will be restored from their own backups, or `none`. Tables with a home accept no writes until
     /// those regions have merged. Only the first node's value counts. Default: all regions of the old cluster, or none
-    /// if the archive is complete until --to-time.
+    /// if the archive is complete until --to-time or the configuration names the peers.
     #[arg(long, value_name = "REGIONS", value_delimiter = ',')]
     pub wait_for: Vec<String>,
+    /// Begin a new cluster with the configuration of the old cluster's first node. Stop all old nodes first. Not needed
+    /// after a new `lightcone cluster init`, or if the old cluster had one node.
+    #[arg(long)]
+    pub new_cluster: bool,
     /// The new node's configuration file. Its data directory must be empty or absent.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,

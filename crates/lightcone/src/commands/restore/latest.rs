@@ -30,6 +30,7 @@ impl Latest {
     fn advance(&mut self, tables: Value, access: Value, provenance: Option<&Provenance>) {
         (self.tables, self.access) = (tables, access);
         self.provenance.edition = provenance.map(|it| it.edition).unwrap_or_default().max(self.provenance.edition);
+        self.provenance.nodes = provenance.map_or(0, |it| it.nodes).max(self.provenance.nodes);
     }
 }
 

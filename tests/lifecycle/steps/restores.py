@@ -44,24 +44,24 @@ def restore_backup(run: Run) -> None:
 def restore_shard(run: Run) -> None:
     """The other shard keeps running, so all tables and users stay as they are."""
     point, shard = run.random.choice(points_of_present_shards(run)), run.random.randrange(run.cluster.shards)
-    survivor = run.cluster.signer(run.cluster.select(shard=1 - shard))
+    survivor, restorable = run.cluster.signer(run.cluster.select(shard=1 - shard)), restorable_regions(run, point)
     run.cluster.destroy(run.cluster.select(shard=shard))
     run.model.rewind(point, lambda key: run.cluster.shard_of(key) == shard)
     with background_load(run):
-        rebuild_shard(run, point, shard, survivor, run.cluster.storage(""))
+        rebuild_shard(run, point, shard, survivor, run.cluster.storage(""), restorable)
         wait_until_writable(run)
 
 
 def restore_cluster(run: Run, point: RestorePoint, latest_tables: dict[str, Table]) -> None:
     """The application keeps sending requests while the nodes start."""
-    old_storage = run.cluster.storage("")
+    old_storage, restorable = run.cluster.storage(""), restorable_regions(run, point)
     run.cluster.destroy(run.cluster.with_remote)
     run.cluster.generation, run.cluster.shards = run.cluster.generation + 1, point.shards
     run.model.rewind(point, lambda key: True)
     run.model.rewind_tables(point, latest_tables)
     with background_load(run):
         for shard in range(point.shards):
-            rebuild_shard(run, point, shard, run.cluster.nodes[0] if shard else None, old_storage)
+            rebuild_shard(run, point, shard, run.cluster.nodes[0] if shard else None, old_storage, restorable)
         # A later placement can name a region that did not exist yet.
         for region in (region for region in REGIONS if region not in point.regions):
             if any(region in (table.placement or ()) for table in run.model.tables.values()):
@@ -70,12 +70,24 @@ def restore_cluster(run: Run, point: RestorePoint, latest_tables: dict[str, Tabl
         wait_until_writable(run)
 
 
-def rebuild_shard(run: Run, point: RestorePoint, shard: int, beside: Server | None, storage: Path) -> None:
-    """Any region comes first. It and the anchor region are restored, and each other region may join empty."""
-    first, *others = run.random.sample(point.regions, len(point.regions))
-    for region in (first, *others):
+def restorable_regions(run: Run, point: RestorePoint) -> list[str]:
+    """The regions whose own backups know the latest restrictions, and have every table that those place there."""
+    newest = backups(run)[-1] if point.backups else None
+    regions, tables = (newest.regions, newest.tables) if newest else (run.cluster.regions, run.model.tables)
+
+    def has_gained(region: str) -> bool:
+        return any(tables[name].allows(region) and not table.allows(region) for name, table in point.tables.items())
+
+    return [region for region in point.regions if region in regions and not has_gained(region)]
+
+
+def rebuild_shard(run: Run, point: RestorePoint, shard: int, beside: Server | None, storage: Path, restorable: list[str]) -> None:
+    """Any region comes first. The anchor region follows, because a region that joins empty needs a node with all its tables."""
+    first = run.random.choice(restorable)
+    others = [region for region in run.random.sample(point.regions, len(point.regions)) if region != first]
+    for region in (first, *sorted(others, key=lambda region: region != ANCHOR)):
         node = run.cluster.found(region, shard, beside) if region == first else run.cluster.join(region, shard)
-        if region in (first, ANCHOR) or run.random.random() < 0.5:
+        if region in (first, ANCHOR) or (region in restorable and run.random.random() < 0.5):
             run.cluster.configure_shard(node, beside)
             node.local_cli("restore", *restore_options(point, node, storage))
         node.start()

@@ -15,6 +15,8 @@ use crate::commands::keys_of;
 pub struct KeyUses {
     /// Keys of commands whose ops follow from their arguments alone.
     pub blind: Vec<Bytes>,
+    /// Those of `blind` that a command has deleted whatever they held.
+    pub deleted: Vec<Bytes>,
     /// Keys of commands that have removed elements, and have returned or moved only those.
     pub popped: Vec<Bytes>,
     /// Keys of all other commands.
@@ -46,17 +48,23 @@ impl Txn<'_> {
 impl KeyUses {
     #[cold]
     fn add(&mut self, command: &Command, args: Args<'_>, has_written: bool) {
-        let reads_old_value = |option: &&[u8]| ["get", "nx", "xx", "keepttl"].iter().any(|name| is(option, name));
+        let reads_old_value = |option: &&[u8]| READING_OPTIONS.iter().any(|name| is(option, name));
+        let declared = || keys_of(command, args).into_iter().map(Bytes::copy_from_slice);
+        if matches!(command.name, "del" | "unlink") {
+            self.deleted.extend(declared());
+        }
         let keys = match command.name {
-            "set" if args.iter().skip(2).any(reads_old_value) => &mut self.read,
+            "set" | "expire" | "pexpire" if args.iter().skip(2).any(reads_old_value) => &mut self.read,
+            "zadd" if args.iter().skip(1).any(reads_old_value) => &mut self.read,
             name if BLIND.contains(&name) => &mut self.blind,
             name if has_written && POPS.contains(&name) => &mut self.popped,
             _ => &mut self.read,
         };
-        keys.extend(keys_of(command, args).into_iter().map(Bytes::copy_from_slice));
+        keys.extend(declared());
     }
 }
 
+const READING_OPTIONS: [&str; 7] = ["get", "nx", "xx", "gt", "lt", "incr", "keepttl"];
 #[rustfmt::skip]
 const BLIND: [&str; 22] = [
     "set", "setex", "psetex", "mset", "del", "unlink", "expire", "pexpire", "incr", "incrby", "decr", "decrby",
@@ -83,12 +91,11 @@ mod tests {
     #[test]
     fn a_command_is_blind_only_if_it_ignores_the_old_value() {
         let mut uses = KeyUses::default();
-        for (line, has_written) in
-            [("SET a get", true), ("SET b 1 GET", true), ("APPEND c x", true), ("LPOP d", true), ("LPOP e", false)]
-        {
+        for line in ["SET a get", "SET b 1 GET", "APPEND c x", "LPOP d", "LPOP e", "ZADD f INCR 1 x", "DEL g"] {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            uses.add(find(words[0]).expect("a command"), &words[1..], has_written);
+            uses.add(find(words[0]).expect("a command"), &words[1..], line != "LPOP e");
         }
-        assert_eq!([uses.blind, uses.popped, uses.read].map(|keys| keys.concat()), [&b"a"[..], b"d", b"bce"]);
+        let lists = [uses.blind, uses.deleted, uses.popped, uses.read];
+        assert_eq!(lists.map(|keys| keys.concat()), [&b"ag"[..], b"g", b"d", b"bcef"]);
     }
 }

@@ -14,7 +14,7 @@ use crate::transactions::{ANN, after_failover, tables, transaction};
 /// Region 0 has executed a checkout, and has been isolated since just before. Also returns its last committed entry.
 fn with_uncommitted_checkout() -> (Cluster, u64) {
     let mut cluster = Cluster::with(3, |settings| settings.tables = Arc::new(tables(2, "region-1", Homes::default())));
-    for line in ["SET cart full", "SET note old", "SET other 1", "SET visit 1", "RPUSH orders paid"] {
+    for line in ["SET cart full", "SET note old", "SET other 1", "SET visit 1", "RPUSH orders paid", "SADD tags a b"] {
         write(&mut cluster, 0, line).reply.unwrap();
     }
     cluster.pass(500);
@@ -24,7 +24,14 @@ fn with_uncommitted_checkout() -> (Cluster, u64) {
     ask(
         &mut cluster,
         0,
-        transaction(&[&payment, "DEL cart", "APPEND note +new", "RPUSH orders unpaid", "PEXPIRE visit 50"]),
+        transaction(&[
+            &payment,
+            "DEL cart",
+            "APPEND note +new",
+            "RPUSH orders unpaid",
+            "PEXPIRE visit 50",
+            "SREM tags a",
+        ]),
     );
     cluster.pass(20);
     assert_eq!(cluster.get(0, "cart"), None);
@@ -58,6 +65,16 @@ fn a_write_runs_only_if_it_copies_nothing_of_the_transaction() {
     assert!(is_refused(&mut cluster, "LPOP orders"));
     let push = write(&mut cluster, 0, "RPUSH orders next");
     assert!(push.reply.is_ok() && push.hold.is_some(), "the length shows the transaction");
+}
+
+#[test]
+fn a_key_that_is_empty_or_expired_only_because_of_the_transaction_is_not_deleted() {
+    let (mut cluster, _) = with_uncommitted_checkout();
+    cluster.pass(100);
+    for line in ["SREM tags b", "SPOP tags", "RPUSH visit again"] {
+        assert!(is_refused(&mut cluster, line), "{line}");
+    }
+    assert_eq!(write(&mut cluster, 0, "DEL tags").reply, Ok(Reply::Int(1)));
 }
 
 #[test]

@@ -107,10 +107,12 @@ impl Member {
     /// The hashes of the keys whose uncommitted data cannot have got into the ops.
     fn independent_keys(&self, ops: &[Op], uses: &KeyUses) -> BTreeSet<u64> {
         let popped: BTreeSet<u64> = hashes(&uses.popped).collect();
+        let deleted: BTreeSet<u64> = hashes(&uses.deleted).collect();
         let is_dependent = |op: &&Op| match op {
             // A reset names the total of the increments that it has seen.
             Op::Put { resets, .. } | Op::Remove { resets, .. } if !resets.is_empty() => true,
-            Op::Delete { resets, .. } => !resets.is_empty(),
+            // A key that seems empty or expired gets this op too, which would remove whatever a rollback brings back.
+            Op::Delete { key, resets } => !resets.is_empty() || !deleted.contains(&key_hash(key)),
             Op::PutOver { .. } | Op::Collapse { .. } => true,
             Op::Remove { at, .. } => popped.contains(&key_hash(&at.key)) && self.is_listed(&at.key, element_hash(at)),
             Op::RemoveSpan { key, .. } => popped.contains(&key_hash(key)),

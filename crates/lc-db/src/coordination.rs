@@ -110,7 +110,14 @@ pub(crate) fn check_undeclared(view: &View<'_>, keys: &[&[u8]], declared: &[&[u8
         if !needs_latest {
             continue;
         }
-        let is_apart = |other: &&[u8]| matches!(primary_of(tables, &[other, key]), Err(Error::CrossHome(_)));
+        let is_apart = |other: &&[u8]| match primary_of(tables, &[other, key]) {
+            // Another primary of the same table is handing the key over.
+            Ok(Primary::Changing) => {
+                tables.of_key(other).name == tables.of_key(key).name
+                    && matches!(tables.primary(other), Ok(Primary::Node(..)))
+            }
+            primary => matches!(primary, Err(Error::CrossHome(_))),
+        };
         // Waiting for a changing primary helps only if the key has the home of every declared key.
         let is_changing = primary_of(tables, &[declared[0], key]) == Ok(Primary::Changing);
         if is_coordinated || declared.iter().take(if is_changing { usize::MAX } else { 1 }).any(is_apart) {

@@ -2,10 +2,10 @@
 
 import random
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster, wait_converged
+import redis
+from harness import Cluster
 from home_tables import (
     AUTOMATIC,
     EAST,
@@ -48,13 +48,11 @@ def test_an_isolated_primary_acknowledges_only_what_its_dials_allow(cluster: Clu
     for _ in range(2):
         assert error_code(cluster, HOME, "WITH", "ID", "once", "INCR", "careful:all") == "NOACK"
     assert error_code(cluster, HOME, "WITH", "READ", "strong", "GET", "alone:all") in (None, "NOHOME")
-    with ThreadPoolExecutor() as executor, cluster.redis(HOME, socket_timeout=40) as client:
-        transaction = executor.submit(client.pipeline(transaction=True).incr("patient:all").incr("patient:all").execute)
-        time.sleep(0.2)
-        assert not transaction.done(), "a transaction waits for the end of the partition, as every write does"
-        cluster.fault("heal")
-        assert transaction.result() == [1, 2]
-    wait_converged(cluster)
+    # The table's timeout is longer than the client's, but a node that knows that it has no majority does not wait.
+    with cluster.redis(HOME, socket_timeout=15) as client, pytest.raises(redis.ResponseError, match="NOHOME"):
+        client.pipeline(transaction=True).incr("patient:all").incr("patient:all").execute()
+    cluster.fault("heal")
+    assert converged_count(cluster, "patient:all") == 0
 
 
 def test_forwarded_increments_count_once_through_partitions(cluster: Cluster, choice: random.Random, pytestconfig: pytest.Config) -> None:

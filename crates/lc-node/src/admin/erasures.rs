@@ -93,10 +93,13 @@ impl Node {
                 let text = "a narrowed placement cannot be purged from records in a bucket";
                 return Err(Refusal::new(RefusalKind::NotOffered, text));
             }
-            // Until every node is upgraded, only erasures are purged.
             if self.reaches_level(Level::LIFECYCLE).await {
                 self.change_erasures(ErasureChange::PurgeNarrowed { id: id.unwrap_or_else(|| RealRandom.u64()) })
                     .await?;
+            } else if catalogue.erasures().iter().all(|erasure| erasure.ended_ms.is_some()) {
+                // Otherwise the purge of an erasure rewrites the same files.
+                let text = "a narrowed placement can be purged once every node runs a release that supports it";
+                return Err(Refusal::unavailable(text));
             }
         }
         Ok(self.erasures().await)

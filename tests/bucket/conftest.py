@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.fixtures import new_node  # noqa: F401
+from harness.fixtures import new_node, node  # noqa: F401
 from harness.ports import port_block
 from seaweedfs import SeaweedFs
 

@@ -136,6 +136,8 @@ def test_an_absent_region_does_not_delay_an_erasure_in_a_table_that_it_never_sto
     assert [erasure["state"]] + [node["state"] for node in erasure["nodes"]] == ["purged", "purged", "exempt"]
     assert not has_in_files(earth, "Zq8x1Lw") and earth.redis().set("private:ann", "new")
     load(mars, export(earth, "mars", "--full"))
+    # Earth sends increments again once it knows that the full bundle has arrived.
+    load(earth, export(mars, "earth"))
     converge(earth, mars)
     assert mars.redis().mget("kept", "own") == ["1", "1"]
 

@@ -380,9 +380,9 @@ def test_reports_and_raft_logs_lose_an_erased_value(start_cluster: Callable[...,
 
     assert cluster.json("erase", *keys, "--now", node="eu-west")["state"] == "purged"
     assert files_with_canaries(cluster.data, customer) == []
-    for node in cluster.nodes:
-        cluster.fault("kill", node)
-        cluster.fault("start", node)
+    for region in cluster.regions:
+        cluster.fault("kill", region)
+        cluster.fault("start", region)
     wait_until(lambda: cluster.http("GET", "/v1/reports/sales")[1].get("complete"), "the report is counted again")
     assert customer not in cluster.cli("report", "show", "sales")
 

@@ -583,6 +583,7 @@ fn backups() -> Value {
             "begin": { "type": "object", "description": "The records before the first entry: vector, digest, keys, hlc." },
             "placement_version": { "type": "integer" },
             "tables": list_of(json!({ "type": "object" })),
+            "provenance": { "type": "object", "description": "The cluster's regions and the age of its definitions, from which a restore knows what to wait for." },
             "store_bytes": { "type": "integer", "description": "The approximate size of the data." },
         })),
         "BackupEnd": object(&["end"], json!({ "end": { "type": "object", "description": "vector, digest, keys, hlc." } })),

@@ -271,3 +271,38 @@ fn commands_that_change_routing_and_the_catalogue_that_they_make() {
     }
     assert_eq!(Catalogue::restore(&golden("snapshot_13_routing", &[catalogue.snapshot()])[0]), Ok(catalogue));
 }
+
+#[test]
+fn commands_of_version_14_and_the_catalogue_that_they_make() {
+    let writes = |node| serde_json::json!({"node": node, "vector": {"8": 40, "9": 7}});
+    let origin = serde_json::json!({
+        "writes": writes(1), "region": "paris", "awaited": ["oslo"], "edition": {"generation": 500, "version": 9},
+        "clusters": ["0a1b2c3d"], "is_shard": false,
+    });
+    let table = |name: &str, dials: (&str, &str)| serde_json::json!({"name": name, "policy": Policy::from_words([dials]).expect("dials of a test")});
+    let tables = [table("bank", ("writers", "home(paris)")), table("people", ("placement", "oslo"))];
+    let report = serde_json::json!({
+        "tables": ["people"], "group_by": "plan", "sum": null, "clamp": null, "person": "email", "min_group": 10,
+        "round_to": 5, "every_ms": 3_600_000,
+    });
+    let changes = serde_json::json!([
+        {"Restore": {"incarnations": [[1, 1]], "tables": tables, "origin": origin}},
+        {"Restore": {"incarnations": [], "tables": [], "merged": writes(3)}},
+        {"Report": {"Create": {"name": "plans", "definition": report}}},
+        {"Erasure": {"Begin": {"id": 7, "tables": ["people"], "keys": 1, "listed": [2, 8], "purge_now": false}}},
+        {"Erasure": {"Excuse": {"ids": [7], "nodes": [3]}}},
+        {"Erasure": {"PurgeNarrowed": {"id": 8}}},
+    ]);
+    let later: Vec<Change> = serde_json::from_value(changes).expect("changes of version 14");
+    let all = [self::changes().remove(0)].into_iter().chain(later);
+    let commands: Vec<Command> = all.map(|change| Command { at_ms: 1000, actor: "ann".to_owned(), change }).collect();
+    let mut catalogue = Catalogue::default();
+    for command in &commands {
+        assert!(catalogue.apply(command).is_ok(), "{command:?}: {:?}", catalogue.apply(command));
+    }
+    let stored = golden("commands_14", &commands.iter().map(encode_command).collect::<Vec<_>>());
+    for (bytes, command) in stored.iter().zip(&commands) {
+        assert_eq!(decode_command(bytes).as_ref(), Ok(command));
+    }
+    assert_eq!(Catalogue::restore(&golden("snapshot_14", &[catalogue.snapshot()])[0]), Ok(catalogue));
+}

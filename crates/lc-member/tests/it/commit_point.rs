@@ -51,7 +51,7 @@ pub fn write(cluster: &mut Cluster, at: usize, line: &str) -> Call {
     Call { reply, hold: request.take_hold() }
 }
 
-fn read(cluster: &mut Cluster, at: usize, words: &[&str]) -> Call {
+pub fn read(cluster: &mut Cluster, at: usize, words: &[&str]) -> Call {
     let (now, wall_ms, mut request) = (cluster.now(at), cluster.true_ms(), Request::default());
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     // No key is declared, so only the rows that the command reads can make it wait.

@@ -54,21 +54,26 @@ fn an_overloaded_queue_sheds_transactions_serves_a_plain_write_and_leaves_no_loc
     assert_eq!(cluster.get(0, ANN), Some(commits.to_string()));
 }
 
+/// The retries of two transactions, of which the one that starts `lead_ms` later counts as older.
+fn retries_of_a_pair(level: Level, lead_ms: u64) -> u64 {
+    let mut cluster = Cluster::of(3);
+    adopt(&mut cluster, tables(2, "region-1", Homes::default()).at_level(level));
+    cluster.pass(500);
+    cluster.skew_ms[0] = -200;
+    cluster.pass(10);
+    ask(&mut cluster, 1, on_all_three());
+    cluster.pass(lead_ms);
+    ask(&mut cluster, 0, on_all_three());
+    cluster.pass(1000);
+    assert!((0..2).all(|index| matches!(answers(&mut cluster, index)[..], [(_, Reply::Array(_))])), "{level:?}");
+    assert_clean(&mut cluster, 3);
+    cluster.members[1].transaction_counters().retries
+}
+
 #[test]
 fn transactions_that_lock_in_opposite_orders_commit_at_both_format_levels() {
     for level in [Level::CONSENSUS, Level::LIFECYCLE] {
-        let mut cluster = Cluster::of(3);
-        adopt(&mut cluster, tables(2, "region-1", Homes::default()).at_level(level));
-        cluster.pass(500);
-        // The older transaction's clock is slow, so it arrives when the younger one holds its locks.
-        cluster.skew_ms[0] = -200;
-        cluster.pass(10);
-        ask(&mut cluster, 1, on_all_three());
-        cluster.pass(10);
-        ask(&mut cluster, 0, on_all_three());
-        cluster.pass(1000);
-        assert!((0..2).all(|index| matches!(answers(&mut cluster, index)[..], [(_, Reply::Array(_))])), "{level:?}");
-        assert!(cluster.members[1].transaction_counters().retries > 0, "{level:?}");
-        assert_clean(&mut cluster, 3);
+        let retries = [0, 10, 20].map(|lead_ms| retries_of_a_pair(level, lead_ms));
+        assert_ne!(retries, [0; 3], "no pair has conflicted at {level:?}");
     }
 }

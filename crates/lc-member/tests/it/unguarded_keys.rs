@@ -7,7 +7,7 @@ use lc_member::Settled;
 use lc_policy::Homes;
 
 use crate::cluster::Cluster;
-use crate::commit_point::{waits, write};
+use crate::commit_point::{read, waits, write};
 use crate::homes::{adopt, ask, forwarded, reply};
 use crate::transactions::{ANN, after_failover, tables, transaction};
 
@@ -17,6 +17,8 @@ fn with_uncommitted_checkout() -> (Cluster, u64) {
     for line in ["SET cart full", "SET note old", "SET other 1", "SET visit 1", "RPUSH orders paid", "SADD tags a b"] {
         write(&mut cluster, 0, line).reply.unwrap();
     }
+    // With an expiry, the removal of the last member deletes the key.
+    write(&mut cluster, 0, "EXPIRE tags 1000").reply.unwrap();
     cluster.pass(500);
     cluster.lost = Some(0);
     let last = cluster.members[0].last_dot().seq;
@@ -95,7 +97,9 @@ fn nothing_is_left_of_a_discarded_transaction() {
     // The key `visit` has expired by now, but only according to the transaction.
     cluster.pass(3000);
     adopt(&mut cluster, after_failover(0, last));
-    assert!(waits(&mut cluster, 0, "cart") && !waits(&mut cluster, 0, "other"), "the rollback has yet to run");
+    let cart = read(&mut cluster, 0, &["EXISTS", "cart"]);
+    assert!(cart.hold.is_some() || cart.reply.is_err(), "the discarded deletion is visible: {:?}", cart.reply);
+    assert!(!waits(&mut cluster, 0, "other"));
     cluster.lost = None;
     cluster.pass(3000);
     assert!(cluster.is_settled() && !waits(&mut cluster, 0, "cart"));

@@ -111,7 +111,8 @@ impl FailoverScenario {
     /// Notes an entry that node `index` has just written. If it pops for a client of another node that is gone, the primary
     /// must be handling a frame of that client at this moment. That frame was in flight, so nobody could have known.
     pub(super) fn note_pop(&mut self, index: usize, entry: &Entry) {
-        if removed_element(entry).is_none() {
+        // The transaction workload has workers and a checker of its own.
+        if self.transactions.is_some() || removed_element(entry).is_none() {
             return;
         }
         let named = entry.ops.iter().filter_map(Op::key).find_map(|key| worker_of(key));

@@ -35,8 +35,9 @@ impl Member {
         // one of its keys just before.
         let may_be_locked = |key: &&[u8]| supports_locks(&self.tables, self.tables.of_key(key));
         is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.sample_keys(&self.tables).iter().any(may_be_locked)
-            // A script may have met a lock on a key that it has not declared.
-            || self.exchange.forwarding.transactions.participant.has_locks()
+            // A script or `SORT` may have met a lock on a key that it has not declared. Its connection would retry without
+            // a pause, also for a lock that another primary has granted.
+            || self.records.may_have_locks && self.tables.level() >= Level::CONSENSUS
             // The write may have met a key of an uncommitted transaction.
             || self.has_unguarded_writes()
             || self.must_queue(write)

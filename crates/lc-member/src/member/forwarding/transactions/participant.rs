@@ -49,10 +49,6 @@ impl Participant {
         self.holders.is_empty()
     }
 
-    pub(super) fn has_locks(&self) -> bool {
-        !self.is_idle()
-    }
-
     /// The locked keys, once for each holder.
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.holders.values().flat_map(|holder| &holder.keys).map(|(key, _)| key)

@@ -36,7 +36,11 @@ def succeed(node: Node, *arguments: str) -> Any:
 
 
 def wait_until_changeable(node: Node, table: str = "after") -> None:
-    wait_until(lambda: node.run("table", "create", table).returncode == 0, "a table can be created", timeout_s=90)
+    def is_created() -> bool:
+        # An attempt that has timed out may be committed later.
+        return any(node.run("table", action, table).returncode == 0 for action in ("create", "show"))
+
+    wait_until(is_created, "a table can be created", timeout_s=90)
 
 
 @pytest.mark.parametrize(

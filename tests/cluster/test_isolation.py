@@ -171,7 +171,7 @@ def test_transactions_see_no_error_while_a_table_changes_its_writers(cluster: Cl
         clients = [pool.submit(count, region) for region in cluster.regions]
         try:
             for _ in range(2):
-                cluster.cli("table", "alter", "carts", "--preset", "active-active")
+                cluster.cli("table", "alter", "carts", "--preset", "crdt")
                 cluster.cli("table", "alter", "carts", "--preset", "external", "--home", "eu-west")
         finally:
             stop.set()

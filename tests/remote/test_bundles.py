@@ -138,8 +138,9 @@ def test_an_absent_region_does_not_delay_an_erasure_in_a_table_that_it_never_sto
     load(mars, export(earth, "mars", "--full"))
     # Earth sends increments again once it knows that the full bundle has arrived.
     load(earth, export(mars, "earth"))
-    converge(earth, mars)
-    assert mars.redis().mget("kept", "own") == ["1", "1"]
+    # The digests differ by the table that only Earth stores.
+    wait_until(lambda: exchange(earth, mars) or state(earth)[0] == state(mars)[0], "equal vectors")
+    assert [site.redis().mget("kept", "own") for site in (earth, mars)] == [["1", "1"]] * 2
 
 
 @pytest.mark.parametrize("options", [(), ("--full",)])

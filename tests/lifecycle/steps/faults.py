@@ -1,5 +1,6 @@
 """Faults, which last until the step `heal`. At most one node has a fault, and at most one pair of regions is cut."""
 
+import itertools
 import json
 import struct
 from collections.abc import Sequence
@@ -61,10 +62,21 @@ def isolate(run: Run) -> None:
     expect_loss_alarm(run, node)
 
 
-@step(when=lambda run: len(run.cluster.regions) >= 3, weight=1.5)
+def relayed_pairs(run: Run) -> list[tuple[str, str]]:
+    """The pairs of regions for which a third one can relay every write, because it stores all tables that they share."""
+
+    def can_relay(third: str, pair: tuple[str, str]) -> bool:
+        shared = [table for table in run.model.tables.values() if all(map(table.allows, pair))]
+        return third not in pair and all(table.allows(third) for table in shared)
+
+    regions = run.cluster.regions
+    return [pair for pair in itertools.combinations(regions, 2) if any(can_relay(third, pair) for third in regions)]
+
+
+@step(when=relayed_pairs, weight=1.5)
 def cut_link(run: Run) -> None:
     """The two regions still reach each other through a third."""
-    run.cluster.cut = one, other = tuple(run.random.sample(run.cluster.regions, 2))
+    run.cluster.cut = one, other = run.random.choice(relayed_pairs(run))
     run.faults.callback(setattr, run.cluster, "cut", None)
     for shard in range(run.cluster.shards):
         cut_links(run, run.cluster.select(one, shard), run.cluster.select(other, shard))

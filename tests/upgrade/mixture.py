@@ -32,6 +32,7 @@ class Mixture:
         self.catalogue(when)
         self.widened(when)
         self.consensus(when, all_new)
+        self.transaction_with_id(when, all_new)
         self.counters.look(when, self.number, exact=all_new)
         self.sessions(when)
         self.tools(when)
@@ -110,6 +111,22 @@ class Mixture:
         if all_new and version_of(nodes[0], "homed") is not None:
             code, error = decided(new, nodes[0], ["table", "alter", "homed", "--writers", "consensus"])
             self.checks.hold(code == 0, f"{when}: a home table becomes a consensus table {error}".rstrip())
+
+    def transaction_with_id(self, when: str, all_new: bool) -> None:
+        """It needs level 14: a mixed cluster executes nothing of it, and an upgraded one executes it once."""
+        key, wire = f"once:{self.number}", Wire(self.cluster.nodes[1].region.resp_port)
+
+        def transact() -> Any:
+            if wire.ask("WITH", "ID", "once", "MULTI").reply != "OK":
+                return None
+            return wire.ask_all([("INCR", key), ("EXEC",)])[1].reply
+
+        if all_new:
+            is_right = comes(lambda: transact() == [1]) and transact() == [1] and wire.ask("GET", key).reply == "1"
+        else:
+            is_right = not isinstance(transact(), list) and wire.ask("GET", key).reply is None
+        wire.close()
+        self.checks.hold(is_right, f"{when}: a transaction with an id is {'executed once' if all_new else 'refused'}")
 
     def sessions(self, when: str) -> None:
         """What one node signs, every other takes."""

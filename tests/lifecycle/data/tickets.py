@@ -13,7 +13,9 @@ KEYS = [f"tickets:{tag}" for tag in TAGS]
 
 class Tickets(Kind):
     def create(self, run: Run) -> None:
-        tables.create(run, "tickets", Table(home=run.random.choice(run.cluster.regions)), "--ack", "local")
+        # Three nodes in two regions allow `auto`, but a restore creates only one node in each region.
+        failover = ("--failover", "auto" if len(run.cluster.regions) >= 3 else "manual")
+        tables.create(run, "tickets", Table(home=run.random.choice(run.cluster.regions)), "--ack", "local", *failover)
         run.model.records.update({key: Members(("SMEMBERS", key)) for key in KEYS})
 
     def background_request(self, run: Run, dice: random.Random) -> None:

@@ -118,6 +118,7 @@ fn lines_of(text: &str) -> Result<Vec<String>, Error> {
 async fn export(node: &NodeDoor, places: &[Place]) -> Result<(), Error> {
     for place in places {
         place.update_list(node).await?;
+        eprintln!("{}: updated the list of erased keys", printable(&place.name));
     }
     Ok(())
 }

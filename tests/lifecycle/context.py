@@ -14,6 +14,8 @@ from model import Canary, Command, Model, Record
 from server import Server
 
 CANARY = re.compile("Cnry[0-9a-f]{12}")
+# The prefix of the request ids that an earlier release may have executed.
+BEFORE_UPGRADE = "old-"
 
 
 class Run:
@@ -77,7 +79,9 @@ class Run:
 
         def error() -> Any:
             replies[:] = self.send(node, [with_id])
-            return isinstance(replies[0], redis.ResponseError) and str(replies[0])
+            # The upgraded cluster cannot tell which keys a reply of an earlier release shows, and may withhold it.
+            is_withheld = with_id[2].startswith(BEFORE_UPGRADE) and "applied already" in str(replies[0])
+            return isinstance(replies[0], redis.ResponseError) and not is_withheld and str(replies[0])
 
         self.until(f"{node} acknowledges {command}", error)
         return replies[0]
@@ -90,7 +94,7 @@ class Run:
             self.model.records[key] = result
 
     def new_id(self) -> str:
-        return uuid4().hex
+        return ("" if self.cluster.is_upgraded else BEFORE_UPGRADE) + uuid4().hex
 
 
 def password_of(user: str) -> str:

@@ -1,10 +1,12 @@
 """Request ids reveal no reply to another user or region, work for transactions, and leave binary keys alone."""
 
+import secrets
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 import redis
+from canaries import files_with_canaries
 from harness import Cluster, running_cluster, wait_until
 from redis.exceptions import NoPermissionError
 
@@ -66,6 +68,19 @@ def test_a_transaction_is_executed_once_from_any_region(shared: Cluster, keys: t
     pipeline.execute_command("WITH", "ID", "transfer", "DECRBY", keys[0], 30).incrby(keys[1], 30)
     assert pipeline.execute() == [-30, 30]
     assert shared.redis(ASIA).mget(keys) == ["-30", "30"]
+
+
+@pytest.mark.parametrize("counter", ["open:visits", f"bank:{EU}:visits"])
+def test_an_erasure_empties_the_replies_that_show_its_key(shared: Cluster, counter: str) -> None:
+    client, person, secret = shared.redis(US), f"{counter}:ann", secrets.token_hex(8)
+    client.mset({person: secret, f"{counter}:bob": "Cork"})
+    of_ann, of_bob = (("WITH", "ID", key, "EVAL", SCRIPT, 2, counter, key) for key in (person, f"{counter}:bob"))
+    assert [client.execute_command(*request) for request in (of_ann, of_bob)] == [secret, "Cork"]
+    assert shared.json("erase", person, "--now")["state"] == "purged"
+    assert files_with_canaries(shared.data, secret) == []
+    with pytest.raises(redis.ResponseError, match="an erasure has removed its reply"):
+        client.execute_command(*of_ann)
+    assert (client.execute_command(*of_bob), client.get(counter)) == ("Cork", "2")
 
 
 def test_a_fetched_transaction_is_executed_once(shared: Cluster) -> None:

@@ -18,6 +18,7 @@ use lc_policy::{
 };
 use sha2::{Digest, Sha256};
 
+pub use crate::request_id::may_show_erased;
 use crate::{Bounds, Error, Txn, View};
 
 /// The first half of a key's SHA-256.
@@ -117,6 +118,10 @@ impl KeyHashes {
     /// Whether the set has no key.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(crate) fn contains(&self, hash: &KeyHash) -> bool {
+        self.0.contains(hash)
     }
 
     /// Whether a stored key is an erased key, or a hidden key that belongs to one.

@@ -14,8 +14,12 @@ use lc_policy::{Placement, Table, Tables, table_prefix};
 pub(crate) struct ReplyScope {
     /// True if the reply will be stored because the request is a retry after a failover.
     pub is_retry: bool,
+    /// True if the reply will be stored because the request has an id.
+    pub is_stored: bool,
     /// True if no key of the request is restricted enough to store the reply beside it.
     pub is_unstorable: bool,
+    /// True if a script, a pattern of `SORT` or a listing may have read keys that the request does not name.
+    pub has_undeclared_keys: bool,
     /// Tables whose keys `KEYS`, `SCAN` and `RANDOMKEY` leave out.
     pub unlisted: Vec<String>,
 }

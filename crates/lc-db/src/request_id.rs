@@ -4,6 +4,8 @@
 //! It is followed by a fingerprint of the request. A client that may not read every key gets the reply only for a request
 //! with the same fingerprint: that request has passed the checks of permissions and placement for all that the reply shows.
 
+mod sources;
+
 use lc_core::Level;
 use lc_core::wire::Reader;
 use lc_policy::{id_of_mark, is_locks, is_stranded, mark_of};
@@ -16,6 +18,8 @@ use crate::permissions::keys::{Need, needed};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{Queued, is_of_records, run_queue};
 use crate::{Command, Error, Expiry, Group, Lookups, Reply, Room, Txn, commands};
+pub use sources::may_show_erased;
+use sources::{Sources, has_text};
 
 /// The id that a client has given its request.
 #[derive(Clone, Copy)]
@@ -61,6 +65,7 @@ pub(crate) fn run_once(
         return Ok(reply);
     }
     let before = txn.op_count();
+    txn.reply_scope.is_stored = true;
     let reply = run(txn)?;
     if txn.next_part().is_some() {
         return Err(Error::caller("a value that needs several entries cannot be written with an ID"));
@@ -74,7 +79,9 @@ pub(crate) fn run_once(
         reply.encode(&mut stored);
         // The fingerprint depends on all keys of the request, so it needs a place that may hold them.
         if !is_unstorable && txn.level() >= Level::LIFECYCLE {
-            stored.extend(fingerprint(commands));
+            let sources = Sources::of(&reply, key, keys, txn.reply_scope.has_undeclared_keys);
+            stored.extend(fingerprint(txn, commands, &sources));
+            sources.encode(&mut stored);
         }
         txn.set_string(&mark_of(key, id.id), &stored, Expiry::At(txn.now_ms() + REMEMBERED_MS))?;
     }
@@ -120,10 +127,17 @@ fn stored_reply(
     for key in possible_reply_keys(if txn.has_placements { keys } else { &keys[..1] }) {
         let mark = mark_of(key, id.id);
         let Some(stored) = txn.view().string(&mark)? else { continue };
+        if stored.is_empty() {
+            return Err(Error::caller(ERASED));
+        }
         let mut reader = Reader::new(stored.clone());
         let reply = Reply::decode(&mut reader).map_err(|malformed| Error::Rows(malformed.into()))?;
-        let of_request = reader.rest();
-        if id.is_limited && !of_request.is_empty() && of_request[..] != fingerprint(commands)[..] {
+        let is_readable = || match reader.rest().split_first_chunk() {
+            Some((of_request, sources)) => *of_request == fingerprint(txn, commands, &Sources::decode(sources)),
+            // An earlier release has stored it, for an unknown request.
+            None => txn.level() < Level::LIFECYCLE || !has_text(&reply),
+        };
+        if id.is_limited && !is_readable() {
             return Err(Error::NoPerm(WITHHELD.to_owned()));
         }
         // The client's reply waits for this node's last write. A reply that another node has stored may be here alone.
@@ -141,7 +155,7 @@ fn shows_nothing(reply: &Reply) -> bool {
 
 /// A hash of all words that determine which stored data a request's reply can show. It is the same on the client's node
 /// and on the primary.
-fn fingerprint(commands: Commands<'_>) -> [u8; 16] {
+fn fingerprint(txn: &Txn<'_>, commands: Commands<'_>, sources: &Sources) -> [u8; FINGERPRINT_BYTES] {
     let mut hash = Sha256::new();
     let mut add = |words: &[&[u8]]| {
         hash.update((words.len() as u64).to_le_bytes());
@@ -174,10 +188,17 @@ fn fingerprint(commands: Commands<'_>) -> [u8; 16] {
             add(args);
         }
     }
+    if *sources == Sources::Any {
+        // A retry passes no check for the keys that it does not name, so no placement may have changed since.
+        for table in txn.tables().iter().flat_map(|tables| tables.restricted()) {
+            add(&[table.name.as_bytes(), table.policy.placement.to_string().as_bytes()]);
+        }
+    }
     let digest: [u8; 32] = hash.finalize().into();
     std::array::from_fn(|at| digest[at])
 }
 
+const FINGERPRINT_BYTES: usize = 16;
 const ID_BYTES_MAX: usize = 128;
 /// How long a request with an id is remembered.
 const REMEMBERED_MS: u64 = 3_600_000;
@@ -186,6 +207,8 @@ const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stor
     write one table at a time";
 const WITHHELD: &str = "a write with this ID was applied already, with other commands or permissions, and its reply may \
     show keys that this user or region may not read; this request was not executed, use a new ID for each write";
+const ERASED: &str = "a write with this ID was applied already, and an erasure has removed its reply; this request was \
+    not executed, do not retry it";
 const OTHER_COMMANDS: &str = "a write with this ID was applied already, with other commands; this transaction was not \
     executed, use a new ID for each write";
 

@@ -1,6 +1,7 @@
 use bytes::Bytes;
 use lc_core::Level;
 
+use crate::erasure::{hash_of, may_show_erased};
 use crate::testing::{Replica, placed, show, words};
 use crate::{Engine, ForwardedWrite, Reply};
 
@@ -120,4 +121,49 @@ fn an_id_that_would_name_another_internal_key_is_refused() {
         assert!(show(&paris.reply(&[b"WITH", b"ID", id, b"INCR", b"n"])).contains("reserved"), "{id:?}");
     }
     assert_eq!(paris.reply(&[b"WITH", b"ID", b"\0\xff\0", b"INCR", b"n"]), Reply::Int(1));
+}
+
+#[test]
+fn a_stored_reply_knows_the_keys_that_it_may_show() {
+    let declared = "EVAL \"redis.call('INCR', KEYS[1]) return redis.call('GET', KEYS[2])\" 2 n secret";
+    let undeclared = format!("EVAL \"{SCRIPT}\" 1 n");
+    for (level, commands, expected) in [
+        (Level::LIFECYCLE, vec!["INCR n", "GET secret"], [true, false]),
+        (Level::LIFECYCLE, vec![declared], [true, false]),
+        (Level::LIFECYCLE, vec!["MSET n 1 secret 2"], [false, false]),
+        (Level::LIFECYCLE, vec![undeclared.as_str()], [true, true]),
+        (Level::LIFECYCLE, vec!["INCR n", "KEYS s*"], [true, true]),
+        (Level::CONSENSUS, vec![declared], [true, true]),
+        (Level::CONSENSUS, vec!["INCR n"], [false, false]),
+    ] {
+        let mut paris = Replica::new(1).at_level(level);
+        paris.run("SET secret 4111");
+        forward(&mut paris, &commands);
+        let Reply::Bulk(stored) = paris.reply(&[b"WITH", b"RAWKEYS", b"GET", b"n\0id\0r"]) else {
+            panic!("{commands:?} has stored no reply");
+        };
+        let may_show = |key: &str| may_show_erased(stored.clone(), &[hash_of(key.as_bytes())].into_iter().collect());
+        assert_eq!(["secret", "other"].map(may_show), expected, "{commands:?}");
+    }
+}
+
+#[test]
+fn a_reply_with_undeclared_keys_is_withheld_after_a_change_of_placement() {
+    let mut oslo = Replica::new(1).in_region("oslo");
+    oslo.run("SET cards:1 4111");
+    let request = "WITH ID r EVAL \"redis.call('INCR', KEYS[1]) return redis.call('GET', 'cards:1')\" 1 n";
+    assert_eq!(oslo.run(request), "4111");
+    oslo.tables = placed(&[("cards", "rome")]);
+    assert!(oslo.run(request).starts_with("NOPERM"));
+}
+
+#[test]
+fn a_limited_client_gets_no_text_that_an_earlier_release_has_stored() {
+    let mut paris = Replica::new(1).at_level(Level::CONSENSUS);
+    paris.run("SET secret 4111");
+    paris.run(&format!("WITH ID r EVAL \"{SCRIPT}\" 1 n"));
+    paris.run("WITH ID r INCR m");
+    let mut paris = paris.at_level(Level::LIFECYCLE);
+    assert!(forward(&mut paris, &["INCR n"]).starts_with("NOPERM"));
+    assert_eq!(forward(&mut paris, &["INCR m"]), "1");
 }

@@ -58,8 +58,10 @@ pub(crate) fn run_one(
     if txn.view().may_have_locks() {
         txn.view().check_readable(&commands::keys_of(command, args))?;
     }
+    txn.reply_scope.has_undeclared_keys |= matches!(command.name, "sort" | "sort_ro" | "keys" | "scan" | "randomkey");
     match command.run {
         Run::Read(run) => {
+            txn.reply_scope.has_undeclared_keys |= command.group == crate::Group::Scripts;
             txn.note_key_uses(command, args, false);
             let (bounds, view) = (*txn.bounds(), txn.view());
             let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));

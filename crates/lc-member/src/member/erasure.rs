@@ -2,10 +2,10 @@
 //! writes, and ends the journal segment that has their old values. docs/internals/erasure.md has the protocol.
 
 use bytes::Bytes;
-use lc_core::{Dot, NodeId, ReplicaId};
+use lc_core::{Dot, Level, NodeId, ReplicaId};
 use lc_crdt::{Entry, Kind, Op};
-use lc_db::erasure::{ErasedKeys, KeyHashes, list_names, oldest_write_ms};
-use lc_db::{Bounds, Error, Reply, View};
+use lc_db::erasure::{ErasedKeys, KeyHashes, list_names, may_show_erased, oldest_write_ms};
+use lc_db::{Bounds, Error, Expiry, Reply, View};
 use lc_journal::Position;
 use lc_policy::{Tables, erasure_list_key, is_stranded};
 
@@ -38,10 +38,13 @@ impl Member {
         ErasedKeys::find(&View::new(&self.records, 0, 0), table, id)
     }
 
-    /// The tables that have a list of erased keys here, each with the number of fields in that list.
-    pub fn erasure_lists(&self) -> Result<Vec<(String, u64)>, Error> {
+    /// The tables that have a list of erased keys here, each with the number of fields in that list. Below level 14,
+    /// a dropped table is found only among `former`.
+    pub fn erasure_lists<'a>(&self, former: impl Iterator<Item = &'a str>) -> Result<Vec<(String, u64)>, Error> {
         let (view, mut lists) = (View::new(&self.records, 0, 0), Vec::new());
-        for table in list_names(&view, &self.tables)? {
+        let mut names = list_names(&view, &self.tables)?;
+        names.extend(former.map(str::to_owned));
+        for table in names {
             let length = view.length(&erasure_list_key(&table), Kind::Hash)?;
             lists.extend((length > 0).then_some((table, length)));
         }
@@ -86,6 +89,21 @@ impl Member {
             self.decide(wall_ms, 0, &mut |txn| txn.delete(key).map(|_| Reply::OK))?;
         }
         Ok(View::new(&self.records, 0, 0).stored_head(key)?.is_none())
+    }
+
+    /// Empties a stored reply that may show an erased key, if this node executes its writes. A retry then gets an error,
+    /// and is not executed again.
+    pub fn redact_reply(&mut self, wall_ms: u64, key: &[u8], erased: &KeyHashes) -> Result<(), Error> {
+        let stored = View::new(&self.records, 0, 0).string(key)?;
+        let is_affected = stored.is_some_and(|stored| may_show_erased(stored, erased));
+        if is_affected && self.tables.level() >= Level::LIFECYCLE && self.executes_writes(key) {
+            self.decide(wall_ms, 0, &mut |txn| match txn.view().exists(key)? {
+                true => txn.set_string(key, b"", Expiry::Keep).map(|()| Reply::OK),
+                // It has expired.
+                false => txn.delete(key).map(|_| Reply::OK),
+            })?;
+        }
+        Ok(())
     }
 
     /// Removes the ops on erased keys from a page of the stranded writes under `key`. Returns the cursor of the next page;

@@ -1,10 +1,13 @@
 //! The first two stages of an erasure: fencing the keys, and deleting everything that earlier writes have left.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
 use lc_core::ReplicaId;
 use lc_db::erasure::{ErasedKeys, KeyHashes};
+use lc_policy::{has_stranded_writes, is_global_copy, record_key};
 
 use super::hashes_of;
 use crate::Node;
@@ -109,14 +112,7 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
     if erased.is_empty() {
         return Ok(0);
     }
-    let (mut found, mut left, mut stranded) = (Vec::new(), 0, Vec::new());
-    let mut collect = |key: &[u8], _: usize, _: bool| match erased.covers(key) {
-        true if found.len() < FOUND_MAX => found.push(key.to_vec()),
-        true => left += 1,
-        // These include the stranded writes of dropped tables.
-        false => stranded.extend(lc_policy::has_stranded_writes(key).then(|| key.to_vec())),
-    };
-    node.visit_all_rows(false, &mut collect).await.map_err(|refusal| refusal.text)?;
+    let Found { erased: found, mut left, stranded } = scan(node, erased).await?;
     for key in &found {
         // The error's text may name the key, and monitors see why an erasure waits.
         let is_gone = node
@@ -137,5 +133,42 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
     node.sync_journal().await.map(|()| left)
 }
 
+/// The keys that a sweep has to change.
+#[derive(Default)]
+struct Found {
+    erased: Vec<Vec<u8>>,
+    /// The erased keys beyond [`FOUND_MAX`].
+    left: usize,
+    /// These include the stranded writes of dropped tables.
+    stranded: Vec<Vec<u8>>,
+}
+
+/// Scans all keys. Stored replies can be numerous, so it redacts them at once.
+async fn scan(node: &Node, erased: &KeyHashes) -> Result<Found, String> {
+    let (mut keys, mut from) = (Found::default(), None);
+    while !node.stopping.load(Ordering::Relaxed) {
+        let mut replies = Vec::new();
+        let step = node.census_step(false, from.as_deref(), &mut |key, _, _| match erased.covers(key) {
+            true if keys.erased.len() < FOUND_MAX => keys.erased.push(key.to_vec()),
+            true => keys.left += 1,
+            false if has_stranded_writes(key) => keys.stranded.push(key.to_vec()),
+            false if record_key(key) != key && !is_global_copy(key) => replies.push(key.to_vec()),
+            false => {}
+        });
+        from = step.map_err(|error| error.to_string())?;
+        for key in &replies {
+            node.write_records(|member| member.redact_reply(node.wall_ms(), key, erased))
+                .map_err(|error| format!("cannot redact a stored reply yet: {}", error.code()))?;
+        }
+        if from.is_none() {
+            return Ok(keys);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err("the node is stopping".to_owned())
+}
+
+/// Writers get the member's lock between two steps of a scan.
+const PAUSE: Duration = Duration::from_millis(1);
 /// Limits the memory for key names. A later sweep deletes the rest.
 const FOUND_MAX: usize = 4096;

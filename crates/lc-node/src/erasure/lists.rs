@@ -40,8 +40,9 @@ impl Node {
     }
 
     fn own_lists(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, u64)>, Refusal> {
+        let catalogue = self.control_plane.catalogue();
         let mut lists = self
-            .read_records(|member| member.erasure_lists())
+            .read_records(|member| member.erasure_lists(catalogue.table_names()))
             .map_err(|error| Refusal::unavailable(error.to_string()))?;
         let tables = self.tables();
         lists.retain(|(table, _)| is_wanted(table) && tables.may_hold(&self.config.region, &erasure_list_key(table)));

@@ -126,6 +126,7 @@ pub(crate) fn write_in(
 ) -> Result<Reply, Error> {
     let ((keys, arguments), text, database) = (split(args)?, text()?, scope.database);
     if lc_script::only_reads(&text) {
+        txn.reply_scope.has_undeclared_keys = true;
         return read_in(&txn.view(), args, &|| Ok(text.clone()), scope);
     }
     let (named, mut selected) = (named_keys(keys, database), database);
@@ -150,6 +151,10 @@ pub(crate) fn write_in(
             check_undeclared(&txn.view(), &used, &named, command.run.writes())
                 .inspect_err(|error| fatal = Some(error.clone()))?;
             notes.note(command, args);
+            if txn.reply_scope.is_stored && !txn.reply_scope.has_undeclared_keys {
+                let all = commands::keys_of(command, args);
+                txn.reply_scope.has_undeclared_keys = all.iter().any(|key| !named.contains(key));
+            }
             match command.run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
                 // It is published once the script's writes are kept, so nobody can be counted yet.

@@ -215,14 +215,3 @@ def test_a_large_collection_can_be_watched_and_read_by_a_quorum(start_cluster: C
     fill(cluster, "set", 30_000, "t:set")
     near.sunionstore("t:union", "t:set")
     assert far.execute_command("WITH", "READ", "quorum(2)", "SCARD", "t:union") == 30_000
-
-
-@pytest.mark.long
-def test_quorum_reads_and_watches_delay_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
-    cluster = start_cluster(regions=REGIONS)
-    create(cluster, "t", REGIONS[1])
-    write(cluster, "set", 250_000, "t:big", REGIONS[1])
-    cluster.wait_converged()
-    assert delay(cluster, ["WITH", "READ", "quorum(2)", "SCARD", "t:big"]) < 0.15
-    with Pipeline(cluster.resp_port(REGIONS[0])) as watcher:
-        assert delay(cluster, lambda: watcher.run([["WATCH", "t:big"], ["MULTI"], ["EXEC"]])) < 0.15

@@ -277,5 +277,6 @@ def test_quorum_reads_and_watches_delay_no_other_client(start_cluster: Callable[
     create(cluster, "t", REGIONS[1])
     write(cluster, "set", 250_000, "t:big", REGIONS[1])
     cluster.wait_converged()
-    for command in ["WITH READ quorum(2) SCARD t:big", "WATCH t:big"]:
-        assert delay(cluster, command.split()) < 0.15, command
+    assert delay(cluster, ["WITH", "READ", "quorum(2)", "SCARD", "t:big"]) < 0.15
+    with Pipeline(cluster.resp_port(REGIONS[0])) as watcher:
+        assert delay(cluster, lambda: watcher.run([["WATCH", "t:big"], ["MULTI"], ["EXEC"]])) < 0.15

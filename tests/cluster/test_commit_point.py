@@ -205,9 +205,9 @@ def test_a_global_table_is_read_locally_and_never_stale(
     cluster.fault("cut", "ap-northeast")
     assert us.set("g:k", "during the partition")
     late = cluster.redis(cluster.nodes[-1], socket_timeout=1)
-    assert "Timeout" in reply(late, "GET", "g:k"), (
-        "the lease has ended, so the read waits for the primary"
-    )
+    # The lease has ended, so the read waits for the primary, until the node knows that it has lost the majority.
+    answer = reply(late, "GET", "g:k")
+    assert "Timeout" in answer or answer.startswith("NOHOME"), answer
     cluster.fault("heal")
     wait_until(lambda: is_read_locally(ap, "g:k"), "the region regains its lease")
     assert ap.get("g:k") == "during the partition"

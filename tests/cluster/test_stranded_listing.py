@@ -129,11 +129,20 @@ def test_writes_that_a_retry_has_applied_leave_no_alarm(cluster: Cluster) -> Non
         while not done.is_set():
             client.incr("t:count")
 
-    with ThreadPoolExecutor(64) as pool:
+    def applied() -> dict[str, int]:
+        return cluster.http("GET", "/status", node="eu-west")[1]["applied"]
+
+    with ThreadPoolExecutor(65) as pool:
         try:
             for _ in range(64):
                 pool.submit(count)
                 done.wait(0.005)
+            # The primary first loses only what it sends, so that it surely executes a write that it cannot replicate.
+            links = [{"peer": peer, "cut": True} for peer in (1, 3)]
+            assert cluster.http("POST", "/emulation", {"links": links}, "eu-west")[0] == 204
+            before = applied()
+            pool.submit(count)
+            wait_until(lambda: applied() != before, "the primary executes a write")
             cluster.fault("cut", "eu-west")
             wait_until(lambda: client.set("t:after", 1), "the failover completes")
         finally:

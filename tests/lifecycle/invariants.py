@@ -84,6 +84,9 @@ def no_file_leaks(run: Run) -> None:
     for node in run.cluster.with_remote:
         storage = run.cluster.storage(node.region)
         for path, text in canaries_in(node.directory, node.log, storage):
+            # In a compressed block, the start of a canary can be followed by any byte.
+            if text not in run.model.canaries:
+                continue
             canary, found = run.model.canaries[text], f"{path} contains the canary {text}"
             assert not run.cluster.is_encrypted, f"{found}, but the node is encrypted"
             assert node.region in canary.holders, f"{found}, but {canary.table} was never placed in {node.region}"

@@ -22,5 +22,5 @@ for (let number = 0; isRunning; number++) {
   }
   await new Promise((resolve) => setTimeout(resolve, 5));
 }
-console.log(JSON.stringify({ acknowledged, errors }));
-client.disconnect();
+// A cluster client that is still reconnecting to one node could keep the process alive.
+process.stdout.write(`${JSON.stringify({ acknowledged, errors })}\n`, () => process.exit(0));

@@ -222,6 +222,6 @@ def test_a_node_of_another_authority_is_no_shard(tmp_path: Path) -> None:
             stack.callback(node.stop)
             node.start()
         wait_until(lambda: "certificate" in other.run("shard", "list").stderr, "the list names the cause")
-        with pytest.raises(redis.ResponseError, match="has not yet copied"):
+        with pytest.raises(redis.ResponseError, match="does not have the cluster.s newest tables and users"):
             other.redis().set("foo", 1)
         assert "no known shard owns slots 8192-16383" in first.run("shard", "list").stderr

@@ -12,7 +12,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use lc_net::DoorTls;
+use lc_net::PublicTls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -26,10 +26,10 @@ use crate::{Error, Settings};
 
 /// A gateway that has its route map.
 pub struct Gateway {
-    proxy: Arc<Proxy>,
+    pub(crate) proxy: Arc<Proxy>,
     permits: Arc<Semaphore>,
     /// Dropped with the gateway, which ends the tasks.
-    background: JoinSet<()>,
+    pub(crate) background: JoinSet<()>,
 }
 
 impl Gateway {
@@ -108,7 +108,7 @@ impl Gateway {
     }
 
     /// Serves until `stop` resolves, and then lets running requests finish. Cancelling stops only the listener.
-    pub async fn serve(self, listener: TcpListener, tls: Option<DoorTls>, stop: impl Future<Output = ()>) {
+    pub async fn serve(self, listener: TcpListener, tls: Option<PublicTls>, stop: impl Future<Output = ()>) {
         let (stopping, mut stop) = (watch::Sender::new(()), pin!(stop));
         loop {
             // At the limit, new connections wait in the listener's backlog.
@@ -133,14 +133,14 @@ impl Gateway {
         &self,
         client: Arc<Client>,
         stream: TcpStream,
-        tls: Option<DoorTls>,
+        tls: Option<PublicTls>,
         stopping: watch::Receiver<()>,
     ) {
         let proxy = self.proxy.clone();
         match tls {
             None => tokio::spawn(converse(proxy, client, stream, stopping)),
             Some(tls) => tokio::spawn(async move {
-                if let Ok(Ok(stream)) = timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
+                if let Ok(Ok((stream, _))) = timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
                     converse(proxy, client, stream, stopping).await;
                 }
             }),

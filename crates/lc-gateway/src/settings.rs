@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -35,8 +36,8 @@ pub struct Settings {
     pub sessions: SessionMode,
     /// How long a request waits for its user's writes to arrive.
     pub session_wait: Duration,
-    /// The `Domain` attribute of the cookies.
-    pub cookie_domain: Option<String>,
+    /// The names and attributes of the cookies.
+    pub cookies: CookieSettings,
     /// Whether to trust the `X-Forwarded-*` headers of clients.
     pub is_behind_proxy: bool,
     /// TLS for connections to other gateways.
@@ -47,8 +48,52 @@ pub struct Settings {
     pub connect_timeout: Duration,
     /// The time limit for the head of a response, from the last progress of the request.
     pub response_timeout: Duration,
-    /// The limit of client connections, including WebSockets.
+    /// How long a client may neither send a request nor read a response.
+    pub idle_timeout: Duration,
+    /// The limit of client connections, and of running requests. Both include WebSockets.
     pub connections_max: u32,
+    /// The limit of uploads that are streamed to the application at once.
+    pub uploads_max: u32,
+    /// The file of the access log, or `-` for standard output.
+    pub access_log: Option<PathBuf>,
+}
+
+/// The names and attributes of the gateway's cookies.
+pub struct CookieSettings {
+    /// The beginning of their names.
+    pub prefix: String,
+    /// The `Domain` attribute.
+    pub domain: Option<String>,
+    /// The `Path` attribute.
+    pub path: String,
+    /// The `SameSite` attribute.
+    pub same_site: SameSite,
+    /// The `Max-Age` of a cookie with a session token.
+    pub session_lifetime: Duration,
+}
+
+/// The requests from other sites to which a browser adds a cookie.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SameSite {
+    /// No such requests.
+    Strict,
+    /// Those that follow a link.
+    Lax,
+    /// All of them. Browsers accept such a cookie only with HTTPS.
+    None,
+}
+
+impl FromStr for SameSite {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<SameSite, Error> {
+        match text.to_ascii_lowercase().as_str() {
+            "strict" => Ok(SameSite::Strict),
+            "lax" => Ok(SameSite::Lax),
+            "none" => Ok(SameSite::None),
+            _ => Err(Error::Invalid("must be lax, strict or none".into())),
+        }
+    }
 }
 
 /// What happens if a user's writes have not reached the region in time.

@@ -1,6 +1,6 @@
 //! TLS for the doors: encrypts clients' connections when a node listens beyond loopback.
 //!
-//! Listeners accept only TLS 1.3, as links do. It is implemented here so that no listener depends on the TLS library.
+//! Nodes' listeners accept only TLS 1.3, as links do. It is implemented here so that no listener depends on the TLS library.
 
 use std::io;
 use std::path::Path;
@@ -20,6 +20,9 @@ use crate::certificate::{self, Validity, read_pem};
 use crate::error::Error;
 
 mod invited;
+mod public;
+
+pub use self::public::PublicTls;
 
 /// A door's TLS stream at the node's end.
 pub type DoorStream = tokio_rustls::server::TlsStream<TcpStream>;
@@ -37,6 +40,19 @@ pub struct DoorTls {
 struct Shown {
     acceptor: TlsAcceptor,
     validity: Validity,
+}
+
+impl Shown {
+    /// Refuses to replace a valid certificate with one that is not valid at this time.
+    fn check_successor(&self, newer: &Shown, now_ms: u64) -> Result<(), Error> {
+        match newer.validity.trouble(now_ms) {
+            Some(trouble) if self.validity.trouble(now_ms).is_none() => Err(Error::Certificate {
+                what: "renew the certificate",
+                reason: format!("the new certificate {trouble}"),
+            }),
+            _ => Ok(()),
+        }
+    }
 }
 
 impl DoorTls {
@@ -74,16 +90,9 @@ impl DoorTls {
     pub fn renew(&self, newer: &DoorTls, now_ms: u64) -> Result<(), Error> {
         let newer = newer.shown.read().clone();
         let mut shown = self.shown.write();
-        match newer.validity.trouble(now_ms) {
-            Some(trouble) if shown.validity.trouble(now_ms).is_none() => Err(Error::Certificate {
-                what: "renew the certificate",
-                reason: format!("the new certificate {trouble}"),
-            }),
-            _ => {
-                *shown = newer;
-                Ok(())
-            }
-        }
+        shown.check_successor(&newer, now_ms)?;
+        *shown = newer;
+        Ok(())
     }
 
     /// The period in which the certificate is valid.

@@ -3,19 +3,20 @@
 pub(crate) mod options;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lc_gateway::{Address, Gateway, SessionMode, Settings};
-use lc_net::VisitorTls;
+use lc_env::{Clock, RealClock};
+use lc_gateway::{Address, CookieSettings, Gateway, SessionMode, Settings};
+use lc_net::{PublicTls, VisitorTls};
 use tokio::net::{TcpListener, TcpSocket};
 
 use self::options::GatewayOptions;
 use crate::Error;
 use crate::client::endpoint::first_line;
 use crate::client::http::{Target, Trust};
-use crate::server::config::{NoSecret, TlsFiles, read_secret};
-use crate::server::reload::{DoorCertificate, Reloads};
+use crate::server::config::{NoSecret, read_secret};
+use crate::server::reload::{Reloads, Source};
 use crate::server::{logging, readiness, stop_signal};
 
 /// Runs a gateway. Cancelling breaks the requests that are running.
@@ -25,8 +26,8 @@ pub async fn run(options: GatewayOptions) -> Result<(), Error> {
     let settings = settings(&options)?;
     let mut tls = None;
     if let (Some(certificate), Some(key)) = (options.tls_certificate, options.tls_key) {
-        let files = TlsFiles { certificate, key, client_authority: None };
-        let source = DoorCertificate { name: "gateway certificate", tls: files.load()?, files };
+        let source = CertificateFiles { certificate, key, tls: PublicTls::default() };
+        source.renew()?;
         tls = Some(source.tls.clone());
         tokio::spawn(Reloads::new(vec![Box::new(source)]).run(hangups));
     }
@@ -46,8 +47,34 @@ pub async fn run(options: GatewayOptions) -> Result<(), Error> {
     Ok(())
 }
 
+/// A certificate that the operator provides.
+struct CertificateFiles {
+    certificate: PathBuf,
+    key: PathBuf,
+    tls: PublicTls,
+}
+
+impl Source for CertificateFiles {
+    fn name(&self) -> &'static str {
+        "gateway certificate"
+    }
+
+    fn files(&self) -> Vec<&Path> {
+        vec![&self.certificate, &self.key]
+    }
+
+    fn renew(&self) -> Result<(), Error> {
+        Ok(self.tls.set_files(&self.certificate, &self.key, RealClock::default().wall_ms())?)
+    }
+
+    fn ends_ms(&self) -> Option<u64> {
+        self.tls.validity().map(|validity| validity.ends_ms)
+    }
+}
+
 fn settings(options: &GatewayOptions) -> Result<Settings, Error> {
     let nodes = options.at.iter().map(|url| node(url, options.authority.as_deref()));
+    let idle_ms_default = if options.behind_proxy { PROXY_IDLE_MS } else { IDLE_MS };
     Ok(Settings {
         service: options.service.clone(),
         region: options.region.clone(),
@@ -64,13 +91,22 @@ fn settings(options: &GatewayOptions) -> Result<Settings, Error> {
             _ => SessionMode::Lenient,
         },
         session_wait: Duration::from_millis(options.session_wait),
-        cookie_domain: options.cookie_domain.clone(),
+        cookies: CookieSettings {
+            prefix: options.cookie_prefix.clone(),
+            domain: options.cookie_domain.clone(),
+            path: options.cookie_path.clone(),
+            same_site: options.cookie_same_site,
+            session_lifetime: Duration::from_millis(options.session_lifetime),
+        },
         is_behind_proxy: options.behind_proxy,
         peer_tls: options.peer_authority.as_deref().map(VisitorTls::load).transpose()?,
         allows_plaintext_peers: options.plaintext_peers,
         connect_timeout: Duration::from_millis(options.connect_timeout),
         response_timeout: Duration::from_millis(options.response_timeout),
+        idle_timeout: Duration::from_millis(options.idle_timeout.unwrap_or(idle_ms_default)),
         connections_max: fit_connections(options.connections_max),
+        uploads_max: options.uploads_max,
+        access_log: options.access_log.clone(),
     })
 }
 
@@ -110,6 +146,9 @@ fn listen(option: &str, address: SocketAddr) -> Result<TcpListener, Error> {
     bind().map_err(Error::system(format!("{option} {address}")))
 }
 
+const IDLE_MS: u64 = 60_000;
+/// Load balancers reuse a connection for up to 600 s. If the gateway closed it first, a request could fail.
+const PROXY_IDLE_MS: u64 = 620_000;
 /// For listeners, nodes and idle connections.
 const OWN_FILES: u64 = 512;
 const BACKLOG: u32 = 4096;

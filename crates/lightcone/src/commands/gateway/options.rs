@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use lc_core::duration_ms;
-use lc_gateway::{Address, KeyTemplate, Redirect};
+use lc_gateway::{Address, KeyTemplate, Redirect, SameSite};
 
 /// `lightcone gateway`.
 #[derive(Args, Debug)]
@@ -61,6 +61,19 @@ pub struct GatewayOptions {
     /// The Domain attribute of the gateway's cookies. Default: only the requested host.
     #[arg(long, value_name = "DOMAIN", value_parser = domain)]
     pub cookie_domain: Option<String>,
+    /// The Path attribute of the gateway's cookies.
+    #[arg(long, value_name = "PATH", default_value = "/", value_parser = cookie_path)]
+    pub cookie_path: String,
+    /// The SameSite attribute of the gateway's cookies: lax, strict or none. A site that other sites embed needs none,
+    /// which works only with HTTPS.
+    #[arg(long, value_name = "MODE", default_value = "lax")]
+    pub cookie_same_site: SameSite,
+    /// The gateway's cookies are named PREFIX-region-SERVICE and PREFIX-session-SERVICE.
+    #[arg(long, value_name = "PREFIX", default_value = "lightcone", value_parser = cookie_prefix)]
+    pub cookie_prefix: String,
+    /// How long a browser keeps the cookie with its session token.
+    #[arg(long, value_name = "TIME", default_value = "1d", value_parser = lifetime_ms)]
+    pub session_lifetime: u64,
     /// Trust X-Forwarded-For and X-Forwarded-Proto, because only your own proxy can connect to this gateway.
     #[arg(long)]
     pub behind_proxy: bool,
@@ -79,12 +92,23 @@ pub struct GatewayOptions {
     /// Time limit for connecting to the application or to another gateway.
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = timeout_ms)]
     pub connect_timeout: u64,
-    /// Time limit for the application to begin its response.
+    /// Time limit for the application to begin its response, and for each pause in an upload.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = timeout_ms)]
     pub response_timeout: u64,
-    /// Limit of client connections, including WebSockets. Further clients wait.
+    /// Close a connection whose client neither sends a request nor reads a response for this long. Default: 60s, or
+    /// 620s with --behind-proxy.
+    #[arg(long, value_name = "TIME", value_parser = lifetime_ms)]
+    pub idle_timeout: Option<u64>,
+    /// Limit of client connections, and of running requests, including WebSockets. One client gets at most half.
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub connections_max: u32,
+    /// Limit of uploads above 64 KiB that the application receives at once. One client gets at most half. If the
+    /// application has a fixed number of workers, choose a lower number than that.
+    #[arg(long, value_name = "N", default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub uploads_max: u32,
+    /// Append a line of JSON for each request to this file, or to standard output if it is '-'.
+    #[arg(long, value_name = "FILE")]
+    pub access_log: Option<PathBuf>,
     /// Serve Prometheus metrics at /metrics on this address, without authentication.
     #[arg(long, value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
@@ -104,6 +128,27 @@ fn session_wait_ms(text: &str) -> Result<u64, String> {
 
 fn timeout_ms(text: &str) -> Result<u64, String> {
     Some(duration_ms(text)?).filter(|ms| (1..=DAY_MS).contains(ms)).ok_or_else(|| "must be from 1ms to 1d".to_owned())
+}
+
+fn lifetime_ms(text: &str) -> Result<u64, String> {
+    let is_valid = |ms: &u64| (1000..=365 * DAY_MS).contains(ms);
+    Some(duration_ms(text)?).filter(is_valid).ok_or_else(|| "must be from 1s to 365d".to_owned())
+}
+
+fn cookie_path(text: &str) -> Result<String, String> {
+    match text.starts_with('/') && text.len() <= 128 && text.bytes().all(|it| it.is_ascii_graphic() && it != b';') {
+        true => Ok(text.to_owned()),
+        false => Err("must be a path of up to 128 characters without spaces or ';', such as /shop".to_owned()),
+    }
+}
+
+/// Browsers have special rules for names that begin with `__`.
+fn cookie_prefix(text: &str) -> Result<String, String> {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    match is_plain && text.len() <= 32 && text.starts_with(char::is_alphanumeric) {
+        true => Ok(text.to_owned()),
+        false => Err("must be up to 32 letters, digits, '-' and '_', and begin with a letter or a digit".to_owned()),
+    }
 }
 
 fn domain(text: &str) -> Result<String, String> {

@@ -19,11 +19,13 @@
 pub mod alarms;
 pub mod audit;
 pub mod availability;
+pub mod backups;
 pub mod bundles;
 pub mod cost;
 pub mod erasures;
 pub mod keys;
 pub mod merge_functions;
+pub mod proxies;
 pub mod reports;
 pub mod residency;
 pub mod routing;

@@ -9,6 +9,7 @@ mod residency;
 mod routing;
 mod shards;
 mod splits;
+mod surveys;
 mod users;
 
 use serde_json::{Map, Value, json};
@@ -41,6 +42,8 @@ pub fn all() -> Map<String, Value> {
         repairs(),
         watching(),
         monitoring(),
+        surveys::proxies(),
+        surveys::backups(),
         operations(),
     ]
     .into_iter()

@@ -114,6 +114,8 @@ const WITHOUT_DATA: &[&str] = &[
     "/v1/overview",
     "/v1/alarms",
     "/v1/availability",
+    "/v1/proxies",
+    "/v1/latest-backups",
     "/v1/figures",
     "/v1/cost",
     "/v1/world",

@@ -1,5 +1,6 @@
 //! The door's interface to what people watch: the cluster at a glance, alarms, figures, costs.
 
+use lc_api::backups::BackupReport;
 use serde_json::Value;
 
 /// A request about how the cluster is. The answers are plain JSON, made behind the door.
@@ -28,6 +29,12 @@ pub enum WatchRequest {
         /// How far back commands are counted, ms.
         window_ms: u64,
     },
+    /// The gateways and edges of all nodes.
+    Proxies,
+    /// The newest backup of each region, and each node's archive.
+    LatestBackups,
+    /// Records a backup of this region.
+    ReportBackup(BackupReport),
     /// The last 24 hours of each figure.
     Figures,
     /// Bytes that went to other regions.

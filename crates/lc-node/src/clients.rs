@@ -12,6 +12,7 @@ use lc_env::{Random, RealRandom};
 use parking_lot::Mutex;
 
 mod observation;
+mod proxies;
 mod rate;
 
 pub(crate) use observation::Observation;
@@ -37,6 +38,7 @@ pub(crate) struct Clients {
     pub cluster_enabled: AtomicBool,
     next_id: AtomicU64,
     connected: Mutex<BTreeMap<u64, Arc<Client>>>,
+    gateways: Mutex<proxies::Gateways>,
     /// Connections since start.
     pub accepted: AtomicU64,
     /// Commands since start.
@@ -146,6 +148,7 @@ impl Default for Clients {
             cluster_enabled: AtomicBool::default(),
             next_id: AtomicU64::default(),
             connected: Mutex::default(),
+            gateways: Mutex::default(),
             accepted: AtomicU64::default(),
             commands: AtomicU64::default(),
             rate: Mutex::default(),

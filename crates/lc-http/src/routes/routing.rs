@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use axum::http::header::USER_AGENT;
 use axum::response::{IntoResponse, Response};
+use lc_api::proxies::Introduction;
 use lc_api::to_json;
 use lc_node::admin::Declaration;
 use lc_route::{Latencies, Location, Request};
@@ -156,6 +158,10 @@ pub(super) static ROUTES: &[Route] = &[
 
 async fn map(asked: &mut Asked) -> Result<Response, Problem> {
     let node = asked.exchange.node()?;
+    let agent = asked.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
+    if let Some((gateway, caller)) = agent.and_then(Introduction::from_user_agent).zip(asked.caller) {
+        node.note_gateway(gateway, caller.0.ip());
+    }
     let wait = Duration::from_millis(asked.number("wait_ms", 0, WAIT_MS_MAX)?.unwrap_or(WAIT_MS_DEFAULT));
     if let Some(version) = asked.number("after", 0, u64::MAX)? {
         let mut routes = node.routes();

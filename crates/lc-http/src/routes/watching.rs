@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use lc_api::alarms::Silence;
+use lc_api::backups::BackupReport;
 use serde::Deserialize;
 
 use crate::asked::Asked;
@@ -91,6 +92,42 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         verb: Verb::Get,
+        path: "/v1/proxies",
+        group: Group::Watching,
+        summary: "Lists the gateways and edges of the whole cluster.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "Those of the nodes that responded.", body: Body::Json("Proxies") }],
+        problems: &[],
+        answer: |asked| Box::pin(watch(asked, WatchRequest::Proxies)),
+    },
+    Route {
+        verb: Verb::Get,
+        path: "/v1/latest-backups",
+        group: Group::Watching,
+        summary: "Shows the newest backup of each region, even if the region is down, and the archive of each node.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The backups and archives.", body: Body::Json("LatestBackups") }],
+        problems: &[],
+        answer: |asked| Box::pin(watch(asked, WatchRequest::LatestBackups)),
+    },
+    Route {
+        verb: Verb::Post,
+        path: "/v1/latest-backups",
+        group: Group::Watching,
+        summary: "Records that a backup of this region has been stored. `lightcone backup` sends this request last.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("BackupReport"),
+        gives: &[Gives { status: 200, meaning: "The backup is recorded.", body: Body::Json("FinishedBackup") }],
+        problems: &[],
+        answer: |asked| Box::pin(report_backup(asked)),
+    },
+    Route {
+        verb: Verb::Get,
         path: "/v1/figures",
         group: Group::Watching,
         summary: "Shows the last 24 hours of each metric, with one value per minute. Unknown values are null.",
@@ -172,6 +209,8 @@ const WINDOW: Parameter = Parameter {
     kind: ParameterKind::Whole,
     meaning: "How far back commands are counted, from one minute to 31 days. Default: 30 days.",
 };
+/// The longest path on Linux.
+const LOCATION_BYTES_MAX: usize = 4096;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The body of `POST /v1/commands`.
@@ -200,6 +239,14 @@ async fn overview(asked: &mut Asked) -> Result<Response, Problem> {
 async fn availability(asked: &mut Asked) -> Result<Response, Problem> {
     let window_ms = asked.number("window_ms", 60_000, 31 * DAY_MS)?.unwrap_or(30 * DAY_MS);
     watch(asked, WatchRequest::Availability { window_ms }).await
+}
+
+async fn report_backup(asked: &mut Asked) -> Result<Response, Problem> {
+    let report: BackupReport = asked.order_json().await?;
+    if report.location.len() > LOCATION_BYTES_MAX {
+        return Err(Problem::invalid(format!("location: must have at most {LOCATION_BYTES_MAX} bytes")));
+    }
+    watch(asked, WatchRequest::ReportBackup(report)).await
 }
 
 async fn silence(asked: &mut Asked) -> Result<Response, Problem> {

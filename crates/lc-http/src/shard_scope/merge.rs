@@ -19,6 +19,8 @@ pub(super) enum Merge {
     /// A shard that does not respond is left out: this node has an alarm about it.
     Alarms,
     Availability,
+    /// The lists of all shards are joined, and each item names its shard.
+    Lists,
     Sizes,
     Erasures,
     Drains,
@@ -60,6 +62,11 @@ impl Merge {
             label(&mut body);
             items(&mut body, "erasures").for_each(label);
         }
+        if self == Merge::Lists {
+            for name in field_names(&body) {
+                items(&mut body, &name).for_each(|item| item["shard"] = json!(shard));
+            }
+        }
         body
     }
 
@@ -86,6 +93,7 @@ impl Merge {
                 append(sum, body, "nodes");
                 join(sum, body, ("tables", "table"), |sum, it| add_numbers(sum, it, &["succeeded", "failed"]));
             }
+            Merge::Lists => field_names(body).iter().for_each(|name| append(sum, body, name)),
             Merge::Sizes => {
                 sum["counting"] = json!(sum["counting"] == true || body["counting"] == true);
                 sum["counted_ms"] = json!(sum["counted_ms"].as_u64().min(body["counted_ms"].as_u64()));
@@ -157,6 +165,10 @@ fn json_of(response: &AdminResponse) -> Value {
 
 fn items<'a>(holder: &'a mut Value, name: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     holder.get_mut(name).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+fn field_names(body: &Value) -> Vec<String> {
+    body.as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect()
 }
 
 fn all(sum: &mut Value, body: &Value, name: &str) {

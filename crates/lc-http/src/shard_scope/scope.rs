@@ -40,6 +40,7 @@ impl Scope {
             "/v1/alarms" => Scope::Every(Merge::Alarms),
             "/v1/alarms/{alarm}/silence" | "/v1/regions/{region}" => Scope::Every(Merge::WhereFound),
             "/v1/availability" => Scope::Every(Merge::Availability),
+            "/v1/proxies" | "/v1/latest-backups" if is_get => Scope::Every(Merge::Lists),
             "/v1/table-sizes" => Scope::Every(Merge::Sizes),
             _ if is_below(&["/v1/erasures"]) => Scope::Every(Merge::Erasures),
             "/v1/regions/{region}/drain" if is_get => Scope::Every(Merge::Drains),

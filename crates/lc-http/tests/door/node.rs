@@ -182,6 +182,11 @@ fn watched(request: WatchRequest) -> Result<Value, Problem> {
         WatchRequest::Unsilence { id } => json!({ "id": id, "silenced_until_ms": null }),
         WatchRequest::TestWebhooks => json!({ "webhooks": [] }),
         WatchRequest::Availability { .. } => json!({ "since_ms": 0, "now_ms": 0, "nodes": [], "tables": [] }),
+        WatchRequest::Proxies => json!({ "gateways": [], "edges": [], "silent_nodes": [] }),
+        WatchRequest::LatestBackups => json!({ "now_ms": 0, "regions": [], "nodes": [] }),
+        WatchRequest::ReportBackup(report) => {
+            json!({ "finished_ms": 0, "full": report.full, "bytes": report.bytes, "location": report.location })
+        }
         WatchRequest::Figures => json!({ "step_ms": 60_000, "end_ms": 0, "figures": [] }),
         WatchRequest::Cost => json!({ "links": [], "tables": [] }),
         WatchRequest::Plan { text } => json!({ "plan": text, "page": [], "forecast": {} }),

@@ -40,7 +40,8 @@ impl Node {
     }
 
     /// Whether the cluster is at this level. A cluster that has just started gets a moment to reach it, unless a node is known to run an earlier release.
-    pub(crate) async fn reaches_level(&self, level: Level) -> bool {
+    /// Safe to cancel.
+    pub async fn reaches_level(&self, level: Level) -> bool {
         let is_earlier = |peer: &PeerStatus| (1..level.0).contains(&peer.link_version);
         if self.tables().level() < level && !self.status().peers.iter().any(is_earlier) {
             self.control_plane.wait_until(LEVEL_TIMEOUT, |catalogue| catalogue.level() >= level).await;

@@ -17,6 +17,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use lc_api::backups::BackupReport;
 use lc_env::{Clock, RealClock};
 use lc_node::backup::{Item, dot_of, items};
 use serde_json::{Value, json};
@@ -82,11 +83,21 @@ async fn one(
         key.store(parent, &mut manifest)?;
     }
     let dir = draft.finish(&manifest)?;
+    report(door, &dir, &manifest).await;
     let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
     Ok(Some(match options.door.json {
         true => told_json(&dir, &manifest, why_full, &elsewhere),
         false => told_text(&dir, &manifest, why_full, &told, &elsewhere),
     }))
+}
+
+/// Tells the cluster about a stored backup, so that the console can show its age.
+async fn report(node: &NodeDoor, dir: &Path, manifest: &Manifest) {
+    let location = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).display().to_string();
+    let bytes = manifest.files.iter().map(|file| file.bytes).sum();
+    let body = lc_api::to_json(&BackupReport { full: manifest.kind == "full", bytes, location });
+    // The backup is complete even if this fails, as it does while a node runs an earlier release.
+    let _ = node.ask("POST", "/v1/latest-backups", Some(&body), &[]).await;
 }
 
 /// Removes the drafts of interrupted backups, and tells the node that their remaining pieces will not be requested.

@@ -1,6 +1,7 @@
 //! Watches the node while it runs: alarms, the last day of each figure, and what each table has sent this month.
 
 mod answers;
+mod backups;
 mod locations;
 mod month;
 mod reading;
@@ -80,7 +81,7 @@ impl Watcher {
         let month = serde_json::from_value(kept["month"].clone()).unwrap_or_default();
         let state = Mutex::new(State { watch, figures, month, minute: None, row: None });
         webhooks.iter().for_each(|webhook| webhook.resume(&kept["webhooks"]));
-        let survey = Survey::open(&node, config.shared_settings, &kept["availability"]);
+        let survey = Survey::open(&node, archiver.as_ref(), config.shared_settings, &kept);
         let (thresholds, saving) = (config.thresholds, Arc::default());
         Arc::new(Watcher { node, reloads, archiver, budgets, thresholds, webhooks, survey, state, saving })
     }
@@ -135,7 +136,7 @@ impl Watcher {
             (state.row.take(), state.kept())
         };
         kept["webhooks"] = Value::Object(self.webhooks.iter().map(|webhook| webhook.saved()).collect());
-        kept["availability"] = self.survey.saved_history();
+        self.survey.save(&mut kept);
         tokio::task::spawn_blocking(move || {
             if let Err(error) = write(&directory, row, &kept.to_string()) {
                 tracing::debug!(%error, "cannot save the alarms and the metric history");

@@ -10,10 +10,10 @@ mod snapshots;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lc_api::backups::ArchiveStatus;
 use lc_node::archive::State;
 use lc_node::{Node, Sample};
 use parking_lot::Mutex;
-use serde::Serialize;
 use tokio::sync::Notify;
 
 use self::log::{Appended, Log};
@@ -39,21 +39,6 @@ struct Progress {
     left_out: Vec<String>,
     error: Option<String>,
     failures: u64,
-}
-
-/// The state of continuous backup, for `/status` and the alarm.
-#[derive(Clone, Debug, Serialize)]
-pub struct ArchiveStatus {
-    /// Where the archive is stored.
-    pub url: String,
-    /// The age of the latest state that can be restored; null if there has been none since the node started.
-    pub lag_ms: Option<u64>,
-    /// When the newest snapshot was taken, Unix ms.
-    pub snapshot_ms: Option<u64>,
-    /// Tables that the archive lacks because of their placements.
-    pub left_out: Vec<String>,
-    /// Why the last attempt failed; null if it succeeded.
-    pub error: Option<String>,
 }
 
 impl Archiver {

@@ -23,6 +23,13 @@ pub async fn answer(operated: &Operated, request: WatchRequest) -> Result<Value,
         WatchRequest::Unsilence { id } => Ok(to_json(&watcher.unsilence(&id).await?)),
         WatchRequest::TestWebhooks => Ok(to_json(&watcher.test_webhooks().await)),
         WatchRequest::Availability { window_ms } => Ok(to_json(&watcher.availability(window_ms).await)),
+        WatchRequest::Proxies => Ok(to_json(&super::survey::proxies(&watcher.node).await?)),
+        WatchRequest::LatestBackups => Ok(to_json(&watcher.survey.latest_backups(&watcher.node).await?)),
+        WatchRequest::ReportBackup(report) => {
+            let backup = watcher.survey.report_backup(&watcher.node, report).await?;
+            watcher.keep().await;
+            Ok(to_json(&backup))
+        }
         WatchRequest::Figures => Ok(watcher.figures()),
         WatchRequest::Cost => Ok(to_json(&watcher.cost())),
         WatchRequest::Plan { text } => forecast(text),

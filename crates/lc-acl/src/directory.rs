@@ -64,6 +64,12 @@ impl UserChange {
         }
     }
 
+    /// Whether a rule adds or removes `right:gateway`, which the release 7458f05 refuses.
+    pub fn names_gateway_right(&self) -> bool {
+        let mut words = self.rules().iter().flat_map(|rule| rule.split(' '));
+        words.any(|word| word.trim_matches(['(', ')', '-']).eq_ignore_ascii_case("right:gateway"))
+    }
+
     /// The change's rules.
     pub fn rules(&self) -> &[String] {
         match self {
@@ -158,6 +164,12 @@ impl Directory {
             self.users.insert(name.to_owned(), user);
         }
         Ok(())
+    }
+
+    /// Whether some user or role has `right:gateway`.
+    pub fn has_gateway_right(&self) -> bool {
+        let rules = self.users.values().map(|user| &user.rules).chain(self.roles.values());
+        rules.flat_map(Rules::all).any(|selector| selector.rights.contains(&crate::Right::Gateway))
     }
 
     /// Whether a user has a right in the admin API, in any region.

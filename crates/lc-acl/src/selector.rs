@@ -48,6 +48,8 @@ pub enum Right {
     Audit,
     /// Erasing keys.
     Erase,
+    /// The routes that a gateway needs: the route map, its reports, and the challenges for its certificate.
+    Gateway,
 }
 
 impl Right {
@@ -58,12 +60,13 @@ impl Right {
             Right::Monitor => "monitor",
             Right::Audit => "audit",
             Right::Erase => "erase",
+            Right::Gateway => "gateway",
         }
     }
 
     fn parse(name: &str) -> Result<Right, &'static str> {
-        let right = [Right::Admin, Right::Monitor, Right::Audit, Right::Erase].into_iter().find(|it| it.name() == name);
-        right.ok_or("the rights are admin, monitor, audit and erase")
+        let all = [Right::Admin, Right::Monitor, Right::Audit, Right::Erase, Right::Gateway];
+        all.into_iter().find(|it| it.name() == name).ok_or("the rights are admin, monitor, audit, erase and gateway")
     }
 }
 

@@ -22,6 +22,7 @@ pub mod availability;
 pub mod backups;
 pub mod bundles;
 pub mod cost;
+pub mod dns;
 pub mod erasures;
 pub mod keys;
 pub mod merge_functions;

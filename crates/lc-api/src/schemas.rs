@@ -30,6 +30,7 @@ pub fn all() -> Map<String, Value> {
         users::users(),
         users::audit(),
         routing::routes(),
+        routing::dns(),
         routing::traffic(),
         stamps(),
         backups(),

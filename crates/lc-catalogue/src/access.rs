@@ -1,6 +1,7 @@
 //! Users, roles and the settings of the audit log.
 
 use lc_acl::{Directory, UserChange};
+use lc_core::Level;
 use serde::{Deserialize, Serialize};
 
 use crate::Secret;
@@ -55,4 +56,14 @@ pub enum AccessChange {
     },
     /// Replaces the audit log's settings.
     Audit(Audit),
+}
+
+impl AccessChange {
+    /// The level of a cluster whose members can all apply the change.
+    pub fn level(&self) -> Level {
+        match self {
+            AccessChange::Users { change, .. } if change.names_gateway_right() => Level::LIFECYCLE,
+            _ => Level::CONSENSUS,
+        }
+    }
 }

@@ -316,10 +316,15 @@ impl Change {
             Change::MoveHomes { .. } | Change::Restore(_) | Change::Primary(PrimaryStep::Release { .. }) => {
                 Level::CONSENSUS
             }
-            Change::Traffic(_) | Change::InviteRemote { .. } => Level::CONSENSUS,
+            Change::InviteRemote { .. } => Level::CONSENSUS,
+            Change::Traffic(change) => change.level(),
             Change::Erasure(change) => change.level(),
             Change::Report(change) => change.level(),
-            Change::Access(_) | Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
+            Change::Access(change) => change.level(),
+            Change::Shard(crate::ShardChange::Access(access)) if access.directory.has_gateway_right() => {
+                Level::LIFECYCLE
+            }
+            Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }

@@ -18,8 +18,8 @@ pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 pub const TABLES_MAX: usize = 1000;
 /// Versions kept of one table; older ones are counted.
 pub const VERSIONS_MAX: usize = 100;
-/// All versions of all tables, encoded. A snapshot must stay below the 8 MiB that one message carries, services and latencies take at most
-/// 1.4 MiB, and the rest of the catalogue less than 256 KiB.
+/// All versions of all tables, encoded. A snapshot must stay below the 8 MiB that one message carries, services, DNS records and latencies take at most
+/// 1.5 MiB, and the rest of the catalogue less than 256 KiB.
 pub const VERSIONS_BYTES_MAX: usize = 6 * 1024 * 1024;
 /// Nodes of one shard at a time. Every node exchanges heartbeats with every other one.
 pub const ACTIVE_NODES_MAX: usize = 127;
@@ -34,5 +34,11 @@ pub const SNAPSHOT_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub const SERVICES_MAX: usize = 64;
 /// A service as JSON: enough for about 150 rules.
 pub const SERVICE_BYTES_MAX: usize = 8 * 1024;
+/// The operator's DNS records as JSON: about 500 short ones.
+pub const RECORDS_BYTES_MAX: usize = 64 * 1024;
+/// The gateways' challenges as JSON: about 200.
+pub const CHALLENGES_BYTES_MAX: usize = 32 * 1024;
+/// The permanent values, or the challenges, of one name and type. Both together fit into a DNS message of 64 KiB.
+pub const RECORD_VALUES_MAX: usize = 50;
 /// Most incarnations of all nodes, removed ones included. A version vector also holds those of a restored cluster.
 pub const REPLICAS_MAX: usize = lc_core::limits::REPLICAS_MAX - 48;

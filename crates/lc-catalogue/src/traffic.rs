@@ -1,8 +1,9 @@
-//! The catalogue's state about routing: services, weights, drains, canaries and reported latencies.
+//! The catalogue's state about routing: services, weights, drains, canaries, reported latencies and DNS records.
 
 use std::collections::BTreeMap;
 
-use lc_route::{FULL_WEIGHT, Latencies, Requests, Service};
+use lc_core::Level;
+use lc_route::{FULL_WEIGHT, Latencies, Record, RecordKind, Requests, Service};
 use serde::{Deserialize, Serialize};
 
 /// Everything that operators have declared about routing.
@@ -19,6 +20,9 @@ pub struct Traffic {
     pub canaries: BTreeMap<String, Canary>,
     /// Median round trips of client networks.
     pub latencies: Latencies,
+    /// The operator's DNS records and the gateways' challenges, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<Record>,
 }
 
 /// The drain of one region.
@@ -95,6 +99,35 @@ pub enum TrafficChange {
     Latencies(Latencies),
     /// Removes all round trips.
     ClearLatencies,
+    /// Adds a DNS record, or replaces the one with its name, type and value. A challenge replaces no permanent record.
+    AddRecord(Record),
+    /// Removes one value of a name and type, or all of them.
+    RemoveRecords { name: String, kind: RecordKind, value: Option<String> },
+    /// Removes a record, unless it is permanent.
+    RemoveChallenge { name: String, value: String },
+    /// Removes the records that have expired by the command's time.
+    ExpireRecords,
+    /// Replaces all records by those of shard 0.
+    ReplaceRecords(Vec<Record>),
+}
+
+impl TrafficChange {
+    /// The level of a cluster whose members can all apply the change.
+    pub fn level(&self) -> Level {
+        match self {
+            TrafficChange::PutService { service, .. }
+                if service.probe.as_ref().is_some_and(|it| it.starts_with("http")) =>
+            {
+                Level::LIFECYCLE
+            }
+            TrafficChange::AddRecord(_)
+            | TrafficChange::RemoveRecords { .. }
+            | TrafficChange::RemoveChallenge { .. }
+            | TrafficChange::ExpireRecords
+            | TrafficChange::ReplaceRecords(_) => Level::LIFECYCLE,
+            _ => Level::CONSENSUS,
+        }
+    }
 }
 
 impl Traffic {

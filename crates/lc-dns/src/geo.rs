@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use lc_route::Location;
-use maxminddb::{PathElement, Reader};
+use maxminddb::{LookupResult, PathElement, Reader, WithinOptions};
 use parking_lot::{Mutex, RwLock};
 
 use crate::Error;
@@ -49,22 +49,23 @@ impl GeoDatabase {
     /// Looks an address up. A missing or damaged record gives an empty place.
     pub fn locate(&self, address: IpAddr) -> Place {
         let reader = self.reader.read().clone();
-        let Ok(record) = reader.lookup(address.to_canonical()) else { return Place::default() };
-        // MaxMind and DB-IP nest their fields. Many free files have them at the top.
-        let text = |outer, inner, flat| -> Option<&str> {
-            let nested = record.decode_path(&[PathElement::Key(outer), PathElement::Key(inner)]).ok().flatten();
-            nested.or_else(|| record.decode_path(&[PathElement::Key(flat)]).ok().flatten())
-        };
-        let degrees = |name| -> Option<f64> {
-            let nested = record.decode_path(&[PathElement::Key("location"), PathElement::Key(name)]).ok().flatten();
-            nested.or_else(|| record.decode_path(&[PathElement::Key(name)]).ok().flatten())
-        };
-        let coordinates = degrees("latitude").zip(degrees("longitude"));
-        let coordinates = coordinates.or_else(|| continent(text("continent", "code", "continent_code")?));
-        Place {
-            location: coordinates.map(|(latitude, longitude)| Location { latitude, longitude }),
-            country: text("country", "iso_code", "country_code").map(str::to_owned),
+        reader.lookup(address.to_canonical()).map(|record| place_of(&record)).unwrap_or_default()
+    }
+
+    /// Logs a warning if the file locates nobody, as a database of autonomous systems does. Returns whether it did.
+    pub fn warn_if_without_places(&self) -> bool {
+        let reader = self.reader.read().clone();
+        let networks = reader.networks(WithinOptions::default()).into_iter().flatten();
+        let mut places = networks.map_while(Result::ok).take(SAMPLED_NETWORKS).map(|record| place_of(&record));
+        let is_without = places.all(|place| place.location.is_none());
+        if is_without {
+            tracing::warn!(
+                path = %self.path.display(),
+                "the geo database has neither coordinates nor continents, so DNS answers cannot depend on distance; \
+                 use a city or country database"
+            );
         }
+        is_without
     }
 
     /// Loads the file again if it has changed, and returns whether it did. Blocks while it reads.
@@ -81,12 +82,31 @@ impl GeoDatabase {
         let reader = Arc::new(loaded?);
         // The previous content is freed after the lock is released.
         let _previous = std::mem::replace(&mut *self.reader.write(), reader);
+        self.warn_if_without_places();
         Ok(true)
     }
 
     /// True while the file cannot be loaded, and an earlier version is in use.
     pub fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
+    }
+}
+
+fn place_of(record: &LookupResult<'_, Vec<u8>>) -> Place {
+    // MaxMind and DB-IP nest their fields. Many free files have them at the top.
+    let text = |outer, inner, flat| -> Option<&str> {
+        let nested = record.decode_path(&[PathElement::Key(outer), PathElement::Key(inner)]).ok().flatten();
+        nested.or_else(|| record.decode_path(&[PathElement::Key(flat)]).ok().flatten())
+    };
+    let degrees = |name| -> Option<f64> {
+        let nested = record.decode_path(&[PathElement::Key("location"), PathElement::Key(name)]).ok().flatten();
+        nested.or_else(|| record.decode_path(&[PathElement::Key(name)]).ok().flatten())
+    };
+    let coordinates = degrees("latitude").zip(degrees("longitude"));
+    let coordinates = coordinates.or_else(|| continent(text("continent", "code", "continent_code")?));
+    Place {
+        location: coordinates.map(|(latitude, longitude)| Location { latitude, longitude }),
+        country: text("country", "iso_code", "country_code").map(str::to_owned),
     }
 }
 
@@ -111,6 +131,9 @@ fn continent(code: &str) -> Option<(f64, f64)> {
         _ => None,
     }
 }
+
+/// A database of places has one among its first networks.
+const SAMPLED_NETWORKS: usize = 1000;
 
 #[cfg(test)]
 mod tests {
@@ -146,6 +169,13 @@ mod tests {
         let record = Value::Map(vec![("country_code", Value::Text("BR")), ("continent_code", Value::Text("SA"))]);
         let (_file, geo) = open(&database(&[("10.0.0.0/8", record)]));
         assert_eq!(locate(&geo, "10.1.2.3"), (Some(-56), Some("BR".to_owned())));
+    }
+
+    #[test]
+    fn a_database_of_autonomous_systems_causes_a_warning() {
+        let record = Value::Map(vec![("autonomous_system_number", Value::Uint32(64_496))]);
+        assert!(open(&database(&[("10.0.0.0/8", record)])).1.warn_if_without_places());
+        assert!(!open(&sample_database()).1.warn_if_without_places());
     }
 
     #[test]

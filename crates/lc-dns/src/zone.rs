@@ -1,5 +1,6 @@
 //! Answers one DNS message from the route map. No sockets and no clock.
 
+mod declared;
 mod records;
 #[cfg(test)]
 mod tests;
@@ -87,9 +88,7 @@ impl Zone {
 
     fn fill(&self, query: &Message, context: &Context<'_>, response: &mut Message) -> ResponseCode {
         let subnet = client_subnet(query);
-        if query.edns.is_some() {
-            response.edns = Some(edns(subnet, 0));
-        }
+        response.edns = query.edns.as_ref().map(|asked| edns(asked, subnet, 0));
         if query.metadata.op_code != OpCode::Query {
             return ResponseCode::NotImp;
         }
@@ -114,7 +113,7 @@ impl Zone {
         let client = subnet.filter(|it| it.source_prefix() > 0).map_or(context.source, |it| it.addr());
         let found = self.records(question, client, context);
         if let Some(subnet) = subnet.filter(|_| found.depends_on_client) {
-            response.edns = Some(edns(Some(subnet), subnet.source_prefix()));
+            response.edns = query.edns.as_ref().map(|asked| edns(asked, Some(subnet), subnet.source_prefix()));
         }
         response.metadata.authoritative = true;
         if found.records.is_empty() {
@@ -133,9 +132,11 @@ fn client_subnet(query: &Message) -> Option<ClientSubnet> {
 }
 
 /// The OPT record of a response. A resolver may reuse the answer for clients that share `scope` bits of the subnet.
-fn edns(subnet: Option<ClientSubnet>, scope: u8) -> Edns {
+fn edns(asked: &Edns, subnet: Option<ClientSubnet>, scope: u8) -> Edns {
     let mut edns = Edns::new();
     edns.set_max_payload(EDNS_UDP_BYTES_MAX);
+    // RFC 3225 has the DO bit copied, also by a server without DNSSEC.
+    edns.set_dnssec_ok(asked.flags().dnssec_ok);
     if let Some(mut subnet) = subnet {
         subnet.set_scope_prefix(scope);
         edns.options_mut().insert(EdnsOption::Subnet(subnet));

@@ -111,6 +111,8 @@ pub(crate) fn place_meaning(name: &str) -> &'static str {
         "erasure" => "The erasure's id.",
         "report" => "The report's name.",
         "service" => "The service's name.",
+        "name" => "The DNS name of a service, or a name below it; without `_acme-challenge.`.",
+        "value" => "The challenge's TXT value, in base64url.",
         "user" => "The user's name.",
         "role" => "The role's name.",
         "uid" => "The database's id, always 1.",

@@ -24,8 +24,19 @@ pub(crate) fn needed(route: &Route) -> Option<Right> {
         "/v1/audit/search" => Some(Right::Audit),
         _ if is_below(&["/v1/erasures", "/v1/erased-keys"]) => Some(Right::Erase),
         _ if is_get && is_below(WITHOUT_DATA) => Some(Right::Monitor),
+        _ if is_for_gateways(route) => Some(Right::Gateway),
         _ => Some(Right::Admin),
     }
+}
+
+/// The routes that `right:gateway` allows.
+fn is_for_gateways(route: &Route) -> bool {
+    matches!(
+        (route.verb, route.path),
+        (Verb::Get, "/v1/routes")
+            | (Verb::Post, "/v1/routes/requests" | "/v1/routes/certificate")
+            | (_, crate::routes::dns::CHALLENGE_PATH)
+    )
 }
 
 fn is_record_route(route: &Route) -> bool {
@@ -41,6 +52,9 @@ pub(crate) fn check(route: &Route, asked: &mut Asked) -> Result<(), Problem> {
         && route.path.starts_with("/v1/erasures")
         && asked.exchange.node()?.has_right(user, Right::Monitor)
     {
+        return Ok(());
+    }
+    if is_for_gateways(route) && asked.exchange.node()?.has_right(user, Right::Gateway) {
         return Ok(());
     }
     let outcome =
@@ -127,6 +141,7 @@ const WITHOUT_DATA: &[&str] = &[
     "/v1/shards",
     "/v1/routes",
     "/v1/services",
+    "/v1/dns/records",
     "/v1/canaries",
     "/v1/bdbs",
     "/v1/keys",

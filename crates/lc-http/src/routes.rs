@@ -20,6 +20,7 @@ mod bundles;
 pub(crate) mod changes;
 mod collections;
 mod conflicts;
+pub(crate) mod dns;
 mod erasures;
 mod fields;
 mod homes;
@@ -68,6 +69,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         homes::ROUTES,
         users::ROUTES,
         routing::ROUTES,
+        dns::ROUTES,
         traffic::ROUTES,
         bdbs::ROUTES,
         backups::ROUTES,

@@ -4,6 +4,7 @@ mod admission;
 mod aggregates;
 mod backups;
 mod conflicts;
+pub(crate) mod dns_records;
 mod erasures;
 mod homes;
 mod invitation;
@@ -31,6 +32,7 @@ mod users;
 
 pub(crate) use backups::Backups;
 pub(crate) use conflicts::text_or_base64;
+pub use dns_records::DnsRecords;
 pub use invitation::Invitation;
 pub use refusal::{Refusal, RefusalKind};
 pub(crate) use rpo::{Told, ask_around};

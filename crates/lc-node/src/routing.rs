@@ -22,7 +22,7 @@ use lc_core::{Level, NodeId};
 use lc_member::{Outgoing, Readiness};
 use lc_net::Address;
 use lc_policy::Table;
-use lc_route::{Health, LatencySamples, Location, Observer, RegionRoute, Report, RouteMap, TableRoute};
+use lc_route::{Health, LatencySamples, Location, Observer, RegionRoute, Report, RouteMap, ServedZone, TableRoute};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -40,6 +40,7 @@ pub(crate) struct Routing {
     /// The lag of each region. It changes all the time, so it does not cause a new map.
     lags: Mutex<BTreeMap<String, Option<u64>>>,
     listeners: OnceLock<[String; 2]>,
+    dns_zone: OnceLock<String>,
     probes: probes::Probes,
     pub(crate) usage: load::Usage,
     pub(crate) locator: Mutex<Option<Locator>>,
@@ -53,9 +54,16 @@ impl Node {
         self.routing.map.subscribe()
     }
 
-    /// A copy of the route map with current lags.
+    /// A copy of the route map with current lags and round trips.
     pub fn current_routes(&self) -> RouteMap {
         let mut map = RouteMap::clone(&self.route_map());
+        let (links, known) = (self.links.get().map(|wired| wired.links.stats()).unwrap_or_default(), self.known());
+        for peer in known.peers.iter().filter(|peer| peer.region != self.config.region) {
+            let rtt = links.iter().find(|link| link.node_id == peer.node_id).and_then(|link| link.rtt);
+            if let Some((region, rtt)) = map.regions.get_mut(&peer.region).zip(rtt) {
+                region.rtt_ms = Some(region.rtt_ms.unwrap_or(u32::MAX).min(rtt.as_millis() as u32));
+            }
+        }
         let lags = self.routing.lags.lock();
         map.regions.iter_mut().for_each(|(name, region)| region.lag_ms = lags.get(name).copied().flatten());
         map
@@ -75,6 +83,17 @@ impl Node {
     /// Lets `route explain` locate addresses.
     pub fn set_locator(&self, locator: Locator) {
         *self.routing.locator.lock() = Some(locator);
+    }
+
+    /// Announces that this node is a name server of `zone`.
+    pub fn set_dns_zone(&self, zone: &str) {
+        let _ = self.routing.dns_zone.set(zone.to_owned());
+    }
+
+    /// The nodes of this shard that are name servers, each with whether it is reachable.
+    pub(crate) fn name_servers(&self) -> Vec<(u16, ServedZone, bool)> {
+        let observer = self.routing.observer.lock();
+        observer.name_servers().map(|(node, served, is_reachable)| (node, served.clone(), is_reachable)).collect()
     }
 
     /// Announces the client listeners. One that listens on all addresses gets the host that the links advertise.
@@ -161,7 +180,9 @@ impl Node {
         };
         drop(member);
         let [resp, http] = self.routing.listeners.get().map_or([None, None], |both| both.clone().map(Some));
-        let own = Report { node: self.config.node_id, health, why, resp, http, probes, ..Report::default() };
+        let version = self.routing.map.borrow().catalogue_version;
+        let dns = self.routing.dns_zone.get().map(|zone| ServedZone { zone: zone.clone(), version });
+        let own = Report { node: self.config.node_id, health, why, resp, http, probes, dns, ..Report::default() };
         self.routing.observer.lock().observe(now, &self.config.region, own, peers);
     }
 
@@ -171,10 +192,12 @@ impl Node {
 
     /// Sends this node's report if it has changed or `is_due`, with the reports that each peer cannot get directly.
     fn send_health_reports(&self, last: &mut Report, is_due: bool) {
-        let has_paths = self.control_plane.catalogue().level() >= Level::LIFECYCLE;
+        let is_upgraded = self.control_plane.catalogue().level() >= Level::LIFECYCLE;
         let observer = self.routing.observer.lock();
         let mut sent = observer.own().clone();
-        sent.paths.retain(|_, _| has_paths);
+        if !is_upgraded {
+            (sent.paths, sent.dns) = (BTreeMap::new(), None);
+        }
         let own = Report { lag_ms: None, ..sent.clone() };
         if !is_due && own == *last {
             return;
@@ -199,6 +222,7 @@ pub(crate) fn start(node: &Arc<Node>) {
     tokio::spawn(probes::run(node.clone()));
     tokio::spawn(drain::run(node.clone()));
     tokio::spawn(canaries::run(node.clone()));
+    tokio::spawn(crate::admin::dns_records::expire(node.clone()));
     tokio::spawn(crate::admin::services::store_latencies(node.clone()));
 }
 
@@ -265,6 +289,7 @@ fn map_of(catalogue: &Catalogue, region: &str, isolated: bool, regions: BTreeMap
         services: traffic.services.clone(),
         tables: tables.iter().map(|table| (table.name.clone(), route(table))).collect(),
         latencies: traffic.latencies.clone(),
+        records: traffic.records.clone(),
         regions,
     }
 }

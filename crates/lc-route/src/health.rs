@@ -42,6 +42,18 @@ pub struct Report {
     /// The services whose probes fail or have failed recently.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub probes: BTreeMap<String, Probed>,
+    /// The node's name server, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns: Option<ServedZone>,
+}
+
+/// What a name server answers from.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ServedZone {
+    /// The zone's name, in lower case and without a final dot.
+    pub zone: String,
+    /// The version of the catalogue whose records it serves.
+    pub version: u64,
 }
 
 /// The result of one node's probes of one service.
@@ -126,6 +138,12 @@ impl Observer {
         self.is_isolated
     }
 
+    /// The nodes with a name server by their latest reports, each with whether it is reachable.
+    pub fn name_servers(&self) -> impl Iterator<Item = (u16, &ServedZone, bool)> {
+        let reports = [&self.own].into_iter().chain(self.reports.values());
+        reports.filter_map(|report| Some((report.node, report.dns.as_ref()?, self.is_reachable(report.node))))
+    }
+
     /// The reports to pass on to `peer`: those of the nodes that this node hears and `peer` does not.
     pub fn relayed_to(&self, peer: u16) -> impl Iterator<Item = &Report> {
         let lacks = move |id: &&u16| **id != peer && self.reports.get(&peer).is_some_and(|it| !it.hears.contains(id));
@@ -145,7 +163,8 @@ impl Observer {
         let best_node = healths.iter().copied().min().filter(|health| *health < Health::Down);
         let nodes = ids.iter().zip(&healths).map(|(id, health)| {
             let (resp, http) = self.report_of(*id).map(|it| (it.resp.clone(), it.http.clone())).unwrap_or_default();
-            NodeRoute { id: *id, up: Some(*health) == best_node, resp, http }
+            let dns_zone = self.report_of(*id).and_then(|it| it.dns.as_ref()).map(|dns| dns.zone.clone());
+            NodeRoute { id: *id, up: Some(*health) == best_node, resp, http, dns_zone }
         });
         let nodes: Vec<NodeRoute> = nodes.collect();
         let working: Vec<&Report> = nodes.iter().filter(|it| it.up).filter_map(|it| self.report_of(it.id)).collect();

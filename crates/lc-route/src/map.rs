@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use lc_policy::{DEFAULT_TABLE, partition_of, table_of, tagged_table_of};
 use serde::{Deserialize, Serialize};
 
-use crate::{FULL_WEIGHT, Location, Network, Service, TableRoute};
+use crate::{FULL_WEIGHT, Location, Network, Record, Service, TableRoute};
 
 /// Median round trips in ms, by client network and region.
 pub type Latencies = BTreeMap<Network, BTreeMap<String, u32>>;
@@ -16,7 +16,7 @@ pub type Latencies = BTreeMap<Network, BTreeMap<String, u32>>;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RouteMap {
-    /// Differs whenever anything but a `lag_ms` differs. It is a hash, so compare it only for equality.
+    /// Differs whenever anything but a `lag_ms` or an `rtt_ms` differs. It is a hash, so compare it only for equality.
     pub version: u64,
     /// The version of the catalogue that the map was made from.
     pub catalogue_version: u64,
@@ -32,6 +32,9 @@ pub struct RouteMap {
     pub tables: BTreeMap<String, TableRoute>,
     /// The round trips that clients have reported.
     pub latencies: Latencies,
+    /// The operator's DNS records, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<Record>,
 }
 
 /// How fit a region is for traffic, from best to worst.
@@ -66,6 +69,9 @@ pub struct RegionRoute {
     /// The routing lag: the age of the oldest write that the region may lack, counting only origins that a majority of
     /// regions hears. `None` if it is unknown.
     pub lag_ms: Option<u64>,
+    /// The round trip from the node that made the map, while it has a link to this other region.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rtt_ms: Option<u32>,
     /// From 0 to 100. An operator or a canary sets it.
     pub weight: u32,
     /// The region's nodes.
@@ -86,6 +92,9 @@ pub struct NodeRoute {
     pub resp: Option<String>,
     /// The HTTP listener as `host:port`, once the node has reported it.
     pub http: Option<String>,
+    /// The zone of which the node is a name server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dns_zone: Option<String>,
 }
 
 /// The health of one service in one region.
@@ -111,6 +120,7 @@ impl Default for RegionRoute {
             why: String::new(),
             drained: false,
             lag_ms: None,
+            rtt_ms: None,
             weight: FULL_WEIGHT,
             nodes: Vec::new(),
             services: BTreeMap::new(),

@@ -3,15 +3,20 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::service::is_dns_name;
 use crate::{Error, FULL_WEIGHT};
 
-/// How an endpoint is probed. As text: `tcp`, `/healthz` or `:8080/healthz`.
+/// How an endpoint is probed. As text: `tcp`, `/healthz`, `:8080/healthz` or `https://shop.example.org/healthz`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Probe {
     /// The endpoint must accept a connection.
     Tcp,
-    /// A `GET` over plain HTTP must return a status from 200 to 399.
+    /// A `GET` must return a status from 200 to 399.
     Http {
+        /// Whether to use TLS. `None` means whichever the endpoint speaks.
+        tls: Option<bool>,
+        /// The name for the `Host` header and for TLS. The connection always goes to the endpoint's address.
+        host: Option<String>,
         /// Replaces the endpoint's port.
         port: Option<u16>,
         /// The path and query.
@@ -26,12 +31,21 @@ impl FromStr for Probe {
         if text == "tcp" {
             return Ok(Probe::Tcp);
         }
-        let invalid = || Error::Invalid(format!("invalid probe {text:?}; write /healthz, :8080/healthz or tcp"));
+        let forms = "/healthz, :8080/healthz, https://HOST/healthz, http://HOST/healthz or tcp";
+        let invalid = || Error::Invalid(format!("invalid probe {text:?}; write {forms}"));
+        let (tls, rest) = match text.split_once("://") {
+            Some((scheme @ ("http" | "https"), rest)) => (Some(scheme == "https"), rest),
+            _ => (None, text),
+        };
         let is_printable = text.bytes().all(|byte| byte.is_ascii_graphic());
-        let (port, path) = text.split_at(text.find('/').filter(|_| is_printable).ok_or_else(invalid)?);
-        let number = || port.strip_prefix(':')?.parse().ok().filter(|port: &u16| *port > 0);
-        let port = if port.is_empty() { None } else { Some(number().ok_or_else(invalid)?) };
-        Ok(Probe::Http { port, path: path.to_owned() })
+        let (authority, path) = rest.split_at(rest.find('/').filter(|_| is_printable).ok_or_else(invalid)?);
+        let (host, port) = authority.split_once(':').map_or((authority, None), |(host, port)| (host, Some(port)));
+        let number = |port: &str| port.parse().ok().filter(|port: &u16| *port > 0).ok_or_else(invalid);
+        let host = (!host.is_empty()).then(|| host.to_ascii_lowercase());
+        if host.as_deref().is_some_and(|host| tls.is_none() || !is_dns_name(host)) {
+            return Err(invalid());
+        }
+        Ok(Probe::Http { tls, host, port: port.map(number).transpose()?, path: path.to_owned() })
     }
 }
 
@@ -98,8 +112,14 @@ mod tests {
 
     #[test]
     fn a_probe_cannot_contain_a_line_break() {
-        assert_eq!(":81/up".parse(), Ok(Probe::Http { port: Some(81), path: "/up".to_owned() }));
-        for text in ["healthz", "/a\r\nX: y", "/a b", ":0/", "http://host/", ""] {
+        assert_eq!(":81/up".parse(), Ok(Probe::Http { tls: None, host: None, port: Some(81), path: "/up".to_owned() }));
+        let (host, path) = (Some("shop.test".to_owned()), "/?to=http://a".to_owned());
+        assert_eq!(
+            "https://Shop.test/?to=http://a".parse(),
+            Ok(Probe::Http { tls: Some(true), host, port: None, path })
+        );
+        for text in ["healthz", "/a\r\nX: y", "/a b", ":0/", "host/", "ftp://host/", "https://host", "https://a@b/", ""]
+        {
             assert!(text.parse::<Probe>().is_err(), "{text}");
         }
     }

@@ -1,7 +1,8 @@
 //! Orders the regions for one request.
 //!
 //! 1. Regions that the key's placement or the service forbids are removed. This is never relaxed.
-//! 2. Better health comes first, so a request has an answer even if no region is healthy.
+//! 2. Better health comes first, so a request has an answer even if no region is healthy. Where the service is down, the
+//!    health of the region itself decides: failing probes may be wrong, but a dead region serves nobody.
 //! 3. At equal health, the primary of a written key comes first, then the client's affinity region.
 //! 4. The rest follows the service's rules, weights and policy.
 
@@ -54,6 +55,8 @@ pub struct Choice<'a> {
     pub region: &'a str,
     /// The health of the service in this region.
     pub health: Health,
+    /// The health of the region itself, whatever the service's probes say.
+    pub region_health: Health,
     /// The product of the region's and the service's weights, from 0 to 1.
     pub share: f64,
     /// What placed the region among those of equal health.
@@ -98,6 +101,13 @@ pub enum Excluded<'a> {
     NoEndpoint,
 }
 
+impl Choice<'_> {
+    /// Orders regions before any preference does. Lower is better.
+    fn standing(&self) -> (Health, Health) {
+        (self.health, if self.health == Health::Down { self.region_health } else { self.health })
+    }
+}
+
 impl<'a> Ranking<'a> {
     /// The region that should serve the request.
     pub fn first(&self) -> Option<&'a str> {
@@ -106,8 +116,8 @@ impl<'a> Ranking<'a> {
 
     /// The regions that should get traffic: those of the best health, without those of weight 0 if others remain.
     pub fn best(&self) -> impl Iterator<Item = &Choice<'a>> {
-        let health = self.choices.first().map(|choice| choice.health);
-        let class = self.choices.iter().filter(move |choice| Some(choice.health) == health);
+        let best = self.choices.first().map(Choice::standing);
+        let class = self.choices.iter().filter(move |choice| Some(choice.standing()) == best);
         let all_zero = class.clone().all(|choice| choice.share == 0.0);
         class.filter(move |choice| all_zero || choice.share > 0.0)
     }
@@ -145,7 +155,7 @@ pub fn rank<'a>(map: &'a RouteMap, request: &Request<'_>) -> Result<Ranking<'a>,
             (*tier, choice.reason) = (Tier::Affinity, Reason::Affinity);
         }
     }
-    scored.sort_by_key(|scored| (scored.choice.health, scored.tier));
+    scored.sort_by_key(|scored| (scored.choice.standing(), scored.tier));
     Ok(Ranking { choices: scored.into_iter().map(|scored| scored.choice).collect(), excluded })
 }
 
@@ -177,6 +187,8 @@ struct Client<'a, 'r> {
     location: Option<Location>,
     reported: Option<&'a BTreeMap<String, u32>>,
     rule: Option<&'a crate::Rule>,
+    /// Whether the request starts in the region that measured the map's round trips.
+    is_at_observer: bool,
 }
 
 impl<'a, 'r> Client<'a, 'r> {
@@ -195,7 +207,8 @@ impl<'a, 'r> Client<'a, 'r> {
         let reported =
             request.address.filter(|_| service.policy == Policy::Latency).and_then(|it| map.latencies_of(it));
         let location = request.location.filter(|location| location.is_valid()).or_else(arrived_at);
-        Client { service, request, hash, location, reported, rule }
+        let is_at_observer = request.location.is_none() && request.near == Some(map.region.as_str());
+        Client { service, request, hash, location, reported, rule, is_at_observer }
     }
 
     fn score(&self, name: &'a str, region: &'a RegionRoute) -> Scored<'a> {
@@ -215,7 +228,7 @@ impl<'a, 'r> Client<'a, 'r> {
             (tier, reason) = (Tier::Shed, Reason::Shed);
         }
         let health = region.health_of(self.request.service).0;
-        Scored { choice: Choice { region: name, health, share, reason }, tier, cost }
+        Scored { choice: Choice { region: name, health, region_health: region.health, share, reason }, tier, cost }
     }
 
     fn by_policy(&self, name: &str, region: &RegionRoute, share: f64) -> (Tier, f64, Reason<'a>) {
@@ -235,7 +248,13 @@ impl<'a, 'r> Client<'a, 'r> {
                 if self.request.location.is_none() && self.request.near == Some(name) {
                     return (Tier::Policy, -1.0, Reason::Local);
                 }
-                match self.location.zip(region.location).map(|(client, region)| client.distance_km(region)) {
+                let km = self.location.zip(region.location).map(|(client, region)| client.distance_km(region));
+                // A link that is faster than light joins nodes that only pretend to be apart, as in a dev cluster.
+                let is_possible = |ms: &f64| self.is_at_observer && *ms >= km.unwrap_or(0.0) * FIBRE_RTT_MS_PER_KM;
+                if let Some(ms) = region.rtt_ms.map(f64::from).filter(is_possible) {
+                    return (Tier::Policy, ms, Reason::Latency(ms));
+                }
+                match km {
                     Some(km) => (Tier::Policy, km * RTT_MS_PER_KM, Reason::Distance(km)),
                     None => (Tier::Unplaced, hashed(), Reason::UnknownLocation),
                 }
@@ -245,10 +264,12 @@ impl<'a, 'r> Client<'a, 'r> {
 
     /// If the client's usual region has failed, promotes the region that `lost_to` gives this client.
     fn apply_lost_to(&self, scored: &mut [Scored<'a>]) {
-        let Some(best) = scored.iter().map(|scored| scored.choice.health).min() else { return };
+        let Some(best) = scored.iter().map(|scored| scored.choice.standing()).min() else { return };
         let usual = scored[0].choice.region;
-        let Some(shares) = self.service.lost_to.get(usual).filter(|_| scored[0].choice.health > best) else { return };
-        let candidates = scored.iter_mut().filter(|it| it.choice.health == best && it.tier < Tier::Shed);
+        let Some(shares) = self.service.lost_to.get(usual).filter(|_| scored[0].choice.standing() > best) else {
+            return;
+        };
+        let candidates = scored.iter_mut().filter(|it| it.choice.standing() == best && it.tier < Tier::Shed);
         let costs = candidates.filter_map(|it| {
             let percent = shares.get(it.choice.region).filter(|percent| **percent > 0)?;
             Some((-self.draw(it.choice.region, LOST_TO).ln() / f64::from(*percent), it))
@@ -299,7 +320,9 @@ impl fmt::Display for Excluded<'_> {
     }
 }
 
-/// Light in fibre needs 0.01 ms per km there and back, and real paths are about half as long again.
+/// Light in fibre, there and back.
+const FIBRE_RTT_MS_PER_KM: f64 = 0.01;
+/// Real paths are about half as long again as the distance.
 const RTT_MS_PER_KM: f64 = 0.015;
 const RENDEZVOUS: u64 = 0;
 const SHED: u64 = 0x9e37_79b9_7f4a_7c15;

@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::validation::is_dns_name;
 use crate::{Error, Network};
 
 /// The weight of a region that takes all of its clients.
@@ -104,6 +105,25 @@ impl Service {
     /// Whether the service runs in `region`.
     pub fn runs_in(&self, region: &str) -> bool {
         self.endpoints.is_empty() || self.endpoints.contains_key(region)
+    }
+
+    /// Puts the region `new` in the place of `old`, unless the service has settings for `new` already.
+    pub fn rename_region(&mut self, old: &str, new: &str) {
+        fn rekey<T>(map: &mut BTreeMap<String, T>, old: &str, new: &str) {
+            if let Some(value) = map.remove(old) {
+                map.insert(new.to_owned(), value);
+            }
+        }
+        if self.named_regions().any(|region| region == new) {
+            return;
+        }
+        rekey(&mut self.endpoints, old, new);
+        rekey(&mut self.gateways, old, new);
+        rekey(&mut self.weights, old, new);
+        rekey(&mut self.lost_to, old, new);
+        self.lost_to.values_mut().for_each(|shares| rekey(shares, old, new));
+        let names = self.order.iter_mut().chain(&mut self.within).chain(self.rules.iter_mut().map(|it| &mut it.region));
+        names.filter(|name| *name == old).for_each(|name| new.clone_into(name));
     }
 
     /// Whether `within` permits a region with these jurisdictions.

@@ -9,14 +9,15 @@ pub(super) fn routes() -> Value {
     let (whole, names) = (json!({ "type": "integer", "minimum": 0 }), list_of(json!({ "type": "string" })));
     json!({
         "RouteMap": object(&["version", "region", "isolated", "regions", "services", "tables"], json!({
-            "version": { "type": "integer", "description": "A hash of everything but the lags." },
+            "version": { "type": "integer", "description": "A hash of everything but the lags and the regions' round trips." },
             "catalogue_version": whole,
             "region": text("The region of this node."),
             "isolated": { "type": "boolean", "description": "Whether this node hears fewer than half of the regions." },
-            "regions": by_name(json!({ "type": "object", "description": "`location`, `jurisdictions`, `health`, `why`, `drained`, `lag_ms`, `weight`, `nodes`, and the health of `services`." })),
+            "regions": by_name(json!({ "type": "object", "description": "`location`, `jurisdictions`, `health`, `why`, `drained`, `lag_ms`, `rtt_ms`, `weight`, `nodes`, and the health of `services`." })),
             "services": by_name(reference("Service")),
             "tables": by_name(json!({ "type": "object", "description": "`regions` (null: everywhere), `writers`, the region of each home's primary (`primaries`), and `hash_tags`." })),
             "latencies": reference("Latencies"),
+            "records": list_of(reference("DnsRecord")),
         })),
         "Service": object(&[], json!({
             "cluster": cluster(),
@@ -29,7 +30,7 @@ pub(super) fn routes() -> Value {
             "within": names,
             "rules": list_of(object(&["from", "region"], json!({ "from": text("A country code or a network."), "region": { "type": "string" } }))),
             "lost_to": by_name(by_name(whole.clone())),
-            "probe": { "type": ["string", "null"], "description": "`/PATH`, `:PORT/PATH` or `tcp`." },
+            "probe": { "type": ["string", "null"], "description": "`/PATH`, `:PORT/PATH`, `https://HOST/PATH`, `http://HOST/PATH` or `tcp`." },
             "lag_ms_max": whole,
             "ttl_s": whole,
         })),
@@ -47,6 +48,27 @@ pub(super) fn routes() -> Value {
         })),
         "RequestReport": exact(&["succeeded", "failed"], json!({ "succeeded": whole, "failed": whole })),
         "Databases": list_of(json!({ "type": "object", "description": "`uid`, `name`, and `endpoints` with `dns_name` and `addr`." })),
+    })
+}
+
+pub(super) fn dns() -> Value {
+    let nodes = list_of(json!({ "type": "integer" }));
+    json!({
+        "DnsRecord": exact(&["name", "type", "value"], json!({
+            "name": text("The full name."),
+            "type": { "enum": ["TXT", "CAA", "MX", "CNAME"] },
+            "value": text("As in a zone file, but without quotes."),
+            "ttl_s": { "type": "integer", "minimum": 1, "maximum": 86400, "description": "Default: 300." },
+            "expires_ms": { "type": "integer", "description": "When a challenge is removed. Only in responses." },
+        })),
+        "DnsRecords": object(&["records"], json!({ "cluster": cluster(), "records": list_of(reference("DnsRecord")) })),
+        "DnsChallenge": object(&["served", "serving", "pending", "unreachable"], json!({
+            "cluster": cluster(),
+            "served": { "type": "boolean", "description": "Some name server serves the value, and no reachable one lacks it." },
+            "serving": nodes,
+            "pending": nodes,
+            "unreachable": nodes,
+        })),
     })
 }
 

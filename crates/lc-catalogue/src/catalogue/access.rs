@@ -17,6 +17,9 @@ impl Catalogue {
         if self.level() < Level::CONSENSUS {
             return Err(refused("users and the audit log need every node to run a release that supports them"));
         }
+        if self.level() < change.level() {
+            return Err(refused("right:gateway needs every node to run a release that supports it"));
+        }
         let mut after = self.access.clone();
         match change {
             AccessChange::Users { change, is_admin } => {
@@ -88,6 +91,8 @@ mod tests {
             let refused = apply(&mut catalogue, 22, set(rule)).unwrap_err().to_string();
             assert!(refused.contains(":mars': unknown") && catalogue.access().is_empty(), "{refused}");
         }
+        let early = apply(&mut catalogue, 22, set("(RIGHT:gateway)")).unwrap_err().to_string();
+        assert!(early.contains("every node"), "{early}");
         let region = format!("region:{}", catalogue.regions().next().unwrap().name);
         assert!(apply(&mut catalogue, 23, set(&region)).unwrap().changed);
         assert!(!apply(&mut catalogue, 24, set(&region)).unwrap().changed);

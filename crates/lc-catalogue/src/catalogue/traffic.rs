@@ -1,6 +1,7 @@
-//! Applies changes of services, weights, drains, canaries and latencies.
+//! Applies changes of services, weights, drains, canaries, latencies and DNS records.
 
-use lc_core::Level;
+mod records;
+
 use lc_route::{FULL_WEIGHT, LATENCIES_MAX, Latencies, Requests, Service};
 
 use super::{Catalogue, Done};
@@ -14,13 +15,16 @@ impl Catalogue {
     }
 
     pub(super) fn change_traffic(&mut self, command: &Command, change: &TrafficChange) -> Result<Done, Refused> {
-        if self.level() < Level::CONSENSUS {
-            return Err(conflict("routing can be changed once every node runs a release that supports it".to_owned()));
+        if self.level() < change.level() {
+            return Err(conflict(
+                "this change of the routing needs every node to run a release that supports it".to_owned(),
+            ));
         }
         let mut after = self.traffic.clone();
         match change {
             TrafficChange::PutService { name, service, replaces } => {
                 self.check_service(name, service, replaces.as_deref())?;
+                records::check_service_name(&after.records, service)?;
                 after.services.insert(name.clone(), (**service).clone());
             }
             TrafficChange::DeleteService { name } => drop(after.services.remove(name)),
@@ -46,6 +50,17 @@ impl Catalogue {
             }
             TrafficChange::Latencies(latencies) => self.add_latencies(&mut after, latencies)?,
             TrafficChange::ClearLatencies => after.latencies.clear(),
+            TrafficChange::AddRecord(record) => self.add_record(&mut after.records, record)?,
+            TrafficChange::RemoveRecords { name, kind, value } => after.records.retain(|it| {
+                it.name != *name || it.kind != *kind || value.as_ref().is_some_and(|value| it.value != *value)
+            }),
+            TrafficChange::RemoveChallenge { name, value } => {
+                after.records.retain(|it| it.name != *name || it.value != *value || it.expires_ms.is_none());
+            }
+            TrafficChange::ExpireRecords => {
+                after.records.retain(|it| it.expires_ms.is_none_or(|ms| ms > command.at_ms))
+            }
+            TrafficChange::ReplaceRecords(records) => after.records.clone_from(records),
         }
         after.weights.retain(|_, weight| *weight < FULL_WEIGHT);
         let changed = after != self.traffic;

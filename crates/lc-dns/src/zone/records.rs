@@ -5,15 +5,16 @@
 //! | a service's DNS name | the endpoints of the best region |
 //! | the zone itself, unless a service has that name | the database nodes of the best region |
 //! | `REGION.` before either | the addresses in that region, whatever its health |
+//! | `REGION.ZONE`, if an NS record names it | that region's nodes, even if a service has the zone's name |
 
 use std::net::IpAddr;
 
 use hickory_proto::op::Query;
 use hickory_proto::rr::rdata::{A, AAAA, NS, SOA};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use lc_route::{Request, RouteMap, Service, rank};
+use lc_route::{Request, RouteMap, Service, is_within, rank};
 
-use super::{Context, Zone, plain};
+use super::{Context, Zone, declared, plain};
 
 /// The result of a lookup.
 #[derive(Default)]
@@ -36,10 +37,11 @@ impl Zone {
     pub(super) fn records(&self, question: &Query, client: IpAddr, context: &Context<'_>) -> Found {
         let (name, map) = (plain(&question.name), context.map);
         let Some(target) = self.target(&name, map) else {
+            let routed = map.services.values().filter_map(|service| service.dns_name.as_ref());
+            let mut names = routed.chain(map.records.iter().map(|record| &record.name));
             // NXDOMAIN would deny the names below this one too (RFC 8020).
-            let is_below = |other: &String| other.strip_suffix(&name).is_some_and(|rest| rest.ends_with('.'));
-            let name_exists = map.services.values().filter_map(|service| service.dns_name.as_ref()).any(is_below);
-            return Found { name_exists, ..Found::default() };
+            let name_exists = names.any(|other| is_within(other, &name));
+            return Found { name_exists, records: declared::answers(question, &name, false, map), ..Found::default() };
         };
         let record = |ttl_s, data| Record::from_rdata(question.name.clone(), ttl_s, data);
         let mut found = Found { name_exists: true, ..Found::default() };
@@ -59,7 +61,7 @@ impl Zone {
                 found.records.extend(self.name_servers(map).into_iter().map(|it| record(NS_TTL_S, RData::NS(NS(it)))));
             }
             RecordType::SOA if name == self.name => found.records.push(self.start_of_authority(map)),
-            _ => {}
+            _ => found.records = declared::answers(question, &name, true, map),
         }
         found
     }
@@ -88,12 +90,17 @@ impl Zone {
         };
         // A region that is added later takes its name from a service, because the NS records depend on it.
         let regional = name.split_once('.').filter(|(region, _)| map.regions.contains_key(*region));
+        let is_name_server = || self.name_servers.is_empty() || self.name_servers.iter().any(|it| plain(it) == name);
+        if let Some((region, _)) = regional.filter(|(_, parent)| *parent == self.name && is_name_server()) {
+            return Some(Target { service: None, region: Some(region), ttl_s: Service::default().ttl_s });
+        }
         let regional = regional.and_then(|(region, parent)| Some(Target { region: Some(region), ..named(parent)? }));
         regional.or_else(|| named(name))
     }
 }
 
-/// The addresses of one family in the region that the client should use.
+/// The addresses of one family in the region that the client should use. Both families get the same region, because
+/// browsers prefer IPv6 however far away it is. IPv4 chooses that region, because some clients have nothing else.
 fn addresses(target: &Target<'_>, wants_v6: bool, client: IpAddr, context: &Context<'_>) -> Vec<IpAddr> {
     let place = (context.locate)(client);
     let request = Request {
@@ -104,19 +111,20 @@ fn addresses(target: &Target<'_>, wants_v6: bool, client: IpAddr, context: &Cont
         ..Request::default()
     };
     let Ok(ranking) = rank(context.map, &request) else { return Vec::new() };
-    let in_region = |region: &str| {
+    let in_region = |region: &str, wants_v6: bool| {
         let endpoints = context.map.endpoints(target.service, region).into_iter().map(|endpoint| endpoint.ip());
         let mut addresses: Vec<IpAddr> =
             endpoints.filter(|it| it.is_ipv6() == wants_v6 && !it.is_unspecified()).collect();
         addresses.sort_unstable();
         addresses.dedup();
-        (!addresses.is_empty()).then_some(addresses)
+        addresses
     };
-    let found = match target.region {
-        Some(region) => ranking.choices.iter().find(|choice| choice.region == region).and_then(|_| in_region(region)),
-        None => ranking.best().find_map(|choice| in_region(choice.region)),
+    let best_with = |v6: bool| ranking.best().map(|choice| choice.region).find(|it| !in_region(it, v6).is_empty());
+    let region = match target.region {
+        Some(region) => ranking.choices.iter().map(|choice| choice.region).find(|it| *it == region),
+        None => best_with(false).or_else(|| best_with(true)),
     };
-    found.unwrap_or_default()
+    region.map(|region| in_region(region, wants_v6)).unwrap_or_default()
 }
 
 const NS_TTL_S: u32 = 3600;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use hickory_proto::op::{Edns, Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::opt::EdnsOption;
 use hickory_proto::rr::{Name, RecordType};
-use lc_route::{Health, Location, NodeRoute, RegionRoute, RouteMap, Service};
+use lc_route::{Health, Location, NodeRoute, Record, RecordKind, RegionRoute, RouteMap, Service};
 
 use super::{Context, Transport, Zone, client_subnet};
 use crate::Place;
@@ -97,13 +97,62 @@ fn a_forbidden_region_is_never_in_an_answer() {
 }
 
 #[test]
-fn an_ipv6_query_gets_the_best_region_that_has_such_an_address() {
+fn an_ipv6_query_gets_the_region_of_the_ipv4_query_or_nothing() {
     let mut map = map();
     let endpoints = &mut map.services.get_mut("shop").expect("declared").endpoints;
     endpoints.get_mut("east").expect("declared").push("[2001:db8::2]:443".parse().expect("an address"));
-    assert_eq!(answers(&map, SHOP, RecordType::AAAA, Some(WEST)), ["2001:db8::2"]);
-    set_health(&mut map, "east", Health::Down);
+    assert_eq!(answers(&map, SHOP, RecordType::AAAA, Some(EAST)), ["2001:db8::2"]);
     assert_eq!(answers(&map, SHOP, RecordType::AAAA, Some(WEST)), [""; 0]);
+    set_health(&mut map, "west", Health::Down);
+    assert_eq!(answers(&map, SHOP, RecordType::AAAA, Some(WEST)), ["2001:db8::2"]);
+    let endpoints = &mut map.services.get_mut("shop").expect("declared").endpoints;
+    endpoints.get_mut("east").expect("declared").remove(0);
+    assert_eq!(answers(&map, SHOP, RecordType::AAAA, Some(WEST)), ["2001:db8::2"]);
+}
+
+#[test]
+fn a_service_with_the_name_of_the_zone_leaves_the_name_servers_their_addresses() {
+    let mut map = map();
+    let shop = map.services.get_mut("shop").expect("declared");
+    shop.dns_name = Some("geo.test".to_owned());
+    shop.endpoints.remove("east");
+    assert_eq!(answers(&map, "geo.test.", RecordType::A, None), ["10.1.0.1"]);
+    let servers = answers(&map, "geo.test.", RecordType::NS, None);
+    let addresses: Vec<String> = servers.iter().flat_map(|name| answers(&map, name, RecordType::A, None)).collect();
+    assert_eq!(addresses, ["10.0.0.2", "10.0.0.1"]);
+}
+
+#[test]
+fn the_operators_records_are_served_beside_the_routed_names() {
+    let (mut map, long) = (map(), "k".repeat(300));
+    map.records = vec![
+        Record::new("shop.apps.geo.test", RecordKind::Caa, "0 issue ca.test"),
+        Record::new("geo.test", RecordKind::Mx, "10 mail.test"),
+        Record::new("a._domainkey.geo.test", RecordKind::Txt, &long),
+        Record { ttl_s: 5, ..Record::new("a._domainkey.geo.test", RecordKind::Txt, "second") },
+        Record::new("www.geo.test", RecordKind::Cname, "shop.apps.geo.test"),
+        Record::new("west.geo.test", RecordKind::Cname, "other.test"),
+    ];
+    assert_eq!(answers(&map, SHOP, RecordType::CAA, None), ["0 issue \"ca.test\""]);
+    assert_eq!(answers(&map, SHOP, RecordType::A, None), ["10.1.0.2"]);
+    assert_eq!(answers(&map, "geo.test.", RecordType::MX, None), ["10 mail.test."]);
+    assert_eq!(answers(&map, "A._domainkey.geo.test.", RecordType::TXT, None), [long.as_str(), "second"]);
+    assert!(ask(&map, &query("a._domainkey.geo.test.", RecordType::TXT, None)).answers.iter().all(|it| it.ttl == 5));
+    assert_eq!(answers(&map, "www.geo.test.", RecordType::AAAA, None), [SHOP]);
+    assert_eq!(answers(&map, "west.geo.test.", RecordType::TXT, None), [""; 0]);
+    for name in ["_domainkey.geo.test.", "a._domainkey.geo.test."] {
+        let response = ask(&map, &query(name, RecordType::A, None));
+        assert_eq!((response.metadata.response_code, response.answers.len()), (ResponseCode::NoError, 0));
+    }
+}
+
+#[test]
+fn the_dnssec_ok_bit_is_echoed() {
+    for is_set in [false, true] {
+        let mut message = query(SHOP, RecordType::A, Some(WEST));
+        message.edns.as_mut().expect("set").set_dnssec_ok(is_set);
+        assert_eq!(ask(&map(), &message).edns.expect("echoed").flags().dnssec_ok, is_set);
+    }
 }
 
 #[test]

@@ -24,6 +24,7 @@ pub(super) enum Merge {
     Sizes,
     Erasures,
     Drains,
+    Challenges,
 }
 
 impl Merge {
@@ -101,6 +102,12 @@ impl Merge {
             }
             Merge::Erasures if body["erasures"].is_array() => join(sum, body, ("erasures", "id"), add_erasure),
             Merge::Erasures => add_erasure(sum, body),
+            Merge::Challenges => {
+                ["serving", "pending", "unreachable"].into_iter().for_each(|name| append(sum, body, name));
+                let is_empty = |name: &str| sum[name].as_array().is_none_or(Vec::is_empty);
+                let is_served = !is_empty("serving") && is_empty("pending");
+                sum["served"] = json!(is_served);
+            }
             Merge::Drains => {
                 ["drained", "complete", "safe_to_stop"].into_iter().for_each(|name| all(sum, body, name));
                 ["primaries", "warnings"].into_iter().for_each(|name| append(sum, body, name));

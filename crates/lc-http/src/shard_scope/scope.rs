@@ -41,6 +41,7 @@ impl Scope {
             "/v1/alarms/{alarm}/silence" | "/v1/regions/{region}" => Scope::Every(Merge::WhereFound),
             "/v1/availability" => Scope::Every(Merge::Availability),
             "/v1/proxies" | "/v1/latest-backups" if is_get => Scope::Every(Merge::Lists),
+            crate::routes::dns::CHALLENGE_PATH if is_get => Scope::Every(Merge::Challenges),
             "/v1/table-sizes" => Scope::Every(Merge::Sizes),
             _ if is_below(&["/v1/erasures"]) => Scope::Every(Merge::Erasures),
             "/v1/regions/{region}/drain" if is_get => Scope::Every(Merge::Drains),
@@ -59,7 +60,7 @@ impl Scope {
     }
 }
 
-const DEFINITIONS: &[&str] = &["/v1/tables", "/v1/users", "/v1/roles", "/v1/services", "/v1/session-keys"];
+const DEFINITIONS: &[&str] = &["/v1/tables", "/v1/users", "/v1/roles", "/v1/services", "/v1/dns", "/v1/session-keys"];
 const OF_ONE_SHARD: &[&str] =
     &["/v1/conflicts", "/v1/stranded", "/v1/stamps", "/v1/rpo", "/v1/backups", "/v1/repairs", "/v1/audit"];
 

@@ -59,6 +59,7 @@ impl Node {
             // The level proves it, even if a node is down now.
             level if self.tables().level() >= level => None,
             _ if matches!(change, Change::Shard(_)) => Some("shards can be enabled"),
+            Level::LIFECYCLE if matches!(change, Change::Traffic(_)) => Some("DNS records and probe URLs can be set"),
             Level::CONSENSUS => Some(
                 "residency rules can be set, and tables can have writers=consensus or rehome=auto or a merge function",
             ),

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use lc_api::routing::{Choice, Excluded, Explanation, LatencyReport, RequestReport};
 use lc_catalogue::{Change, TrafficChange};
-use lc_core::Level;
 use lc_route::{Health, Latencies, Network, Request, RouteMap, Service, rank};
 use serde_json::{Map, Value};
 
@@ -178,8 +177,10 @@ impl Node {
 
     /// Changes the catalogue. When this returns, this node's route map shows the change.
     pub(crate) async fn change_traffic(&self, change: TrafficChange) -> Result<(), Refusal> {
-        if !self.reaches_level(Level::CONSENSUS).await {
-            return Err(Refusal::unavailable("routing can be changed once every node runs a release that supports it"));
+        if !self.reaches_level(change.level()).await {
+            return Err(Refusal::unavailable(
+                "this change of the routing needs every node to run a release that supports it",
+            ));
         }
         let answer = self.control_plane.propose(self.right_ms(), self.actor(), Change::Traffic(change)).await?;
         self.control_plane.wait_for(answer.version).await;

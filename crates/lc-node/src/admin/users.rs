@@ -90,6 +90,9 @@ impl Node {
                 "users and the audit log need every node to run a release that supports them",
             ));
         }
+        if !self.reaches_level(change.level()).await {
+            return Err(Refusal::unavailable("right:gateway needs every node to run a release that supports it"));
+        }
         let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), Change::Access(change)).await?;
         self.control_plane.wait_for(answer.version).await;
         Ok(answer.changed)

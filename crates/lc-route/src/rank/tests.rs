@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use proptest::prelude::{any, prop_assert, prop_assert_eq, proptest};
 use serde_json::{Value, json};
 
-use crate::{Error, Health, Location, Reason, Request, RouteMap, rank};
+use crate::{Error, Health, Location, Reason, Request, RouteMap, ServiceHealth, rank};
 
 const PARIS: Option<Location> = Some(Location { latitude: 48.9, longitude: 2.4 });
 
@@ -144,4 +144,35 @@ proptest! {
         let copy: RouteMap = serde_json::from_value(json!(map)).expect("its own JSON");
         prop_assert_eq!(rank(&copy, &request).expect("ranked"), ranking);
     }
+}
+
+#[test]
+fn a_dead_region_ranks_below_living_ones_whose_probes_fail() {
+    let mut map = map(json!({"lost_to": {"eu": {"ap": 100}}}));
+    for region in map.regions.values_mut() {
+        region.services.insert("shop".to_owned(), ServiceHealth { health: Health::Down, ..ServiceHealth::default() });
+    }
+    assert_eq!(order(&map, from_paris()), ["eu", "us", "ap"]);
+    set_health(&mut map, "eu", Health::Down);
+    assert_eq!(order(&map, Request { affinity: Some("eu"), ..from_paris() }), ["ap", "us", "eu"]);
+    set_health(&mut map, "ap", Health::Draining);
+    assert_eq!(order(&map, from_paris()), ["us", "ap", "eu"]);
+    assert_eq!(rank(&map, &from_paris()).expect("ranked").best().count(), 1);
+}
+
+#[test]
+fn a_request_at_the_observer_follows_its_measured_links() {
+    let mut map = RouteMap { region: "ap".to_owned(), ..map(json!({})) };
+    let at = |region| Request { service: Some("shop"), near: Some(region), ..Request::default() };
+    let measure = |map: &mut RouteMap, eu, us| {
+        for (region, ms) in [("eu", eu), ("us", us)] {
+            map.regions.get_mut(region).expect("a region").rtt_ms = Some(ms);
+        }
+    };
+    measure(&mut map, 234, 164);
+    assert_eq!(order(&map, at("ap")), ["ap", "us", "eu"]);
+    assert_eq!(order(&map, at("us")), ["us", "eu", "ap"]);
+    assert_eq!(order(&map, Request { location: PARIS, ..at("ap") }), ["eu", "us", "ap"]);
+    measure(&mut map, 2, 1);
+    assert_eq!(order(&map, at("ap")), ["ap", "eu", "us"]);
 }

@@ -13,6 +13,16 @@ impl Service {
         keys.chain(&self.order).chain(self.rules.iter().map(|rule| &rule.region)).chain(lost_to)
     }
 
+    /// What is probably a mistake, although gateways and load balancers can work with it.
+    pub fn warning(&self) -> Option<String> {
+        let ports: BTreeSet<u16> = self.endpoints.values().flatten().map(SocketAddr::port).collect();
+        let name = self.dns_name.as_ref().filter(|_| ports.len() > 1)?;
+        Some(format!(
+            "the endpoints have the ports {ports:?}, but DNS answers have no port, so clients of {name} reach only some \
+             of them; give all endpoints the same port"
+        ))
+    }
+
     /// Checks everything that does not depend on the cluster.
     ///
     /// # Errors
@@ -58,7 +68,7 @@ fn is_unique<T: Ord>(items: &[T]) -> bool {
     items.iter().collect::<BTreeSet<_>>().len() == items.len()
 }
 
-fn is_dns_name(name: &str) -> bool {
+pub(crate) fn is_dns_name(name: &str) -> bool {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len()) && label.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
     };

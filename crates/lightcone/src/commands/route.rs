@@ -2,6 +2,7 @@
 
 mod latencies;
 pub(crate) mod options;
+mod records;
 mod text;
 
 use std::collections::BTreeMap;
@@ -24,12 +25,14 @@ pub async fn run(options: RouteOptions) -> Result<(), Error> {
         RouteAction::Create { service, settings } => {
             let declared = lc_api::to_json(&with_settings(Service::default(), settings));
             let body = node.ask("PUT", &format!("{}?create", path(&service)), Some(&declared), &[]).await?;
+            warn(&body.parse()?);
             changed(body, format!("created service {service}\n"))
         }
         RouteAction::Alter { service, settings, remove, clear } => {
             let before: Service = node.ask("GET", &path(&service), None, &[]).await?.parse()?;
             let after = with_settings(without(before.clone(), &remove, &clear)?, settings);
             let body = node.ask("PATCH", &path(&service), Some(&difference(&before, &after)), &[]).await?;
+            warn(&after);
             changed(
                 body,
                 format!("service {service} {}\n", if before == after { "is unchanged" } else { "was changed" }),
@@ -56,11 +59,18 @@ pub async fn run(options: RouteOptions) -> Result<(), Error> {
             let path = format!("/health?for=traffic&if_isolated={if_isolated}{service}");
             ("this node should get traffic\n".to_owned(), node.ask("GET", &path, None, &[]).await?)
         }
+        RouteAction::Record { action } => records::run(&node, action, bold).await?,
         RouteAction::Latencies { import, clear } => {
             return latencies::run(&node, import.as_deref(), clear, options.door.json).await;
         }
     };
     terminal::print(&if options.door.json { format!("{}\n", body.text) } else { text })
+}
+
+fn warn(service: &Service) {
+    if let Some(warning) = service.warning() {
+        eprintln!("warning: {warning}");
+    }
 }
 
 fn with_settings(mut service: Service, settings: ServiceOptions) -> Service {

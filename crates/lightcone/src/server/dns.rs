@@ -31,6 +31,10 @@ impl Dns {
     pub fn start(&self, listener: Listener, node: &Arc<Node>) -> Result<(), Error> {
         let DnsConfig { listen, zone, udp_per_second_max, .. } = self.config.clone();
         tracing::info!(%listen, zone = zone.name(), "listening for DNS queries");
+        node.set_dns_zone(zone.name());
+        if let Some(geo) = &self.geo {
+            geo.warn_if_without_places();
+        }
         match self.geo.clone() {
             Some(geo) => node.set_locator(Arc::new(move |address| {
                 let place = geo.locate(address);

@@ -70,3 +70,58 @@ fn a_canary_takes_each_step_once_and_rolls_back_to_zero() {
     let traffic = catalogue.traffic();
     assert_eq!((traffic.weight("oslo"), &traffic.canaries["oslo"].state), (0, &CanaryState::RolledBack("slow".into())));
 }
+
+fn upgraded() -> Catalogue {
+    let mut catalogue = three_regions();
+    let nodes = [1, 2, 3].map(NodeId).into();
+    apply(&mut catalogue, 20, Change::Level { level: Level::LIFECYCLE.0, nodes }).expect("raised");
+    catalogue
+}
+
+fn record(name: &str, kind: &str, value: &str, expires_ms: Option<u64>) -> Value {
+    json!({"AddRecord": {"name": name, "type": kind, "value": value, "expires_ms": expires_ms}})
+}
+
+#[test]
+fn records_and_probe_urls_wait_for_the_level_that_has_them() {
+    let service = json!({"endpoints": {"oslo": ["192.0.2.1:443"]}, "probe": "https://shop.test/"});
+    for new in [record("a.test", "TXT", "x", None), json!({"PutService": {"name": "shop", "service": service}})] {
+        assert!(change(&mut cluster(), new.clone()).is_err_and(|why| why.contains("every node")));
+        assert_eq!(change(&mut upgraded(), new), Ok(true));
+    }
+}
+
+#[test]
+fn an_alias_excludes_routed_names_and_other_records() {
+    let put = |name: &str| json!({"PutService": {"name": "shop", "service": {"dns_name": name}}});
+    let mut catalogue = upgraded();
+    assert_eq!(change(&mut catalogue, record("www.test", "CNAME", "shop.test", None)), Ok(true));
+    assert!(change(&mut catalogue, put("www.test")).is_err_and(|why| why.contains("has a CNAME")));
+    assert_eq!(change(&mut catalogue, put("shop.test")), Ok(true));
+    for (name, kind, why) in [
+        ("shop.test", "CNAME", "name of service"),
+        ("oslo.shop.test", "CNAME", "reserved"),
+        ("www.test", "CNAME", "only record"),
+        ("www.test", "TXT", "only record"),
+    ] {
+        assert!(change(&mut catalogue, record(name, kind, "b.test", None)).is_err_and(|it| it.contains(why)), "{name}");
+    }
+    assert_eq!(change(&mut catalogue, record("www.test", "CNAME", "shop.test", None)), Ok(false));
+    assert_eq!(change(&mut catalogue, record("shop.test", "TXT", "x", None)), Ok(true));
+}
+
+#[test]
+fn challenges_expire_one_by_one_and_never_affect_permanent_records() {
+    let mut catalogue = upgraded();
+    for (value, expires_ms) in
+        [("kept", None), ("kept", Some(5)), ("old", Some(1000)), ("new", Some(5)), ("new", Some(1001))]
+    {
+        change(&mut catalogue, record("a.test", "TXT", value, expires_ms)).expect("added");
+    }
+    assert_eq!(change(&mut catalogue, json!({"RemoveChallenge": {"name": "a.test", "value": "kept"}})), Ok(false));
+    assert_eq!(change(&mut catalogue, json!("ExpireRecords")), Ok(true));
+    assert_eq!(catalogue.traffic().records.iter().map(|it| it.value.as_str()).collect::<Vec<_>>(), ["kept", "new"]);
+    let added = (0..60).filter(|n| change(&mut catalogue, record("a.test", "TXT", &n.to_string(), Some(5))).is_ok());
+    assert_eq!(added.count(), 49);
+    assert_eq!(change(&mut catalogue, record("a.test", "TXT", "another", None)), Ok(true));
+}

@@ -25,14 +25,14 @@ pub(in crate::shards) struct Definitions {
 impl Definitions {
     pub(super) fn of(catalogue: &Catalogue) -> Option<Definitions> {
         let (cluster, Edition { generation, version }) = (catalogue.cluster()?, catalogue.edition());
-        let Traffic { services, weights, drains, .. } = catalogue.traffic().clone();
+        let Traffic { services, weights, drains, records, .. } = catalogue.traffic().clone();
         Some(Definitions {
             generation,
             version,
             is_reconciled: catalogue.copied().is_some(),
             tables: declared_tables(catalogue),
             access: catalogue.access().clone(),
-            traffic: Traffic { services, weights, drains, ..Traffic::default() },
+            traffic: Traffic { services, weights, drains, records, ..Traffic::default() },
             session_keys: cluster.session_keys.clone(),
         })
     }
@@ -156,6 +156,10 @@ fn checksum(writers: &Writers) -> u32 {
 fn routing_changes(own: &Traffic, source: &Traffic, catalogue: &Catalogue) -> Vec<TrafficChange> {
     let removed = own.services.keys().filter(|name| !source.services.contains_key(*name));
     let mut changes: Vec<_> = removed.map(|name| TrafficChange::DeleteService { name: name.clone() }).collect();
+    // Before the services, whose names an outdated record may still occupy.
+    if own.records != source.records {
+        changes.push(TrafficChange::ReplaceRecords(source.records.clone()));
+    }
     let undrained = own.drains.keys().filter(|region| !source.drains.contains_key(*region));
     changes.extend(undrained.map(|region| TrafficChange::Undrain { region: region.clone() }));
     for (name, service) in source.services.iter().filter(|(name, it)| own.services.get(*name) != Some(*it)) {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
-use lc_route::{Policy, Source};
+use lc_route::{Policy, RecordKind, Source};
 
 use crate::cli::DoorOptions;
 
@@ -70,6 +70,12 @@ pub enum RouteAction {
         #[arg(long)]
         if_isolated: bool,
     },
+    /// List, add or remove the zone's TXT, CAA, MX and CNAME records.
+    Record {
+        /// The action.
+        #[command(subcommand)]
+        action: DnsRecordAction,
+    },
     /// List, import or clear the round trips that the latency policy uses.
     Latencies {
         /// Import a file with lines such as 203.0.113.0/24,eu-west,12: a network, a region and milliseconds.
@@ -78,6 +84,37 @@ pub enum RouteAction {
         /// Remove all round trips.
         #[arg(long, conflicts_with = "import")]
         clear: bool,
+    },
+}
+
+/// Actions on DNS records.
+#[derive(Subcommand, Debug)]
+pub enum DnsRecordAction {
+    /// List the records, and the challenges that gateways have published.
+    List,
+    /// Add a value to a name, or change the TTL of that value.
+    Add {
+        /// The full name, such as shop.geo.example.org.
+        name: String,
+        /// TXT, CAA, MX or CNAME.
+        #[arg(value_name = "TYPE")]
+        kind: RecordKind,
+        /// The value as one argument, such as "0 issue letsencrypt.org" or "10 mail.example.org".
+        #[arg(allow_hyphen_values = true)]
+        value: String,
+        /// The TTL. Default: 5m.
+        #[arg(long, value_name = "TIME", value_parser = whole_seconds)]
+        ttl: Option<u32>,
+    },
+    /// Remove one value of a name and type, or all of them.
+    Remove {
+        /// The full name.
+        name: String,
+        /// TXT, CAA, MX or CNAME.
+        #[arg(value_name = "TYPE")]
+        kind: RecordKind,
+        /// The value. Default: all values.
+        value: Option<String>,
     },
 }
 
@@ -112,7 +149,8 @@ pub struct ServiceOptions {
     /// Split the clients of a failed region in percent, as in eu-west=us-east:70,ap-northeast:30.
     #[arg(long, value_name = "REGION=SHARES", value_parser = lost_to)]
     pub lost_to: Vec<(String, Vec<(String, u32)>)>,
-    /// Probe each endpoint once a second: /PATH or :PORT/PATH over plain HTTP, or tcp.
+    /// Probe each endpoint once a second: /PATH or :PORT/PATH over HTTP or HTTPS, or tcp. A URL such as
+    /// `https://HOST/PATH` fixes the scheme and the Host header.
     #[arg(long)]
     pub probe: Option<String>,
     /// A region that lags by more is degraded. Default: 5s.

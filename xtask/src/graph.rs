@@ -87,6 +87,7 @@ const ROOMS: &[Room] = &[
         ],
     },
     Room { name: "lc-dns", ring: Ring::World, below: &["lc-env", "lc-route"] },
+    Room { name: "lc-acme", ring: Ring::World, below: &["lc-net"] },
     Room { name: "lc-gateway", ring: Ring::World, below: &["lc-api", "lc-env", "lc-net", "lc-route"] },
     Room { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
     Room {
@@ -162,6 +163,7 @@ const ROOMS: &[Room] = &[
             "lc-route",
             "lc-dns",
             "lc-gateway",
+            "lc-acme",
         ],
     },
     // The targets of fuzz/, as tests.
@@ -208,6 +210,7 @@ const OWNERS: &[(&str, &str)] = &[
     ("hickory-proto", "lc-dns"),
     ("maxminddb", "lc-dns"),
     ("yrs", "lc-docs"),
+    ("instant-acme", "lc-acme"),
 ];
 
 /// The crates that a pure room may import: memory, hashing, a keyed hash, text forms, errors. Nothing that opens, waits, or draws lots.

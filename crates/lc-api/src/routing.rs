@@ -64,6 +64,22 @@ pub struct RequestReport {
     pub failed: u32,
 }
 
+/// The body of `POST /v1/routes/certificates`: a gateway's problem with its certificate.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CertificateReport {
+    /// The gateway's service.
+    pub service: String,
+    /// The gateway's region.
+    pub region: String,
+    /// The text of the alarm. A report without it only checks the caller's right.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// Whether the alarm is critical.
+    #[serde(default)]
+    pub critical: bool,
+}
+
 /// The body of `PUT /v1/regions/{region}/weight`, and its response.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -5,6 +5,7 @@
 //! ```
 
 mod canaries;
+mod certificates;
 mod drain;
 mod load;
 mod probes;
@@ -42,6 +43,7 @@ pub(crate) struct Routing {
     listeners: OnceLock<[String; 2]>,
     dns_zone: OnceLock<String>,
     probes: probes::Probes,
+    certificates: Mutex<certificates::Problems>,
     pub(crate) usage: load::Usage,
     pub(crate) locator: Mutex<Option<Locator>>,
     pub(crate) latencies: Mutex<LatencySamples>,

@@ -46,6 +46,12 @@ pub(super) fn routes() -> Value {
             "network": text("The client's network or address. Default: the caller's address."),
             "rtt_ms": by_name(json!({ "type": "number", "minimum": 0, "maximum": 60000 })),
         })),
+        "CertificateReport": exact(&["service", "region"], json!({
+            "service": text("The gateway's service."),
+            "region": text("The gateway's region."),
+            "problem": text("The text of the alarm: one line of up to 1,000 characters. Without it, no alarm is raised."),
+            "critical": { "type": "boolean" },
+        })),
         "RequestReport": exact(&["succeeded", "failed"], json!({ "succeeded": whole, "failed": whole })),
         "Databases": list_of(json!({ "type": "object", "description": "`uid`, `name`, and `endpoints` with `dns_name` and `addr`." })),
     })

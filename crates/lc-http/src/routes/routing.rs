@@ -95,6 +95,18 @@ pub(super) static ROUTES: &[Route] = &[
         answer: |asked| Box::pin(report_requests(asked)),
     },
     Route {
+        verb: Verb::Post,
+        path: "/v1/routes/certificates",
+        group: Group::Routing,
+        summary: "Reports that a gateway cannot obtain its certificate. This node raises an alarm for 20 s.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Json("CertificateReport"),
+        gives: &[Gives { status: 204, meaning: "The report was accepted.", body: Body::Nothing }],
+        problems: &[],
+        answer: |asked| Box::pin(report_certificate(asked)),
+    },
+    Route {
         verb: Verb::Get,
         path: "/v1/services",
         group: Group::Routing,
@@ -208,6 +220,12 @@ async fn import_latencies(asked: &mut Asked) -> Result<Response, Problem> {
 
 async fn set_latencies(asked: &mut Asked, latencies: Option<Latencies>) -> Result<Response, Problem> {
     carry_out(asked, async move |node| node.set_latencies(latencies).await).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+async fn report_certificate(asked: &mut Asked) -> Result<Response, Problem> {
+    let report = asked.order_json().await?;
+    asked.exchange.node()?.report_certificate(report)?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

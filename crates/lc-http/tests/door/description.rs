@@ -38,6 +38,7 @@ fn body(schema: &str) -> Value {
         "DrillOrder" => json!({ "region": "kyiv" }),
         "Service" | "Latencies" | "NewCanary" => json!({}),
         "LatencyReport" => json!({ "network": "10.0.0.0/24", "rtt_ms": { "oslo": 3.5 } }),
+        "CertificateReport" => json!({ "service": "shop", "region": "oslo" }),
         "RequestReport" => json!({ "succeeded": 9, "failed": 1 }),
         "SessionWait" => json!({ "session": "unsigned" }),
         "SetUser" | "SetRole" => json!({ "rules": ["+get"] }),

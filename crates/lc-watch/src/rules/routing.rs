@@ -10,6 +10,8 @@ pub struct Routing {
     pub rollbacks: Vec<(String, String)>,
     /// The services with endpoints in this node's region that fail their probe, each with these endpoints.
     pub failing_probes: Vec<(String, Vec<String>)>,
+    /// The certificate problems of gateways: `SERVICE/REGION`, the problem, and whether it is critical.
+    pub gateway_certificates: Vec<(String, String, bool)>,
     /// The shards to which this node routes commands.
     pub shards: crate::Shards,
     /// The regions whose latest report is older than half of the time that a remote region may stay out of contact.
@@ -37,5 +39,10 @@ pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ 
         let action = format!("`lightcone route show {service}` shows the regions that serve its users");
         Finding::new(Kind::Probe, Severity::Warning, service, text, &action)
     });
-    rollbacks.chain(probes).chain(blocked).chain(overdue)
+    let certificates = routing.gateway_certificates.iter().map(|(subject, problem, is_critical)| {
+        let severity = if *is_critical { Severity::Critical } else { Severity::Warning };
+        let action = "fix the cause; the gateway repeats its order by itself: docs/routing/certificates.md";
+        Finding::new(Kind::Certificate, severity, subject, format!("{subject}: {problem}"), action)
+    });
+    rollbacks.chain(certificates).chain(probes).chain(blocked).chain(overdue)
 }

@@ -60,6 +60,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         routing: Routing {
             rollbacks: node.rollbacks(),
             failing_probes: failing_probes(&routes),
+            gateway_certificates: gateway_certificates(node),
             shards: shards(node),
             overdue: overdue(node),
             blocked: blocked(node),
@@ -70,6 +71,11 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         conflicts_by_table: node.conflict_counts(),
         ..Reading::default()
     }
+}
+
+fn gateway_certificates(node: &Node) -> Vec<(String, String, bool)> {
+    let reports = node.certificate_problems().into_iter();
+    reports.map(|it| (format!("{}/{}", it.service, it.region), it.problem.unwrap_or_default(), it.critical)).collect()
 }
 
 fn overdue(node: &Node) -> Vec<String> {

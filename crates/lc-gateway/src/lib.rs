@@ -13,6 +13,7 @@ mod client;
 mod cluster;
 mod connection;
 mod cookies;
+mod declaration;
 mod destination;
 mod error;
 mod headers;

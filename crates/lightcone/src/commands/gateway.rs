@@ -1,9 +1,11 @@
 //! `lightcone gateway`: reads the gateway's files, and runs it until it is told to stop.
 
+mod acme;
 pub(crate) mod options;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 
 use lc_env::{Clock, RealClock};
@@ -11,6 +13,7 @@ use lc_gateway::{Address, CookieSettings, Gateway, SessionMode, Settings};
 use lc_net::{PublicTls, VisitorTls};
 use tokio::net::{TcpListener, TcpSocket};
 
+use self::acme::Acme;
 use self::options::GatewayOptions;
 use crate::Error;
 use crate::client::endpoint::first_line;
@@ -23,20 +26,27 @@ use crate::server::{logging, readiness, stop_signal};
 pub async fn run(options: GatewayOptions) -> Result<(), Error> {
     let (hangups, stop) = (stop_signal::hangups()?, stop_signal::of_node(options.exit_with_stdin)?);
     logging::start("info")?;
-    let settings = settings(&options)?;
-    let mut tls = None;
-    if let (Some(certificate), Some(key)) = (options.tls_certificate, options.tls_key) {
-        let source = CertificateFiles { certificate, key, tls: PublicTls::default() };
-        source.renew()?;
-        tls = Some(source.tls.clone());
-        tokio::spawn(Reloads::new(vec![Box::new(source)]).run(hangups));
-    }
+    let (settings, acme) = (settings(&options)?, Acme::open(&options)?);
+    let mut stop = pin!(stop);
+    let provided = options.tls_certificate.zip(options.tls_key);
+    let mut files = provided.map(|(certificate, key)| CertificateFiles::load(certificate, key)).transpose()?;
     let mut gateway = Gateway::start(settings).await.map_err(|error| match error {
         lc_gateway::Error::Invalid(text) => Error::Usage(text),
         lc_gateway::Error::Unreachable(text) => Error::Asked(text),
     })?;
     if let Some(address) = options.metrics_listen {
         gateway.serve_metrics(listen("--metrics-listen", address)?);
+    }
+    if let Some(acme) = acme {
+        let path = tokio::select! {
+            path = acme.start(gateway.declaration()) => path?,
+            _ = &mut stop => return Ok(()),
+        };
+        files = Some(CertificateFiles::load(path.clone(), path)?);
+    }
+    let tls = files.as_ref().map(|files| files.tls.clone());
+    if let Some(files) = files {
+        tokio::spawn(Reloads::new(vec![Box::new(files)]).run(hangups));
     }
     // The port opens last, so that a TCP health check passes only when requests can be served.
     let listener = listen("--listen", options.listen)?;
@@ -47,11 +57,19 @@ pub async fn run(options: GatewayOptions) -> Result<(), Error> {
     Ok(())
 }
 
-/// A certificate that the operator provides.
+/// A certificate that the operator provides, or that ACME keeps current.
 struct CertificateFiles {
     certificate: PathBuf,
     key: PathBuf,
     tls: PublicTls,
+}
+
+impl CertificateFiles {
+    fn load(certificate: PathBuf, key: PathBuf) -> Result<CertificateFiles, Error> {
+        let files = CertificateFiles { certificate, key, tls: PublicTls::default() };
+        files.renew()?;
+        Ok(files)
+    }
 }
 
 impl Source for CertificateFiles {

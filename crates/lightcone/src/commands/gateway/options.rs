@@ -7,6 +7,8 @@ use clap::Args;
 use lc_core::duration_ms;
 use lc_gateway::{Address, KeyTemplate, Redirect, SameSite};
 
+use super::acme::options::AcmeOptions;
+
 /// `lightcone gateway`.
 #[derive(Args, Debug)]
 pub struct GatewayOptions {
@@ -83,6 +85,9 @@ pub struct GatewayOptions {
     /// The key of that certificate (PEM).
     #[arg(long, value_name = "FILE", requires = "tls_certificate")]
     pub tls_key: Option<PathBuf>,
+    /// Certificates by ACME.
+    #[command(flatten)]
+    pub acme: AcmeOptions,
     /// Connect to other gateways with TLS, and trust these CA certificates (PEM).
     #[arg(long, value_name = "FILE")]
     pub peer_authority: Option<PathBuf>,

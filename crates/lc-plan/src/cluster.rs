@@ -31,6 +31,8 @@ pub struct Cluster {
     pub compression_percent: Option<f64>,
     /// The number of records and their bytes, for each table that the node has measured.
     pub sizes: BTreeMap<String, (u64, u64)>,
+    /// The longest TTL of the cluster's name servers; `None` if it has none.
+    pub dns_ttl_s: Option<u32>,
 }
 
 /// A node's answers: `GET /status` twice, `GET /v1/regions` and `GET /v1/tables`, as JSON.
@@ -117,6 +119,7 @@ impl Cluster {
             compression_percent: (counters.entries_decided >= FEW && raw > 0.0)
                 .then(|| ((1.0 - compressed / raw) * 100.0).clamp(0.0, 100.0).round()),
             sizes: BTreeMap::new(),
+            dns_ttl_s: None,
             asked: after.region,
             regions: regions.regions,
             tables: tables.tables.into_iter().map(|table| (table.name, table.policy)).collect(),

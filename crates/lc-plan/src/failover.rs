@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::distances::Distances;
 use crate::figures::{count, seconds};
 use crate::lag::lag_s;
-use crate::{Figures, Plan, Table};
+use crate::{Plan, Table};
 
 /// A table's way back after the loss of a region.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -46,7 +46,7 @@ pub(crate) fn failover(
     explained: &Explanation,
     distances: &Distances,
 ) -> Failover {
-    let phases = phases(policy, explained, &plan.figures);
+    let phases = phases(policy, explained, plan);
     let least_s = phases.iter().map(|phase| phase.least_s).sum();
     let most_s = phases.iter().map(|phase| phase.most_s).sum();
     let loss = loss(plan, table, policy, explained, distances);
@@ -62,7 +62,13 @@ pub(crate) fn failover(
     }
 }
 
-fn phases(policy: &Policy, explained: &Explanation, figures: &Figures) -> Vec<Phase> {
+/// The TTL of Lightcone's name servers, from the plan or else from the running cluster.
+pub(crate) fn dns_ttl_s(plan: &Plan) -> Option<f64> {
+    plan.figures.dns_ttl_s.or_else(|| plan.cluster.as_ref()?.dns_ttl_s.map(f64::from))
+}
+
+fn phases(policy: &Policy, explained: &Explanation, plan: &Plan) -> Vec<Phase> {
+    let figures = &plan.figures;
     let phase = |name, (least_s, most_s): (f64, f64)| Phase { name, least_s, most_s };
     let is_decided_by_one = policy.writers != Writers::Any;
     // lc-policy knows whether writes and reads go on by themselves: not if each one needs the lost region, or if nobody replaces a lost home.
@@ -77,9 +83,13 @@ fn phases(policy: &Policy, explained: &Explanation, figures: &Figures) -> Vec<Ph
     if is_decided_by_one {
         phases.push(phase("the table fails over", HOME_REPLACED_S));
     }
-    match figures.clients_know_regions {
-        true => phases.push(phase("clients switch to the next region", CLIENTS_S)),
-        false => {
+    match (figures.clients_know_regions, dns_ttl_s(plan)) {
+        (true, _) => phases.push(phase("clients switch to the next region", CLIENTS_S)),
+        (false, Some(ttl_s)) => {
+            phases.push(phase("the name servers detect the failure", NAME_SERVERS_S));
+            phases.push(phase("cached DNS records expire", (0.0, ttl_s)));
+        }
+        (false, None) => {
             phases.push(phase("health checks fail three times", CHECKS_S));
             phases.push(phase("cached DNS records expire", DNS_S));
         }
@@ -131,7 +141,9 @@ fn loss(plan: &Plan, table: &Table, policy: &Policy, explained: &Explanation, di
 /// Most regions agree after a second that a home is lost, and the next one begins 0.4 to 1.7 s later: docs/reference/benchmarks.md has measured medians.
 const HOME_NOTICED_S: (f64, f64) = (1.0, 1.0);
 const HOME_REPLACED_S: (f64, f64) = (0.4, 1.7);
-/// Reference figures of services behind DNS.
+/// From a silent node, noticed within a second, to an endpoint whose probes fail.
+const NAME_SERVERS_S: (f64, f64) = (1.0, 5.0);
+/// Reference figures of services behind other DNS services.
 const CHECKS_S: (f64, f64) = (10.0, 30.0);
 const PERSON_S: (f64, f64) = (180.0, 600.0);
 const DNS_S: (f64, f64) = (300.0, 900.0);
@@ -173,6 +185,13 @@ mod tests {
         // Behind DNS: 10 to 30 checks + 300 to 900 DNS + 60 to 180 warm-up = 370 to 1,110 s.
         let dns = after("", &[]);
         assert_eq!((dns.least_s, dns.most_s), (370.0, Some(1110.0)));
+    }
+
+    #[test]
+    fn lightcones_name_servers_move_users_within_their_ttl() {
+        // 1 to 5 detection + 0 to 10 TTL.
+        let own = after("dns_ttl_s = 10\nwarm_up_s = 0", &[]);
+        assert_eq!((own.least_s, own.most_s), (1.0, Some(15.0)));
     }
 
     #[test]

@@ -123,6 +123,8 @@ pub struct Figures {
     pub cache_misses_percent: f64,
     /// Whether clients, or the gateway before them, try the other regions by themselves.
     pub clients_know_regions: bool,
+    /// The TTL of Lightcone's own name servers; `None`: another DNS service routes the users.
+    pub dns_ttl_s: Option<f64>,
     /// How long the application needs until it serves a region's users; `None`: the usual.
     pub warm_up_s: Option<f64>,
     /// The line between two regions, megabits per second; `None`: wide enough.
@@ -147,6 +149,7 @@ impl Default for Figures {
             away_percent: 10.0,
             cache_misses_percent: 10.0,
             clients_know_regions: false,
+            dns_ttl_s: None,
             warm_up_s: None,
             line_mbit: None,
             request_ms: 200.0,

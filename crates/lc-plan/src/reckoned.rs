@@ -24,6 +24,7 @@ pub(crate) fn figures(plan: &Plan) -> Vec<Figure> {
         number("request_ms", given.request_ms, usual.request_ms),
         number("steps", given.steps, usual.steps),
         figure("clients_know_regions", given.clients_know_regions.to_string(), !given.clients_know_regions),
+        dns_ttl(plan),
         if_any("warm_up_s", given.warm_up_s, "60 to 180"),
         if_any("line_mbit", given.line_mbit, "unlimited"),
     ];
@@ -40,6 +41,12 @@ fn compression(plan: &Plan, usual: f64) -> Figure {
             figure(setting, plain(percent), percent == usual)
         }
     }
+}
+
+fn dns_ttl(plan: &Plan) -> Figure {
+    let figure = if_any("dns_ttl_s", crate::failover::dns_ttl_s(plan), "300 to 900");
+    let is_of_cluster = plan.figures.dns_ttl_s.is_none() && crate::failover::dns_ttl_s(plan).is_some();
+    if is_of_cluster { Figure { source: "the cluster", ..figure } } else { figure }
 }
 
 fn prices(prices: &Prices) -> Vec<Figure> {

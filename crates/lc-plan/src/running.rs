@@ -109,6 +109,7 @@ mod tests {
             entry_bytes: None,
             compression_percent: None,
             sizes: BTreeMap::new(),
+            dns_ttl_s: None,
         };
         let regions = REGIONS.map(|name| format!("[regions.{name}]\nrequests_per_s = 100\n")).concat();
         let text = match requirements {

@@ -35,6 +35,22 @@ fn cluster(place: &serde_json::Value) -> Cluster {
 }
 
 #[test]
+fn the_ttl_of_the_clusters_name_servers_counts_unless_the_plan_has_one() {
+    let cluster = Cluster { dns_ttl_s: Some(30), ..cluster(&json!(null)) };
+    let recovery_s = |figures: &str| {
+        let text = format!("[figures]\nwarm_up_s = 0\n{figures}\n[regions.us-east]\nusers = 10\n[regions.eu-west]\n");
+        let plan = Plan { cluster: Some(cluster.clone()), ..Plan::parse(&text).expect("a valid plan") };
+        let forecast = forecast(&plan);
+        let ttl = forecast.figures.iter().find(|figure| figure.setting == "dns_ttl_s").expect("listed");
+        (forecast.tables[0].failover.phases.last().map(|phase| phase.most_s), ttl.source)
+    };
+    assert_eq!(recovery_s(""), (Some(30.0), "the cluster"));
+    assert_eq!(recovery_s("dns_ttl_s = 5"), (Some(5.0), "the plan"));
+    let own = Plan::parse(&cluster.plan_text().expect("known regions")).expect("a valid plan");
+    assert_eq!(own.figures.dns_ttl_s, Some(30.0));
+}
+
+#[test]
 fn two_looks_at_a_node_tell_what_every_region_writes() {
     let cluster = cluster(&json!(null));
     // us-east: (300 - 100) / 2 s; eu-west: replica r32770 is incarnation 512 of node 2, (60 - 50) / 2 s.

@@ -39,6 +39,9 @@ impl Cluster {
                 text += &self.size_text(records, bytes);
             }
         }
+        if let Some(ttl_s) = self.dns_ttl_s {
+            let _ = write!(text, "\n[figures]\ndns_ttl_s = {ttl_s}\n");
+        }
         Ok(text)
     }
 

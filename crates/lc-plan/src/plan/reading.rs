@@ -39,6 +39,7 @@ fn figures(section: Option<&Section>) -> Result<Figures, Error> {
         clients_know_regions: section
             .flag("clients_know_regions")?
             .map_or(usual.clients_know_regions, |given| given.value),
+        dns_ttl_s: if_any("dns_ttl_s", Range::Between(1.0, 3600.0))?,
         warm_up_s: if_any("warm_up_s", Range::Amount)?,
         line_mbit: if_any("line_mbit", Range::Positive)?,
         request_ms: number("request_ms", Range::Positive, usual.request_ms)?,
@@ -72,6 +73,7 @@ const FIGURES: &[&str] = &[
     "away_percent",
     "cache_misses_percent",
     "clients_know_regions",
+    "dns_ttl_s",
     "warm_up_s",
     "line_mbit",
     "request_ms",

@@ -8,6 +8,7 @@ use std::time::Duration;
 use lc_api::table_sizes::TableSizes;
 use lc_env::{Clock, RealClock};
 use lc_plan::{Answers, Cluster, Plan, Section};
+use lc_route::{RouteMap, Service};
 
 use crate::Error;
 use crate::cli::PlanOptions;
@@ -62,7 +63,15 @@ async fn measured(options: &PlanOptions) -> Result<Cluster, Error> {
     let cluster = Cluster::of(answers).map_err(|error| Error::Asked(error.to_string()))?;
     let sizes = if first_sizes.counting { sizes().await? } else { first_sizes };
     let sizes = sizes.tables.into_iter().map(|size| (size.table, (size.records, size.bytes))).collect();
-    Ok(Cluster { sizes, ..cluster })
+    let routes = door.ask_if_found("GET", "/v1/routes").await?.map(|body| body.parse::<RouteMap>()).transpose()?;
+    Ok(Cluster { sizes, dns_ttl_s: routes.as_ref().and_then(dns_ttl_s), ..cluster })
+}
+
+/// The longest TTL of a service's name, or else the database's; `None` if no node is a name server.
+fn dns_ttl_s(routes: &RouteMap) -> Option<u32> {
+    let has_name_server = routes.regions.values().flat_map(|region| &region.nodes).any(|node| node.dns_zone.is_some());
+    let named = routes.services.values().filter(|service| service.dns_name.is_some());
+    has_name_server.then(|| named.map(|service| service.ttl_s).max().unwrap_or(Service::default().ttl_s))
 }
 
 /// A plan that cannot be read is bad input, whatever the cause.

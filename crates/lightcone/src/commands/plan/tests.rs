@@ -29,7 +29,10 @@ async fn a_cluster_is_asked_for_its_regions_tables_and_twice_for_its_status() {
     assert!(page.contains("# default keeps its dials"), "{page}");
     assert!(page.contains("unknown: too few writes yet"), "{page}");
     let asked: Vec<String> = door.asked().into_iter().map(|(question, _)| question).collect();
-    assert_eq!(asked, ["GET /v1/regions", "GET /v1/tables", "GET /v1/table-sizes", "GET /status", "GET /status"]);
+    assert_eq!(
+        asked,
+        ["GET /v1/regions", "GET /v1/tables", "GET /v1/table-sizes", "GET /status", "GET /status", "GET /v1/routes"]
+    );
 }
 
 #[tokio::test]

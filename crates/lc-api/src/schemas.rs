@@ -587,6 +587,7 @@ fn backups() -> Value {
             "begin": { "type": "object", "description": "The records before the first entry: vector, digest, keys, hlc." },
             "placement_version": { "type": "integer" },
             "tables": list_of(json!({ "type": "object" })),
+            "setup": { "type": "object", "description": "`services`, DNS `records` and the definitions of `reports`." },
             "provenance": { "type": "object", "description": "The cluster's regions and the age of its definitions, from which a restore knows what to wait for." },
             "store_bytes": { "type": "integer", "description": "The approximate size of the data." },
         })),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-pub use lc_catalogue::{Edition, Provenance};
+pub use lc_catalogue::{Edition, Provenance, Setup};
 use lc_core::{Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_journal::{Position, ReadJob};
 use lc_member::backup::{Item, items, put_entry, put_row};
@@ -79,6 +79,9 @@ pub struct Definitions {
     /// The users and the audit log's settings; null if there are none.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub access: Value,
+    /// The services, DNS records and reports; empty below level 14.
+    #[serde(default, skip_serializing_if = "Setup::is_empty")]
+    pub setup: Setup,
     /// Whether the cluster's replica ids have the [legacy numbering](Numbering::Legacy).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_numbering: bool,
@@ -266,7 +269,15 @@ impl State {
         let tables = crate::restored::tables::to_json(&self.tables);
         let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
         let provenance = self.catalogue.provenance().filter(|_| self.tables.level() >= Level::LIFECYCLE);
-        Definitions { tables, discards, level: self.level, access, legacy_numbering, provenance }
+        Definitions {
+            tables,
+            discards,
+            level: self.level,
+            access,
+            setup: self.catalogue.setup(),
+            legacy_numbering,
+            provenance,
+        }
     }
 
     /// Whether a node in `region` has rows that the archive must not have.

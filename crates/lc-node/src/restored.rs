@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
-use lc_catalogue::{Access, Origin, Provenance, Restore, RestoredWrites};
+use lc_catalogue::{Access, Origin, Provenance, Restore, RestoredWrites, Setup};
 use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
@@ -72,6 +72,8 @@ pub struct Target<'a> {
     pub tables: &'a Value,
     /// The users and audit settings to declare; null if there are none.
     pub access: &'a Value,
+    /// The services, DNS records and reports to declare.
+    pub setup: &'a Setup,
     /// The old cluster, as far as the backup records it.
     pub provenance: &'a Provenance,
     /// The regions whose backups the tables with a home wait for.
@@ -316,8 +318,11 @@ fn declaration(vector: &VersionVector, target: &Target<'_>) -> Result<Restore, E
     let invalid = |error| Error::Restore(format!("invalid users in the backup: {error}"));
     let mut access = Option::<Access>::deserialize(target.access).map_err(invalid)?.unwrap_or_default();
     access.directory.rename_region(in_place_of, region);
+    let mut setup = target.setup.clone();
+    setup.services.values_mut().for_each(|service| service.rename_region(in_place_of, region));
     Ok(Restore {
         access,
+        setup,
         origin: Some(origin),
         merged: None,
         incarnations: used.into_iter().map(|(node, incarnation)| (node, incarnation.saturating_add(1))).collect(),

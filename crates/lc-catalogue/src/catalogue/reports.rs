@@ -58,7 +58,7 @@ impl Catalogue {
             return Err(Refused::Full { what: "this report".to_owned(), right });
         }
         let changed = after != self.reports;
-        self.reports = after;
+        self.change_setup(|catalogue| catalogue.reports = after);
         Ok(Done { changed, outcome: Outcome::Noted })
     }
 }

@@ -6,6 +6,7 @@
 //! cluster can keep its dials, and until its nodes have merged their backups (`origins`).
 
 mod origins;
+mod setup;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,8 @@ use self::origins::Origins;
 use super::{Catalogue, Done};
 use crate::placements::Placed;
 use crate::{
-    Access, Command, Edition, NodeClaim, Origin, Outcome, Refused, RestoredWrites, TableHistory, dials, limits, names,
+    Access, Command, Edition, NodeClaim, Origin, Outcome, Refused, RestoredWrites, Setup, TableHistory, dials, limits,
+    names,
 };
 
 /// A restored node's report about its backup. Reports add up, so every restored node sends its own, in any order and
@@ -36,6 +38,9 @@ pub struct Restore {
     /// late node cannot bring a deleted user back.
     #[serde(default, skip_serializing_if = "Access::is_empty")]
     pub access: Access,
+    /// Services, DNS records and reports. Like the users, they are ignored once the cluster has changed its own.
+    #[serde(default, skip_serializing_if = "Setup::is_empty")]
+    pub setup: Setup,
     /// The backup; absent in the reports of release 7458f05.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
@@ -89,6 +94,9 @@ pub(super) struct Restored {
     /// Whether users or audit settings were changed other than by a restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_access: bool,
+    /// Whether services, DNS records or reports were changed other than by a restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_own_setup: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origins: Option<Origins>,
 }
@@ -131,7 +139,11 @@ impl Catalogue {
         let mut after = self.clone();
         // A restored data directory has this level, and a node links only with releases that can read its records.
         after.level = after.level.max(command.change.level().0);
-        let first = || Restored { has_own_access: !self.access.is_empty(), ..Restored::default() };
+        let first = || Restored {
+            has_own_access: !self.access.is_empty(),
+            has_own_setup: !self.setup().is_empty(),
+            ..Restored::default()
+        };
         let restored = after.restored.get_or_insert_with(first);
         for &(node, incarnation) in &restore.incarnations {
             Refused::check_node_id(NodeId(node))?;
@@ -140,6 +152,7 @@ impl Catalogue {
         }
         let is_newest = after.add_origin(restore)?;
         after.restore_access(restore, self.restored_edition());
+        after.restore_setup(command, is_newest.then_some(&restore.setup), self.restored_edition());
         // Each table gets at most one version per command, so the tables that are declared here come renamed.
         for table in &restore.tables {
             let table = after.replacements().fold(table.clone(), |table, (old, new)| table.renamed(old, new));

@@ -64,7 +64,7 @@ impl Catalogue {
         }
         after.weights.retain(|_, weight| *weight < FULL_WEIGHT);
         let changed = after != self.traffic;
-        self.traffic = after;
+        self.change_setup(|catalogue| catalogue.traffic = after);
         Ok(Done { changed, outcome: Outcome::Noted })
     }
 

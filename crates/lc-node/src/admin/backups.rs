@@ -235,6 +235,10 @@ impl Node {
         if !access.is_null() {
             told["access"] = access;
         }
+        let setup = catalogue.setup();
+        if !setup.is_empty() {
+            told["setup"] = json!(setup);
+        }
         told
     }
 }

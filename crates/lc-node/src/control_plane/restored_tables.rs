@@ -164,14 +164,15 @@ async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
 
 /// Splits a restore into parts that each fit into a command.
 fn parts(restore: &Restore) -> Vec<Restore> {
-    let Restore { incarnations, tables, replaces, access, origin, merged: _ } = restore;
+    let Restore { incarnations, tables, replaces, access, setup, origin, merged: _ } = restore;
     let of_all = Restore { incarnations: incarnations.clone(), origin: origin.clone(), ..Restore::default() };
     let common = Restore { replaces: replaces.clone(), ..of_all.clone() };
     let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
     let users = users.map(|directory| Restore { access: Access { directory, audit: None }, ..of_all.clone() });
     let audit = Access { audit: access.audit.clone(), ..Access::default() };
     let tables = batches(tables).into_iter().map(|tables| Restore { tables, access: audit.clone(), ..common.clone() });
-    users.chain(tables).collect()
+    let setup = setup.parts().into_iter().map(|setup| Restore { setup, ..of_all.clone() });
+    users.chain(tables).chain(setup).collect()
 }
 
 /// Splits the tables into at least one batch, each of which fits into a command.

@@ -195,6 +195,7 @@ async fn take(
         entries,
         files: writer.finish()?,
         users: users::write(&draft.dir, &told["access"], key.map(NewKey::keyring).as_ref())?,
+        setup: serde_json::from_value(told["setup"].clone()).map_err(|error| broken(&error.to_string()))?,
         key: None,
         shard: options.of_shard,
         provenance: serde_json::from_value(told["provenance"].clone()).map_err(|error| broken(&error.to_string()))?,

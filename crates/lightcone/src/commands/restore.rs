@@ -17,6 +17,7 @@ use lc_api::erasures::ErasureList;
 use lc_env::encryption::Keys;
 use lc_env::{Clock, RealClock, RealDisk};
 use lc_keys::{DirectoryKeys, Provider};
+use lc_node::archive::Setup;
 use lc_node::{BEGINS_CLUSTER, Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
 use serde_json::{Value, json};
 
@@ -38,9 +39,10 @@ use crate::server::encryption::{DATA, context};
 /// What a restore knows about its source before it reads the records.
 struct Content<'a> {
     source: Source,
-    /// The tables and the users at the restored time.
+    /// The tables, the users and the setup at the restored time.
     tables: &'a Value,
     access: &'a Value,
+    setup: &'a Setup,
     latest: &'a Latest,
     erasures: ErasureList,
 }
@@ -89,7 +91,8 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
         let mut backups = chain.iter().zip(&keys);
         backups.try_for_each(|(backup, keys)| from_backups::take(draft, backup, keys.as_ref())).map(|()| None)
     };
-    let content = Content { source, tables: &last.manifest.tables, access: &access, latest: &latest, erasures };
+    let setup = &last.manifest.setup.clone().unwrap_or_default();
+    let content = Content { source, tables: &last.manifest.tables, access: &access, setup, latest: &latest, erasures };
     let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
     print(&node, &outcome, options, json!({ "backup": last.dir.display().to_string() }), "")
 }
@@ -108,7 +111,7 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let source = Source { region: region.clone(), location: plan.location.clone() };
     let fill = async |draft: &mut Draft| plan.fill(draft).await;
     let (tables, access) = (&plan.definitions.tables, &plan.definitions.access);
-    let content = Content { source, tables, access, latest: &plan.latest, erasures };
+    let content = Content { source, tables, access, setup: &plan.definitions.setup, latest: &plan.latest, erasures };
     let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
     let (restored, complete_ms) = (&outcome.restored, outcome.complete_ms);
     let timeline = format!("{url}/{}", plan.timeline.key(""));
@@ -133,7 +136,7 @@ async fn restore(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     options: &RestoreOptions,
-    Content { source, tables, access, latest, mut erasures }: Content<'_>,
+    Content { source, tables, access, setup, latest, mut erasures }: Content<'_>,
     fill: impl AsyncFnOnce(&mut Draft) -> Result<Option<u64>, Error>,
 ) -> Result<Outcome, Error> {
     for file in &options.erasures {
@@ -158,6 +161,7 @@ async fn restore(
         erasures: &erasures,
         tables: &declared,
         access: if options.roll_back.contains(&RollBack::Users) { access } else { &latest.access },
+        setup: if options.roll_back.contains(&RollBack::Services) { setup } else { &latest.setup },
         provenance: &latest.provenance,
         awaited: &awaited,
         is_shard: node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE),

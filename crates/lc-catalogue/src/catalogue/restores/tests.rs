@@ -219,3 +219,31 @@ fn a_backup_of_a_restored_cluster_is_newer_although_its_clock_is_behind() {
     assert_eq!(provenance.clusters, ["09090909", "0badcafe"]);
     assert_eq!(provenance.incarnations, BTreeMap::from([(1, 1)]));
 }
+
+#[test]
+fn the_newest_backup_gives_the_services_until_the_cluster_changes_its_own() {
+    let restore = |catalogue: &mut Catalogue, node, version, name: &str| {
+        let service = serde_json::json!({"endpoints": {"lima": ["192.0.2.1:443"]}});
+        let records = serde_json::json!([{"name": format!("{name}.test"), "type": "TXT", "value": "x"}]);
+        let setup = serde_json::json!({"services": {name: service}, "records": records});
+        let setup: crate::Setup = serde_json::from_value(setup).expect("a setup");
+        for setup in setup.parts() {
+            let mut restore = Restore { setup, ..report(node, "oslo", 1, &[], Vec::new()) };
+            let origin = restore.origin.as_mut().expect("set");
+            (origin.edition.version, origin.writes.vector) = (version, BTreeMap::new());
+            restore.replaces = (node == 3).then(|| ("lima".to_owned(), "oslo".to_owned()));
+            apply(catalogue, 30, Change::Restore(restore)).expect("accepted");
+        }
+        assert_eq!(Catalogue::restore(&catalogue.snapshot()).as_ref(), Ok(&*catalogue));
+        let setup = catalogue.setup();
+        setup.services.into_keys().chain(setup.records.into_iter().map(|record| record.name)).collect::<Vec<_>>()
+    };
+    let mut catalogue = crate::catalogue::testing::three_regions();
+    assert_eq!(restore(&mut catalogue, 1, 5, "old"), ["old", "old.test"]);
+    assert_eq!(restore(&mut catalogue, 2, 7, "new"), ["new", "new.test"]);
+    assert_eq!(restore(&mut catalogue, 3, 6, "late"), ["new", "new.test"]);
+    assert!(catalogue.traffic().services["new"].endpoints.contains_key("oslo"));
+    let delete = crate::TrafficChange::DeleteService { name: "new".to_owned() };
+    apply(&mut catalogue, 40, Change::Traffic(delete)).expect("deleted");
+    assert_eq!(restore(&mut catalogue, 2, 7, "new"), ["new.test"]);
+}

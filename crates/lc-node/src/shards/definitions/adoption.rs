@@ -52,7 +52,7 @@ pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
 /// The definitions to adopt. `restored` is the edition of `own`.
 ///
 /// All but the users come from a shard that was not restored: a restore may have taken tables back in time, and no
-/// backup has the routing or the session keys. Users also change while a shard is unreachable, so a backup's may be newer.
+/// backup has the drains or the session keys. Users also change while a shard is unreachable, so a backup's may be newer.
 fn newest(own: &Definitions, restored: Edition, others: &[Definitions]) -> Definitions {
     let newer = others.iter().filter(|other| other.edition() > restored);
     let newest = newer.max_by_key(|other| other.edition()).unwrap_or(own);

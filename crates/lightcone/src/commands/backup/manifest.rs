@@ -47,6 +47,9 @@ pub struct Manifest {
     /// The file of users, if the cluster has any or has an audit log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users: Option<DataFile>,
+    /// The services, DNS records and reports; absent if there are none, and below format level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<lc_node::archive::Setup>,
     /// The key of an encrypted backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<KeyName>,

@@ -69,7 +69,7 @@ pub struct RestoreOptions {
     /// does not show which shard it has.
     #[arg(long, value_name = "NAME")]
     pub source_timeline: Option<String>,
-    /// Also take these back to the restored time: restrictions, users. By default they are the latest that the archive
+    /// Also take these back to the restored time: restrictions, users, services. By default they are the latest that the archive
     /// or the directory of backups has. Every restored node must get the same value.
     #[arg(long, value_name = "WHAT", value_delimiter = ',')]
     pub roll_back: Vec<RollBack>,
@@ -119,6 +119,8 @@ pub enum RollBack {
     Restrictions,
     /// Users, roles and the audit log's settings.
     Users,
+    /// Services, DNS records and the definitions of reports.
+    Services,
 }
 
 /// `lightcone restore-tables`.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use lc_keys::Provider;
-use lc_node::archive::{Definitions, Provenance};
+use lc_node::archive::{Definitions, Provenance, Setup};
 use serde_json::Value;
 
 use super::timeline_choice::Choice;
@@ -21,14 +21,16 @@ pub struct Latest {
     pub tables: Value,
     /// The users and audit settings; null if there are none.
     pub access: Value,
+    /// The services, DNS records and reports.
+    pub setup: Setup,
     /// The restored cluster or shard, with the edition of `tables` and `access`.
     pub provenance: Provenance,
 }
 
 impl Latest {
     /// Takes the definitions of a later state, which may be from another shard or from a restored cluster.
-    fn advance(&mut self, tables: Value, access: Value, provenance: Option<&Provenance>) {
-        (self.tables, self.access) = (tables, access);
+    fn advance(&mut self, tables: Value, access: Value, setup: Setup, provenance: Option<&Provenance>) {
+        (self.tables, self.access, self.setup) = (tables, access, setup);
         self.provenance.edition = provenance.map(|it| it.edition).unwrap_or_default().max(self.provenance.edition);
         self.provenance.nodes = provenance.map_or(0, |it| it.nodes).max(self.provenance.nodes);
     }
@@ -41,12 +43,14 @@ pub async fn of_backups(
     (keys, providers): (Option<&Path>, &[Provider]),
 ) -> Result<Latest, Error> {
     let provenance = restored.manifest.provenance.clone().unwrap_or_default();
-    let mut latest = Latest { tables: restored.manifest.tables.clone(), access: access.clone(), provenance };
+    let setup = restored.manifest.setup.clone().unwrap_or_default();
+    let mut latest = Latest { tables: restored.manifest.tables.clone(), access: access.clone(), setup, provenance };
     for backup in later_backups(restored)?.into_iter().rev() {
         let unlocked = chain_keys::unlock(&backup, &chain_keys::directory(keys, &backup.dir), providers).await;
         match unlocked.and_then(|keys| users::read(&backup, keys.as_ref())) {
             Ok(access) => {
-                latest.advance(backup.manifest.tables, access, backup.manifest.provenance.as_ref());
+                let setup = backup.manifest.setup.unwrap_or_default();
+                latest.advance(backup.manifest.tables, access, setup, backup.manifest.provenance.as_ref());
                 break;
             }
             Err(error) => warn_ignored(&backup.dir.display().to_string(), &error),
@@ -98,7 +102,8 @@ pub async fn of_archive(store: &Store, timelines: &[Timeline], choice: &Choice, 
     let (name, id) = own.cluster.rsplit_once('.').unwrap_or_default();
     let of_folder = || Provenance { clusters: vec![id.to_owned()], ..Provenance::default() };
     let provenance = definitions.provenance.unwrap_or_else(of_folder);
-    let mut latest = Latest { tables: definitions.tables, access: definitions.access, provenance };
+    let mut latest =
+        Latest { tables: definitions.tables, access: definitions.access, setup: definitions.setup, provenance };
     let began_later = |cluster: &str| {
         let mut its_timelines = timelines.iter().filter(|it| it.cluster == cluster);
         cluster.starts_with(&format!("{name}.")) && its_timelines.all(|it| it.began_ms > choice.cluster_until_ms)
@@ -113,7 +118,7 @@ pub async fn of_archive(store: &Store, timelines: &[Timeline], choice: &Choice, 
         let is_later = |it: &Provenance| it.edition > edition && it.clusters.iter().any(|other| other == id);
         match newest(store, timelines, &own.region).await {
             Ok(Some(found)) if found.provenance.as_ref().is_some_and(is_later) => {
-                latest.advance(found.tables, found.access, found.provenance.as_ref());
+                latest.advance(found.tables, found.access, found.setup, found.provenance.as_ref());
             }
             Ok(_) => {}
             Err(error) => warn_ignored(&folder, &error),

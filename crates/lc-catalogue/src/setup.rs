@@ -1,0 +1,55 @@
+//! The services, DNS records and report definitions that a backup has beside its tables and users.
+
+use std::collections::BTreeMap;
+
+use lc_core::Level;
+use lc_route::{Record, Service};
+use serde::{Deserialize, Serialize};
+
+use crate::{Catalogue, ReportDefinition};
+
+/// What operators have declared for good. Drains, weights, canaries, round trips and challenges describe a moment of the
+/// old cluster, and the results of reports may show erased people, so these are left out.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Setup {
+    /// The services, by name.
+    pub services: BTreeMap<String, Service>,
+    /// The permanent DNS records.
+    pub records: Vec<Record>,
+    /// The aggregate reports, by name.
+    pub reports: BTreeMap<String, ReportDefinition>,
+}
+
+impl Setup {
+    /// Whether nothing is declared.
+    pub fn is_empty(&self) -> bool {
+        *self == Setup::default()
+    }
+
+    /// Splits this into parts that each fit into a command.
+    pub fn parts(&self) -> Vec<Setup> {
+        let services: Vec<(String, Service)> = self.services.clone().into_iter().collect();
+        let of_services =
+            |some: &[(String, Service)]| Setup { services: some.iter().cloned().collect(), ..Setup::default() };
+        let rest = Setup { services: BTreeMap::new(), ..self.clone() };
+        services.chunks(SERVICES_PER_PART).map(of_services).chain([rest]).filter(|part| !part.is_empty()).collect()
+    }
+}
+
+impl Catalogue {
+    /// The setup for a backup. It is empty below level 14, because earlier releases cannot restore it.
+    pub fn setup(&self) -> Setup {
+        if self.level() < Level::LIFECYCLE {
+            return Setup::default();
+        }
+        Setup {
+            services: self.traffic().services.clone(),
+            records: self.traffic().records.iter().filter(|record| record.expires_ms.is_none()).cloned().collect(),
+            reports: self.reports().iter().map(|(name, report)| (name.clone(), report.definition.clone())).collect(),
+        }
+    }
+}
+
+/// At most 128 KiB. The records and reports together take at most 192 KiB, and a command may have 320 KiB.
+const SERVICES_PER_PART: usize = 16;

@@ -34,7 +34,7 @@ fn is_for_gateways(route: &Route) -> bool {
     matches!(
         (route.verb, route.path),
         (Verb::Get, "/v1/routes")
-            | (Verb::Post, "/v1/routes/requests" | "/v1/routes/certificate")
+            | (Verb::Post, "/v1/routes/requests" | "/v1/routes/activity" | "/v1/routes/certificate")
             | (_, crate::routes::dns::CHALLENGE_PATH)
     )
 }

@@ -71,8 +71,10 @@ pub enum Kind {
     ArchiveLag,
     /// A canary was rolled back, and its region still has weight 0.
     Canary,
-    /// Endpoints of a service in this region fail their probe.
+    /// Endpoints of a service fail their probe.
     Probe,
+    /// A region is drained.
+    Drain,
     /// Another shard is unreachable or lacks the definitions of shard 0, or the shards do not cover every slot once.
     Shard,
     /// A remote region has been out of contact for long, or its writes are blocked.
@@ -149,6 +151,7 @@ impl Kind {
             Kind::ArchiveLag => "archive-lag",
             Kind::Canary => "canary",
             Kind::Probe => "probe",
+            Kind::Drain => "drain",
             Kind::Shard => "shard",
             Kind::Remote => "remote",
             Kind::Clients => "clients",

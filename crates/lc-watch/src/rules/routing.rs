@@ -8,8 +8,10 @@ use crate::alarm::{Kind, Severity};
 pub struct Routing {
     /// The regions that have weight 0 after the rollback of a canary, each with the reason.
     pub rollbacks: Vec<(String, String)>,
-    /// The services with endpoints in this node's region that fail their probe, each with these endpoints.
+    /// The services with endpoints that fail their probe, each with these endpoints and their regions.
     pub failing_probes: Vec<(String, Vec<String>)>,
+    /// The drained regions.
+    pub drained: Vec<String>,
     /// The certificate problems of gateways: `SERVICE/REGION`, the problem, and whether it is critical.
     pub gateway_certificates: Vec<(String, String, bool)>,
     /// The shards to which this node routes commands.
@@ -25,6 +27,11 @@ pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ 
         let text = format!("the canary of {region} was rolled back, and the region has weight 0: {why}");
         let action = format!("fix the cause, then run `lightcone canary start {region}`: docs/routing/drain.md");
         Finding::new(Kind::Canary, Severity::Warning, region, text, &action)
+    });
+    let drains = routing.drained.iter().map(|region| {
+        let text = format!("{region} is drained, so other regions serve its users");
+        let action = format!("when the maintenance is over, run `lightcone region undrain {region}`");
+        Finding::new(Kind::Drain, Severity::Warning, region, text, &action)
     });
     let blocked = routing.blocked.iter();
     let blocked =
@@ -44,5 +51,5 @@ pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ 
         let action = "fix the cause; the gateway repeats its order by itself: docs/routing/certificates.md";
         Finding::new(Kind::Certificate, severity, subject, format!("{subject}: {problem}"), action)
     });
-    rollbacks.chain(certificates).chain(probes).chain(blocked).chain(overdue)
+    rollbacks.chain(certificates).chain(probes).chain(drains).chain(blocked).chain(overdue)
 }

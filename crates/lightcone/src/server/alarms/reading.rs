@@ -1,5 +1,6 @@
 //! One reading of the node for the alarms.
 
+use lc_core::Level;
 use lc_node::{Node, Status};
 use lc_route::RouteMap;
 use lc_watch::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Routing, Shortfall, TemporaryPrimary};
@@ -60,6 +61,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         routing: Routing {
             rollbacks: node.rollbacks(),
             failing_probes: failing_probes(&routes),
+            drained: drained(&status, &routes),
             gateway_certificates: gateway_certificates(node),
             shards: shards(node),
             overdue: overdue(node),
@@ -105,10 +107,21 @@ fn broken_disks(status: &Status) -> Vec<BrokenDisk> {
 
 /// A drained region's endpoints may be stopped on purpose.
 fn failing_probes(routes: &RouteMap) -> Vec<(String, Vec<String>)> {
-    let services =
-        routes.regions.get(&routes.region).filter(|own| !own.drained).into_iter().flat_map(|own| &own.services);
-    let failing = services.filter(|(_, state)| !state.failing.is_empty());
-    failing.map(|(name, state)| (name.clone(), state.failing.iter().map(ToString::to_string).collect())).collect()
+    let failing = routes.services.keys().filter_map(|service| {
+        let mut endpoints = Vec::new();
+        for (name, region) in routes.regions.iter().filter(|(_, region)| !region.drained) {
+            let failing = region.services.get(service).into_iter().flat_map(|state| &state.failing);
+            endpoints.extend(failing.map(|endpoint| format!("{endpoint} in {name}")));
+        }
+        (!endpoints.is_empty()).then(|| (service.clone(), endpoints))
+    });
+    failing.collect()
+}
+
+/// Alarms are stored, and an earlier release could not read this kind after a rollback.
+fn drained(status: &Status, routes: &RouteMap) -> Vec<String> {
+    let is_upgraded = status.control_plane.level >= Level::LIFECYCLE.0;
+    routes.regions.iter().filter(|(_, region)| is_upgraded && region.drained).map(|(name, _)| name.clone()).collect()
 }
 
 /// The tables of a drained region are elsewhere on purpose.

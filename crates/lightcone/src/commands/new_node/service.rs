@@ -42,6 +42,8 @@ TimeoutStopSec=90
 # 10,000 Redis clients, 10,000 HTTP connections, and files.
 LimitNOFILE=65536
 NoNewPrivileges=yes
+# Port 53 for the name server. NoNewPrivileges disables file capabilities, so setcap would not do.
+AmbientCapabilities=CAP_NET_BIND_SERVICE
 ProtectSystem=strict
 # The only writable path; data_dir must be inside it.
 ReadWritePaths={directory}
@@ -84,6 +86,7 @@ mod tests {
         for line in [
             "Description=Lightcone, node 1 in oslo",
             "User=db",
+            "AmbientCapabilities=CAP_NET_BIND_SERVICE",
             "ExecStart=/opt/lightcone server --config \"/srv/my node/node.toml\"",
             "ReadWritePaths=\"/srv/my node\"",
         ] {

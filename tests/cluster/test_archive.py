@@ -87,6 +87,36 @@ def test_a_bad_archive_or_time_is_refused_and_nothing_is_restored(nodes: Nodes, 
 
 
 @pytest.mark.long
+def test_a_restore_brings_back_services_records_and_reports(nodes: Nodes, archive: Path, tmp_path: Path) -> None:
+    def declared(node: Node) -> tuple[object, ...]:
+        return node.get("/v1/services")["services"], node.get("/v1/dns/records")["records"]
+
+    node = archiving(nodes, archive)
+    node.cli("table", "create", "users")
+    node.cli("report", "create", "plans", "--table", "users", "--group-by", "plan")
+    node.cli("route", "create", "shop", "--name", "shop.test", "--endpoint", "us-east=127.0.2.1:443")
+    node.cli("route", "record", "add", "shop.test", "TXT", "kept")
+    node.redis.set("key", 1)
+    node.wait_archived()
+    before, at = declared(node), moment()
+    assert all(before)
+    node.cli("backup", "--region", "us-east", "--to", tmp_path / "backup")
+    node.cli("route", "delete", "shop")
+    node.redis.set("key", 2)
+    node.stop()
+
+    for source, arguments, expected in [
+        (tmp_path / "backup", [], before),
+        (archive, ["--to-time", utc(at)], ({}, before[1])),
+        (archive, ["--to-time", utc(at), "--roll-back", "services"], before),
+    ]:
+        new = restored(nodes, source, *arguments)
+        wait_until(lambda new=new: "plans" in new.cli("report", "list"), "the report is declared")
+        wait_until(lambda new=new, expected=expected: declared(new) == expected, f"the cluster has {expected}")
+        new.stop()
+
+
+@pytest.mark.long
 def test_an_outage_raises_the_alarm_and_loses_nothing(nodes: Nodes, archive: Path) -> None:
     node = archiving(nodes, archive, "journal_segment_bytes = 1048576\ndirty_bytes_max = 1048576", lag_alarm_s=1)
     archive.rename(away := archive.with_name("away"))

@@ -1,5 +1,6 @@
 """Observations of the route map, and a small server to probe."""
 
+import ssl
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -40,6 +41,7 @@ class Endpoint(ThreadingHTTPServer):
 
     status = 200
     probes = 0
+    host: str | None = None  # The Host header of the last probe.
 
     @property
     def address(self) -> str:
@@ -52,6 +54,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.send_response(self.server.status if self.path == "/healthz" else 404)
         self.end_headers()
+        self.server.host = self.headers["Host"]
         self.server.probes += 1
 
     def log_message(self, *_: Any) -> None:
@@ -59,8 +62,10 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def endpoint() -> Iterator[Endpoint]:
+def endpoint(tls: ssl.SSLContext | None = None) -> Iterator[Endpoint]:
     with Endpoint(("127.0.0.1", 0), Handler) as server:
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
             yield server

@@ -41,7 +41,7 @@ def test_every_name_server_gives_the_nearest_region(cluster: Cluster, dns: int) 
     response = dig(dns, SHOP, subnet="2001:db8:3::/56")
     assert (response.answers, response.ttl_s, response.flags) == ([AP], 10, ["qr", "aa", "rd"])
     assert "CLIENT-SUBNET: 2001:db8:3::/56/56" in response.text
-    assert dig(dns, SHOP, "AAAA", subnet=TOKYO).answers == ["::1"]
+    assert [dig(dns, SHOP, "AAAA", subnet=city).answers for city in (BERLIN, TOKYO)] == [["::1"], []]
     assert dig(dns, f"eu-west.{SHOP}", subnet=TOKYO).answers == [EU]
     assert dig(dns, "lightcone.test", "+noedns").answers == ["127.0.0.1"]
     explained = cluster.json("route", "explain", "shop", "--from", "203.0.113.9")
@@ -63,6 +63,64 @@ def test_the_server_is_only_an_authority(cluster: Cluster, dns: int) -> None:
     assert dig(dns, "lightcone.test", "+opcode=update").status == "NOTIMP"
     assert "Transfer failed" in dig(dns, "lightcone.test", "AXFR").text
     assert dig(dns, "lightcone.test", "NS").answers == [f"{it}.lightcone.test." for it in sorted(cluster.regions)]
+
+
+def test_a_service_at_the_apex_leaves_the_name_servers_their_addresses(cluster: Cluster, dns: int) -> None:
+    declare_service(cluster, "site", dns_name="lightcone.test", endpoints={"us-east": [f"{US}:443"]})
+    try:
+        assert dig(dns, "lightcone.test").answers == [US]
+        assert [dig(dns, name).answers for name in dig(dns, "lightcone.test", "NS").answers] == [["127.0.0.1"]] * 3
+    finally:
+        cluster.cli("route", "delete", "site")
+
+
+def test_the_operators_records_are_served_and_conflicts_are_refused(cluster: Cluster, dns: int) -> None:
+    records = [
+        (SHOP, "CAA", '0 issue "ca.test"', '0 issue "ca.test"'),
+        ("lightcone.test", "MX", "10 Mail.other.test", "10 mail.other.test."),
+        ("k._domainkey.lightcone.test", "TXT", "k" * 300, f'"{"k" * 255}" "{"k" * 45}"'),
+        ("www.lightcone.test", "CNAME", SHOP, f"{SHOP}."),
+    ]
+    for name, kind, value, served in records:
+        cluster.cli("route", "record", "add", name, kind, value, "--ttl", "1m", node="eu-west")
+        wait_until(lambda name=name, kind=kind: dig(dns + 2, name, kind).answers, f"{name} is served")
+        response = dig(dns + 2, name, kind)
+        assert (response.answers, response.ttl_s) == ([served], 60)
+    assert "www.lightcone.test" in cluster.cli("route", "record", "list", node="eu-west")
+    for name, why in [
+        (SHOP, "name of service"),
+        (f"eu-west.{SHOP}", "reserved"),
+        ("lightcone.test", "zone's own name"),
+        ("www", "outside the zone"),
+    ]:
+        assert why in cluster.run("route", "record", "add", name, "CNAME", "other.test").stderr
+    assert "has a CNAME" in cluster.run("route", "create", "www", "--name", "www.lightcone.test").stderr
+    for name, kind, value, _ in records:
+        cluster.cli("route", "record", "remove", name, kind, value, node="eu-west")
+    wait_until(lambda: dig(dns, "www.lightcone.test").status == "NXDOMAIN", "the records are gone")
+
+
+def test_a_gateways_user_can_publish_challenges_and_little_else(cluster: Cluster, dns: int) -> None:
+    assert cluster.http("PUT", "/v1/users/gate", {"rules": ["on", ">a-long-password-1", "right:gateway"]})[0] < 300
+    user, path = {"Authorization": "Bearer gate:a-long-password-1"}, f"/v1/dns/challenges/{SHOP}"
+    assert [cluster.http("PUT", f"{path}/{value}", headers=user)[0] for value in ("one", "two", "one")] == [200] * 3
+    wait_until(lambda: len(cluster.http("GET", f"{path}/two", headers=user)[1]["serving"]) == 3, "all serve the value")
+    assert cluster.http("GET", f"{path}/two")[1]["served"] and not cluster.http("GET", f"{path}/absent")[1]["served"]
+    for port in range(dns, dns + 3):
+        assert dig(port, f"_acme-challenge.{SHOP}", "TXT").answers == ['"one"', '"two"']
+    assert [cluster.http("DELETE", f"{path}/one", headers=user)[0] for _ in range(2)] == [200, 200]
+    assert dig(dns, f"_acme-challenge.{SHOP}", "TXT").answers == ['"two"']
+    assert cluster.http("PUT", "/v1/dns/challenges/mail.lightcone.test/x", headers=user)[0] == 400
+    assert cluster.http("GET", "/v1/routes", headers=user)[0] == 200
+    record = {"name": SHOP, "type": "CAA", "value": "0 issue other.test"}
+    assert cluster.http("POST", "/v1/dns/records", record, headers=user)[0] == 403
+    assert cluster.http("GET", "/status", headers=user)[0] == 403
+
+
+def test_different_ports_for_one_name_cause_a_warning(cluster: Cluster) -> None:
+    endpoints = [f"--endpoint=us-east={US}:443", f"--endpoint=eu-west={EU}:8443"]
+    done = cluster.run("route", "create", "ports", "--name", "ports.lightcone.test", *endpoints)
+    assert done.returncode == 0 and "DNS answers have no port" in done.stderr
 
 
 def test_idle_and_malformed_tcp_clients_do_not_lock_resolvers_out(cluster: Cluster, dns: int, stack: ExitStack) -> None:

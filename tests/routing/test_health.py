@@ -1,6 +1,9 @@
 """Routing health under failures, probes, and the drill's measurement of rerouting."""
 
+import ssl
+import subprocess
 from collections.abc import Callable
+from pathlib import Path
 
 from harness import Cluster, wait_until
 from route_map import (
@@ -67,7 +70,9 @@ def test_failed_probes_take_a_region_out_unless_all_fail(cluster: Cluster) -> No
         eu.status = 500
         explain = ("route", "explain", "shop", "--location", PARIS)
         wait_until(lambda: cluster.json(*explain)["choices"][0]["endpoints"] == [eu2.address], "one endpoint is out")
-        wait_until(lambda: "probe:shop" in cluster.cli("alarms", "--json", node=EU), "the alarm fires")
+        for node in (US, EU, AP):
+            wait_until(lambda node=node: f"{eu.address} in {EU}" in cluster.cli("alarms", "--json", node=node), "an alarm")
+        assert "probe:shop" in cluster.cli("alarms", "--json", node=EU)
         eu2.status = 500
         wait_health(cluster, US, "shop", eu="down")
         assert health(cluster)[EU] == "healthy"
@@ -78,6 +83,43 @@ def test_failed_probes_take_a_region_out_unless_all_fail(cluster: Cluster) -> No
         eu.status = 200
         wait_health(cluster, US, "shop", us="down")
         assert routes(cluster)["regions"][EU]["services"]["shop"]["weight"] < 100
+
+
+def test_a_drained_or_dead_region_is_left_although_all_probes_fail(cluster: Cluster) -> None:
+    def wait_order(*expected: str) -> None:
+        wait_until(lambda: order(cluster, "shop", "--location", PARIS) == list(expected), f"the order is {expected}")
+
+    with endpoint() as us, endpoint() as eu:
+        endpoints = [f"--endpoint={US}={us.address}", f"--endpoint={EU}={eu.address}"]
+        cluster.cli("route", "create", "shop", "--probe", "/no-such-page", *endpoints)
+        wait_health(cluster, US, "shop", eu="down", us="down")
+        wait_order(EU, US)
+        cluster.cli("region", "drain", EU, "--no-wait")
+        wait_order(US, EU)
+        for node in (US, EU, AP):
+            wait_until(lambda node=node: f"drain:{EU}" in cluster.cli("alarms", "--json", node=node), "an alarm")
+        cluster.cli("region", "undrain", EU)
+        wait_order(EU, US)
+        cluster.fault("kill", EU)
+        wait_order(US, EU)
+
+
+def test_probes_speak_tls_and_send_the_chosen_host(cluster: Cluster, tmp_path: Path) -> None:
+    certificate, key, names = tmp_path / "shop.pem", tmp_path / "shop.key", []
+    command = ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=unrelated"]
+    subprocess.run([*command, "-out", certificate, "-keyout", key], check=True, capture_output=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificate, key)
+    tls.sni_callback = lambda _socket, name, _context: names.append(name)
+    with endpoint(tls) as us:
+        cluster.cli("route", "create", "shop", "--name", "shop.test", "--probe", "/healthz", f"--endpoint={US}={us.address}")
+        wait_until(lambda: us.probes > 4 and us.host == "shop.test", "the node finds out that it needs TLS")
+        wait_health(cluster, US, "shop")
+        cluster.cli("route", "alter", "shop", "--probe", "https://www.test/healthz")
+        wait_until(lambda: us.host == "www.test", "the probe has the chosen host")
+        assert set(names) == {"shop.test", "www.test"}
+        us.status = 503
+        wait_health(cluster, US, "shop", us="down")
 
 
 def test_a_drill_measures_when_traffic_has_moved(cluster: Cluster) -> None:

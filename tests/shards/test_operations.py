@@ -37,6 +37,22 @@ def test_the_list_shows_slots_nodes_and_releases(cluster: Sharded) -> None:
     assert cluster.json("status", "--shard", "1")["digest"] == cluster.json("status", node=SECOND)["digest"]
 
 
+def test_dns_records_and_challenges_reach_every_shard(cluster: Sharded) -> None:
+    def values() -> list[list[str]]:
+        lists = [cluster.http("GET", "/v1/dns/records", node=node)[1]["records"] for node in (FIRST, SECOND)]
+        return [[record["value"] for record in records] for records in lists]
+
+    path = "/v1/dns/challenges/named.test/proof"
+    cluster.cli("route", "create", "named", "--name", "named.test", node=SECOND)
+    cluster.cli("route", "record", "add", "named.test", "TXT", "kept", node=SECOND)
+    assert cluster.http("PUT", path, node=SECOND)[0] == 200 and values() == [["proof", "kept"]] * 2
+    assert cluster.http("GET", path, node=SECOND)[1] == {"served": False, "serving": [], "pending": [], "unreachable": []}
+    assert cluster.http("DELETE", path, node=SECOND)[0] == 200
+    cluster.cli("route", "record", "remove", "named.test", "TXT", node=SECOND)
+    cluster.cli("route", "delete", "named")
+    assert values() == [[], []]
+
+
 def test_a_table_is_in_force_in_every_shard_when_the_command_returns(cluster: Sharded) -> None:
     cluster.cli("table", "create", "orders", "--home", "eu-west", node=SECOND)
     assert policy(cluster, "orders", FIRST) == policy(cluster, "orders", SECOND) != {}

@@ -64,7 +64,7 @@ pub struct RequestReport {
     pub failed: u32,
 }
 
-/// The body of `POST /v1/routes/certificates`: a gateway's problem with its certificate.
+/// The body of `POST /v1/routes/certificate`: a gateway's problem with its certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificateReport {

@@ -96,7 +96,7 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         verb: Verb::Post,
-        path: "/v1/routes/certificates",
+        path: "/v1/routes/certificate",
         group: Group::Routing,
         summary: "Reports that a gateway cannot obtain its certificate. This node raises an alarm for 20 s.",
         query: &[],

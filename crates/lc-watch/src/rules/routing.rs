@@ -12,7 +12,7 @@ pub struct Routing {
     pub failing_probes: Vec<(String, Vec<String>)>,
     /// The drained regions.
     pub drained: Vec<String>,
-    /// The certificate problems of gateways: `SERVICE/REGION`, the problem, and whether it is critical.
+    /// The certificate problems of gateways: `SERVICE@REGION`, the problem, and whether it is critical.
     pub gateway_certificates: Vec<(String, String, bool)>,
     /// The shards to which this node routes commands.
     pub shards: crate::Shards,

@@ -77,7 +77,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
 
 fn gateway_certificates(node: &Node) -> Vec<(String, String, bool)> {
     let reports = node.certificate_problems().into_iter();
-    reports.map(|it| (format!("{}/{}", it.service, it.region), it.problem.unwrap_or_default(), it.critical)).collect()
+    reports.map(|it| (format!("{}@{}", it.service, it.region), it.problem.unwrap_or_default(), it.critical)).collect()
 }
 
 fn overdue(node: &Node) -> Vec<String> {

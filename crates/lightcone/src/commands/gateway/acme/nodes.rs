@@ -69,7 +69,7 @@ impl Nodes {
         let body = lc_api::to_json(report).to_string();
         let mut requests = Vec::new();
         for target in &self.targets {
-            requests.push(target.ask("POST", "/v1/routes/certificates", Some(&body), REPORT_LIMIT));
+            requests.push(target.ask("POST", "/v1/routes/certificate", Some(&body), REPORT_LIMIT));
         }
         join_all(requests).await.into_iter().flatten().collect()
     }

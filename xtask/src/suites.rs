@@ -127,7 +127,11 @@ pub const SUITES: &[Suite] = &[
         prepare: |arguments, command| {
             command.env("LIGHTCONE_NODE_MODULES", node::modules()?);
             command.env("LIGHTCONE_CLIENT_SHELL", workspace::program("examples/shell"));
-            if is_short(arguments) { debian::dig() } else { debian::routing_tools() }
+            if is_short(arguments) {
+                return debian::dig();
+            }
+            command.env("LIGHTCONE_PLAYWRIGHT", node::playwright()?);
+            debian::routing_tools()
         },
         ..PLAIN
     },

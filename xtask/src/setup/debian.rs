@@ -84,7 +84,13 @@ pub fn dig() -> Result<(), Failure> {
 pub fn routing_tools() -> Result<(), Failure> {
     dig()?;
     redis()?;
-    provide(&[("haproxy", "haproxy"), ("openssl", "openssl"), ("unbound", "unbound")])
+    provide(&[
+        ("haproxy", "haproxy"),
+        ("openssl", "openssl"),
+        ("unbound", "unbound"),
+        ("pebble", "pebble"),
+        ("certutil", "libnss3-tools"),
+    ])
 }
 
 /// The programs that `tests/redis` needs.

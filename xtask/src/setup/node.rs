@@ -45,6 +45,12 @@ pub fn editor() -> Result<PathBuf, Failure> {
     Ok(dir)
 }
 
+/// A folder whose `node_modules` has Playwright, which drives Chromium.
+pub fn playwright() -> Result<PathBuf, Failure> {
+    debian::chromium()?;
+    installed("editor", &workspace::root().join("examples/editor"))
+}
+
 /// Installs what the lock file in `source` pins, unless `target/NAME` has it already.
 fn installed(name: &str, source: &Path) -> Result<PathBuf, Failure> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());

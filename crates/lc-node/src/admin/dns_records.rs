@@ -61,8 +61,7 @@ impl Node {
         let expires_ms = Some(self.right_ms().saturating_add(CHALLENGE_LIFETIME_MS));
         let record = Record { ttl_s: 1, expires_ms, ..challenge_record(name, value)? };
         let (map, name) = (self.route_map(), plain_name(name));
-        let mut routed = map.services.values().filter_map(|service| service.dns_name.as_ref());
-        if !routed.any(|routed| is_within(&name, routed)) {
+        if !map.services.values().any(|service| service.dns_name.as_ref().is_some_and(|it| is_within(&name, it))) {
             return Err(Refusal::invalid(format!("{name} is neither the DNS name of a service nor below one")));
         }
         self.change_traffic(TrafficChange::AddRecord(record)).await?;

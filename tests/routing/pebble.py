@@ -51,7 +51,7 @@ def self_signed(directory: Path, name: str, age_days: int = 0, lifetime_days: in
 def verified_names(address: Address, name: str, root: Path) -> set[str]:
     """The names of the server's certificate, which must be valid for `name`."""
     context = ssl.create_default_context(cafile=root)
-    with socket.create_connection(address, timeout=60) as plain, context.wrap_socket(plain, server_hostname=name) as tls:
+    with context.wrap_socket(socket.create_connection(address, timeout=60), server_hostname=name) as tls:
         return {value for _, value in tls.getpeercert()["subjectAltName"]}
 
 

@@ -1,4 +1,4 @@
-"""Runs the Setup section of docs/routing/gateway.md, with loopback addresses and Pebble as the certificate authority."""
+"""Runs the Setup section of docs/routing/gateway.md, on loopback and with Pebble as the certificate authority."""
 
 import json
 import os
@@ -94,16 +94,16 @@ def test_django_gets_its_certificate_serves_chromium_over_http2_and_survives_the
     def resolve() -> list[str]:
         return dig(dns, NAME, subnet=TOKYO).answers
 
-    def add_to_cart(item: str) -> tuple[str, str]:
-        """A user in Tokyo submits the form. Returns the region and the cart of the next page."""
-        command = ["node", HERE / "visit.mjs", f"https://{NAME}:{port}/", resolve()[0], home / "cookies.json", item]
+    def add_to_cart(item: str, host: str) -> tuple[str, str]:
+        """Submits the form at this gateway. Returns the region and the cart of the next page."""
+        command = ["node", HERE / "visit.mjs", f"https://{NAME}:{port}/", host, home / "cookies.json", item]
         output = subprocess.check_output(command, env={**os.environ, "HOME": str(home)}, timeout=300)
         seen = json.loads(output)
         assert seen["protocol"] == "h2"
         return seen["region"], seen["cart"]
 
     assert resolve() == [HOSTS[AP]]
-    assert add_to_cart("tea") == (AP, "tea")
+    assert add_to_cart("tea", HOSTS[AP]) == (AP, "tea")
 
     # Replication is asynchronous, so only a write that has left the region can outlive it.
     cluster.wait_converged()
@@ -111,5 +111,9 @@ def test_django_gets_its_certificate_serves_chromium_over_http2_and_survives_the
     gateways[AP].kill()
     sites[AP].kill()
     wait_until(lambda: resolve() in ([HOSTS[US]], [HOSTS[EU]]), "DNS names a surviving region")
-    region, cart = add_to_cart("rice")
+    region, cart = add_to_cart("rice", resolve()[0])
     assert (region in (US, EU), cart) == (True, "tea rice")
+
+    # A gateway without its application forwards, and so verifies the certificate of the other gateway.
+    sites[EU].kill()
+    assert add_to_cart("salt", HOSTS[EU])[0] == US

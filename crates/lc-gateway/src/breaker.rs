@@ -1,4 +1,4 @@
-//! A circuit breaker: stops sending requests to a destination that keeps failing.
+//! A circuit breaker: postpones a destination that cannot be reached.
 
 use std::time::Duration;
 
@@ -12,11 +12,6 @@ pub(crate) struct Breaker {
 impl Breaker {
     pub(crate) fn is_open(&self) -> bool {
         self.failures >= FAILURES_MAX
-    }
-
-    /// Whether the last request has failed.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.failures > 0
     }
 
     /// Whether a request may be sent now.

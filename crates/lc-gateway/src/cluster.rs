@@ -8,12 +8,11 @@ use http_body_util::{BodyExt, Limited};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{HeaderMap, Method, StatusCode};
 use lc_route::{Health, RouteMap};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
 
 use crate::body::Body;
-use crate::destination::{Destination, Outbound};
+use crate::destination::{Destination, Outbound, never};
 use crate::{Error, Settings};
 
 /// The nodes that the gateway knows.
@@ -23,7 +22,7 @@ pub(crate) struct Cluster {
     authorization: Option<HeaderValue>,
     /// The outcome of the last poll of each node. `None` before the first one.
     reports: Mutex<Vec<Option<Report>>>,
-    view: watch::Sender<Arc<View>>,
+    view: RwLock<Arc<View>>,
 }
 
 type Report = Result<Arc<RouteMap>, String>;
@@ -56,18 +55,12 @@ impl Cluster {
             nodes: nodes.collect(),
             authorization: authorization.map_err(|_| Error::Invalid("--token-file has a control character".into()))?,
             reports: Mutex::new(vec![None; settings.nodes.len()]),
-            view: watch::Sender::default(),
+            view: RwLock::default(),
         })
     }
 
     pub(crate) fn view(&self) -> Arc<View> {
-        self.view.borrow().clone()
-    }
-
-    /// Resolves when the view meets the condition.
-    pub(crate) async fn wait_for(&self, mut condition: impl FnMut(&View) -> bool) {
-        // The sender lives as long as `self`, so the wait cannot fail.
-        let _ = self.view.subscribe().wait_for(|view| condition(view)).await;
+        self.view.read().clone()
     }
 
     /// Whether every node has answered or failed at least once.
@@ -109,7 +102,8 @@ impl Cluster {
         }
         reports[node] = Some(report);
         let maps: Vec<Option<&RouteMap>> = reports.iter().map(|it| it.as_ref()?.as_deref().ok()).collect();
-        self.view.send_replace(Arc::new(combine(&self.region, &maps, &self.view().map)));
+        let view = Arc::new(combine(&self.region, &maps, &self.view().map));
+        *self.view.write() = view;
     }
 
     /// Sends a `GET`, or a `POST` if there is a body. The node may take `wait` before it responds.
@@ -130,7 +124,7 @@ impl Cluster {
         let uri = path.parse().map_err(|_| failed(format!("invalid path {path}")))?;
         let body = Some(Body::Full(body.unwrap_or_default()));
         let mut outbound = Outbound { method, uri, headers, body, is_safe: true };
-        let response = destination.send(&mut outbound, limit).await.map_err(|failure| failed(failure.cause))?;
+        let response = destination.send(&mut outbound, limit, &never).await.map_err(|failure| failed(failure.cause))?;
         let status = response.status();
         let collected = tokio::time::timeout(limit, Limited::new(response.into_body(), BODY_BYTES_MAX).collect()).await;
         let bytes = collected.ok().and_then(Result::ok).ok_or_else(|| failed("the response is incomplete".into()))?;

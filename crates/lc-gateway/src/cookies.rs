@@ -2,20 +2,34 @@
 //!
 //! They are separate so that the response to a slow read cannot overwrite the token of a newer write.
 
+use std::sync::Arc;
+
 use hyper::HeaderMap;
 use hyper::header::{COOKIE, HeaderValue};
 
 use crate::signer::Signer;
+use crate::{CookieSettings, SameSite};
 
 /// Reads and writes the cookies of one service.
 pub(crate) struct Cookies {
     affinity_name: String,
     session_name: String,
     attributes: String,
+    /// Browsers refuse `SameSite=None` without `Secure`.
+    is_always_secure: bool,
+    session_lifetime_s: u64,
+}
+
+/// The cookies that one connection has presented last. Its next requests in the same second need no verification.
+#[derive(Default)]
+pub(crate) struct LastRead {
+    now_s: u64,
+    values: [Option<Vec<u8>>; 2],
+    presented: Arc<Presented>,
 }
 
 /// The cookies of one request.
-#[derive(Default, PartialEq, Eq, Debug)]
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Presented {
     /// The region that served the user recently.
     pub affinity: Option<String>,
@@ -25,7 +39,7 @@ pub(crate) struct Presented {
 }
 
 /// What the user has written.
-#[derive(Default, PartialEq, Eq, Debug)]
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(crate) enum Session {
     /// Nothing.
     #[default]
@@ -39,29 +53,45 @@ pub(crate) enum Session {
 }
 
 impl Cookies {
-    pub(crate) fn new(service: &str, domain: Option<&str>) -> Cookies {
-        let domain = domain.map(|domain| format!("; Domain={domain}")).unwrap_or_default();
+    pub(crate) fn new(service: &str, settings: &CookieSettings) -> Cookies {
+        let CookieSettings { prefix, path, same_site, .. } = settings;
+        let domain = settings.domain.as_ref().map(|domain| format!("; Domain={domain}")).unwrap_or_default();
         Cookies {
-            affinity_name: format!("lightcone-region-{service}"),
-            session_name: format!("lightcone-session-{service}"),
-            attributes: format!("; Path=/; HttpOnly; SameSite=Lax{domain}"),
+            affinity_name: format!("{prefix}-region-{service}"),
+            session_name: format!("{prefix}-session-{service}"),
+            attributes: format!("; Path={path}; HttpOnly; SameSite={same_site:?}{domain}"),
+            is_always_secure: *same_site == SameSite::None,
+            session_lifetime_s: settings.session_lifetime.as_secs(),
         }
     }
 
-    pub(crate) fn read(&self, signer: &Signer, headers: &HeaderMap, now_s: u64) -> Presented {
+    pub(crate) fn read(&self, signer: &Signer, headers: &HeaderMap, now_s: u64, last: &mut LastRead) -> Arc<Presented> {
+        let values = [find(headers, &self.affinity_name), find(headers, &self.session_name)];
+        if last.now_s == now_s && last.values.each_ref().map(|value| value.as_deref()) == values {
+            return last.presented.clone();
+        }
+        let presented = Arc::new(Cookies::verify(signer, values, now_s));
+        // A forged cookie can be large.
+        if presented.invalid == 0 {
+            let values = values.map(|value| value.map(<[u8]>::to_vec));
+            *last = LastRead { now_s, values, presented: presented.clone() };
+        }
+        presented
+    }
+
+    fn verify<'a>(signer: &Signer, [affinity, session]: [Option<&'a [u8]>; 2], now_s: u64) -> Presented {
         let mut presented = Presented::default();
-        let verified = |name: &str, purpose| {
-            let value = find(headers, name)?;
-            Some(str::from_utf8(value).ok().and_then(|text| signer.verify(&[purpose], text)))
+        let verified = |value: Option<&'a [u8]>, purpose| {
+            Some(str::from_utf8(value?).ok().and_then(|text| signer.verify(&[purpose], text)))
         };
-        match verified(&self.affinity_name, AFFINITY) {
+        match verified(affinity, AFFINITY) {
             Some(Some((region, expiry))) if expiry.parse().is_ok_and(|expiry_s: u64| now_s < expiry_s) => {
                 presented.affinity = Some(region.to_owned());
             }
             Some(None) => presented.invalid += 1,
             _ => {}
         }
-        presented.session = match verified(&self.session_name, SESSION) {
+        presented.session = match verified(session, SESSION) {
             Some(Some((region, ""))) => Session::Pinned(region.to_owned()),
             Some(Some((_, token))) => Session::Token(token.to_owned()),
             Some(None) => Session::Invalid,
@@ -91,12 +121,12 @@ impl Cookies {
         token: Option<&str>,
         is_https: bool,
     ) -> Option<HeaderValue> {
-        let lifetime_s = if token.is_some() { SESSION_LIFETIME_S } else { PIN_LIFETIME_S };
+        let lifetime_s = if token.is_some() { self.session_lifetime_s } else { PIN_LIFETIME_S };
         self.set(&self.session_name, &signer.sign(&[SESSION], region, token.unwrap_or_default()), lifetime_s, is_https)
     }
 
     fn set(&self, name: &str, value: &str, lifetime_s: u64, is_https: bool) -> Option<HeaderValue> {
-        let secure = if is_https { "; Secure" } else { "" };
+        let secure = if is_https || self.is_always_secure { "; Secure" } else { "" };
         let parts = [name, "=", value, "; Max-Age=", &lifetime_s.to_string(), &self.attributes, secure];
         HeaderValue::try_from(parts.concat()).ok()
     }
@@ -110,7 +140,6 @@ pub(crate) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]> {
 
 /// Browsers keep cookies of up to 4,096 bytes, with their name and attributes.
 pub(crate) const TOKEN_BYTES_MAX: usize = 3500;
-const SESSION_LIFETIME_S: u64 = 24 * 60 * 60;
 /// Far longer than replication usually takes.
 const PIN_LIFETIME_S: u64 = 60;
 const AFFINITY: &str = "affinity";
@@ -118,22 +147,42 @@ const SESSION: &str = "session";
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use hyper::HeaderMap;
     use hyper::header::{COOKIE, HeaderValue};
 
-    use super::{Cookies, Presented, Session};
+    use super::{Cookies, LastRead, Presented, Session};
     use crate::signer::tests::signer;
+    use crate::{CookieSettings, SameSite};
 
+    fn cookies(domain: Option<&str>) -> Cookies {
+        let settings = CookieSettings {
+            prefix: "lightcone".to_owned(),
+            domain: domain.map(str::to_owned),
+            path: "/".to_owned(),
+            same_site: SameSite::Lax,
+            session_lifetime: Duration::from_secs(60),
+        };
+        Cookies::new("shop", &settings)
+    }
+
+    /// The connection has just presented the unchanged cookie, at the time 100.
     fn returned(set_cookie: Option<HeaderValue>, change: fn(&str) -> String, now_s: u64) -> Presented {
         let set_cookie = set_cookie.expect("a header");
         let pair = set_cookie.to_str().expect("ASCII").split(';').next().expect("a pair");
-        let line = HeaderValue::try_from(format!("name=Zoë; {}; x=1", change(pair))).expect("a header");
-        Cookies::new("shop", None).read(&signer("shop", "a"), &HeaderMap::from_iter([(COOKIE, line)]), now_s)
+        let mut last = LastRead::default();
+        let mut read = |pair: &str, now_s| {
+            let line = HeaderValue::try_from(format!("name=Zoë; {pair}; x=1")).expect("a header");
+            cookies(None).read(&signer("shop", "a"), &HeaderMap::from_iter([(COOKIE, line)]), now_s, &mut last)
+        };
+        read(pair, 100);
+        Presented::clone(&read(&change(pair), now_s))
     }
 
     #[test]
     fn affinity_expires_and_cannot_be_edited() {
-        let set = || Cookies::new("shop", None).affinity(&signer("shop", "a"), "eu", (100, 10), false);
+        let set = || cookies(None).affinity(&signer("shop", "a"), "eu", (100, 10), false);
         assert_eq!(returned(set(), str::to_owned, 109).affinity.as_deref(), Some("eu"));
         assert_eq!(returned(set(), str::to_owned, 110), Presented::default());
         let edited = returned(set(), |pair| pair.replace("=eu", "=us"), 100);
@@ -143,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_session_has_a_token_or_a_region() {
-        let set = |token| Cookies::new("shop", Some("shop.test")).session(&signer("shop", "a"), "eu", token, true);
+        let set = |token| cookies(Some("shop.test")).session(&signer("shop", "a"), "eu", token, true);
         assert_eq!(returned(set(Some("AQ-_")), str::to_owned, 0).session, Session::Token("AQ-_".to_owned()));
         assert_eq!(returned(set(None), str::to_owned, 0).session, Session::Pinned("eu".to_owned()));
         assert!(set(None).expect("a header").as_bytes().ends_with(b"HttpOnly; SameSite=Lax; Domain=shop.test; Secure"));

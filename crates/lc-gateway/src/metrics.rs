@@ -15,7 +15,7 @@ impl Counter {
         }
     }
 
-    fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -28,15 +28,17 @@ pub(crate) struct Metrics {
     pub redirected: Counter,
     pub refused: [Counter; Refusal::ALL.len()],
     pub retries: Counter,
+    pub connections_refused: Counter,
     pub invalid_cookies: Counter,
     pub sessions_lost: Counter,
     pub sessions_pinned: Counter,
 }
 
-/// The current values that are not counters.
+/// The current values that other parts of the gateway keep.
 pub(crate) struct Gauges {
     pub connections: u64,
     pub has_local_node: bool,
+    pub log_lines_dropped: u64,
     /// Each destination's address, and whether its circuit breaker is open.
     pub breakers: Vec<(String, bool)>,
 }
@@ -55,6 +57,8 @@ impl Metrics {
             ("invalid_cookies_total", "Cookies with an invalid signature.", single(self.invalid_cookies.get())),
             ("sessions_lost_total", "Requests marked Lightcone-Session-Lost.", single(self.sessions_lost.get())),
             ("sessions_pinned_total", "Writes whose cookie has no token.", single(self.sessions_pinned.get())),
+            ("connections_refused_total", "Connections over a client's share.", single(self.connections_refused.get())),
+            ("access_log_dropped_total", "Lines that the access log has lost.", single(gauges.log_lines_dropped)),
             ("connections", "Open client connections.", single(gauges.connections)),
             ("local_node_up", "1 while a node of this region responds.", single(gauges.has_local_node.into())),
             ("breaker_open", "1 while the circuit breaker of a destination is open.", breakers.collect()),

@@ -18,10 +18,12 @@ pub(crate) enum Refusal {
     SessionBehind,
     OutcomeUnknown,
     Timeout,
+    BadResponse,
+    TooManyRequests,
 }
 
 impl Refusal {
-    pub(crate) const ALL: [Refusal; 9] = [
+    pub(crate) const ALL: [Refusal; 11] = [
         Refusal::BadRequest,
         Refusal::BadHop,
         Refusal::Loop,
@@ -31,6 +33,8 @@ impl Refusal {
         Refusal::SessionBehind,
         Refusal::OutcomeUnknown,
         Refusal::Timeout,
+        Refusal::BadResponse,
+        Refusal::TooManyRequests,
     ];
 
     /// The refusal in another gateway's response.
@@ -46,12 +50,24 @@ impl Refusal {
 
     /// Whether the application certainly has not received the request, and another destination might accept it.
     pub(crate) fn is_undelivered(self) -> bool {
-        !matches!(self, Refusal::BadRequest | Refusal::OutcomeUnknown | Refusal::Timeout)
+        !matches!(
+            self,
+            Refusal::BadRequest
+                | Refusal::TooManyRequests
+                | Refusal::OutcomeUnknown
+                | Refusal::Timeout
+                | Refusal::BadResponse
+        )
     }
 
-    /// Whether the destination is at fault, and not this one request.
-    pub(crate) fn is_destination_failure(self) -> bool {
-        !matches!(self, Refusal::BadRequest | Refusal::ForbiddenRegion | Refusal::SessionBehind)
+    /// Whether a canary holds this against the application.
+    pub(crate) fn is_server_failure(self) -> bool {
+        matches!(self, Refusal::Unavailable | Refusal::OutcomeUnknown | Refusal::Timeout | Refusal::BadResponse)
+    }
+
+    /// The refusal to report after a later attempt has failed too. `Unavailable` says least about the problem.
+    pub(crate) fn or_more_telling(self, later: Refusal) -> Refusal {
+        if later == Refusal::Unavailable { self } else { later }
     }
 
     pub(crate) fn response(self) -> Response<Body> {
@@ -62,7 +78,7 @@ impl Refusal {
         headers.insert(GATEWAY_ERROR, HeaderValue::from_static(code));
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        if status == StatusCode::SERVICE_UNAVAILABLE {
+        if status == StatusCode::SERVICE_UNAVAILABLE || status == StatusCode::TOO_MANY_REQUESTS {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
         response
@@ -71,9 +87,21 @@ impl Refusal {
     fn describe(self) -> (StatusCode, &'static str, &'static str) {
         let unavailable = StatusCode::SERVICE_UNAVAILABLE;
         match self {
-            Refusal::BadRequest => {
-                (StatusCode::BAD_REQUEST, "bad_request", "The request has no path, or its body is incomplete.")
-            }
+            Refusal::BadRequest => (
+                StatusCode::BAD_REQUEST,
+                "bad_request",
+                "The request needs a path, one valid Host header and a complete body. The only transfer coding is chunked.",
+            ),
+            Refusal::TooManyRequests => (
+                StatusCode::TOO_MANY_REQUESTS,
+                "too_many_requests",
+                "Too many requests or uploads are running. The request was not processed; retry.",
+            ),
+            Refusal::BadResponse => (
+                StatusCode::BAD_GATEWAY,
+                "bad_response",
+                "The application's response is invalid, or its headers are too large. The request may have been processed.",
+            ),
             Refusal::BadHop => (
                 StatusCode::FORBIDDEN,
                 "bad_hop",

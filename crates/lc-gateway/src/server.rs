@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +11,17 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use lc_net::PublicTls;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::body::Body;
-use crate::destination::BUFFER_BYTES_MAX;
-use crate::proxy::{Client, Proxy};
-use crate::{Error, Settings};
+use crate::client::Client;
+use crate::proxy::Proxy;
+use crate::{Error, Settings, connection};
 
 /// A gateway that has its route map.
 pub struct Gateway {
@@ -43,7 +42,10 @@ impl Gateway {
         for node in 0..proxy.settings.nodes.len() {
             background.spawn(proxy.cluster.clone().follow(node));
         }
-        background.spawn(proxy.outcomes.clone().report(proxy.cluster.clone()));
+        background.spawn(proxy.outcomes.clone().report(proxy.cluster.clone(), proxy.settings.region.clone()));
+        if let Some(log) = &proxy.access_log {
+            background.spawn(log.clone().run());
+        }
         let gateway = Gateway { proxy, permits, background };
         // A service that was just declared takes a moment to reach this region.
         for _ in 0..START_ATTEMPTS {
@@ -117,34 +119,25 @@ impl Gateway {
                 next = next => next,
                 () = &mut stop => break,
             };
-            let address = address.ip().to_canonical();
-            let (Ok(_permit), Ok(address_header)) = (permit, HeaderValue::try_from(address.to_string())) else { break };
-            let client = Arc::new(Client { address, address_header, is_tls: tls.is_some(), _permit });
-            self.spawn_connection(client, stream, tls.clone(), stopping.subscribe());
+            let Ok(permit) = permit else { break };
+            if let Some(client) = self.admit(address.ip().to_canonical(), tls.is_some(), permit) {
+                connection::spawn(client, stream, tls.clone(), stopping.subscribe());
+            }
         }
         drop(listener);
         stopping.send_replace(());
         if timeout(STOP_MAX, self.permits.acquire_many(self.proxy.settings.connections_max)).await.is_err() {
             tracing::warn!("closing connections that are still in use");
         }
+        if let Some(log) = self.proxy.access_log.clone() {
+            let _ = timeout(STOP_MAX, log.flush()).await;
+        }
     }
 
-    fn spawn_connection(
-        &self,
-        client: Arc<Client>,
-        stream: TcpStream,
-        tls: Option<PublicTls>,
-        stopping: watch::Receiver<()>,
-    ) {
-        let proxy = self.proxy.clone();
-        match tls {
-            None => tokio::spawn(converse(proxy, client, stream, stopping)),
-            Some(tls) => tokio::spawn(async move {
-                if let Ok(Ok((stream, _))) = timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-                    converse(proxy, client, stream, stopping).await;
-                }
-            }),
-        };
+    fn admit(&self, address: IpAddr, is_tls: bool, permit: OwnedSemaphorePermit) -> Option<Client> {
+        let client = Client::admit(self.proxy.clone(), address, is_tls, permit);
+        self.proxy.metrics.connections_refused.add(client.is_none().into());
+        client
     }
 }
 
@@ -164,32 +157,9 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     }
 }
 
-async fn converse(
-    proxy: Arc<Proxy>,
-    client: Arc<Client>,
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    mut stopping: watch::Receiver<()>,
-) {
-    let (proxy, client) = (&proxy, &client);
-    let service = service_fn(move |request| async move { Ok::<_, Infallible>(proxy.handle(request, client).await) });
-    let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(BUFFER_BYTES_MAX);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    // A client's errors end its connection, and are not the operator's concern.
-    tokio::select! {
-        biased;
-        _ = connection.as_mut() => return,
-        _ = stopping.changed() => connection.as_mut().graceful_shutdown(),
-    }
-    let _ = connection.await;
-}
-
 /// Three seconds in all.
 const START_ATTEMPTS: usize = 60;
 const START_PAUSE: Duration = Duration::from_millis(50);
-/// The time limit for the head of the next request.
-const IDLE_MAX: Duration = Duration::from_secs(60);
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 const STOP_MAX: Duration = Duration::from_secs(10);
 const SCRAPE_MAX: Duration = Duration::from_secs(2);
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);

@@ -16,7 +16,7 @@ pub(crate) enum Coverage {
     Covered,
     /// Not yet, or no local node responds.
     Behind,
-    /// Waiting cannot help: for example, the token's key has expired.
+    /// Waiting cannot help: for example, the token's key has expired, or its writes were lost with a removed node.
     Unknown,
 }
 

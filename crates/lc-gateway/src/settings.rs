@@ -1,7 +1,7 @@
 //! The settings of a gateway.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -18,6 +18,8 @@ pub struct Settings {
     pub service: String,
     /// The region in which this gateway runs.
     pub region: String,
+    /// The address for users, which the gateway reports to the nodes.
+    pub listen: SocketAddr,
     /// The HTTP APIs of nodes, each with its TLS settings. At least one node must be in `region`.
     pub nodes: Vec<(Address, Option<VisitorTls>)>,
     /// The token of the nodes' HTTP API.

@@ -1,17 +1,21 @@
 //! Serves a request with this region's application.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
 
+use super::attempts::Pass;
 use super::inbound::Inbound;
 use super::{Outcome, Proxy, set_cookie};
+use crate::body::Body;
 use crate::cookies::{Session, TOKEN_BYTES_MAX};
-use crate::destination::{Destination, Outbound};
+use crate::destination::{Destination, GivesUp, never};
 use crate::refusal::Refusal;
 use crate::sessions::{Coverage, Sessions, take_token};
+use crate::shares::Shares;
 use crate::{Error, SessionMode, Settings, headers};
 
 /// The application in this region.
@@ -22,6 +26,8 @@ pub(super) struct Application {
     region: HeaderValue,
     next_upstream: AtomicUsize,
     sessions: Sessions,
+    /// A slow upload occupies a worker of the application.
+    uploads: Shares,
 }
 
 impl Application {
@@ -36,6 +42,7 @@ impl Application {
             region: header(settings.region.clone())?,
             next_upstream: AtomicUsize::new(0),
             sessions: Sessions::default(),
+            uploads: Shares::new(settings.uploads_max),
         })
     }
 }
@@ -43,36 +50,40 @@ impl Application {
 impl Proxy {
     /// A node's probe tests this region's application, so it is never forwarded, and it passes an open breaker.
     pub(super) async fn serve_probe(&self, inbound: &mut Inbound) -> Outcome {
-        self.send_to_application(&mut inbound.outbound, true).await
+        inbound.attempts.pass = Pass::All;
+        Box::pin(self.send_to_application(inbound, &never)).await
     }
 
-    pub(super) async fn serve_locally(&self, inbound: &mut Inbound) -> Outcome {
+    pub(super) async fn serve_locally(&self, inbound: &mut Inbound, gives_up: GivesUp<'_>) -> Outcome {
         let coverage = self.await_session(&inbound.cookies.session).await;
         if coverage == Coverage::Behind && self.settings.sessions == SessionMode::Strict {
             return Err(Refusal::SessionBehind);
         }
-        let lost = (coverage != Coverage::Covered).then(|| (headers::SESSION_LOST, HeaderValue::from_static("1")));
-        inbound.outbound.headers.extend(lost.clone());
-        let outcome = self.send_to_application(&mut inbound.outbound, false).await;
+        let is_lost = coverage != Coverage::Covered;
+        if is_lost {
+            inbound.outbound.headers.insert(headers::SESSION_LOST, HeaderValue::from_static("1"));
+        }
+        let outcome = self.send_to_application(inbound, gives_up).await;
+        if is_lost {
+            inbound.outbound.headers.remove(headers::SESSION_LOST);
+        }
         self.outcomes.count(match &outcome {
             Ok(response) => response.status().is_server_error(),
-            Err(refusal) => refusal.is_destination_failure(),
+            Err(refusal) => refusal.is_server_failure(),
         });
         let mut response = outcome?;
-        let has_written = !inbound.outbound.is_safe && self.settings.sessions != SessionMode::Off;
-        if has_written || lost.is_some() {
+        let has_written = headers::take_write_mark(response.headers_mut()) || !inbound.outbound.is_safe;
+        // A lost session is replaced even without a new token, or each of the user's requests would wait again.
+        if is_lost || has_written && self.settings.sessions != SessionMode::Off {
             let token = take_token(&self.cluster).await.filter(|token| token.len() <= TOKEN_BYTES_MAX);
-            if has_written || token.is_some() {
-                self.metrics.sessions_pinned.add(token.is_none().into());
-                let region = &self.settings.region;
-                set_cookie(
-                    &mut response,
-                    self.cookies.session(&self.signer, region, token.as_deref(), inbound.is_https),
-                );
-            }
+            self.metrics.sessions_pinned.add(u64::from(has_written && token.is_none()));
+            let cookie = self.cookies.session(&self.signer, &self.settings.region, token.as_deref(), inbound.is_https);
+            set_cookie(&mut response, cookie);
         }
-        self.metrics.sessions_lost.add(lost.is_some().into());
-        response.headers_mut().extend(lost);
+        if is_lost {
+            self.metrics.sessions_lost.add(1);
+            response.headers_mut().insert(headers::SESSION_LOST, HeaderValue::from_static("1"));
+        }
         self.metrics.local.add(1);
         Ok(response)
     }
@@ -82,45 +93,43 @@ impl Proxy {
             _ if self.settings.sessions == SessionMode::Off => Coverage::Covered,
             Session::None => Coverage::Covered,
             Session::Pinned(region) if *region == self.settings.region => Coverage::Covered,
-            Session::Pinned(_) => Coverage::Behind,
-            Session::Invalid => Coverage::Unknown,
+            Session::Pinned(region) if self.cluster.view().map.regions.contains_key(region) => Coverage::Behind,
+            Session::Pinned(_) | Session::Invalid => Coverage::Unknown,
             Session::Token(token) => {
                 self.application.sessions.wait(&self.cluster, token, self.settings.session_wait).await
             }
         }
     }
 
-    /// Tries the upstreams in rotation.
-    async fn send_to_application(&self, outbound: &mut Outbound, is_probe: bool) -> Outcome {
-        let Application { upstreams, loop_marker, region, next_upstream, .. } = &self.application;
-        outbound.headers.append(headers::LOOP, loop_marker.clone());
-        outbound.headers.insert(headers::REGION, region.clone());
-        let (first, mut refusal) = (next_upstream.fetch_add(1, Ordering::Relaxed), Refusal::Unavailable);
-        let rotation = upstreams.iter().cycle().skip(first % upstreams.len().max(1)).take(upstreams.len());
-        for upstream in rotation {
-            if !is_probe && !upstream.admits() {
-                continue;
-            }
-            let sent = upstream.send(outbound, self.settings.response_timeout).await;
-            upstream.record(sent.as_ref().err());
-            match sent {
-                // The upstream is a gateway, whose code would be removed below.
-                Ok(response) if Refusal::of_response(response.headers()) == Some(Refusal::Loop) => {
-                    return Ok(Refusal::Loop.response());
-                }
-                Ok(mut response) => {
-                    headers::remove_reserved(response.headers_mut(), true);
-                    response.headers_mut().insert(headers::REGION, region.clone());
-                    return Ok(response);
-                }
-                Err(failure) if outbound.may_retry(failure.refusal) => refusal = failure.refusal,
-                Err(failure) => return Err(failure.refusal),
-            }
-            self.metrics.retries.add(1);
+    async fn send_to_application(&self, inbound: &mut Inbound, gives_up: GivesUp<'_>) -> Outcome {
+        let Application { upstreams, loop_marker, region, next_upstream, uploads, .. } = &self.application;
+        if let Some(Body::Upload(upload)) = &mut inbound.outbound.body
+            && upload.share.is_none()
+        {
+            upload.share = Some(uploads.take(inbound.address).ok_or(Refusal::TooManyRequests)?);
         }
-        // The request may go to another region next, whose gateway would take the marker for a loop.
-        headers::remove_line(&mut outbound.headers, &headers::LOOP, loop_marker);
-        Err(refusal)
+        inbound.outbound.headers.append(headers::LOOP, loop_marker.clone());
+        inbound.outbound.headers.insert(headers::REGION, region.clone());
+        let mut upstreams = Cow::Borrowed(upstreams.as_slice());
+        if upstreams.len() > 1 {
+            Destination::order(upstreams.to_mut(), next_upstream.fetch_add(1, Ordering::Relaxed));
+        }
+        match self.send_to_any(&upstreams, &self.settings.region, inbound, gives_up).await {
+            // The upstream is a gateway, whose code would be removed below.
+            Ok(response) if Refusal::of_response(response.headers()) == Some(Refusal::Loop) => {
+                Ok(Refusal::Loop.response())
+            }
+            Ok(mut response) => {
+                headers::remove_reserved(response.headers_mut(), true);
+                response.headers_mut().insert(headers::REGION, region.clone());
+                Ok(response)
+            }
+            Err(refusal) => {
+                // The request may go to another region next, whose gateway would take the marker for a loop.
+                headers::remove_line(&mut inbound.outbound.headers, &headers::LOOP, loop_marker);
+                Err(refusal)
+            }
+        }
     }
 }
 

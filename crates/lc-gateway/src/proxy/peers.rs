@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hyper::Response;
-use lc_route::{Health, RouteMap};
+use lc_route::RouteMap;
 use parking_lot::Mutex;
 
 use super::inbound::Inbound;
 use super::{Outcome, Proxy};
 use crate::body::Body;
 use crate::cluster::View;
-use crate::destination::{Destination, Failure, Outbound};
+use crate::destination::{Destination, Failure, GivesUp, Outbound};
 use crate::refusal::Refusal;
 use crate::{Address, headers, hop};
 
@@ -37,51 +37,38 @@ impl Proxy {
         others.flat_map(|region| self.peer_addresses(map, region)).find(|address| !self.is_protected(address))
     }
 
-    pub(super) async fn forward(&self, inbound: &mut Inbound, region: &str, view: &View) -> Outcome {
-        let mut addresses = self.peer_addresses(&view.map, region);
-        let first = self.peers.next.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
-        addresses.rotate_left(first);
-        let (outbound, mut refusal) = (&mut inbound.outbound, Refusal::Unavailable);
-        for address in addresses {
-            let peer = self.peer(address, &view.map);
-            if !peer.admits() {
-                continue;
-            }
-            let hop = hop::sign(&self.signer, (&outbound.method, &outbound.uri), region, self.now_s());
-            outbound.headers.insert(headers::HOP, hop.ok_or(Refusal::Unavailable)?);
-            // A safe request does not wait for a region that has gone silent. An unsafe one may still succeed there.
-            // An isolated node shows all other regions as down, which says nothing about their gateways.
-            let has_failed = |view: &View| {
-                !view.map.isolated && view.map.regions.get(region).is_none_or(|it| it.health == Health::Down)
-            };
-            let may_abandon = outbound.is_safe && !has_failed(&self.cluster.view());
-            let sent = tokio::select! {
-                sent = self.send_to_peer(&peer, outbound) => sent,
-                () = self.cluster.wait_for(has_failed), if may_abandon => {
-                    Err(Failure::new(Refusal::OutcomeUnknown, "the region is down"))
-                }
-            };
-            outbound.headers.remove(headers::HOP);
-            peer.record(sent.as_ref().err());
-            match sent {
-                Ok(response) => {
-                    self.metrics.forwarded.add(1);
-                    return Ok(response);
-                }
-                Err(failure) if outbound.may_retry(failure.refusal) => refusal = failure.refusal,
-                Err(failure) => return Err(failure.refusal),
-            }
-            self.metrics.retries.add(1);
-        }
-        Err(refusal)
+    pub(super) async fn forward(
+        &self,
+        inbound: &mut Inbound,
+        region: &str,
+        view: &View,
+        gives_up: GivesUp<'_>,
+    ) -> Outcome {
+        let mut peers: Vec<Arc<Destination>> =
+            self.peer_addresses(&view.map, region).into_iter().map(|address| self.peer(address, &view.map)).collect();
+        Destination::order(&mut peers, self.peers.next.fetch_add(1, Ordering::Relaxed));
+        let response = self.send_to_any(&peers, region, inbound, gives_up).await?;
+        self.metrics.forwarded.add(1);
+        Ok(response)
     }
 
-    async fn send_to_peer(&self, peer: &Arc<Destination>, outbound: &mut Outbound) -> Result<Response<Body>, Failure> {
+    pub(super) async fn send_to_peer(
+        &self,
+        peer: &Arc<Destination>,
+        region: &str,
+        outbound: &mut Outbound,
+        gives_up: GivesUp<'_>,
+    ) -> Result<Response<Body>, Failure> {
         if !self.is_protected(&peer.address) {
             return Err(Failure::new(Refusal::Unavailable, "pass --peer-authority or --plaintext-peers"));
         }
+        let hop = hop::sign(&self.signer, (&outbound.method, &outbound.uri), region, self.now_s());
+        let hop = hop.ok_or_else(|| Failure::new(Refusal::Unavailable, "the region's name is not a valid header"))?;
+        outbound.headers.insert(headers::HOP, hop);
         let limit = self.settings.response_timeout + self.settings.session_wait + PEER_ALLOWANCE;
-        let response = peer.send(outbound, limit).await?;
+        let sent = peer.send(outbound, limit, gives_up).await;
+        outbound.headers.remove(headers::HOP);
+        let response = sent?;
         match Refusal::of_response(response.headers()) {
             Some(refusal) => Err(Failure::new(refusal, format!("the gateway responded with {}", refusal.code()))),
             None => Ok(response),
@@ -116,13 +103,14 @@ impl Proxy {
             let service = map.services.get(&self.settings.service);
             let name = address.ip().and_then(|_| service?.dns_name.clone()).unwrap_or_else(|| address.host.clone());
             let tls = self.settings.peer_tls.clone().map(|tls| (tls, name));
-            Destination::new(address.clone(), tls, self.settings.connect_timeout, IDLE_MAX)
+            let idle_max = IDLE_MAX.min(self.settings.idle_timeout / 2);
+            Destination::new(address.clone(), tls, self.settings.connect_timeout, idle_max)
         };
         peers.entry(address).or_insert_with_key(create).clone()
     }
 }
 
-/// Half of a gateway's idle timeout.
+/// Half of a gateway's default idle timeout.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// For the round trip and the other gateway's session token, so that its own timeout comes first.
 const PEER_ALLOWANCE: Duration = Duration::from_secs(2);

@@ -6,15 +6,13 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::version::{TLS12, TLS13};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::{Shown, certificates, private_key, provider, unusable};
-use crate::certificate::{self, Validity};
+use crate::certificate::Validity;
 use crate::error::Error;
 
 /// The server's end of TLS at a public listener. It starts without a certificate, and handshakes fail until it has
@@ -25,25 +23,13 @@ pub struct PublicTls {
 }
 
 impl PublicTls {
-    /// Uses the certificate chain and the key in these PEM files for new connections.
+    /// Uses the certificate chain and the key in these PEM files for new connections. Open connections continue.
     ///
     /// # Errors
-    /// `File`, or as for [`PublicTls::set_pem`].
+    /// `File` or `Certificate` if they are unusable, or if the chain is not valid at this time (Unix ms) and the present
+    /// one is. The present certificate then stays.
     pub fn set_files(&self, chain: &Path, key: &Path, now_ms: u64) -> Result<(), Error> {
-        self.set(certificates(chain)?, private_key(key)?, now_ms)
-    }
-
-    /// Uses this certificate chain and key for new connections. Open connections continue.
-    ///
-    /// # Errors
-    /// `Certificate` if they are unusable, or if the chain is not valid at this time (Unix ms) and the present one is.
-    /// The present certificate then stays.
-    pub fn set_pem(&self, chain: &str, key: &str, now_ms: u64) -> Result<(), Error> {
-        let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|e| unusable("read key", &e))?;
-        self.set(certificate::certificates("read certificate", chain)?, key, now_ms)
-    }
-
-    fn set(&self, chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>, now_ms: u64) -> Result<(), Error> {
+        let (chain, key) = (certificates(chain)?, private_key(key)?);
         let validity = Validity::of_chain(&chain)?;
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13, &TLS12])

@@ -96,6 +96,7 @@ fn settings(options: &GatewayOptions) -> Result<Settings, Error> {
     Ok(Settings {
         service: options.service.clone(),
         region: options.region.clone(),
+        listen: options.listen,
         nodes: nodes.collect::<Result<_, _>>()?,
         node_token: options.token_file.as_deref().map(first_line).transpose()?,
         upstreams: options.upstream.clone(),

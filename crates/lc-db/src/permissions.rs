@@ -3,6 +3,7 @@
 
 pub(crate) mod categories;
 mod change_feed;
+mod edges;
 pub(crate) mod keys;
 mod observing;
 mod policy;

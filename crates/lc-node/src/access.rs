@@ -18,6 +18,8 @@ pub(crate) struct AccessControl {
     /// Copies of the policy's epoch and of `!is_open()`, which every command or batch reads.
     pub epoch: AtomicU64,
     pub needs_sign_in: AtomicBool,
+    /// Grows after each change of permissions. Edges then discard their copies.
+    pub users_version: AtomicU64,
     /// The region's jurisdictions and the denied users. The lock also orders replacements of the policy.
     inputs: Mutex<(BTreeSet<String>, BTreeSet<String>)>,
 }
@@ -55,6 +57,7 @@ impl Node {
         *self.access.policy.write() = policy.clone();
         self.access.epoch.store(policy.epoch, Ordering::SeqCst);
         if !same_users {
+            self.access.users_version.fetch_add(1, Ordering::SeqCst);
             self.close_revoked(&earlier, &policy);
         }
     }

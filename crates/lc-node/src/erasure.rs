@@ -2,6 +2,7 @@
 
 mod absence;
 mod deletion;
+mod edges;
 pub(crate) mod lists;
 mod purge;
 
@@ -25,6 +26,8 @@ pub(crate) struct Erasing {
     /// The keys of each erasure for which this node refuses writes.
     fenced: Mutex<BTreeMap<u64, Vec<ErasedKeys>>>,
     delays: Mutex<Delays>,
+    /// Built when an edge first sends a queued write.
+    index: Mutex<Option<Arc<edges::Index>>>,
     /// Shared by the requests whose deletions are on their way. A stage is reported only between requests.
     pub(crate) requests: tokio::sync::RwLock<()>,
     /// Held from the start of a report's count until its result is published. A deletion is reported only between

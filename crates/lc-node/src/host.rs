@@ -140,6 +140,10 @@ impl Host for Node {
         self.change_users_blocking(by, change, is_admin)
     }
 
+    fn was_erased_since(&self, key: &[u8], since_ms: u64) -> Result<bool, Error> {
+        Ok(self.last_erased_ms(key)?.is_some_and(|erased_ms| erased_ms >= since_ms))
+    }
+
     fn fill_random(&self, into: &mut [u8]) -> Result<(), Error> {
         lc_env::Random::fill(&lc_env::RealRandom, into);
         Ok(())

@@ -5,9 +5,8 @@
 //! name and with each selector as `OWNER=RULES`.
 
 use bytes::Bytes;
-use lc_acl::Selector;
 
-use super::{Grant, Principal};
+use super::Principal;
 use crate::arguments::{Args, database};
 use crate::commands::scripts::eval;
 use crate::databases::{self, Named};
@@ -24,15 +23,9 @@ pub(crate) struct ScriptScope {
 impl ScriptScope {
     pub(crate) fn parse(argument: &[u8]) -> Result<ScriptScope, Error> {
         let database = ScriptScope::database_in(argument)?;
-        let mut lines = std::str::from_utf8(argument).map_err(|_| Error::Syntax)?.split('\n').skip(1);
-        let Some(name) = lines.next() else { return Ok(ScriptScope { database, principal: None }) };
-        let grant = |line: &str| {
-            let (owner, rules) = line.split_once('=')?;
-            Some(Grant { selector: Selector::parse(rules).ok()?, owner: owner.to_owned() })
-        };
-        let grants: Vec<Grant> = lines.map(grant).collect::<Option<_>>().ok_or(Error::Syntax)?;
-        let is_unrestricted = grants.iter().any(Grant::allows_everything);
-        let principal = Principal { name: name.into(), grants, is_unrestricted, ..Principal::default() };
+        let text = std::str::from_utf8(argument).map_err(|_| Error::Syntax)?;
+        let Some((_, user)) = text.split_once('\n') else { return Ok(ScriptScope { database, principal: None }) };
+        let principal = Principal::from_text(user).ok_or(Error::Syntax)?;
         Ok(ScriptScope { database, principal: Some(principal) })
     }
 
@@ -78,8 +71,7 @@ impl ScriptScope {
 impl Principal {
     /// Translates `EVAL`, `FCALL` or one of their variants into the internal command that carries these permissions.
     pub(crate) fn confine(&self, command: &'static Command, args: Args<'_>, database: u8) -> Result<Named, Error> {
-        let grants: String = self.grants.iter().map(|grant| format!("\n{}={}", grant.owner, grant.selector)).collect();
-        with_scope(command, args, database, &format!("{}{grants}", self.name))
+        with_scope(command, args, database, &self.to_text())
     }
 }
 

@@ -35,6 +35,28 @@ fn a_user_without_rules_can_run_nothing_but_the_connections_own_commands() {
 }
 
 #[test]
+fn an_edge_reaches_the_same_verdicts_as_the_node() {
+    let lines = ["GET a:1", "GET crm:1", "SET a:1 v", "SET w:1 v", "GET w:1", "MGET a:1 other", "GET other"];
+    for rules in ["+@all -set ~a:* %W~w:* (+get ~other)", "role:support", "+@all ~* &*", "+@all ~* &* off"] {
+        let original = ann(rules);
+        let copy = Principal::from_text(&original.to_text()).unwrap();
+        for line in lines {
+            assert_eq!(verdict(&copy, line, 0) == "OK", verdict(&original, line, 0) == "OK", "{rules}: {line}");
+        }
+    }
+}
+
+#[test]
+fn only_an_explicit_rule_lets_a_limited_user_act_as_an_edge() {
+    for rules in ["+acl|edge", "+@all ~a:* +acl|edge", "+@all ~* &*"] {
+        assert!(ann(rules).check_edge().is_ok(), "{rules}");
+    }
+    for rules in ["+@all ~a:*", "+acl ~*", "+acl|edge -acl", "+acl|edge region:rome", "+@all ~* &* region:oslo"] {
+        assert!(ann(rules).check_edge().is_err(), "{rules}");
+    }
+}
+
+#[test]
 fn the_shortcut_is_taken_only_by_commands_with_a_single_key() {
     for command in COMMANDS.iter().filter(|command| keys::has_only_first(command)) {
         assert!(!command.syntax.contains("numkeys") && !command.syntax.contains("destination"), "{}", command.name);

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use lc_acl::{DEFAULT_USER, Right};
 
+use super::request_options::QueuedWrite;
 use super::{Engine, Host, Session, refs};
 use crate::access_notes::{AccessNotes, Caller};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
 use crate::databases::{self, Named};
 use crate::permissions::{Audited, Principal, ScriptScope};
-use crate::{Error, Reply};
+use crate::{Error, Reply, commands};
 
 /// The access control state of one connection.
 #[derive(Default)]
@@ -180,6 +181,42 @@ impl Session {
                 self.note_access(command, args, database, refusal);
             }
         }
+        outcome
+    }
+
+    /// `WITH EDGE`: runs a `SET` from an edge's queue under the permissions and the name of its user. The replies
+    /// `DENIED` and `ERASED` tell the edge to drop the write. An error concerns the edge itself, or the node.
+    #[cold]
+    pub(super) fn dispatch_queued(
+        &mut self,
+        queued: QueuedWrite<'_>,
+        name: &[u8],
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
+        let command = commands::find(name).filter(|command| command.name == "set" && args.len() == 2);
+        let command = command.ok_or(Error::caller("WITH EDGE must be followed by SET key value"))?;
+        let (policy, database, is_new) = (engine.host().access(), self.names_in, !self.guard.is_repeated);
+        if is_new {
+            let edge = policy.principal(self.user());
+            edge.check_edge()?;
+            edge.check(command, args, database)?;
+            let key = [databases::prefix(database), args[0]].concat();
+            if engine.host().was_erased_since(&lc_policy::stored_key(&key), queued.queued_ms)? {
+                return Ok(Reply::Word("ERASED"));
+            }
+        }
+        let principal = policy.principal(queued.user);
+        let is_allowed = !is_new || principal.allows(command, args, database);
+        let user = if policy.directory().user(queued.user).is_some() { queued.user } else { UNKNOWN_USER };
+        let own = (self.guard.user.replace(user.into()), self.guard.principal.replace(principal), self.guard.epoch);
+        let outcome = if is_allowed {
+            self.dispatch(name, args, engine)
+        } else {
+            self.note_access(command, args, database, Some("NOPERM"));
+            Ok(Reply::Word("DENIED"))
+        };
+        (self.guard.user, self.guard.principal, self.guard.epoch) = own;
         outcome
     }
 

@@ -51,6 +51,11 @@ pub trait Host {
         let _ = (by, change, is_admin);
         Err(Error::NotOffered("users cannot be changed on this endpoint".to_owned()))
     }
+    /// Whether an erasure has removed a stored key at or after this time, in Unix ms.
+    fn was_erased_since(&self, key: &[u8], since_ms: u64) -> Result<bool, Error> {
+        let _ = (key, since_ms);
+        Ok(false)
+    }
     /// Fills `into` with bytes that are fit for a password.
     fn fill_random(&self, into: &mut [u8]) -> Result<(), Error> {
         let _ = into;

@@ -1,4 +1,5 @@
-//! The options of a single request, which `WITH` sets: consistency levels, an id, and keys in their stored form.
+//! The options of a single request, which `WITH` sets: consistency levels, an id, keys in their stored form, and the
+//! origin of a write from an edge's queue.
 
 use bytes::Bytes;
 use lc_core::Level;
@@ -14,12 +15,23 @@ pub(crate) struct RequestOptions<'a> {
     pub overrides: ConsistencyOverride,
     pub id: Option<&'a [u8]>,
     pub has_raw_keys: bool,
+    pub queued: Option<QueuedWrite<'a>>,
+}
+
+/// Who has queued a write at an edge, and when, in Unix ms.
+#[derive(Clone, Copy)]
+pub(crate) struct QueuedWrite<'a> {
+    pub user: &'a str,
+    pub queued_ms: u64,
 }
 
 impl RequestOptions<'_> {
     /// Whether the options can apply to a transaction.
     pub(crate) fn is_only_id(&self) -> bool {
-        self.id.is_some() && self.overrides == ConsistencyOverride::default() && !self.has_raw_keys
+        self.id.is_some()
+            && self.overrides == ConsistencyOverride::default()
+            && !self.has_raw_keys
+            && self.queued.is_none()
     }
 }
 
@@ -44,7 +56,10 @@ impl Session {
         let had_raw_keys = self.has_raw_keys;
         self.has_raw_keys |= options.has_raw_keys;
         (self.once, self.request_id, self.usual) = (options.overrides, options.id.map(Bytes::copy_from_slice), false);
-        let outcome = self.dispatch(name, args, engine);
+        let outcome = match options.queued {
+            None => self.dispatch(name, args, engine),
+            Some(queued) => self.dispatch_queued(queued, name, args, engine),
+        };
         (self.once, self.request_id, self.usual) = (ConsistencyOverride::default(), None, false);
         self.has_raw_keys = had_raw_keys;
         outcome

@@ -54,18 +54,30 @@ impl Node {
         for (table, _) in lists {
             let (mut found, mut next) = (BTreeMap::new(), Some(0));
             while let Some(cursor) = next {
-                let (outcome, _) = self.read_records(|member| {
-                    member.read(self.wall_ms(), 0, &[], &mut |view| {
-                        next = ErasedKeys::read_page(view, &table, cursor, &mut found)?;
-                        Ok(Reply::OK)
-                    })
-                });
-                outcome.map_err(|error| Refusal::unavailable(error.to_string()))?;
+                let page = self.read_list_page(&table, cursor, &mut found);
+                next = page.map_err(|error| Refusal::unavailable(error.to_string()))?;
                 tokio::task::yield_now().await;
             }
             erased.extend(found.values().filter(|keys| !keys.hashes.is_empty()).map(exported));
         }
         Ok(ErasureList { erased })
+    }
+
+    /// [`ErasedKeys::read_page`] on this node's records.
+    pub(super) fn read_list_page(
+        &self,
+        table: &str,
+        cursor: u32,
+        found: &mut BTreeMap<u64, ErasedKeys>,
+    ) -> Result<Option<u32>, lc_db::Error> {
+        let mut next = None;
+        let (outcome, _) = self.read_records(|member| {
+            member.read(self.wall_ms(), 0, &[], &mut |view| {
+                next = ErasedKeys::read_page(view, table, cursor, found)?;
+                Ok(Reply::OK)
+            })
+        });
+        outcome.map(|_| next)
     }
 }
 

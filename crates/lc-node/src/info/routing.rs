@@ -1,8 +1,10 @@
 //! `INFO routing` and `INFO tables`, which edges and failover clients poll. They are not part of a plain `INFO`.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use lc_policy::{Placement, Table, Writers};
+use lc_policy::{Placement, SlotRange, Table, Writers};
 use lc_route::Health;
 
 use crate::Node;
@@ -16,6 +18,7 @@ impl Node {
                 let mut lines =
                     vec!["# Routing".to_owned(), format!("region:{}", self.config.region), format!("health:{health}")];
                 lines.extend(lag_ms.map(|lag_ms| format!("lag_ms:{lag_ms}")));
+                lines.extend(self.lines_for_edges());
                 lines
             }
             "caches" => return Some(format!("# Caches\r\n{}", self.cache_lines())),
@@ -32,6 +35,21 @@ impl Node {
             lines.extend(tables.iter().enumerate().map(|(number, table)| format!("table{number}:{}", fields(table))));
         }
         Some(lines.join("\r\n") + "\r\n")
+    }
+
+    fn lines_for_edges(&self) -> Vec<String> {
+        let is_sharded = self.shard().is_some_and(|shard| shard.slots != SlotRange::ALL);
+        let mut lines = vec![
+            format!("format_level:{}", self.tables().level().0),
+            format!("sharded:{}", u8::from(is_sharded)),
+            format!("audited:{}", u8::from(self.access.policy().audited.is_some())),
+            format!("users_version:{}", self.access.users_version.load(Ordering::SeqCst)),
+            format!("erasures_version:{}", self.erasures_version()),
+        ];
+        // Clients measure their latency with this section, so it does not wait for a long command.
+        let time_ms = self.member.try_read_for(Duration::from_millis(1)).map(|member| member.right_ms(self.wall_ms()));
+        lines.extend(time_ms.map(|time_ms| format!("time_ms:{time_ms}")));
+        lines
     }
 
     /// The node's health, and a bound on the age of its data for edges.

@@ -1,10 +1,10 @@
 //! `WITH`: runs one command with other consistency levels than its tables and its connection have, or once for each id.
 
 use super::session::{ack, read};
-use crate::arguments::{Args, is};
+use crate::arguments::{Args, int, is};
 use crate::request_id::check_id;
 use crate::session::TraceParent;
-use crate::session::request_options::RequestOptions;
+use crate::session::request_options::{QueuedWrite, RequestOptions};
 use crate::{Arity, Command, Engine, Error, Group, KeySpec, Reply, Run, Session};
 
 pub(crate) static COMMAND: Command = Command {
@@ -13,12 +13,12 @@ pub(crate) static COMMAND: Command = Command {
     group: Group::Consistency,
     // The position of the command depends on the words before it, which a key specification cannot express.
     keys: KeySpec::NONE,
-    syntax: "[ACK level] [READ level] [ID id] [TRACEPARENT value] [RAWKEYS] command [argument ...]",
+    syntax: "[ACK level] [READ level] [ID id] [TRACEPARENT value] [RAWKEYS] [EDGE username time] command [argument ...]",
     summary: "Runs one read or write command with the given levels, which override those of its tables and its \
         connection. If a write with the same ID and the same first key was executed within the last hour, nothing is \
         executed and the first reply is returned, if the client may read it. An ID on MULTI or on a queued command \
         is the transaction's. TRACEPARENT makes the command a span of the caller's trace. RAWKEYS takes keys in their \
-        stored form, for repairs.",
+        stored form, for repairs. With EDGE, an edge sends a SET that a user has queued at that time, in Unix ms.",
     concurrent: "",
     run: Run::Transaction(run),
 };
@@ -81,6 +81,12 @@ fn parse(words: Args<'_>) -> Result<Asked<'_>, Error> {
                 once(asked.parent.replace(value))?;
                 asked.words = rest;
             }
+            [word, user, time, ref rest @ ..] if is(word, "edge") => {
+                let user = std::str::from_utf8(user).map_err(|_| Error::Syntax)?;
+                let queued_ms = u64::try_from(int(time)?).map_err(|_| Error::NotInteger)?;
+                once(asked.options.queued.replace(QueuedWrite { user, queued_ms }))?;
+                asked.words = rest;
+            }
             [word, ref rest @ ..] if is(word, "rawkeys") => (asked.options.has_raw_keys, asked.words) = (true, rest),
             _ => return Ok(asked),
         }
@@ -108,6 +114,16 @@ mod tests {
         paris.now_ms += 3_600_000;
         assert_eq!(paris.run("WITH ID a INCR n"), "3", "after an hour it is forgotten");
         assert_eq!(paris.run("WITH ID c GET n"), "3", "reads need none");
+    }
+
+    #[test]
+    fn an_edge_sends_only_a_plain_set_of_an_existing_user() {
+        let mut paris = Replica::new(1);
+        assert_eq!([paris.run("WITH EDGE default 5 SET a 1"), paris.run("WITH EDGE ann 5 SET a 2")], ["OK", "DENIED"]);
+        for rest in ["5 GET a", "5 SET a 3 GET", "-1 SET a 3", "5 MULTI", "5 ID x MULTI"] {
+            assert!(paris.run(&format!("WITH EDGE default {rest}")).starts_with("ERR"), "{rest}");
+        }
+        assert_eq!([paris.run("GET a"), paris.run("ACL WHOAMI")], ["1", "default"]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     arity: Arity::AtLeast(1),
     group: Group::Server,
     keys: KeySpec::NONE,
-    syntax: "SETUSER username [rule ...] | GETUSER username | DELUSER username [username ...] | USERS | LIST | WHOAMI | CAT [category] | GENPASS [bits] | DRYRUN username command [arg ...] | HELP",
+    syntax: "SETUSER username [rule ...] | GETUSER username | DELUSER username [username ...] | USERS | LIST | WHOAMI | CAT [category] | GENPASS [bits] | DRYRUN username command [arg ...] | EDGE username | HELP",
     summary: "Shows and changes the users of the whole cluster. A change needs a majority of the nodes.",
     concurrent: "",
     run: Run::Session(run),
@@ -31,6 +31,7 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("cat", Arity::Between(0, 1)),
         ("genpass", Arity::Between(0, 1)),
         ("dryrun", Arity::AtLeast(2)),
+        ("edge", Arity::Exactly(1)),
         ("help", Arity::Exactly(0)),
     ],
     left_out: &[
@@ -76,6 +77,10 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         "cat" => category(args.first().copied()),
         "genpass" => password(host, args.first().map_or(Ok(256), |bits| int(bits))?),
         "dryrun" => dry_run(&policy, &text(args[0]), &args[1..]),
+        "edge" => {
+            policy.principal(session.user()).check_edge()?;
+            Ok(Reply::bulk(policy.principal(&text(args[0])).to_text()))
+        }
         _ => Ok(help(HELP)),
     }
 }
@@ -173,5 +178,6 @@ const HELP: &[&str] = &[
     "CAT [category] -- the categories, or the commands of one",
     "GENPASS [bits] -- a random password",
     "DRYRUN name command [arg ...] -- whether a user may run a command on this node",
+    "EDGE name -- the rules that apply to a user on this node, for an edge",
     "HELP -- this text",
 ];

@@ -275,7 +275,7 @@ def test_passwords_and_tokens_keep_working_beside_users(node: Node) -> None:
         redis.Redis(port=node.port, username="open", password="any", retry=None).ping()
 
 
-def test_an_edge_never_serves_a_user_from_its_cache(shared: Cluster) -> None:
+def test_an_edge_never_serves_a_user_another_users_cached_key(shared: Cluster) -> None:
     set_user(shared, "edgar", "+@all ~edge:mine")
     shared.redis(US).mset({"edge:mine": "1", "edge:other": "2"})
     with port_block() as port:
@@ -296,7 +296,14 @@ def test_an_edge_never_serves_a_user_from_its_cache(shared: Cluster) -> None:
                 with pytest.raises(AuthenticationError):
                     redis.Redis(username="edgar", password="wrong", **options).ping()
                 shared.cli("user", "set", "edgar", "off")
-                with pytest.raises(redis.ConnectionError):
-                    edgar.get("edge:mine")
+
+                def is_disconnected() -> bool:
+                    try:
+                        edgar.get("edge:mine")
+                    except redis.ConnectionError:
+                        return True
+                    return False
+
+                wait_until(is_disconnected, "the edge learns that the user is disabled")
             finally:
                 edge.terminate()

@@ -111,6 +111,28 @@ def test_with_a_ttl_only_writes_through_the_edge_evict(shared: Cluster, port: in
         assert client("GET ttl") is None
 
 
+@pytest.mark.parametrize("first", ["CLIENT TRACKING ON", "CLIENT REPLY ON"])
+def test_writes_of_a_connection_that_is_passed_through_evict_too(port: int, first: str) -> None:
+    with Edge([port], "--ttl", "1h") as edge:
+        reader, writer = Raw(edge.port), Raw(edge.port)
+        assert [writer(first), reader("SELECT 4"), writer("SELECT 4")] == ["OK"] * 3
+        for number, lines in enumerate(["SET passed 1", "MULTI|INCR passed|EXEC", "GET passed|INCR passed"], 1):
+            for line in lines.split("|"):
+                assert is_cached(reader, "passed")
+                writer(line)
+            assert reader("GET passed") == str(number)
+
+
+def test_a_late_write_without_a_reply_reaches_an_edge_with_a_ttl(shared: Cluster, port: int) -> None:
+    with Edge([port], "--ttl", "1h") as edge:
+        reader, writer, region = Raw(edge.port), Raw(edge.port), shared.redis("us-east")
+        writer.send("CLIENT REPLY OFF", "BLMOVE silent:from silent:to LEFT LEFT 0")
+        wait_until(lambda: region.info()["blocked_clients"] == 1, "the writer is blocked")
+        assert [read(reader, "LLEN silent:to") for _ in range(2)] == [(0, "miss"), (0, "hit")]
+        region.rpush("silent:from", "x")
+        wait_until(lambda: reader("LLEN silent:to") == 1, "the node invalidates the key")
+
+
 def test_transactions_sessions_subscriptions_and_blocking_commands_pass_through(shared: Cluster, port: int) -> None:
     with Edge([port]) as edge:
         client, region = Raw(edge.port), shared.redis("us-east")
@@ -384,6 +406,8 @@ def test_the_password_guards_hits_and_tls_works_on_both_sides(new_node: Callable
         ("--of redis://HELD --write-behind a", "--data"),
         ("--of redis://HELD --ttl 10s --max-age 5s", "at most --max-age"),
         ("--of redis://HELD --max-age 5", "a unit"),
+        ("--of redis://HELD --user ann", "--password-file"),
+        ("--of redis://HELD --permissions-max-age 100ms", "at least 500ms"),
     ],
 )
 def test_bad_options_are_refused(options: str, message: str) -> None:

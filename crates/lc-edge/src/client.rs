@@ -9,18 +9,22 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use lc_db::{Access, Error, Reply};
 use lc_resp::{Limits, Parser, Protocol, encode};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::edge::Edge;
 use crate::upstream::Stream;
+use crate::write_behind::WriteBehind;
 
 mod forwarding;
 mod local;
+mod permissions;
 mod reads;
 mod sign_in;
+mod tunnel;
 
 use forwarding::Forwarding;
 use local::Served;
+use permissions::Permissions;
 use reads::Waiting;
 use sign_in::Login;
 
@@ -33,6 +37,10 @@ struct Connection<'a> {
     is_authenticated: bool,
     /// `None`: the default user.
     login: Option<Login>,
+    /// Valid for one batch of requests.
+    permissions: Option<Permissions>,
+    /// The version of the edge's users at which the node last had this login signed in.
+    signed_in_at: Option<u64>,
     /// The node's verdict on the login in the current request.
     verdict: Option<Result<(Login, forwarding::Open), Error>>,
     /// Replies that are not ready, each with its place in `output`.
@@ -72,7 +80,7 @@ enum Step {
     AfterReplay(u64),
     /// The node must verify this login, and then the request is handled again.
     SignIn(Login),
-    /// From this request on, the connection's bytes are passed through unchanged.
+    /// From this request on, requests and replies are passed through unchanged.
     Tunnel,
     Close,
 }
@@ -87,6 +95,8 @@ pub(crate) async fn serve(edge: &Edge, stream: Box<dyn Stream>, id: u64) -> io::
         options: Options::default(),
         is_authenticated: edge.password.is_none(),
         login: None,
+        permissions: None,
+        signed_in_at: None,
         verdict: None,
         waiting: Vec::new(),
         forwarding: Forwarding::default(),
@@ -110,7 +120,7 @@ impl Connection<'_> {
                 Ok(Some(length)) => length,
                 Ok(None) => {
                     self.complete(&mut input).await?;
-                    if !self.read(&mut input).await? {
+                    if !read(&mut self.stream, &mut input).await? {
                         return Ok(());
                     }
                     continue;
@@ -138,21 +148,10 @@ impl Connection<'_> {
                     }
                 }
                 Step::SignIn(login) => Box::pin(self.verify(login)).await,
-                Step::Tunnel => return self.tunnel(&input).await,
+                Step::Tunnel => return Box::pin(self.tunnel(input)).await,
                 Step::Close => return Ok(()),
             }
         }
-    }
-
-    /// False at the end of the stream.
-    async fn read(&mut self, input: &mut BytesMut) -> io::Result<bool> {
-        if input.is_empty() && input.capacity() > BATCH_BYTES {
-            *input = BytesMut::new();
-        }
-        input.reserve(input.len().clamp(8 << 10, 4 << 20));
-        let is_large = input.len() > BATCH_BYTES;
-        let read = self.stream.read_buf(input);
-        Ok(if is_large { tokio::time::timeout(STALL_TIMEOUT, read).await?? } else { read.await? } > 0)
     }
 
     fn handle(&mut self, words: &[&[u8]], request: &[u8]) -> Step {
@@ -169,8 +168,7 @@ impl Connection<'_> {
         }
         let command = command.filter(|command| command.arity.allows(words.len() - 1));
         let step = command.and_then(|command| match command.name {
-            name if self.login.is_some() => self.handle_locally(name, words),
-            "set" => self.write_behind(words),
+            "set" => self.write_behind(command, words),
             _ => self.read_through(command, words).or_else(|| self.handle_locally(command.name, words)),
         });
         step.unwrap_or_else(|| self.forward(command, words, request))
@@ -182,7 +180,7 @@ impl Connection<'_> {
         let number = match access.keys.as_slice() {
             _ if access.flushes => queue.last_number(),
             [] => self.last_queued,
-            keys => keys.iter().filter_map(|key| queue.latest(key)).map(|write| write.number).max()?,
+            keys => last_queued(queue, keys)?,
         };
         (!queue.is_replayed(number)).then_some(number)
     }
@@ -192,7 +190,7 @@ impl Connection<'_> {
         let Some(queue) = &self.edge.write_behind else { return Ok(true) };
         self.has_waited = self.edge.connected().await.is_some() && queue.wait_until_replayed(number).await;
         if !self.has_waited {
-            self.refuse(1, "earlier writes are still in the edge's write-behind queue")?;
+            self.refuse(1, STILL_QUEUED)?;
         }
         Ok(self.has_waited)
     }
@@ -221,6 +219,7 @@ impl Connection<'_> {
         if !self.forwarding.is_empty() {
             Box::pin(self.complete_forwarded(input)).await?;
         }
+        self.permissions = None;
         self.send().await
     }
 
@@ -246,8 +245,24 @@ impl Connection<'_> {
     }
 }
 
+/// The number of the last queued write of these keys.
+fn last_queued(queue: &WriteBehind, keys: &[Bytes]) -> Option<u64> {
+    keys.iter().filter_map(|key| queue.latest(key)).map(|write| write.number).max()
+}
+
+/// Reads more of a client's requests. False at the end of the stream.
+async fn read(stream: &mut (impl AsyncRead + Unpin), input: &mut BytesMut) -> io::Result<bool> {
+    if input.is_empty() && input.capacity() > BATCH_BYTES {
+        *input = BytesMut::new();
+    }
+    input.reserve(input.len().clamp(8 << 10, 4 << 20));
+    let is_large = input.len() > BATCH_BYTES;
+    let read = stream.read_buf(input);
+    Ok(if is_large { tokio::time::timeout(STALL_TIMEOUT, read).await?? } else { read.await? } > 0)
+}
+
 /// Sends and clears `output`. Fails if the client stops reading.
-async fn send(stream: &mut Box<dyn Stream>, output: &mut Vec<u8>) -> io::Result<()> {
+async fn send(stream: &mut (impl AsyncWrite + Unpin), output: &mut Vec<u8>) -> io::Result<()> {
     let mut sent = Ok(());
     for part in output.chunks(1 << 20) {
         let write = async {
@@ -267,4 +282,5 @@ async fn send(stream: &mut Box<dyn Stream>, output: &mut Vec<u8>) -> io::Result<
 const BATCH_REQUESTS: usize = 256;
 const BATCH_BYTES: usize = 64 << 10;
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+const STILL_QUEUED: &str = "earlier writes are still in the edge's write-behind queue";
 const NO_NODE: &str = "the edge cannot reach its region";

@@ -27,6 +27,8 @@ pub struct Listener {
 
 pub(crate) struct Edge {
     pub settings: Settings,
+    /// The client name of the feed, by which nodes list their edges.
+    pub name: String,
     pub password: Option<Credential>,
     pub state: Mutex<State>,
     /// Tells the feed that it has requests to send.
@@ -55,6 +57,7 @@ impl Listener {
         let address = settings.listen;
         let socket = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
         let edge = Edge {
+            name: format!("lightcone-edge/{}@{}", env!("CARGO_PKG_VERSION"), socket.local_addr().unwrap_or(address)),
             password: settings.password.clone().map(Credential::new),
             state: Mutex::new(State::new(settings.cache_bytes)),
             has_requests: Notify::new(),
@@ -73,7 +76,8 @@ impl Listener {
         self.socket.local_addr()
     }
 
-    /// Serves clients until the future is dropped. Returns only if the nodes refuse the edge at its start.
+    /// Serves clients until the future is dropped. Returns only if the nodes refuse the edge at its start, or their
+    /// cluster has several shards.
     pub async fn serve(self) -> Error {
         let (mut tasks, mut last_id) = (JoinSet::new(), 0);
         let mut feed = tasks_of(&self.edge);

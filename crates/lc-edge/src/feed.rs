@@ -1,4 +1,5 @@
-//! The feed: the one connection that carries all fills, invalidations and heartbeats, and so keeps them in order.
+//! The feed: the one connection that carries all fills, invalidations, permissions and heartbeats, and so keeps them in
+//! order.
 //!
 //! When a heartbeat is answered, the cache reflects every change that the node had applied when the heartbeat was sent.
 //! That time, less the node's own lag, is `complete_at_ms`, from which the age of an answer is counted.
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_db::Principal;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
 
@@ -17,6 +19,7 @@ use crate::edge::Edge;
 use crate::frame::{self, Replies};
 use crate::tables::Tables;
 use crate::upstream::{NodeState, SILENCE_MAX, Upstream};
+use crate::users::Users;
 use crate::{Error, Settings};
 
 mod selection;
@@ -32,6 +35,18 @@ pub(crate) struct State {
     pub node: Option<NodeState>,
     /// See the module's documentation; `None`: unknown.
     pub complete_at_ms: Option<i64>,
+    pub users: Users,
+    /// When the last answered heartbeat was sent. `users` reflects the node's changes up to then.
+    pub confirmed_at_ms: i64,
+    /// Whether the nodes have stopped accepting the edge's own user.
+    pub is_refused: bool,
+    /// Added to the edge's time, it gives at most the node's time.
+    clock_offset_ms: Option<i64>,
+    /// Whether keys may have been erased since the queue last began a segment.
+    has_new_erasure: bool,
+    /// With a TTL, fills are tracked while a tunnel has writes whose end the edge cannot see, and for a while after.
+    untimed_tunnels: usize,
+    tracks_until_ms: i64,
     is_connected: bool,
     unsent: Vec<u8>,
     expected: VecDeque<Expected>,
@@ -57,6 +72,9 @@ pub(crate) struct Answer {
     pub reply: Bytes,
     /// The time up to which it reflects all writes; `None`: unknown.
     pub complete_at_ms: Option<i64>,
+    /// False for an error, and if its keys or tables changed during the fill. Then the reply may depend on permissions
+    /// of the edge's own user, such as `transit`.
+    pub is_for_any_reader: bool,
     filled_at_ms: i64,
 }
 
@@ -75,6 +93,8 @@ pub(crate) enum Lookup {
 enum Expected {
     Heartbeat { sent_at_ms: i64 },
     Tables,
+    User { name: Bytes, version: u64 },
+    OptIn,
     Fill { request: Bytes, id: u64, answer: watch::Sender<Option<Answer>> },
 }
 
@@ -85,6 +105,13 @@ impl State {
             tables: None,
             node: None,
             complete_at_ms: None,
+            users: Users::default(),
+            confirmed_at_ms: 0,
+            is_refused: false,
+            clock_offset_ms: None,
+            has_new_erasure: false,
+            untimed_tunnels: 0,
+            tracks_until_ms: 0,
             is_connected: false,
             unsent: Vec::new(),
             expected: VecDeque::new(),
@@ -132,6 +159,10 @@ impl State {
         if !self.is_connected {
             return Lookup::Unavailable;
         }
+        if settings.ttl.is_some() && (self.untimed_tunnels > 0 || now_ms < self.tracks_until_ms) {
+            frame::push_request(&[b"CLIENT", b"CACHING", b"YES"], &mut self.unsent);
+            self.expected.push_back(Expected::OptIn);
+        }
         let (request, (answer, fill)) = (Bytes::copy_from_slice(request), watch::channel(None));
         self.unsent.extend_from_slice(&request);
         let id = self.cache.begin(request.clone(), keys, Cached::Filling(fill.clone()));
@@ -146,6 +177,32 @@ impl State {
         self.flushes += 1;
     }
 
+    /// A user's permissions. If they are unknown, they are requested with the next fill or heartbeat.
+    pub(crate) fn principal(&mut self, user: &[u8]) -> Option<Arc<Principal>> {
+        if self.is_connected && self.users.begin(user) {
+            frame::push_request(&[b"ACL", b"EDGE", user], &mut self.unsent);
+            self.expected
+                .push_back(Expected::User { name: Bytes::copy_from_slice(user), version: self.users.version() });
+        }
+        self.users.get(user)
+    }
+
+    /// A lower bound of the node's time, Unix ms; 0 if it is unknown. The edge's wall clock plays no part.
+    pub(crate) fn node_time_ms(&self, now_ms: i64) -> u64 {
+        self.clock_offset_ms.map_or(0, |offset_ms| (now_ms + offset_ms).max(0) as u64)
+    }
+
+    /// Has the node invalidate all fills from now on, because a tunnel's writes are executed at unknown times.
+    pub(crate) fn begin_untimed_writes(&mut self) {
+        self.untimed_tunnels += 1;
+    }
+
+    /// That tunnel has ended. Its last writes may still be executed.
+    pub(crate) fn end_untimed_writes(&mut self, now_ms: i64) {
+        self.untimed_tunnels -= 1;
+        self.tracks_until_ms = now_ms + WRITE_MS_MAX;
+    }
+
     fn ask(&mut self, section: &[u8], expected: Expected) {
         frame::push_request(&[b"INFO", section], &mut self.unsent);
         self.expected.push_back(expected);
@@ -156,7 +213,12 @@ impl State {
         self.ask(b"tables", Expected::Tables);
     }
 
-    fn on_heartbeat(&mut self, sent_at_ms: i64, node: NodeState) {
+    fn on_heartbeat(&mut self, sent_at_ms: i64, now_ms: i64, node: NodeState) {
+        if self.node.as_ref().is_some_and(|known| known.users_version != node.users_version) {
+            self.users.clear();
+        }
+        self.confirmed_at_ms = sent_at_ms;
+        self.clock_offset_ms = node.time_ms.map(|time_ms| time_ms - now_ms).or(self.clock_offset_ms);
         self.complete_at_ms = self.complete_at_ms.max(node.lag_ms.map(|lag_ms| sent_at_ms - i64::from(lag_ms)));
         self.node = Some(node);
     }
@@ -180,7 +242,23 @@ impl State {
 
     fn on_reply(&mut self, settings: &Settings, now_ms: i64, reply: &[u8]) -> io::Result<()> {
         match self.expected.pop_front().ok_or_else(|| io::Error::other("the node sent an unexpected reply"))? {
-            Expected::Heartbeat { sent_at_ms } => self.on_heartbeat(sent_at_ms, NodeState::parse(reply)?),
+            Expected::Heartbeat { sent_at_ms } => {
+                let node = NodeState::parse(reply)?;
+                if self.node.as_ref().is_some_and(|known| known.erasures_version != node.erasures_version) {
+                    self.has_new_erasure = true;
+                    // Otherwise the node has invalidated the erased keys.
+                    if settings.ttl.is_some() {
+                        self.flush();
+                    }
+                }
+                self.on_heartbeat(sent_at_ms, now_ms, node);
+            }
+            Expected::User { name, version } => {
+                let text = frame::tokens(reply).next().filter(|token| token.kind == b'$');
+                let text = text.and_then(|token| std::str::from_utf8(token.text).ok());
+                self.users.complete(name, version, text.and_then(Principal::from_text));
+            }
+            Expected::OptIn => {}
             Expected::Tables => {
                 let region = self.node.as_ref().map_or("", |node| &node.region);
                 self.tables = Some(Tables::parse(&frame::text_of(reply), settings.counts_as.as_deref(), region));
@@ -188,9 +266,11 @@ impl State {
             Expected::Fill { request, id, answer: waiters } => {
                 // A copy, so that a cached reply does not keep the whole read buffer.
                 let reply = Bytes::copy_from_slice(reply);
-                let answer = Answer { reply, complete_at_ms: self.complete_at_ms, filled_at_ms: now_ms };
+                let complete_at_ms = self.complete_at_ms;
+                let mut answer = Answer { reply, complete_at_ms, is_for_any_reader: false, filled_at_ms: now_ms };
                 self.cache.complete(&request, id, |keys| {
                     let is_kept = !frame::is_error(&answer.reply) && may_cache(self.tables.as_ref(), keys);
+                    answer.is_for_any_reader = is_kept;
                     is_kept.then(|| (Cached::Filled(answer.clone()), answer.reply.len()))
                 });
                 waiters.send_replace(Some(answer));
@@ -209,14 +289,23 @@ impl State {
         self.cache.remove_if(|keys, cached| matches!(cached, Cached::Filling(_)) || keys.iter().any(is_restricted));
     }
 
-    /// Starts with an empty cache, because invalidations may have been missed.
-    fn connect(&mut self, candidate: &mut Candidate) {
+    /// The cache holds what the edge's user could read, so it goes when that user is refused.
+    fn refuse(&mut self) {
         self.cache.clear();
+        self.users.clear();
+        self.is_refused = true;
+    }
+
+    /// Starts without replies and permissions, because changes may have been missed.
+    fn connect(&mut self, now_ms: i64, candidate: &mut Candidate) {
+        self.cache.clear();
+        self.users.clear();
+        (self.is_refused, self.has_new_erasure) = (false, true);
         self.unsent.clear();
         self.expected.clear();
         (self.is_connected, self.complete_at_ms) = (true, None);
         self.tables = Some(std::mem::take(&mut candidate.tables));
-        self.on_heartbeat(candidate.asked_at_ms, candidate.state.clone());
+        self.on_heartbeat(candidate.asked_at_ms, now_ms, candidate.state.clone());
     }
 }
 
@@ -224,7 +313,8 @@ fn may_cache(tables: Option<&Tables>, keys: &[Bytes]) -> bool {
     tables.is_some_and(|tables| keys.iter().all(|key| tables.of_key(key).may_cache))
 }
 
-/// Keeps the edge connected to the best node. Returns only if the edge is refused before its first connection.
+/// Keeps the edge connected to the best node. Returns only if the edge is refused before its first connection, or the
+/// cluster has several shards.
 pub(crate) async fn run(edge: Arc<Edge>) -> Error {
     let (mut next, mut logged) = (None, String::new());
     loop {
@@ -237,14 +327,19 @@ pub(crate) async fn run(edge: Arc<Edge>) -> Error {
                 logged.clear();
                 next = follow(&edge, candidate).await;
             }
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied && edge.state.lock().node.is_none() => {
-                return Error::Refused(error.to_string());
+            Err(error) => {
+                let is_refused = error.kind() == io::ErrorKind::PermissionDenied;
+                if error.kind() == io::ErrorKind::Unsupported || is_refused && edge.state.lock().node.is_none() {
+                    return Error::Refused(error.to_string());
+                }
+                if is_refused {
+                    edge.state.lock().refuse();
+                }
+                if logged != error.to_string() {
+                    logged = error.to_string();
+                    tracing::warn!(%error, "cannot use any node; retrying");
+                }
             }
-            Err(error) if logged != error.to_string() => {
-                logged = error.to_string();
-                tracing::warn!(%error, "cannot reach any node; retrying");
-            }
-            Err(_) => {}
         }
         if next.is_none() {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -256,7 +351,7 @@ pub(crate) async fn run(edge: Arc<Edge>) -> Error {
 async fn follow(edge: &Arc<Edge>, mut candidate: Candidate) -> Option<Candidate> {
     let (node, address) = (candidate.node, &edge.settings.nodes[candidate.node]);
     tracing::info!(%address, region = candidate.state.region, "connected to a node");
-    edge.state.lock().connect(&mut candidate);
+    edge.state.lock().connect(edge.now_ms(), &mut candidate);
     edge.link.send_modify(|link| link.node = Some(node));
     let Upstream { stream, replies } = candidate.upstream;
     let (reader, writer) = tokio::io::split(stream);
@@ -283,6 +378,11 @@ async fn receive(edge: &Edge, mut reader: impl AsyncRead + Unpin, mut replies: R
         if !state.unsent.is_empty() {
             edge.has_requests.notify_one();
         }
+        if std::mem::take(&mut state.has_new_erasure)
+            && let Some(queue) = &edge.write_behind
+        {
+            queue.end_segment();
+        }
     }
 }
 
@@ -304,3 +404,5 @@ async fn send(edge: &Edge, mut writer: impl AsyncWrite + Unpin) -> io::Result<()
 
 const HEARTBEAT: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Longer than a write waits for a failover by default.
+const WRITE_MS_MAX: i64 = 20_000;

@@ -146,7 +146,8 @@ impl Replies {
         }
     }
 
-    fn take(&mut self) -> io::Result<Option<Bytes>> {
+    /// The next reply, if it has been read already.
+    pub(crate) fn take(&mut self) -> io::Result<Option<Bytes>> {
         while let Some(token) = token(&self.buffer[self.scanned..])? {
             self.scanned += token.bytes.len();
             self.missing = self.missing.saturating_sub(1) + token.children;

@@ -2,8 +2,9 @@
 //!
 //! In:    Redis clients; replies and invalidations from one node of a region.
 //! Out:   cached replies with their age; all other commands, forwarded to that node.
-//! Never: replication or membership, because an edge is an ordinary client; a record whose placement excludes the edge.
-//! Proof: unit tests beside each file; tests/routing/test_edge.py with real processes.
+//! Never: replication or membership, because an edge is an ordinary client; a record whose placement excludes the edge;
+//!        a cached reply for a user whom the node would refuse.
+//! Proof: unit tests beside each file; tests/routing/test_edge*.py with real processes.
 //! Start: client.rs for one connection, cache.rs for the cache, feed.rs for fills and invalidations.
 
 mod cache;
@@ -15,6 +16,7 @@ mod node_client;
 mod settings;
 mod tables;
 mod upstream;
+mod users;
 mod write_behind;
 
 pub use edge::Listener;

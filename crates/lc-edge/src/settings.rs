@@ -17,8 +17,12 @@ pub struct Settings {
     pub tls: Option<DoorTls>,
     /// The nodes to use, in order of preference; at least one.
     pub nodes: Vec<Address>,
-    /// The password of the nodes. Clients of the edge need the same one.
+    /// The edge's own user; `None`: the default user.
+    pub user: Option<String>,
+    /// That user's password. Without `user`, the edge's clients sign in as the default user with the same one.
     pub password: Option<String>,
+    /// How long a user's permissions are relied on after the node has last confirmed them.
+    pub permissions_max_age: Duration,
     /// Patterns of the keys to cache; empty: all keys.
     pub patterns: Vec<String>,
     /// The memory for cached replies.
@@ -35,6 +39,13 @@ pub struct Settings {
     pub write_behind: Option<WriteBehindSettings>,
 }
 
+impl Settings {
+    /// The name of the edge's own user.
+    pub(crate) fn user_name(&self) -> &[u8] {
+        self.user.as_ref().map_or(DEFAULT_USER, String::as_bytes)
+    }
+}
+
 /// Which writes an edge acknowledges by itself, and where it keeps them.
 pub struct WriteBehindSettings {
     /// Patterns of their keys.
@@ -47,7 +58,7 @@ pub struct WriteBehindSettings {
     pub keys: Option<std::sync::Arc<dyn lc_env::encryption::Keys>>,
 }
 
-/// Why an edge cannot start.
+/// Why an edge cannot start or continue.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The address cannot be used.
@@ -66,7 +77,7 @@ pub enum Error {
         /// The cause.
         why: String,
     },
-    /// The first node that answered is not one that an edge can use with these settings.
+    /// The first node that answered refuses an edge with these settings, or the cluster has several shards.
     #[error("{0}")]
     Refused(String),
 }
@@ -75,3 +86,5 @@ pub enum Error {
 pub(crate) fn matches_any(patterns: &[String], key: &[u8]) -> bool {
     patterns.iter().any(|pattern| lc_db::matches_pattern(pattern.as_bytes(), key))
 }
+
+pub(crate) const DEFAULT_USER: &[u8] = b"default";

@@ -4,10 +4,12 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
+use lc_core::Level;
 use lc_net::VisitorTls;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::Settings;
 use crate::frame::{self, Replies};
 
 /// TCP, with or without TLS.
@@ -40,11 +42,12 @@ impl Address {
         Ok(Address { host: host.to_owned(), port, tls })
     }
 
-    /// Opens an authenticated RESP3 connection. A refusal by the node has the kind `PermissionDenied`.
-    pub(crate) async fn connect(&self, password: Option<&str>) -> io::Result<Upstream> {
-        let connected = self.connect_as(password.map(|password| (&b"default"[..], password.as_bytes()))).await;
+    /// Opens a RESP3 connection as the edge's own user. A refusal by the node has the kind `PermissionDenied`.
+    pub(crate) async fn connect(&self, settings: &Settings) -> io::Result<Upstream> {
+        let login = settings.password.as_ref().map(|password| (settings.user_name(), password.as_bytes()));
+        let connected = self.connect_as(login).await;
         connected.map_err(|error| match error.kind() {
-            io::ErrorKind::PermissionDenied => refusal(format!("{error} Check --password-file")),
+            io::ErrorKind::PermissionDenied => refusal(format!("{error} Check --user and --password-file")),
             _ => error,
         })
     }
@@ -86,6 +89,11 @@ pub(crate) fn refusal(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, why)
 }
 
+/// A node sees only the changes of its own shard, so it cannot keep an edge's cache current.
+pub(crate) fn has_shards() -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, "the cluster has several shards, and an edge supports only one")
+}
+
 /// A connection to a node.
 pub(crate) struct Upstream {
     pub stream: Box<dyn Stream>,
@@ -115,12 +123,25 @@ pub(crate) struct NodeState {
     pub trouble: usize,
     /// How far the node is behind the other regions; `None`: unknown.
     pub lag_ms: Option<u32>,
+    /// The node's time, Unix ms. A busy node leaves it out.
+    pub time_ms: Option<i64>,
+    pub level: Level,
+    pub is_audited: bool,
+    /// These change with the node's users, and with the progress of erasures. Release 7458f05 has neither.
+    pub users_version: Option<u64>,
+    pub erasures_version: Option<u64>,
 }
 
 impl NodeState {
     pub(crate) fn parse(reply: &[u8]) -> io::Result<NodeState> {
         let text = frame::text_of(reply);
         let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        if frame::is_error(reply) {
+            return Err(refusal(text));
+        }
+        if field("sharded") == Some("1") {
+            return Err(has_shards());
+        }
         let (Some(region), Some(health)) = (field("region"), field("health")) else {
             return Err(refusal("the server is not a Lightcone node that supports edges".to_owned()));
         };
@@ -128,6 +149,11 @@ impl NodeState {
             region: region.to_owned(),
             trouble: HEALTH.iter().position(|known| *known == health).unwrap_or(HEALTH.len()),
             lag_ms: field("lag_ms").and_then(|ms| ms.parse().ok()),
+            time_ms: field("time_ms").and_then(|ms| ms.parse().ok()),
+            level: Level(field("format_level").and_then(|level| level.parse().ok()).unwrap_or(0)),
+            is_audited: field("audited") == Some("1"),
+            users_version: field("users_version").and_then(|version| version.parse().ok()),
+            erasures_version: field("erasures_version").and_then(|version| version.parse().ok()),
         })
     }
 }

@@ -4,22 +4,23 @@
 //! replayed just before it are replayed again.
 
 use std::collections::{HashMap, VecDeque};
-use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use lc_env::{Disk, EncryptedDisk, RealDisk};
-use lc_journal::{Journal, Options, Position};
+use lc_journal::{Journal, Options};
 use parking_lot::Mutex;
-use tokio::io::AsyncWriteExt;
 use tokio::sync::{Notify, watch};
 
-use crate::edge::Edge;
-use crate::frame;
-use crate::upstream::{SILENCE_MAX, Upstream};
 use crate::{Error, WriteBehindSettings};
+
+mod replay;
+mod write;
+
+pub(crate) use write::Origin;
+use write::Write;
 
 pub(crate) struct WriteBehind {
     queue: Mutex<Queue>,
@@ -44,26 +45,7 @@ struct Queue {
     trouble: Option<String>,
     refused: u64,
     dropped: u64,
-}
-
-#[derive(Clone)]
-pub(crate) struct Write {
-    pub number: u64,
-    key: Bytes,
-    pub value: Bytes,
-    position: Position,
-}
-
-impl Write {
-    fn decode(number: u64, position: Position, payload: Bytes) -> Option<Write> {
-        let (length, rest) = payload.split_first_chunk()?;
-        let end = 4 + Some(u32::from_le_bytes(*length) as usize).filter(|length| *length <= rest.len())?;
-        Some(Write { number, key: payload.slice(4..end), value: payload.slice(end..), position })
-    }
-
-    fn bytes(&self) -> usize {
-        self.key.len() + self.value.len() + WRITE_OVERHEAD_BYTES
-    }
+    erased: u64,
 }
 
 impl Queue {
@@ -81,9 +63,9 @@ impl Queue {
             });
             from = read.map_err(|error| error.to_string())?;
         }
-        let (writes, latest, finished) = Default::default();
+        let (writes, latest, finished, bytes, refused, dropped, erased) = Default::default();
         let mut queue =
-            Queue { journal, writes, latest, finished, last_number, bytes: 0, trouble: None, refused: 0, dropped: 0 };
+            Queue { journal, writes, latest, finished, last_number, bytes, trouble: None, refused, dropped, erased };
         for write in records {
             queue.add(write.ok_or("a record is malformed")?);
         }
@@ -96,18 +78,19 @@ impl Queue {
         self.writes.push_back(write);
     }
 
-    fn append(&mut self, key: &[u8], value: &[u8], bytes_max: usize) -> Result<u64, String> {
+    fn append(&mut self, key: &[u8], value: &[u8], origin: &Origin, bytes_max: usize) -> Result<u64, String> {
         if let Some(trouble) = &self.trouble {
             return Err(format!("the write-behind queue cannot be written ({trouble})"));
         }
-        if self.bytes + key.len() + value.len() + WRITE_OVERHEAD_BYTES > bytes_max {
+        if self.bytes + Write::bytes_of(key, value) > bytes_max {
             return Err(format!("the write-behind queue is full ({bytes_max} bytes)"));
         }
-        let payload = Bytes::from([&(key.len() as u32).to_le_bytes(), key, value].concat());
+        let payload = Write::encode(key, value, origin);
         let (number, position) = (self.last_number + 1, self.journal.appended());
         self.journal.append(WRITE, number, &payload).map_err(|error| error.to_string())?;
         self.last_number = number;
-        self.add(Write::decode(number, position, payload).expect("encoded above"));
+        let write = Write::decode(number, position, payload).expect("encoded above");
+        self.add(Write { time_ms: origin.time_ms, ..write });
         Ok(number)
     }
 
@@ -137,6 +120,16 @@ impl Queue {
         removed
     }
 
+    /// Begins a new segment, so that the present ones are removed once their writes have left the queue.
+    fn end_segment(&mut self) {
+        if self.last_number > 0 {
+            self.journal.end_segment();
+            // Only a sync begins a segment, and it needs a record.
+            let replayed = self.journal.last_seq(REPLAYED).unwrap_or(0);
+            let _ = self.journal.append(REPLAYED, replayed, &[0]);
+        }
+    }
+
     /// The next writes to send, among those up to the number `durable`.
     fn unfinished(&self, durable: u64) -> Vec<Write> {
         let durable = self.writes.iter().take_while(|write| write.number <= durable);
@@ -164,12 +157,18 @@ impl WriteBehind {
     }
 
     /// Queues a write. Returns its number for [`WriteBehind::wait_until_durable`].
-    pub(crate) fn push(&self, key: &[u8], value: &[u8]) -> Result<u64, String> {
+    pub(crate) fn push(&self, key: &[u8], value: &[u8], origin: &Origin) -> Result<u64, String> {
         let mut queue = self.queue.lock();
-        let appended = queue.append(key, value, self.bytes_max);
+        let appended = queue.append(key, value, origin, self.bytes_max);
         queue.refused += u64::from(appended.is_err());
         self.wants_sync.notify_one();
         appended
+    }
+
+    /// Removes the writes so far from the disk as soon as they have left the queue, because a key may have been erased.
+    pub(crate) fn end_segment(&self) {
+        self.queue.lock().end_segment();
+        self.wants_sync.notify_one();
     }
 
     /// The last queued write of a key.
@@ -195,13 +194,14 @@ impl WriteBehind {
         reaches(&self.replayed, number).await
     }
 
-    pub(crate) fn counts(&self) -> [(&'static str, u64); 4] {
+    pub(crate) fn counts(&self) -> [(&'static str, u64); 5] {
         let queue = self.queue.lock();
         [
             ("write_behind_writes", queue.writes.len() as u64),
             ("write_behind_bytes", queue.bytes as u64),
             ("write_behind_refused", queue.refused),
             ("write_behind_dropped", queue.dropped),
+            ("write_behind_erased", queue.erased),
         ]
     }
 
@@ -251,72 +251,6 @@ impl WriteBehind {
             tracing::warn!(%error, "cannot remove replayed writes from the disk");
         }
     }
-
-    /// Sends the queued writes to the edge's node, in order, for ever.
-    pub(crate) async fn replay(&self, edge: &Edge) {
-        let (mut connection, mut logged) = (None, String::new());
-        loop {
-            let replayed = *self.replayed.borrow();
-            let _ = self.durable.subscribe().wait_for(|durable| *durable > replayed).await;
-            match self.replay_batch(edge, &mut connection).await {
-                Ok(()) => logged.clear(),
-                Err(error) => {
-                    if logged != error.to_string() {
-                        logged = error.to_string();
-                        tracing::warn!(%error, "cannot replay queued writes; retrying");
-                    }
-                    connection = None;
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-            }
-        }
-    }
-
-    async fn replay_batch(&self, edge: &Edge, connection: &mut Option<(usize, Upstream)>) -> io::Result<()> {
-        let (node, _) = edge.connected().await.ok_or_else(|| io::Error::other("no node is reachable"))?;
-        let upstream = match connection.take().filter(|(used, _)| *used == node) {
-            Some((_, upstream)) => upstream,
-            None => edge.settings.nodes[node].connect(edge.settings.password.as_deref()).await?,
-        };
-        let (_, upstream) = connection.insert((node, upstream));
-        let (durable, mut requests, mut batch) = (*self.durable.borrow(), Vec::new(), Vec::new());
-        let unfinished = self.queue.lock().unfinished(durable);
-        for write in unfinished {
-            if requests.len() < BATCH_BYTES {
-                frame::push_request(&[b"SET", &write.key, &write.value], &mut requests);
-                batch.push(write);
-            }
-        }
-        tokio::time::timeout(SEND_TIMEOUT, async {
-            upstream.stream.write_all(&requests).await?;
-            upstream.stream.flush().await
-        })
-        .await??;
-        // The node has executed the writes behind a refused one, so their replies count.
-        let mut outcome = Ok(());
-        for write in &batch {
-            let reply = upstream.replies.next(&mut upstream.stream, Some(SILENCE_MAX)).await?;
-            if frame::is_error(&reply) {
-                let text = frame::text_of(&reply);
-                let error = frame::loggable(&text);
-                if !PERMANENT.iter().any(|code| error.starts_with(code)) {
-                    outcome = Err(io::Error::other(error.to_owned()));
-                    continue;
-                }
-                let bytes = write.value.len();
-                tracing::error!(error, bytes, "the node refused a queued write; it is lost");
-                self.queue.lock().dropped += 1;
-            }
-            // Reads fall back to the cache as soon as the write has left the queue.
-            edge.state.lock().cache.invalidate(&write.key);
-            let removed = self.queue.lock().finish(write);
-            if let Some(number) = removed {
-                self.replayed.send_replace(number);
-                self.wants_sync.notify_one();
-            }
-        }
-        outcome
-    }
 }
 
 async fn reaches(progress: &watch::Sender<u64>, number: u64) -> bool {
@@ -328,15 +262,9 @@ async fn reaches(progress: &watch::Sender<u64>, number: u64) -> bool {
 const WRITE: u16 = 1;
 const REPLAYED: u16 = 2;
 const SEGMENT_BYTES: u64 = 4 << 20;
-const WRITE_OVERHEAD_BYTES: usize = 256;
+const WAIT_MAX: Duration = Duration::from_secs(5);
 /// The replies to a batch fit into the socket's buffer, so the node never waits for the edge to read them.
 const BATCH_WRITES: usize = 1024;
-const BATCH_BYTES: usize = 1 << 20;
-/// Errors that no retry resolves. They would block all later writes.
-const PERMANENT: [&str; 3] = ["TOOLARGE", "WRONGTYPE", "ERR"];
-const WAIT_MAX: Duration = Duration::from_secs(5);
-const SEND_TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 #[cfg(test)]
 mod tests {
@@ -344,13 +272,33 @@ mod tests {
 
     use lc_env::MemoryDisk;
 
-    use super::Queue;
+    use super::{Origin, Queue};
+
+    fn origin(user: &'static str, is_stored: bool) -> Origin {
+        Origin { user: user.into(), time_ms: 7, is_stored }
+    }
+
+    #[test]
+    fn an_ended_segment_is_removed_once_its_writes_have_left_the_queue() {
+        let (disk, ann) = (Arc::new(MemoryDisk::new()), origin("ann", true));
+        let mut queue = Queue::open(disk.clone(), 1000).expect("empty");
+        queue.append(b"erased", b"1", &ann, 1000).expect("there is room");
+        queue.finish(&queue.writes[0].clone());
+        queue.journal.close_clean().expect("synced");
+        let end = queue.journal.durable();
+        queue.end_segment();
+        queue.journal.close_clean().expect("synced");
+        assert_eq!(queue.journal.truncate_before(queue.journal.durable()).expect("truncated"), end);
+        drop(queue);
+        let mut queue = Queue::open(disk, 1000).expect("readable");
+        assert_eq!((queue.writes.len(), queue.append(b"a", b"2", &ann, 1000)), (0, Ok(2)));
+    }
 
     #[test]
     fn writes_behind_a_refused_one_are_sent_only_once() {
         let mut queue = Queue::open(Arc::new(MemoryDisk::new()), 10_000).expect("empty");
         for key in ["refused", "a", "b", "a"] {
-            queue.append(key.as_bytes(), b"1", 10_000).expect("there is room");
+            queue.append(key.as_bytes(), b"1", &origin("ann", true), 10_000).expect("there is room");
         }
         let (writes, numbers) =
             (queue.unfinished(4), |queue: &Queue| queue.unfinished(4).iter().map(|it| it.number).collect::<Vec<_>>());
@@ -364,16 +312,18 @@ mod tests {
     fn a_restart_keeps_exactly_the_writes_that_were_not_replayed() {
         let disk = Arc::new(MemoryDisk::new());
         let mut queue = Queue::open(disk.clone(), 1000).expect("empty");
-        for (key, value) in [("a", "1"), ("b", ""), ("a", "3")] {
-            queue.append(key.as_bytes(), value.as_bytes(), 1000).expect("there is room");
+        let (ann, default) = (origin("ann", true), origin("default", false));
+        for (key, value, origin) in [("a", "1", &ann), ("b", "", &default), ("a", "3", &ann)] {
+            queue.append(key.as_bytes(), value.as_bytes(), origin, 1000).expect("there is room");
         }
-        assert!(queue.append(b"c", b"4", 1000).is_err_and(|why| why.contains("full")));
+        assert!(queue.append(b"c", b"4", &ann, 1000).is_err_and(|why| why.contains("full")));
         assert_eq!(queue.finish(&queue.writes[0].clone()), Some(1));
         queue.journal.close_clean().expect("synced");
         drop(queue);
         let mut queue = Queue::open(disk, 1000).expect("readable");
         assert_eq!(queue.writes.iter().map(|write| write.number).collect::<Vec<_>>(), [2, 3]);
         assert_eq!(queue.latest[b"a".as_slice()].value, "3");
-        assert_eq!(queue.append(b"c", b"4", 1000), Ok(4));
+        assert!(queue.writes.iter().map(|write| (&write.user, write.time_ms)).eq([(&default.user, 0), (&ann.user, 7)]));
+        assert_eq!(queue.append(b"c", b"4", &ann, 1000), Ok(4));
     }
 }

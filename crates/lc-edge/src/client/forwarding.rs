@@ -10,7 +10,7 @@ use lc_db::{Access, Command, Group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{BATCH_BYTES, BATCH_REQUESTS, Connection, Login, NO_NODE, Options, Step, send};
-use crate::edge::Edge;
+use crate::feed::State;
 use crate::frame;
 use crate::upstream::{Stream, Upstream};
 
@@ -38,30 +38,30 @@ struct NodeSide {
 }
 
 pub(super) struct Open {
-    upstream: Upstream,
+    pub upstream: Upstream,
     node: usize,
-    losses: u64,
+    pub losses: u64,
     options: Options,
 }
 
+/// Keys to evict once their writes are executed.
 #[derive(Default)]
-struct Written {
+pub(super) struct Written {
     keys: Vec<Bytes>,
     bytes: usize,
     is_all: bool,
 }
 
 impl Written {
-    fn add(&mut self, access: Access) {
+    pub(super) fn add(&mut self, access: &Access) {
         self.bytes += access.keys.iter().map(|key| key.len() + size_of::<Bytes>()).sum::<usize>();
         self.is_all |= access.flushes || self.bytes > WRITTEN_BYTES_MAX;
         if !self.is_all {
-            self.keys.extend(access.keys);
+            self.keys.extend_from_slice(&access.keys);
         }
     }
 
-    fn evict(&self, edge: &Edge) {
-        let mut state = edge.state.lock();
+    pub(super) fn evict(&self, state: &mut State) {
         match self.is_all {
             true => state.flush(),
             false => self.keys.iter().for_each(|key| state.cache.invalidate(key)),
@@ -81,6 +81,17 @@ impl Forwarding {
     /// Continues on the connection of another user. State of the previous one is lost, which ends the client's too.
     pub(super) fn replace_connection(&mut self, open: Option<Open>) {
         self.open = open.filter(|_| !self.has_state());
+    }
+
+    /// Whether the client has a connection that the node has not closed, and that is newer than the last lost node.
+    pub(super) fn is_open(&mut self, losses: u64) -> bool {
+        self.open.take_if(|open| open.losses != losses || open.is_closed());
+        self.open.is_some()
+    }
+
+    /// The keys of the open transaction, if there is one.
+    pub(super) fn take_transaction(&mut self) -> Option<Written> {
+        self.state.in_transaction.then(|| std::mem::take(&mut self.written))
     }
 
     pub(super) fn in_transaction(&self) -> bool {
@@ -130,7 +141,7 @@ impl Connection<'_> {
         }
         let forwarding = &mut self.forwarding;
         if access.writes || access.flushes {
-            forwarding.written.add(access);
+            forwarding.written.add(&access);
         }
         let is = |wanted: &&str| words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(wanted.as_bytes()));
         let (state, name) = (&mut forwarding.state, command.map_or("", |command| command.name));
@@ -158,14 +169,14 @@ impl Connection<'_> {
         let Some((node, losses)) = self.edge.connected().await else { return Ok(None) };
         let upstream = match login {
             Some(login) => settings.nodes[node].connect_as(Some((&login.user, &login.password))).await?,
-            None => settings.nodes[node].connect(settings.password.as_deref()).await?,
+            None => settings.nodes[node].connect(settings).await?,
         };
         Ok(Some(Open { upstream, node, losses, options: Options { protocol: 3, ..Options::default() } }))
     }
 
     /// The client's connection to the current node; `None` if no node is reachable. Fails if state was lost with the
     /// previous connection.
-    async fn take_open(&mut self, options: &Options) -> io::Result<Option<Open>> {
+    pub(super) async fn take_open(&mut self, options: &Options) -> io::Result<Option<Open>> {
         let (edge, has_state) = (self.edge, self.forwarding.completed_state != NodeSide::default());
         let current = edge.connected().await;
         let mut open = self.forwarding.open.take();
@@ -213,7 +224,7 @@ impl Connection<'_> {
                 // A blocking command is the last of its batch. If its client leaves, it must not pop an element.
                 let is_blocked = may_block && left == 0;
                 if output.len() > BATCH_BYTES || is_blocked && !output.is_empty() {
-                    forwarding.written.evict(edge);
+                    forwarding.written.evict(&mut edge.state.lock());
                     send(client, output).await?;
                 }
                 tokio::select! {
@@ -228,7 +239,7 @@ impl Connection<'_> {
             () = edge.lost(open.losses) => Err(io::Error::other(NO_NODE)),
         };
         drop((reader, writer));
-        forwarding.written.evict(edge);
+        forwarding.written.evict(&mut edge.state.lock());
         if !forwarding.state.in_transaction {
             forwarding.written = Written::default();
         }
@@ -236,7 +247,7 @@ impl Connection<'_> {
         outcome
     }
 
-    /// Forwards one read in the cache's form, whose table turned out not to be cacheable.
+    /// Forwards one read in the cache's form, which the cache turned out not to be allowed to answer.
     pub(super) async fn forward_alone(&mut self, request: &[u8]) -> io::Result<()> {
         let options = Options { database: 0, ..self.options.clone() };
         let Some(mut open) = self.take_open(&options).await? else { return self.refuse(1, NO_NODE) };
@@ -245,19 +256,6 @@ impl Connection<'_> {
         self.output.extend_from_slice(&reply);
         (self.forwarding.open, self.last) = (Some(open), None);
         Ok(())
-    }
-
-    /// Passes all further bytes through, beginning with `input`.
-    pub(super) async fn tunnel(&mut self, input: &[u8]) -> io::Result<()> {
-        let options = self.options.clone();
-        let Some(mut open) = self.take_open(&options).await? else { return self.refuse(1, NO_NODE) };
-        self.send().await?;
-        open.upstream.stream.write_all(input).await?;
-        open.upstream.stream.flush().await?;
-        tokio::select! {
-            copied = tokio::io::copy_bidirectional(&mut self.stream, &mut open.upstream.stream) => copied.map(drop),
-            () = self.edge.lost(open.losses) => Ok(()),
-        }
     }
 }
 

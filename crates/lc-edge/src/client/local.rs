@@ -100,6 +100,7 @@ impl Connection<'_> {
             ("reset", _) => {
                 (self.options, self.forwarding) = (Options::default(), Default::default());
                 (self.is_authenticated, self.login) = (self.edge.password.is_none(), None);
+                self.adopt_login();
                 return Ok(Reply::Word("RESET"));
             }
             ("wait" | "waitaof", _) => {

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use lc_core::Level;
 use lc_core::limits::KEY_BYTES_MAX;
 use lc_db::{Command, Error, KeySpec, Reply, database_prefix};
 
@@ -11,7 +12,8 @@ use super::local::Served;
 use super::{BATCH_BYTES, Connection, NO_NODE, Step};
 use crate::feed::{Answer, Fill, Lookup};
 use crate::frame;
-use crate::settings::matches_any;
+use crate::settings::{DEFAULT_USER, matches_any};
+use crate::write_behind::Origin;
 
 /// A reply that is not ready.
 pub(super) enum Waiting {
@@ -35,7 +37,8 @@ impl Connection<'_> {
         if !is_cacheable(command.name, words) || self.forwarding.has_state() || !self.forwarding.is_empty() {
             return None;
         }
-        let (edge, prefix) = (self.edge, database_prefix(self.options.database)?);
+        let (edge, database) = (self.edge, self.options.database);
+        let prefix = database_prefix(database)?;
         let (keys, rest) = words[1..].split_at(if command.keys == KeySpec::ALL { words.len() - 1 } else { 1 });
         let patterns = &edge.settings.patterns;
         let is_wanted = patterns.is_empty() || keys.iter().all(|key| matches_any(patterns, &joined(prefix, key)));
@@ -45,10 +48,13 @@ impl Connection<'_> {
         if let Some(queue) = &edge.write_behind
             && let Some(write) = keys.iter().find_map(|key| queue.latest(&joined(prefix, key)))
         {
-            (command.name == "get").then_some(())?;
+            // The default user's permissions may be unknown, and then cover only its own values.
+            let is_visible = self.login.is_some() || write.user == DEFAULT_USER;
+            (command.name == "get" && is_visible && self.may_read(command, words, database)).then_some(())?;
             self.reply_with(Served::QUEUED_READ, |output| frame::push_bulk(&[&write.value], output));
             return Some(Step::Done);
         }
+        self.may_read_cache(command, words, database).then_some(())?;
         // The feed uses database 0, which shows the keys of the others with their prefixes.
         self.scratch.clear();
         frame::push_header(b'*', words.len(), &mut self.scratch);
@@ -99,7 +105,7 @@ impl Connection<'_> {
     }
 
     /// `None` if the request is not a `SET` that the edge acknowledges by itself.
-    pub(super) fn write_behind(&mut self, words: &[&[u8]]) -> Option<Step> {
+    pub(super) fn write_behind(&mut self, command: &Command, words: &[&[u8]]) -> Option<Step> {
         let (edge, &[_, key, value]) = (self.edge, words) else { return None };
         let (queue, settings) = edge.write_behind.as_ref().zip(edge.settings.write_behind.as_ref())?;
         let key = joined(database_prefix(self.options.database)?, key);
@@ -108,10 +114,11 @@ impl Connection<'_> {
         {
             return None;
         }
+        let origin = self.may_queue(command, words).then(|| self.origin())??;
         if !self.forwarding.is_empty() || self.waiting.iter().any(|(_, waiting)| matches!(waiting, Waiting::Miss(_))) {
             return Some(Step::AfterEarlier);
         }
-        match queue.push(&key, value) {
+        match queue.push(&key, value, &origin) {
             Ok(number) => {
                 self.last_queued = number;
                 self.waiting.push((self.output.len(), Waiting::Write(number)));
@@ -119,6 +126,17 @@ impl Connection<'_> {
             Err(why) => self.reply(Reply::Error(Error::Unavailable(format!("{why}; the write was not applied")))),
         }
         Some(Step::Done)
+    }
+
+    /// The user and the time of a write that is queued now; `None` if the queue cannot store that user yet.
+    fn origin(&self) -> Option<Origin> {
+        let state = self.edge.state.lock();
+        let is_stored = state.node.as_ref().is_some_and(|node| node.level >= Level::LIFECYCLE);
+        let user = match &self.login {
+            Some(login) => is_stored.then(|| login.user.clone())?,
+            None => Bytes::from_static(DEFAULT_USER),
+        };
+        Some(Origin { user, time_ms: state.node_time_ms(self.edge.now_ms()), is_stored })
     }
 
     /// Inserts the replies that were not ready at their places.
@@ -155,8 +173,7 @@ impl Connection<'_> {
             if let Some(mut fill) = fill.take() {
                 let answer = fill.wait_for(Option::is_some).await.ok().and_then(|answer| answer.clone());
                 if let Some(answer) = answer {
-                    self.answer(&answer, edge.now_ms(), has_scores, "miss");
-                    return Ok(());
+                    return self.answer_late(&answer, &request, has_scores, "miss").await;
                 }
             }
             if edge.connected().await.is_none() {
@@ -164,10 +181,7 @@ impl Connection<'_> {
             }
             let found = edge.state.lock().look_up(&edge.settings, edge.now_ms(), &request, || keys.clone());
             match found {
-                Lookup::Hit(answer) => {
-                    self.answer(&answer, edge.now_ms(), has_scores, "hit");
-                    return Ok(());
-                }
+                Lookup::Hit(answer) => return self.answer_late(&answer, &request, has_scores, "hit").await,
                 Lookup::Miss(next) => fill = Some(next),
                 Lookup::Unavailable => {}
                 Lookup::Forbidden => return self.forward_alone(&request).await,
@@ -175,6 +189,26 @@ impl Connection<'_> {
             edge.has_requests.notify_one();
         }
         self.reply(Reply::Error(Error::Unavailable(format!("{NO_NODE}, and has not cached this reply"))));
+        Ok(())
+    }
+
+    /// Appends the answer to a miss. A named user's permissions, and the node, may have changed since the request.
+    async fn answer_late(
+        &mut self,
+        answer: &Answer,
+        request: &[u8],
+        has_scores: bool,
+        cache: &'static str,
+    ) -> io::Result<()> {
+        if self.login.is_some() {
+            self.permissions = None;
+            let words: Vec<&[u8]> = frame::tokens(request).skip(1).map(|token| token.text).collect();
+            let is_allowed = lc_db::find(words[0]).is_some_and(|command| self.may_read(command, &words, 0));
+            if !is_allowed || !answer.is_for_any_reader {
+                return self.forward_alone(request).await;
+            }
+        }
+        self.answer(answer, self.edge.now_ms(), has_scores, cache);
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
-//! Named users. The edge has no copy of their rules: it signs in at the node in their name and forwards all their
-//! commands, so that the node checks and audits each one.
+//! Sign-in. The edge knows no password but its own, so the node verifies a named user's. That connection then carries
+//! the user's forwarded commands.
 
 use std::io;
 
@@ -7,6 +7,7 @@ use bytes::Bytes;
 use lc_db::Error;
 
 use super::{Connection, NO_NODE};
+use crate::settings::DEFAULT_USER;
 
 /// A user's name and password.
 #[derive(Clone)]
@@ -30,7 +31,7 @@ impl Login {
         }
         let [word, user, password, ..] = options else { return None };
         let login = Login { user: Bytes::copy_from_slice(user), password: Bytes::copy_from_slice(password) };
-        (word.eq_ignore_ascii_case(b"auth") && *user != b"default").then_some(login)
+        (word.eq_ignore_ascii_case(b"auth") && *user != DEFAULT_USER).then_some(login)
     }
 }
 
@@ -47,7 +48,11 @@ impl Connection<'_> {
     }
 
     pub(super) fn authenticate(&mut self, user: &[u8], password: &[u8]) -> Result<(), Error> {
-        if user == b"default" {
+        if user == DEFAULT_USER {
+            // Otherwise the edge's password would be the default user's, with the edge's permissions.
+            if self.edge.settings.user.is_some() {
+                return Err(Error::Raised(ONLY_NAMED.to_owned()));
+            }
             if self.edge.password.as_ref().is_some_and(|right| !right.is(password)) {
                 return Err(Error::WrongPass);
             }
@@ -60,6 +65,9 @@ impl Connection<'_> {
             self.forwarding.replace_connection(Some(open));
         }
         self.is_authenticated = true;
+        self.adopt_login();
         Ok(())
     }
 }
+
+const ONLY_NAMED: &str = "WRONGPASS this edge serves only named users; sign in with a user name and its password";

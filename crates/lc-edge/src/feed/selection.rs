@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use crate::edge::Edge;
 use crate::frame;
 use crate::tables::Tables;
-use crate::upstream::{NodeState, Upstream, refusal};
+use crate::upstream::{NodeState, Upstream, has_shards, refusal};
 
 /// A connection that is ready to become the feed.
 pub(super) struct Candidate {
@@ -45,7 +45,7 @@ pub(super) async fn best(edge: &Arc<Edge>) -> io::Result<Candidate> {
         let is_better = match (&outcome, &best) {
             (Ok(new), Ok(old)) => new.rank() < old.rank(),
             (Err(_), Ok(_)) => false,
-            (Err(_), Err(old)) => old.kind() != io::ErrorKind::PermissionDenied,
+            (Err(_), Err(old)) => !matches!(old.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported),
             (Ok(_), Err(_)) => true,
         };
         if is_better {
@@ -79,19 +79,23 @@ pub(super) async fn better_than(edge: &Arc<Edge>, current: usize) -> Candidate {
 
 async fn probe(edge: &Edge, node: usize) -> io::Result<Candidate> {
     let settings = &edge.settings;
-    let mut upstream = settings.nodes[node].connect(settings.password.as_deref()).await?;
-    // With a TTL the edge opts in to no key, but the node still tells it when a table changes.
+    let mut upstream = settings.nodes[node].connect(settings).await?;
+    // With a TTL the edge rarely opts in to a key, but the node still tells it when a table changes.
     let tracking: &[&[u8]] = &[b"CLIENT", b"TRACKING", b"ON", b"OPTIN"];
     let tracking = if settings.ttl.is_some() { tracking } else { &tracking[..3] };
     let asked_at_ms = edge.now_ms();
-    let replies = upstream.call([tracking, &[b"INFO", b"routing"], &[b"INFO", b"tables"]]).await?;
+    let hello: &[&[u8]] = &[b"HELLO", b"3", b"SETNAME", edge.name.as_bytes()];
+    // Only an edge with a user of its own depends on this permission.
+    let as_edge: &[&[u8]] = &[b"ACL", b"EDGE", settings.user_name()];
+    let as_edge = if settings.user.is_some() { as_edge } else { hello };
+    let replies = upstream.call([hello, as_edge, tracking, &[b"INFO", b"routing"], &[b"INFO", b"tables"]]).await?;
     if replies.iter().any(|reply| reply.starts_with(b">")) {
         return Err(io::Error::other("the tables changed while the edge was connecting"));
     }
-    let [tracking, routing, tables] = replies;
+    let [_, as_edge, tracking, routing, tables] = replies;
     let state = NodeState::parse(&routing)?;
-    if frame::is_error(&tracking) {
-        return Err(io::Error::other(frame::text_of(&tracking)));
+    if let Some(error) = [&tracking, &as_edge].into_iter().find(|reply| frame::is_error(reply)) {
+        return Err(error_of(frame::text_of(error)));
     }
     let tables = frame::text_of(&tables);
     let regions = tables.lines().find_map(|line| line.strip_prefix("regions:")).unwrap_or_default();
@@ -103,6 +107,16 @@ async fn probe(edge: &Edge, node: usize) -> io::Result<Candidate> {
     }
     let tables = Tables::parse(&tables, settings.counts_as.as_deref(), &state.region);
     Ok(Candidate { node, upstream, state, asked_at_ms, tables })
+}
+
+/// Classifies a node's error to a command that every edge needs.
+fn error_of(text: String) -> io::Error {
+    match frame::loggable(&text) {
+        // Release 7458f05 does not report shards in `INFO routing`.
+        "ERR" if text.contains("several shards") => has_shards(),
+        "ERR" | "NOPERM" => refusal(text),
+        _ => io::Error::other(text),
+    }
 }
 
 const WAIT_FOR_OTHERS: Duration = Duration::from_millis(300);

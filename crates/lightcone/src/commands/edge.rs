@@ -46,6 +46,12 @@ fn settings(options: EdgeOptions) -> Result<Settings, Error> {
     if options.ttl.is_some_and(|ttl_ms| ttl_ms == 0 || ttl_ms > max_age_ms) {
         return usage("--ttl must be above 0 and at most --max-age");
     }
+    if !(MAX_AGE_MS_MIN..=MAX_AGE_MS_MAX).contains(&options.permissions_max_age) {
+        return usage("--permissions-max-age must be at least 500ms and at most 365d");
+    }
+    if options.user.as_deref() == Some("default") {
+        return usage("--user must not be default; leave the option out to sign in as the default user");
+    }
     if !options.listen.ip().is_loopback() && (options.key_file.is_none() || options.password_file.is_none()) {
         return usage("a non-loopback --listen address requires --certificate-file, --key-file and --password-file");
     }
@@ -58,6 +64,8 @@ fn settings(options: EdgeOptions) -> Result<Settings, Error> {
         tls: certificate.map(|(certificate, key)| DoorTls::load(&certificate, &key, None)).transpose()?,
         nodes: options.of.iter().map(parse).collect::<Result<_, _>>()?,
         password: options.password_file.as_deref().map(read_password).transpose()?,
+        user: options.user,
+        permissions_max_age: Duration::from_millis(options.permissions_max_age),
         patterns: options.cache,
         cache_bytes: options.cache_bytes as usize,
         ttl: options.ttl.map(Duration::from_millis),

@@ -49,7 +49,15 @@ pub struct EdgeOptions {
     /// Size of the write-behind queue, in bytes. Further writes are refused.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20, value_parser = value_parser!(u64).range(1024..1 << 40))]
     pub write_behind_bytes: u64,
-    /// File with the nodes' Redis password on its first line. Clients of the edge need the same password.
+    /// Sign in at the nodes as this user instead of the default user. The edge then serves only named users.
+    #[arg(long, value_name = "NAME", requires = "password_file")]
+    pub user: Option<String>,
+    /// Stop answering named users from the cache when no node has confirmed their permissions for this long. At least
+    /// 500ms.
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = duration_ms)]
+    pub permissions_max_age: u64,
+    /// File with the password of --user on its first line. Without --user: the nodes' Redis password, which clients of
+    /// the edge need too.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
     /// For rediss://: the CA certificate (PEM) that signed the nodes' certificates.

@@ -27,6 +27,15 @@ def policy(cluster: Sharded, table: str, node: str) -> dict[str, str]:
     return cluster.http("GET", f"/v1/tables/{table}", node=node)[1].get("policy", {})
 
 
+def test_the_latest_backups_are_listed_by_shard(cluster: Sharded, tmp_path: Path) -> None:
+    backup = ("backup", "--region", "us-east", "--to", str(tmp_path), "--shard", "1")
+    wait_until(lambda: cluster.run(*backup).returncode == 0, "shard 1 is backed up")
+    regions = cluster.http("GET", "/v1/latest-backups", node="eu-west/s0")[1]["regions"]
+    assert len(regions) == 6
+    known = [it for it in regions if it["latest"] and it["latest"]["location"].startswith(str(tmp_path))]
+    assert [(it["region"], it["shard"]) for it in known] == [("us-east", 1)]
+
+
 def test_the_list_shows_slots_nodes_and_releases(cluster: Sharded) -> None:
     listed = cluster.json("shard", "list", node=SECOND)
     assert (listed["own"], listed["problems"]) == (1, [])

@@ -78,6 +78,7 @@ class RestorePoint:
     records: dict[str, Record]
     tables: dict[str, Table]
     users: dict[str, bool]
+    services: set[str]
     regions: list[str]
     shards: int
     is_upgraded: bool
@@ -88,13 +89,15 @@ class RestorePoint:
 
 @dataclass
 class Model:
-    """A restore rewinds `records` and `tables`. Restrictions, users and erasures never go back in time."""
+    """A restore rewinds `records` and `tables`. Restrictions, users, services and erasures never go back in time."""
 
     records: dict[str, Record] = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=lambda: {"default": Table()})
     canaries: dict[str, Canary] = field(default_factory=dict)
     # Whether each user is enabled. No user may read a canary.
     users: dict[str, bool] = field(default_factory=dict)
+    # Each service has a DNS name with one TXT record.
+    services: set[str] = field(default_factory=set)
     reports: list[str] = field(default_factory=list)
     # The tables of which no value has ever been allowed in a remote region.
     private_tables: set[str] = field(default_factory=set)
@@ -127,7 +130,8 @@ class Model:
             self.canaries[canary].is_erased = True
 
     def add_restore_point(self, **details: Any) -> None:
-        self.restore_points.append(RestorePoint(*copy.deepcopy((self.records, self.tables, self.users)), **details))
+        state = copy.deepcopy((self.records, self.tables, self.users, self.services))
+        self.restore_points.append(RestorePoint(*state, **details))
 
     def rewind(self, point: RestorePoint, is_restored: Callable[[str], bool]) -> None:
         for key in filter(is_restored, self.records):

@@ -5,9 +5,10 @@ from .kind import Kind
 from .notes import Notes
 from .orders import Orders
 from .people import People
+from .routes import Routes
 from .stock import Stock
 from .tickets import Tickets
 from .transfers import Transfers
 from .users import Users
 
-KINDS: tuple[Kind, ...] = (DataTypes(), People(), Notes(), Orders(), Stock(), Transfers(), Tickets(), Users())
+KINDS: tuple[Kind, ...] = (DataTypes(), People(), Notes(), Orders(), Stock(), Transfers(), Tickets(), Users(), Routes())

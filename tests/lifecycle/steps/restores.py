@@ -32,9 +32,10 @@ def restore_to_time(run: Run) -> None:
 
 @step(when=backups, weight=2, under_load=False)
 def restore_backup(run: Run) -> None:
-    """The restrictions and users are those of the newest backup. The operator repeats later changes of users."""
+    """The restrictions, users and services are those of the newest backup. The operator repeats later changes of users."""
     newest = backups(run)[-1]
     restore_cluster(run, run.random.choice(backups(run)), newest.tables)
+    run.model.services = set(newest.services)
     for user, is_enabled in run.model.users.items():
         if newest.users.get(user) != is_enabled:
             users.set_user(run, user, is_enabled)

@@ -3,6 +3,8 @@ import { useEffect, useRef } from "preact/hooks";
 import type { Overview } from "./api/bodies.ts";
 import { type Live, LiveContext, useLive } from "./api/live.ts";
 import { keepToken, token } from "./api/token.ts";
+import { AvailabilityPage } from "./availability/availability_page.tsx";
+import { BackupsPage } from "./backups/backups_page.tsx";
 import { ConflictsPage } from "./conflicts/conflicts_page.tsx";
 import { CostPage } from "./cost/cost_page.tsx";
 import { DataPage } from "./data/data_page.tsx";
@@ -21,6 +23,7 @@ import { ResidencyPage } from "./residency/residency_page.tsx";
 import { SignIn } from "./sign_in.tsx";
 import { StrandedPage } from "./stranded/stranded_page.tsx";
 import { TablesPage } from "./tables/tables_page.tsx";
+import { TrafficPage } from "./traffic/traffic_page.tsx";
 import { UsersPage } from "./users/users_page.tsx";
 
 interface Page {
@@ -35,22 +38,35 @@ interface Page {
 
 const MAP: Page = { name: "", title: "Map", show: MapPage };
 
-const PAGES: Page[] = [
-  MAP,
-  { name: "nodes", title: "Nodes", show: NodesPage },
-  { name: "tables", title: "Tables", show: TablesPage },
-  { name: "loss", title: "Data at risk", show: LossPage },
-  { name: "stranded", title: "Stranded writes", show: StrandedPage },
-  { name: "conflicts", title: "Conflicts", show: ConflictsPage },
-  { name: "data", title: "Data", show: DataPage },
-  { name: "residency", title: "Residency", show: ResidencyPage },
-  { name: "erasures", title: "Erasures", show: ErasuresPage },
-  { name: "reports", title: "Reports", show: ReportsPage },
-  { name: "users", title: "Users", show: UsersPage, fullOnly: true },
-  { name: "cost", title: "Cost", show: CostPage },
-  { name: "plan", title: "Plan", show: PlanPage, fullOnly: true },
-  { name: "faults", title: "Faults", show: FaultsPage, devOnly: true },
-];
+const MENU: Record<string, Page[]> = {
+  Cluster: [
+    MAP,
+    { name: "nodes", title: "Nodes", show: NodesPage },
+    { name: "traffic", title: "Traffic", show: TrafficPage },
+    { name: "availability", title: "Availability", show: AvailabilityPage },
+  ],
+  Database: [
+    { name: "tables", title: "Tables", show: TablesPage },
+    { name: "data", title: "Data", show: DataPage },
+    { name: "conflicts", title: "Conflicts", show: ConflictsPage },
+    { name: "reports", title: "Reports", show: ReportsPage },
+  ],
+  Recovery: [
+    { name: "backups", title: "Backups", show: BackupsPage },
+    { name: "loss", title: "Data at risk", show: LossPage },
+    { name: "stranded", title: "Stranded writes", show: StrandedPage },
+  ],
+  Compliance: [
+    { name: "residency", title: "Residency", show: ResidencyPage },
+    { name: "erasures", title: "Erasures", show: ErasuresPage },
+    { name: "users", title: "Users", show: UsersPage, fullOnly: true },
+  ],
+  Tools: [
+    { name: "cost", title: "Cost", show: CostPage },
+    { name: "plan", title: "Plan", show: PlanPage, fullOnly: true },
+    { name: "faults", title: "Faults", show: FaultsPage, devOnly: true },
+  ],
+};
 
 export function App() {
   const live = useLive();
@@ -77,7 +93,7 @@ function Frame({ live, overview }: { live: Live; overview: Overview }) {
   const [name = "", ...rest] = usePage();
   const isOffered = ({ devOnly, fullOnly }: Page) =>
     (overview.dev_world || devOnly !== true) && (overview.access === "full" || fullOnly !== true);
-  const pages = PAGES.filter(isOffered);
+  const pages = Object.values(MENU).flat().filter(isOffered);
   const page = pages.find((page) => page.name === name) ?? MAP;
   const loud = overview.alarms.filter((alarm) => !isSilenced(alarm, overview)).length;
   const main = useRef<HTMLElement>(null);
@@ -99,11 +115,16 @@ function Frame({ live, overview }: { live: Live; overview: Overview }) {
           </span>
         </a>
         <nav aria-label="Pages">
-          {pages.map(({ name, title }) => (
-            <a key={name} href={link(name)} aria-current={name === page.name ? "page" : undefined}>
-              {title}
-              {name === "" && loud > 0 && <i title={counted(loud, "alarm")}>{loud}</i>}
-            </a>
+          {Object.entries(MENU).map(([group, members]) => (
+            <div key={group} class="group">
+              <span>{group}</span>
+              {members.filter(isOffered).map(({ name, title }) => (
+                <a key={name} href={link(name)} aria-current={name === page.name ? "page" : undefined}>
+                  {title}
+                  {name === "" && loud > 0 && <i title={counted(loud, "alarm")}>{loud}</i>}
+                </a>
+              ))}
+            </div>
           ))}
         </nav>
         <Visitor overview={overview} />

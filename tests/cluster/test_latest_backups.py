@@ -33,8 +33,8 @@ def test_a_lost_region_s_backups_are_known_after_a_restart(cluster: Cluster, tmp
     cluster.fault("kill", EU)
     cluster.fault("kill", AP)
     cluster.terminate(US)
-    wait_until(lambda: cluster.fault("start", US) is not None, "us-east starts again")
-    wait_until(lambda: latest(cluster, US)[EU] == known, "us-east still knows it")
+    cluster.fault("start", US)
+    assert latest(cluster, US)[EU] == known
     nodes = cluster.http("GET", PATH, node=US)[1]["nodes"]
     assert {node["region"]: node["responded"] for node in nodes} == {US: True, EU: False, AP: False}
 

@@ -4,6 +4,9 @@ import { comes } from "./world.mjs";
 const PAGES = [
   "",
   "nodes",
+  "traffic",
+  "availability",
+  "backups",
   "stranded",
   "data/shelf/chat",
   "tables",

@@ -49,7 +49,7 @@ export async function withGuardedNode(lightcone, act) {
  * Ports that nobody had a moment ago.
  * @param {number} count
  */
-async function sparePorts(count) {
+export async function sparePorts(count) {
   const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
   await Promise.all(servers.map((server) => once(server, "listening")));
   const ports = servers.map((server) => /** @type {import("node:net").AddressInfo} */ (server.address()).port);

@@ -10,6 +10,9 @@ export async function plansAreReckoned(page, world) {
   const plan = page.getByLabel("Plan", { exact: true });
   const ours = await plan.inputValue();
   hold(ours.includes("[regions.ap-northeast]"), "the plan has the regions of this cluster");
+  const recovery = page.getByRole("row").filter({ hasText: "recovery within 60 s" });
+  await recovery.first().waitFor();
+  hold((await recovery.filter({ hasText: /NO/ }).count()) === 0, "the first plan meets its recovery time");
   await plan.fill(ours.replace("write_ms = 400", "write_ms = 150"));
   await page.getByRole("button", { name: "Calculate" }).click();
   const broken = page.getByRole("row").filter({ hasText: "a write within 150 ms" }).filter({ hasText: "NO" });

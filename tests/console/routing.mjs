@@ -25,6 +25,7 @@ export async function mapShowsRoutes(page, world) {
 
   await card.getByLabel("Users in").selectOption("Berlin");
   await shows("Berlin is routed to eu-west.", "eu-west");
+  hold(!(await page.evaluate(isRingLabelCovered)), "no region's name covers the label of a ring");
   await card.getByLabel("eu-west").check();
   await shows("Berlin is routed to us-east instead of eu-west.", "us-east");
   await card.getByLabel("eu-west").uncheck();
@@ -43,4 +44,13 @@ export async function mapShowsRoutes(page, world) {
   await page.locator(".map").click({ position: { x: dot.x - map.x - 15, y: dot.y - map.y } });
   await shows("E is routed to ap-northeast.", "ap-northeast");
   await card.getByLabel("Users in").selectOption("");
+}
+
+/** Runs in the page. */
+function isRingLabelCovered() {
+  /** @param {string} selector */
+  const boxes = (selector) => [...document.querySelectorAll(selector)].map((text) => text.getBoundingClientRect());
+  return boxes(".light text").some((a) =>
+    boxes(".region text").some((b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom),
+  );
 }

@@ -1,6 +1,8 @@
 // Goes through every page of the web console in a browser, on a running world that it breaks.
 import { parseArgs } from "node:util";
 import { everyoneCanUseIt } from "./appearance.mjs";
+import { failuresMissTheTarget } from "./availability.mjs";
+import { backupsHaveAnAge } from "./backups.mjs";
 import { browser, Watch } from "./browser.mjs";
 import { hold, total } from "./checks.mjs";
 import { conflictIsPutBack } from "./conflicts.mjs";
@@ -16,7 +18,8 @@ import { pendingWorkIsNamed, residencyIsShown, usersAreManaged } from "./residen
 import { mapShowsRoutes } from "./routing.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
-import { dialsAreTurned } from "./tables.mjs";
+import { cacheLimitIsShown, dialsAreTurned } from "./tables.mjs";
+import { trafficIsShown } from "./traffic.mjs";
 import { PATIENCE_MS, World } from "./world.mjs";
 
 const { values: options } = parseArgs({ options: { world: { type: "string" }, pictures: { type: "string" } } });
@@ -32,6 +35,7 @@ try {
   const watch = new Watch(page);
   for (const story of [
     mapShowsRoutes,
+    trafficIsShown,
     mapShowsCuts,
     conflictIsPutBack,
     dialsAreTurned,
@@ -44,6 +48,9 @@ try {
     pendingWorkIsNamed,
     residencyIsShown,
     usersAreManaged,
+    backupsHaveAnAge,
+    failuresMissTheTarget,
+    cacheLimitIsShown,
     everyoneCanUseIt,
     tokensAreAsked,
   ]) {

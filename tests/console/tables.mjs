@@ -1,4 +1,5 @@
 import { hold } from "./checks.mjs";
+import { rowOf, shows } from "./rows.mjs";
 
 /**
  * A table is declared by a preset, and one of its dials is turned after a dry run.
@@ -27,6 +28,20 @@ export async function dialsAreTurned(page, world) {
   hold((await ack(world)) === "regions(2)", "then the dial is turned");
   await page.getByRole("table", { name: "Changes" }).getByText("ack = regions(2)", { exact: true }).waitFor();
   hold(true, "the list of changes has it");
+}
+
+/**
+ * The list and the page of a cache table show its limit.
+ * @param {import("playwright-core").Page} page
+ * @param {import("./world.mjs").World} world
+ */
+export async function cacheLimitIsShown(page, world) {
+  await world.ask("us-east", "POST", "/v1/tables", { name: "thumbnails", cache: "lru(512MiB)" });
+  await page.goto(`${world.door("us-east")}/#/tables`);
+  await shows(rowOf(page, "Tables", "thumbnails"), /512 MiB$/, "the list has a cache's limit");
+  await page.getByRole("link", { name: "thumbnails" }).click();
+  const notice = page.getByText("This table is a cache");
+  await shows(notice, /limit of 512 MiB.*least recently used keys are evicted/, "its page says that it evicts");
 }
 
 /** @param {import("./world.mjs").World} world */

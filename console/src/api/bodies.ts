@@ -99,6 +99,8 @@ export interface Policy {
   /** Separated by commas. */
   global_fields?: string;
   outside?: string;
+  /** Such as `lru(512MiB)`; absent unless the table is a cache. */
+  cache?: string;
   ack_timeout_ms: number;
   wait_ms: number;
   ledger_bytes_max: number;
@@ -406,6 +408,128 @@ export interface SentOfTable {
   bytes: number;
   writes: number;
   budget_bytes_per_month: number | null;
+}
+
+export interface RouteMap {
+  regions: Record<string, RegionRoute>;
+  services: Record<string, Service>;
+}
+
+export interface RegionRoute {
+  health: string;
+  why: string;
+  drained: boolean;
+  weight: number;
+  /** A node with a `dns_zone` is a name server. */
+  nodes: { dns_zone?: string | null }[];
+  /** Only the services that run in the region. */
+  services: Record<string, ServiceHealth>;
+}
+
+export interface ServiceHealth {
+  health: string;
+  why: string;
+  failing: string[];
+  weight: number;
+}
+
+export interface Service {
+  dns_name: string | null;
+  policy: string;
+  endpoints: Record<string, string[]>;
+  weights: Record<string, number>;
+  probe: string | null;
+  ttl_s: number;
+}
+
+export interface Drain {
+  dns_wait_ms: number;
+  primaries: string[];
+  in_use: boolean | null;
+  unreplicated_writes: number | null;
+  warnings: string[];
+  complete: boolean;
+  safe_to_stop: boolean;
+}
+
+export interface Canary {
+  region: string;
+  state: string;
+  why: string;
+  weight: number;
+  step: number;
+  steps: number[];
+  requests_min: number;
+  requests: number | null;
+}
+
+/** A node in a response that covers all shards. `shard` is absent without shards. */
+export interface NodeName {
+  node: number;
+  region: string;
+  shard?: number;
+}
+
+export interface Proxies {
+  gateways: Gateway[];
+  edges: Edge[];
+  silent_nodes: NodeName[];
+}
+
+export interface Gateway {
+  service: string;
+  region: string;
+  host: string;
+  listen: string;
+  seen_ms_ago: number;
+  version: string;
+  shard?: number;
+}
+
+export interface Edge extends NodeName {
+  host: string;
+  listen: string;
+  since_ms: number;
+  version: string;
+}
+
+export interface LatestBackups {
+  now_ms: number;
+  regions: RegionBackups[];
+  nodes: NodeArchive[];
+}
+
+export interface RegionBackups {
+  region: string;
+  shard?: number;
+  latest: { finished_ms: number; full: boolean; bytes: number; location: string } | null;
+  full_ms: number | null;
+}
+
+export interface NodeArchive extends NodeName {
+  responded: boolean;
+  archive: Archive | null;
+}
+
+export interface Archive {
+  url: string;
+  lag_ms: number | null;
+  snapshot_ms: number | null;
+  left_out: string[];
+  error: string | null;
+}
+
+export interface Availability {
+  since_ms: number;
+  /** A node without `since_ms` did not respond. */
+  nodes: (NodeName & { since_ms: number | null })[];
+  tables: TableOutcomes[];
+}
+
+export interface TableOutcomes {
+  table: string;
+  succeeded: number;
+  failed: number;
 }
 
 /** The consequences of a plan. */

@@ -9,6 +9,7 @@ import { WorldMap } from "../map/world_map.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Done, Refusal } from "../parts/notices.tsx";
 import { sentence } from "../parts/prose.tsx";
+import { useRoutes } from "../traffic/routes.ts";
 import type { Order } from "./order.ts";
 
 /** Breaks a development world on purpose, and shows what becomes of it. */
@@ -23,7 +24,8 @@ export function FaultsPage() {
     return done;
   });
   const give = (order: Order) => void obey.start(order);
-  const { mood, title, detail } = headline(overview);
+  const routes = useRoutes().answer;
+  const { mood, title, detail } = headline(overview, routes);
   const busy = obey.running || !mayChange;
   return (
     <>
@@ -41,7 +43,7 @@ export function FaultsPage() {
       <Refusal problem={obey.problem ?? problem} />
       {obey.result !== null && <Done>{sentence(obey.result)}</Done>}
       <section class="card flush">
-        <WorldMap overview={overview} chosen={chosen} choose={choose} heightMax={MAP_HEIGHT_MAX} />
+        <WorldMap overview={overview} chosen={chosen} choose={choose} heightMax={MAP_HEIGHT_MAX} routes={routes} />
       </section>
       {world !== null && (
         <div class="beside">

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Link, Overview } from "../api/bodies.ts";
+import type { Link, Overview, RegionRoute, RouteMap } from "../api/bodies.ts";
 import { headline } from "./headline.ts";
 import { pairs, quality } from "./pairs.ts";
 
@@ -27,12 +27,36 @@ function cluster(down: [string, string][], change: Partial<Link> = {}): Overview
 }
 
 test("a cut between two regions does not make either of them lost", () => {
-  assert.equal(headline(cluster([["oslo", "rome"]])).title, "oslo and rome cannot reach each other");
+  assert.equal(headline(cluster([["oslo", "rome"]]), null).title, "oslo and rome cannot reach each other");
 });
 
 test("the other side of a split cannot be reached, although its regions reach each other", () => {
   const split = cluster(["oslo", "rome"].flatMap((a) => ["tokyo", "lima"].map((b): [string, string] => [a, b])));
-  assert.equal(headline(split).title, "tokyo and lima cannot be reached");
+  assert.equal(headline(split, null).title, "tokyo and lima cannot be reached");
+});
+
+/** Routes in which the service `shop` is down in the given regions. */
+function routes(regions: Record<string, Partial<RegionRoute>>): RouteMap {
+  const services = { shop: { health: "down", why: "", failing: [], weight: 100 } };
+  const usual = { health: "healthy", why: "", drained: false, weight: 100, nodes: [], services };
+  const entries = Object.entries(regions).map(([name, change]) => [name, { ...usual, ...change }]);
+  return { regions: Object.fromEntries(entries), services: {} };
+}
+
+test("a dead application and a drained region are both in the headline", () => {
+  const { mood, title } = headline(cluster([]), routes({ rome: {}, tokyo: { drained: true } }));
+  assert.deepEqual([mood, title], ["bad", "shop is down in rome; tokyo is drained"]);
+});
+
+test("an application that is stopped in a drained region, or down with its region, is not failing", () => {
+  const { mood, title } = headline(cluster([]), routes({ rome: { health: "down" }, tokyo: { drained: true } }));
+  assert.deepEqual([mood, title], ["warn", "tokyo is drained"]);
+});
+
+test("a cut link comes first, and does not hide a dead application", () => {
+  const { title, detail } = headline(cluster([["oslo", "rome"]]), routes({ lima: {} }));
+  assert.equal(title, "oslo and rome cannot reach each other");
+  assert.match(detail, /shop is down in lima/);
 });
 
 test("the end that first notices a cut is right", () => {

@@ -1,5 +1,6 @@
-import type { Overview } from "../api/bodies.ts";
+import type { Overview, RouteMap } from "../api/bodies.ts";
 import { about, counted, listed } from "../format.ts";
+import { summary } from "../traffic/trouble.ts";
 import { lost, type Pair, pairs } from "./pairs.ts";
 
 export interface Headline {
@@ -9,7 +10,17 @@ export interface Headline {
 }
 
 /** The most important thing about the cluster, in a sentence. */
-export function headline(overview: Overview): Headline {
+export function headline(overview: Overview, routes: RouteMap | null): Headline {
+  const [database, routing] = [ofDatabase(overview), summary(routes)];
+  // Without the routes, nothing says that all is well.
+  if (routes === null && database.mood === "good") return { ...database, title: "Loading the routes…" };
+  if (routing === null) return database;
+  if (database.mood !== "good") return { ...database, detail: `${database.detail} Also, ${routing.text}.` };
+  const detail = `${database.title}. Users are routed to the healthiest regions that may serve them.`;
+  return { mood: routing.isFailing ? "bad" : "warn", title: routing.text, detail };
+}
+
+function ofDatabase(overview: Overview): Headline {
   const [between, away] = [pairs(overview), lost(overview)];
   if (away.length > 0 && away.length === overview.regions.length - 1) {
     const detail =

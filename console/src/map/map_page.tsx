@@ -4,6 +4,7 @@ import { useOverview } from "../api/live.ts";
 import { about, bytes, count, duration, rate, UNKNOWN } from "../format.ts";
 import { Figure } from "../parts/fact.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
+import { useRoutes } from "../traffic/routes.ts";
 import { Alarms } from "./alarms.tsx";
 import { headline } from "./headline.ts";
 import { History } from "./history.tsx";
@@ -15,7 +16,8 @@ export function MapPage() {
   const overview = useOverview();
   const [chosen, choose] = useState(overview.region);
   const routing = useRouting();
-  const { mood, title, detail } = headline(overview);
+  const routes = useRoutes().answer;
+  const { mood, title, detail } = headline(overview, routes);
   const unplaced = overview.regions.length - placed(overview.regions).length;
   return (
     <>
@@ -30,7 +32,7 @@ export function MapPage() {
       </div>
       <Alarms />
       <section class="card flush">
-        <WorldMap overview={overview} chosen={chosen} choose={choose} routing={routing} />
+        <WorldMap overview={overview} chosen={chosen} choose={choose} routing={routing} routes={routes} />
         <Legend chosen={chosen} />
       </section>
       {unplaced > 0 && (
@@ -39,7 +41,11 @@ export function MapPage() {
           <code>longitude</code> at the top of their <code>node.toml</code>.
         </p>
       )}
-      <RoutingCard routing={routing} regions={overview.regions.map(({ name }) => name)} />
+      <RoutingCard
+        routing={routing}
+        regions={overview.regions.map(({ name }) => name)}
+        services={Object.keys(routes?.services ?? {})}
+      />
       <Links overview={overview} chosen={chosen} />
       <History />
     </>

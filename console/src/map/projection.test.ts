@@ -12,9 +12,10 @@ const PLACES: Record<string, Place> = {
   frankfurt: [8.7, 50.1],
 };
 
-test("wherever regions are, they are in the frame, and few lines are broken", () => {
+test("wherever regions are, they are in the frame, north is up, and few lines are broken", () => {
   const clusters: [string[], number][] = [
-    [["virginia", "amsterdam", "tokyo"], 0],
+    // These lines surround the pole, so an upright map must break one.
+    [["virginia", "amsterdam", "tokyo"], 1],
     [["amsterdam", "frankfurt"], 0],
     [["tokyo", "sydney", "virginia"], 0],
     [["virginia", "amsterdam", "tokyo", "sydney", "saoPaulo"], 3],
@@ -26,6 +27,7 @@ test("wherever regions are, they are in the frame, and few lines are broken", ()
     ]) {
       const places = names.flatMap((name) => (PLACES[name] === undefined ? [] : [PLACES[name]]));
       const view = projection(places, size);
+      assert.equal(view.rotate()[1], 0);
       for (const place of places) {
         const [x, y] = view(place) ?? [Number.NaN, Number.NaN];
         assert.ok(x > 0 && x < size.width && y > 0 && y < size.height, `${names}: ${place} is at ${x}, ${y}`);

@@ -1,4 +1,4 @@
-// The view of the world that shows the regions and every line between them in one piece.
+// The upright view of the world that shows the regions, and breaks the fewest lines between them.
 import { type GeoProjection, geoDistance, geoEqualEarth, geoPath } from "d3-geo";
 
 export type Place = [longitude: number, latitude: number];
@@ -51,31 +51,24 @@ function fitting([[left, top], [right, bottom]]: Bounds, { width, height }: Size
 
 /** The rotation that breaks the fewest lines at the map's edge; of those, the most usual view with the places in its middle. */
 function turn(places: Place[]): [number, number] {
-  // Among many lines a broken one is no loss, and everybody knows the upright map.
-  const candidates = (places.length > FEW_PLACES ? [0] : TILTS).flatMap((tilt) =>
-    TURNS.map((turn): [number, number] => [turn, tilt]),
-  );
-  const rated = candidates.map((rotation) => ({ rotation, cost: cost(rotation, places) }));
-  return rated.reduce((best, other) => (other.cost < best.cost ? other : best)).rotation;
+  const rated = TURNS.map((turn) => ({ turn, cost: cost(turn, places) }));
+  return [rated.reduce((best, other) => (other.cost < best.cost ? other : best)).turn, 0];
 }
 
-function cost([turn, tilt]: [number, number], places: Place[]): number {
-  const path = geoPath(geoEqualEarth().rotate([turn, tilt]).precision(2));
+function cost(turn: number, places: Place[]): number {
+  const path = geoPath(geoEqualEarth().rotate([turn, 0]).precision(2));
   const broken = lines(places).filter((coordinates) => pieces(path({ type: "LineString", coordinates })) > 1).length;
-  const farthest = Math.max(0, ...places.map((place) => geoDistance(place, [-turn, -tilt])));
-  return 1000 * broken + 0.3 * Math.abs(tilt) + 0.15 * Math.abs(turn - USUAL_TURN) + 20 * farthest;
+  const farthest = Math.max(0, ...places.map((place) => geoDistance(place, [-turn, 0])));
+  return 1000 * broken + 0.4 * Math.abs(turn - USUAL_TURN) + 20 * farthest;
 }
 
 function pieces(path: string | null): number {
   return path?.match(/M/g)?.length ?? 0;
 }
 
-/** Tilted by 45 degrees, the map shows lines over the Arctic, or the Antarctic, in one piece. */
-const TILTS = [0, -45, 45];
 const TURNS = Array.from({ length: 24 }, (_, at) => 15 * at - 180);
 /** Europe and Africa are in the middle of most maps. */
 const USUAL_TURN = -15;
-const FEW_PLACES = 4;
 const REFERENCE_SCALE = 200;
 const MARGIN = 0.17;
 const NEARER_MAX = 5;

@@ -79,10 +79,14 @@ export function pointAt([longitude, latitude]: Place): Origin {
   return { name: `${degrees(latitude, "NS")}, ${degrees(longitude, "EW")}`, place, country: null };
 }
 
-export function RoutingCard({ routing, regions }: { routing: Routing; regions: string[] }) {
+interface Properties {
+  routing: Routing;
+  regions: string[];
+  services: string[];
+}
+
+export function RoutingCard({ routing, regions, services }: Properties) {
   const { origin, service, failed, change, explanation } = routing;
-  const declared = useAsked<{ services: Record<string, unknown> }>(origin === null ? null : "/v1/services", 5000);
-  const services = Object.keys(declared.answer?.services ?? {});
   const origins = origin === null || CITIES.includes(origin) ? CITIES : [origin, ...CITIES];
   const toggle = (region: string) =>
     change({ failed: failed.includes(region) ? failed.filter((other) => other !== region) : [...failed, region] });

@@ -3,9 +3,10 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 import { feature } from "topojson-client";
 import type { GeometryCollection, Topology } from "topojson-specification";
 import atlas from "world-atlas/land-110m.json";
-import type { Overview } from "../api/bodies.ts";
+import type { Overview, RouteMap } from "../api/bodies.ts";
 import { duration } from "../format.ts";
 import { useWidth } from "../parts/size.ts";
+import { type Trouble, troubleOf } from "../traffic/trouble.ts";
 import { FEW_REGIONS, isTold, lost, type Pair, type Placed, pairs, placed, quality } from "./pairs.ts";
 import { type Place, projection } from "./projection.ts";
 import { pointAt, type Routing } from "./routing.tsx";
@@ -22,10 +23,12 @@ interface Properties {
   heightMax?: number;
   /** Draws the route of a place, and lets a click choose that place. */
   routing?: Routing;
+  /** Marks the regions that are drained, or in which a service is down. */
+  routes?: RouteMap | null;
 }
 
 /** Regions where they are, and the links between them. */
-export function WorldMap({ overview, chosen, choose, heightMax = HEIGHT_MAX, routing }: Properties) {
+export function WorldMap({ overview, chosen, choose, heightMax = HEIGHT_MAX, routing, routes = null }: Properties) {
   const [element, width] = useWidth<HTMLDivElement>();
   const height = Math.round(Math.max(HEIGHT_MIN, Math.min(heightMax, width * 0.5)));
   const [regions, away] = [placed(overview.regions), lost(overview)];
@@ -52,7 +55,7 @@ export function WorldMap({ overview, chosen, choose, heightMax = HEIGHT_MAX, rou
         <svg width={width} height={height} onClick={pick}>
           <path class="ocean" d={view.ocean} />
           <path class="land" d={view.land} />
-          <Light view={view} from={regions.find((region) => region.name === chosen)} height={height} />
+          <Light view={view} regions={regions} chosen={chosen} height={height} />
           {[...between.filter((pair) => !told(pair)), ...between.filter(told)].map((pair) => (
             <LinkLine key={`${pair.a} ${pair.b}`} pair={pair} regions={regions} view={view} told={told(pair)} />
           ))}
@@ -62,7 +65,7 @@ export function WorldMap({ overview, chosen, choose, heightMax = HEIGHT_MAX, rou
               key={region.name}
               region={region}
               view={view}
-              isLost={away.includes(region.name)}
+              mark={away.includes(region.name) ? LOST : troubleOf(routes, region.name)}
               chosen={region.name === chosen}
               name={nameSide(region, regions, view)}
               choose={choose}
@@ -111,7 +114,8 @@ function place({ longitude, latitude }: Placed): Place {
 }
 
 /** Circles that show from where an answer can come in time. */
-function Light({ view, from, height }: { view: View; from: Placed | undefined; height: number }) {
+function Light({ view, regions, chosen, height }: { view: View; regions: Placed[]; chosen: string; height: number }) {
+  const from = regions.find((region) => region.name === chosen);
   if (from === undefined) return null;
   return (
     <g class="light">
@@ -120,7 +124,7 @@ function Light({ view, from, height }: { view: View; from: Placed | undefined; h
           .center(place(from))
           .radius((ms / 2) * FIBRE_DEGREES_PER_MS)
           .precision(3)();
-        const lowest = lowestInside(circle.coordinates[0] ?? [], view, height);
+        const lowest = lowestFree(circle.coordinates[0] ?? [], regions, view, height);
         return (
           <g key={ms}>
             <path d={view.draw(circle)} />
@@ -137,10 +141,23 @@ function Light({ view, from, height }: { view: View; from: Placed | undefined; h
 }
 
 /** The place on a circle where its label is seen and least in the way. */
-function lowestInside(circle: number[][], view: View, height: number): [number, number] | null {
+function lowestFree(circle: number[][], regions: Placed[], view: View, height: number): [number, number] | null {
   const points = circle.map(([longitude = 0, latitude = 0]) => at(view, [longitude, latitude]));
   const inside = points.filter(([x, y]) => x > 30 && x < view.width - 30 && y > 20 && y < height - 12);
-  return inside.reduce<[number, number] | null>((low, at) => (low === null || at[1] > low[1] ? at : low), null);
+  const taken = regions.map((region) => covers(region, regions, view));
+  const free = inside.filter((point) => !taken.some((isCovered) => isCovered(point)));
+  return free.reduce<[number, number] | null>((low, at) => (low === null || at[1] > low[1] ? at : low), null);
+}
+
+/** Whether a ring's label at a point would touch a region's dot, or the two lines of text beside it. */
+function covers(region: Placed, regions: Placed[], view: View): (point: [number, number]) => boolean {
+  const [x, y] = at(view, place(region));
+  const direction = nameSide(region, regions, view) === "above" ? -1 : 1;
+  const reach = 25 + 4 * Math.max(region.name.length, 12);
+  return ([pointX, pointY]) => {
+    const [across, along] = [Math.abs(pointX - x), (pointY - y) * direction];
+    return (across < 28 && Math.abs(along) < 15) || (across < reach && along > 0 && along < 55);
+  };
 }
 
 /** A line from the chosen place to its region, and a dashed one to the region that is assumed to have failed. */
@@ -193,10 +210,14 @@ function LinkLine({ pair, regions, view, told }: LineProperties) {
   );
 }
 
+type Mark = Trouble | typeof LOST;
+
+const LOST = { kind: "lost", text: "lost" } as const;
+
 interface DotProperties {
   region: Placed;
   view: View;
-  isLost: boolean;
+  mark: Mark | null;
   chosen: boolean;
   name: "above" | "below" | "hidden";
   choose: (region: string) => void;
@@ -213,9 +234,8 @@ function nameSide(region: Placed, regions: Placed[], view: View): DotProperties[
   return regions.some(isBelow) ? "above" : "below";
 }
 
-function RegionDot({ region, view, isLost, chosen, name, choose }: DotProperties) {
+function RegionDot({ region, view, mark, chosen, name, choose }: DotProperties) {
   const middle = at(view, place(region));
-  const state = isLost ? "lost" : "reachable";
   const press = (event: KeyboardEvent) => {
     if (event.key !== "Enter" && event.key !== " ") return;
     event.preventDefault();
@@ -224,23 +244,24 @@ function RegionDot({ region, view, isLost, chosen, name, choose }: DotProperties
   return (
     // biome-ignore lint/a11y/useSemanticElements: a drawing cannot contain a button.
     <g
-      class={`region ${state}`}
+      class={`region ${mark?.kind ?? "reachable"}`}
       data-region={region.name}
       transform={`translate(${middle.map(Math.round).join(" ")})`}
       role="button"
       tabindex={0}
       aria-pressed={chosen}
-      aria-label={`${region.name}, ${state}`}
+      aria-label={`${region.name}, ${mark?.text ?? "reachable"}`}
       onClick={() => choose(region.name)}
       onKeyDown={press}
     >
       <circle r={18} class="around" />
       <circle r={6.5} />
-      {isLost && <path d="M-3-3L3 3M3-3L-3 3" />}
-      {(name !== "hidden" || chosen || isLost) && <text y={name === "above" ? -14 : 25}>{region.name}</text>}
-      {isLost && (
+      {mark?.kind === "lost" && <path d="M-3-3L3 3M3-3L-3 3" />}
+      {mark?.kind === "failing" && <path d="M0-4V1M0 2V4" />}
+      {(name !== "hidden" || chosen || mark !== null) && <text y={name === "above" ? -14 : 25}>{region.name}</text>}
+      {mark !== null && (
         <text y={name === "above" ? -29 : 40} class="state">
-          lost
+          {mark.text}
         </text>
       )}
     </g>

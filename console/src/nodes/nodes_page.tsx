@@ -1,9 +1,11 @@
 import { useAsked } from "../api/asked.ts";
-import type { Overview, RegionList, RegionNode } from "../api/bodies.ts";
+import type { Overview, RegionList, RegionNode, RouteMap } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
 import { about, counted, duration, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
+import { useRoutes } from "../traffic/routes.ts";
+import { troubleOf } from "../traffic/trouble.ts";
 import { Invite } from "./invite.tsx";
 import { ShardList } from "./shards.tsx";
 
@@ -14,6 +16,7 @@ export function NodesPage() {
   const overview = useOverview();
   const mayChange = useMayChange();
   const { answer, problem } = useAsked<RegionList>("/v1/regions", 5000);
+  const routes = useRoutes().answer;
   const rows = overview.regions.flatMap(({ name, nodes }) => nodes.map((node) => ({ ...node, region: name })));
   rows.sort((one, other) => one.node - other.node);
   return (
@@ -29,7 +32,7 @@ export function NodesPage() {
       </div>
       <Refusal problem={problem} />
       <section class="card">
-        <Grid label="Nodes" columns={columns(overview, answer)} rows={rows} id={({ node }) => String(node)} />
+        <Grid label="Nodes" columns={columns(overview, answer, routes)} rows={rows} id={({ node }) => String(node)} />
       </section>
       <ShardList />
       {mayChange && !overview.dev_world && <Invite />}
@@ -37,7 +40,7 @@ export function NodesPage() {
   );
 }
 
-function columns(overview: Overview, regions: RegionList | null): Column<Row>[] {
+function columns(overview: Overview, regions: RegionList | null, routes: RouteMap | null): Column<Row>[] {
   const listed = regions?.regions.flatMap(({ nodes }) => nodes) ?? [];
   const measured = (row: Row, figure: "rtt_ms" | "lag_ms") => {
     if (row.node === overview.node) return "–";
@@ -54,9 +57,11 @@ function columns(overview: Overview, regions: RegionList | null): Column<Row>[] 
     },
     {
       title: "State",
-      show: (row) => (
-        <span class={row.reachable && row.takes_writes !== false ? undefined : "marked"}>{state(row)}</span>
-      ),
+      show: (row) => {
+        const trouble = troubleOf(routes, row.region);
+        const isFine = row.reachable && row.takes_writes !== false && trouble === null;
+        return <span class={isFine ? undefined : "marked"}>{state(row) + (trouble ? `; ${trouble.text}` : "")}</span>;
+      },
     },
     { title: "Round trip", number: true, show: (row) => measured(row, "rtt_ms") },
     { title: "Replication lag", number: true, show: (row) => measured(row, "lag_ms") },

@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { ask } from "../api/ask.ts";
-import { useDoing } from "../api/asked.ts";
-import type { Forecast, Section } from "../api/bodies.ts";
+import { useAsked, useDoing } from "../api/asked.ts";
+import type { Forecast, RouteMap, Section } from "../api/bodies.ts";
 import { useOverview } from "../api/live.ts";
 import { Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
@@ -10,7 +10,23 @@ import { ours } from "./ours.ts";
 /** Calculates which dials suit each table, how many machines the regions need, and what it costs. It changes nothing. */
 export function PlanPage() {
   const overview = useOverview();
-  const [text, setText] = useState(() => ours(overview));
+  const { answer: routes, problem } = useAsked<RouteMap>("/v1/routes", 5000);
+  return (
+    <>
+      <div class="headline">
+        <div>
+          <h1>Plan</h1>
+          <p>Describe your regions, tables and requirements to get recommended dials, capacity and cost.</p>
+        </div>
+      </div>
+      <Refusal problem={problem} />
+      {routes !== null && <Planner initial={ours(overview, routes)} />}
+    </>
+  );
+}
+
+function Planner({ initial }: { initial: string }) {
+  const [text, setText] = useState(initial);
   const reckon = useDoing(async (plan: string) => {
     const forecast = await ask<Forecast>("POST", "/v1/plan", { plan });
     // An example comes back with its text. Any other plan may have been changed meanwhile.
@@ -24,40 +40,32 @@ export function PlanPage() {
     void reckon.start(text);
   };
   return (
-    <>
-      <div class="headline">
-        <div>
-          <h1>Plan</h1>
-          <p>Describe your regions, tables and requirements to get recommended dials, capacity and cost.</p>
+    <div class="plan">
+      <form class="card" onSubmit={submit}>
+        <textarea
+          aria-label="Plan"
+          rows={Math.min(26, text.split("\n").length + 1)}
+          spellcheck={false}
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+        <Refusal problem={reckon.problem} />
+        <div class="actions">
+          <button type="submit" class="main" disabled={reckon.running}>
+            Calculate
+          </button>
+          {/* The door answers an empty plan with its example, which names every setting. */}
+          <button type="button" onClick={() => reckon.start("")} disabled={reckon.running}>
+            Show an example
+          </button>
         </div>
+      </form>
+      <div>
+        {reckon.result?.page.map((section, at) => (
+          <Part key={section.title} section={section} open={at < FIRST_PARTS} />
+        ))}
       </div>
-      <div class="plan">
-        <form class="card" onSubmit={submit}>
-          <textarea
-            aria-label="Plan"
-            rows={Math.min(26, text.split("\n").length + 1)}
-            spellcheck={false}
-            value={text}
-            onInput={(event) => setText(event.currentTarget.value)}
-          />
-          <Refusal problem={reckon.problem} />
-          <div class="actions">
-            <button type="submit" class="main" disabled={reckon.running}>
-              Calculate
-            </button>
-            {/* The door answers an empty plan with its example, which names every setting. */}
-            <button type="button" onClick={() => reckon.start("")} disabled={reckon.running}>
-              Show an example
-            </button>
-          </div>
-        </form>
-        <div>
-          {reckon.result?.page.map((section, at) => (
-            <Part key={section.title} section={section} open={at < FIRST_PARTS} />
-          ))}
-        </div>
-      </div>
-    </>
+    </div>
   );
 }
 

@@ -7,6 +7,7 @@ import { counted, listed } from "../format.ts";
 import { link } from "../page.ts";
 import { Done, Refusal } from "../parts/notices.tsx";
 import { Prose } from "../parts/prose.tsx";
+import { cacheOf } from "./cache.ts";
 import { ChangeDials } from "./change_dials.tsx";
 import { DIALS, setting } from "./dials.ts";
 import { Measurements } from "./measurements.tsx";
@@ -50,6 +51,7 @@ export function TableView({ name }: { name: string }) {
         <>
           <TemporaryPrimaries tables={[table]} />
           <Moving table={table} />
+          <Eviction table={table} />
           {changing ? <ChangeDials table={table} finish={finish} /> : <Dials table={table} />}
           <div class="beside">
             <section class="card">
@@ -76,6 +78,17 @@ function Moving({ table: { arriving, leaving } }: { table: ExplainedTable }) {
       {arriving.length > 0 && `Records are being copied to ${listed(arriving)}. `}
       {leaving.length > 0 &&
         `Afterwards the copies in ${counted(leaving.length, "region")} will be removed: ${listed(leaving)}.`}
+    </p>
+  );
+}
+
+function Eviction({ table }: { table: ExplainedTable }) {
+  const cache = cacheOf(table.policy);
+  if (cache === null) return null;
+  return (
+    <p class="notice warn">
+      This table is a cache with a limit of <b>{cache.limit}</b>. Above it, the {cache.victims} keys are evicted in all
+      regions.
     </p>
   );
 }

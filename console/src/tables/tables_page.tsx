@@ -4,6 +4,7 @@ import { useMayChange } from "../api/live.ts";
 import { link } from "../page.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
+import { cacheOf } from "./cache.ts";
 import { DIALS, setting } from "./dials.ts";
 import { NewTable } from "./new_table.tsx";
 import { useSizes } from "./sizes.ts";
@@ -23,6 +24,12 @@ const COLUMNS: Column<Table>[] = [
   })),
 ];
 
+const CACHE_LIMIT: Column<Table> = {
+  title: "Cache limit",
+  number: true,
+  show: ({ policy }) => cacheOf(policy)?.limit ?? "–",
+};
+
 function TableList() {
   const { answer, problem } = useAsked<{ tables: Table[] }>("/v1/tables");
   const mayChange = useMayChange();
@@ -31,6 +38,7 @@ function TableList() {
     ...COLUMNS,
     { title: "Records", number: true, show: ({ name }) => sizes.records(name) },
     { title: "Size", number: true, show: ({ name }) => sizes.bytes(name) },
+    ...(answer?.tables.some(({ policy }) => cacheOf(policy) !== null) ? [CACHE_LIMIT] : []),
   ];
   return (
     <>

@@ -1,0 +1,21 @@
+import type { NodeName } from "../api/bodies.ts";
+import { listed } from "../format.ts";
+
+/** Names the nodes whose part of a list is missing. Shows nothing if all nodes responded. */
+export function SilentNodes({ nodes, missing }: { nodes: NodeName[]; missing: string }) {
+  if (nodes.length === 0) return null;
+  return (
+    <p class="notice warn" role="status">
+      No response from {listed(nodes.map(nodeName))}, so {missing} may be missing.
+    </p>
+  );
+}
+
+export function nodeName({ node, region, shard }: NodeName): string {
+  return `node ${node} in ${region}${ofShard(shard)}`;
+}
+
+/** What follows a name if the cluster has several shards. */
+export function ofShard(shard: number | undefined): string {
+  return shard === undefined ? "" : ` (shard ${shard})`;
+}

@@ -20,13 +20,25 @@ pub(crate) struct Progress {
     has_applied: bool,
 }
 
+/// The other nodes of this region.
+#[derive(Default)]
+struct Neighbours {
+    up: Vec<Peer>,
+    /// Whether one is unreachable. It may be cut off and still serve the application.
+    has_unreachable: bool,
+}
+
 impl Node {
     /// A token for everything that is applied on this node, or on any node of its region. Safe to cancel.
     pub async fn new_session(&self, covers_region: bool) -> Result<NewSession, Refusal> {
         let mut seen = VersionVector::new();
         if covers_region {
-            for progress in self.neighbours_progress(&VersionVector::new()).await {
-                let silent = || Refusal::unavailable("another node of this region did not respond; retry shortly");
+            let silent = || Refusal::unavailable("another node of this region did not respond; retry shortly");
+            let neighbours = self.region_neighbours();
+            if neighbours.has_unreachable {
+                return Err(silent());
+            }
+            for progress in self.progress_of(&neighbours.up, &VersionVector::new()).await {
                 seen.merge(&from_pairs(progress.ok_or_else(silent)?.visible));
             }
         }
@@ -38,7 +50,8 @@ impl Node {
         Ok(NewSession { session })
     }
 
-    /// Waits until every node of this region has applied the writes of a token. Safe to cancel.
+    /// Waits until every node of this region has applied the writes of a token. It does not wait for a node that
+    /// is known to be unreachable, but the token is then not covered. Safe to cancel.
     pub async fn wait_for_session(&self, request: &SessionWait) -> Result<SessionWaited, Refusal> {
         let timeout_ms = request.timeout_ms.unwrap_or(WAIT_MS_DEFAULT);
         if timeout_ms > WAIT_MS_MAX {
@@ -52,9 +65,17 @@ impl Node {
         let has_applied = |progress: &Option<Progress>| progress.as_ref().is_some_and(|it| it.has_applied);
         loop {
             let is_here = self.member.read().has_applied(&wanted);
-            let covered = is_here && self.neighbours_progress(&wanted).await.iter().all(has_applied);
-            if covered || self.now() >= deadline {
-                return Ok(SessionWaited { covered });
+            if is_here {
+                let neighbours = self.region_neighbours();
+                if self.progress_of(&neighbours.up, &wanted).await.iter().all(has_applied) {
+                    return Ok(SessionWaited { covered: !neighbours.has_unreachable });
+                }
+            }
+            if self.now() >= deadline {
+                return match self.lacks_only_lost_writes(&wanted) {
+                    true => Err(Refusal::new(RefusalKind::Token, LOST_WRITES.to_owned())),
+                    false => Ok(SessionWaited { covered: false }),
+                };
             }
             // Polling keeps these rare waits out of the path that applies entries.
             tokio::time::sleep(POLL).await;
@@ -69,21 +90,42 @@ impl Node {
         Some(Progress { visible, has_applied: member.has_applied(&wanted) })
     }
 
-    /// Asks each other node of this region. `None` for a node that did not respond, or is unreachable: it may be cut
-    /// off and still serve the application.
-    async fn neighbours_progress(&self, wanted: &VersionVector) -> Vec<Option<Progress>> {
+    /// Whether writes are missing here, and all of them are from nodes that were removed or reinitialized since.
+    fn lacks_only_lost_writes(&self, wanted: &VersionVector) -> bool {
+        let catalogue = self.control_plane.catalogue();
+        let is_gone = |replica: ReplicaId| {
+            let node = catalogue.node(replica.node());
+            node.is_some_and(|node| !node.is_active() || node.incarnation > replica.incarnation())
+        };
+        let mut remaining = VersionVector::new();
+        wanted
+            .iter()
+            .filter(|(replica, _)| !is_gone(*replica))
+            .for_each(|(replica, seq)| remaining.raise(replica, seq));
+        let member = self.member.read();
+        member.has_applied(&remaining) && !member.has_applied(wanted)
+    }
+
+    fn region_neighbours(&self) -> Neighbours {
         let known = self.known();
         if !known.has_neighbours {
-            return Vec::new();
+            return Neighbours::default();
         }
         let map = self.routes().borrow().clone();
         let nodes = map.regions.get(&self.config().region).map_or(&[][..], |region| &region.nodes);
-        if nodes.iter().any(|node| node.id != self.config().node_id && !node.up) {
-            return vec![None];
+        let is_up = |peer: &&Peer| nodes.iter().any(|node| node.id == peer.node_id && node.up);
+        Neighbours {
+            up: known.peers.iter().filter(is_up).cloned().collect(),
+            has_unreachable: nodes.iter().any(|node| node.id != self.config().node_id && !node.up),
         }
-        let is_neighbour = |peer: &&Peer| nodes.iter().any(|node| node.id == peer.node_id);
-        let neighbours: Vec<Peer> = known.peers.iter().filter(is_neighbour).cloned().collect();
-        let responses = self.query_session_progress(&neighbours, NEIGHBOUR_TIMEOUT, &to_pairs(wanted)).await;
+    }
+
+    /// Asks each of these nodes. `None` for a node that did not respond.
+    async fn progress_of(&self, peers: &[Peer], wanted: &VersionVector) -> Vec<Option<Progress>> {
+        if peers.is_empty() {
+            return Vec::new();
+        }
+        let responses = self.query_session_progress(peers, NEIGHBOUR_TIMEOUT, &to_pairs(wanted)).await;
         responses.into_iter().map(|response| response.body).collect()
     }
 }
@@ -98,6 +140,8 @@ fn from_pairs(pairs: Vec<(u16, u64)>) -> VersionVector {
     vector
 }
 
+const LOST_WRITES: &str =
+    "the session token covers writes that were lost with a removed or reinitialized node; start a new session";
 const WAIT_MS_DEFAULT: u64 = 1000;
 const WAIT_MS_MAX: u64 = 30_000;
 const POLL: Duration = Duration::from_millis(3);

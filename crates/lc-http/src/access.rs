@@ -37,4 +37,5 @@ impl Access {
 }
 
 /// Paths whose `POST` changes nothing. A gateway faces the internet, and should not need the full token for them.
-pub(crate) const CHANGE_NOTHING: [&str; 2] = ["/v1/sessions", "/v1/sessions/wait"];
+/// Reported activity delays a drain, but so does a read.
+pub(crate) const CHANGE_NOTHING: [&str; 3] = ["/v1/sessions", "/v1/sessions/wait", "/v1/routes/activity"];

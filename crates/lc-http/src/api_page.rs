@@ -166,8 +166,8 @@ token, and `/v1/join` accepts an invitation instead. Callers without the node's 
 `/v1/join`: a burst of ten attempts, then one per second. If `http.token_file` is not set, the node accepts only
 requests that address it as `localhost` or by IP address, and refuses requests from web pages served by other machines.
 
-**Limited tokens.** The token in `http.read_token_file` allows only `GET`, `HEAD`, `/v1/sessions` and
-`/v1/sessions/wait`. The token in `http.metrics_token_file` allows only `/metrics`.
+**Limited tokens.** The token in `http.read_token_file` allows only `GET`, `HEAD`, `/v1/sessions`,
+`/v1/sessions/wait` and `/v1/routes/activity`. The token in `http.metrics_token_file` allows only `/metrics`.
 
 **Tracing.** With a `traceparent` header, the request's commands become [spans](../operate/monitoring.md#traces) of the
 caller's trace. An invalid value is ignored.

@@ -96,6 +96,18 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         verb: Verb::Post,
+        path: "/v1/routes/activity",
+        group: Group::Routing,
+        summary: "Reports that requests are running in this region, so that its drain does not complete in the next 2 s.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 204, meaning: "The activity was noted.", body: Body::Nothing }],
+        problems: &[],
+        answer: |asked| Box::pin(report_activity(asked)),
+    },
+    Route {
+        verb: Verb::Post,
         path: "/v1/routes/certificate",
         group: Group::Routing,
         summary: "Reports that a gateway cannot obtain its certificate. This node raises an alarm for 20 s.",
@@ -226,6 +238,11 @@ async fn set_latencies(asked: &mut Asked, latencies: Option<Latencies>) -> Resul
 async fn report_certificate(asked: &mut Asked) -> Result<Response, Problem> {
     let report = asked.order_json().await?;
     asked.exchange.node()?.report_certificate(report)?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+async fn report_activity(asked: &mut Asked) -> Result<Response, Problem> {
+    asked.exchange.node()?.report_activity();
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -50,6 +50,11 @@ impl Node {
         Load { requests, connections, is_idle, canary_requests: *usage.canary_requests.lock() }
     }
 
+    /// Keeps a drain of this region from completing for a moment, because a gateway still has requests.
+    pub fn report_activity(&self) {
+        *self.routing.usage.last_request.lock() = None;
+    }
+
     /// The load of every node, this one included. Safe to cancel.
     pub(crate) async fn loads(&self) -> Vec<PeerResponse<Load>> {
         let mut loads = self.query_loads().await;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use hyper::{HeaderMap, Method, StatusCode};
+use lc_api::proxies::Introduction;
 use lc_route::{Health, RouteMap};
 use parking_lot::{Mutex, RwLock};
 use serde::de::DeserializeOwned;
@@ -20,6 +21,8 @@ pub(crate) struct Cluster {
     region: String,
     nodes: Vec<Arc<Destination>>,
     authorization: Option<HeaderValue>,
+    /// The nodes list their gateways by this header.
+    user_agent: Option<HeaderValue>,
     /// The outcome of the last poll of each node. `None` before the first one.
     reports: Mutex<Vec<Option<Report>>>,
     view: RwLock<Arc<View>>,
@@ -50,7 +53,14 @@ impl Cluster {
         });
         let header = |token| HeaderValue::try_from(format!("Bearer {token}"));
         let authorization = settings.node_token.as_ref().map(header).transpose();
+        let introduction = Introduction {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            listen: settings.listen,
+            service: settings.service.clone(),
+            region: settings.region.clone(),
+        };
         Ok(Cluster {
+            user_agent: HeaderValue::try_from(introduction.to_user_agent()).ok(),
             region: settings.region.clone(),
             nodes: nodes.collect(),
             authorization: authorization.map_err(|_| Error::Invalid("--token-file has a control character".into()))?,
@@ -119,6 +129,7 @@ impl Cluster {
         let mut headers = HeaderMap::new();
         headers.extend(HeaderValue::try_from(destination.address.to_string()).ok().map(|host| (HOST, host)));
         headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
+        headers.extend(self.user_agent.clone().map(|agent| (USER_AGENT, agent)));
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let uri = path.parse().map_err(|_| failed(format!("invalid path {path}")))?;

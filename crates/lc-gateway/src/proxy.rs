@@ -19,7 +19,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper::{Request, Response, StatusCode, Version};
 use hyper_util::rt::TokioIo;
 use lc_env::{Clock, RealClock};
-use lc_route::{Choice, Health, Reason, rank};
+use lc_route::{Choice, Health, Probe, Reason, rank};
 
 use self::attempts::Pass;
 use self::inbound::Inbound;
@@ -128,7 +128,8 @@ impl Proxy {
             return false;
         }
         let (view, target) = (self.cluster.view(), outbound.uri.path_and_query().map(|target| target.as_str()));
-        view.map.services.get(&self.settings.service).is_some_and(|declared| target == declared.probe.as_deref())
+        let declared = view.map.services.get(&self.settings.service).and_then(|service| service.probe.as_deref());
+        matches!(declared.map(str::parse::<Probe>), Some(Ok(Probe::Http { path, .. })) if target == Some(path.as_str()))
     }
 
     async fn route(&self, inbound: &mut Inbound, view: &View) -> Outcome {

@@ -21,13 +21,19 @@ async def handle(request: web.Request) -> web.StreamResponse:
             await socket.send_str(f"{request.headers['Lightcone-Region']}: {message.data}")
         return socket
     body = await request.read()
-    if request.query.get("break-in") == request.headers["Lightcone-Region"]:
+    if "break" in request.query or request.query.get("break-in") == request.headers["Lightcone-Region"]:
         request.transport.abort()
     await asyncio.sleep(float(request.query.get("sleep", 0)))
+    if "bytes" in request.query:
+        return web.Response(body=bytes(int(request.query["bytes"])))
     headers = {name.lower(): value for name, value in request.headers.items()}
     facts = {"headers": headers, "target": request.raw_path, "sha256": hashlib.sha256(body).hexdigest()}
     response = web.json_response({**facts, "port": int(sys.argv[1])}, status=int(request.query.get("status", 200)))
     response.set_cookie("application", "own")
+    for number in range(int(request.query.get("cookies", 0))):
+        response.set_cookie(f"n{number}", "1")
+    for line in request.query.getall("header", []):
+        response.headers.add(*line.split(":", 1))
     return response
 
 

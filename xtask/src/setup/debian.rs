@@ -85,6 +85,7 @@ pub fn routing_tools() -> Result<(), Failure> {
     dig()?;
     redis()?;
     provide(&[
+        ("curl", "curl"),
         ("haproxy", "haproxy"),
         ("openssl", "openssl"),
         ("unbound", "unbound"),

@@ -90,7 +90,7 @@ impl Refusal {
             Refusal::BadRequest => (
                 StatusCode::BAD_REQUEST,
                 "bad_request",
-                "The request needs a path, one valid Host header and a complete body. The only transfer coding is chunked.",
+                "The request needs a path, one valid Host header, and a complete body that is plain or chunked.",
             ),
             Refusal::TooManyRequests => (
                 StatusCode::TOO_MANY_REQUESTS,
@@ -100,7 +100,7 @@ impl Refusal {
             Refusal::BadResponse => (
                 StatusCode::BAD_GATEWAY,
                 "bad_response",
-                "The application's response is invalid, or its headers are too large. The request may have been processed.",
+                "The application's response is invalid or has too many headers. The request may have been processed.",
             ),
             Refusal::BadHop => (
                 StatusCode::FORBIDDEN,

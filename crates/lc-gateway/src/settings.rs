@@ -154,7 +154,8 @@ impl fmt::Display for Address {
 pub struct Redirect(String);
 
 impl Redirect {
-    pub(crate) fn origin(&self, region: &str) -> String {
+    /// The URL of this region, without a final slash.
+    pub fn origin(&self, region: &str) -> String {
         self.0.replace("{region}", region)
     }
 

@@ -7,4 +7,9 @@ use bytes::Bytes;
 pub trait Carrier: Send + Sync + 'static {
     /// Sends `frame`, at most 9 MiB, or drops it. Must not block and must not call back into the group.
     fn send(&self, to: u16, frame: Bytes);
+
+    /// False while frames for `to` are known to be dropped. Must not block and must not call back into the group.
+    fn reaches(&self, _to: u16) -> bool {
+        true
+    }
 }

@@ -50,6 +50,10 @@ impl Wire {
         Wire { carrier, group, beginning, calls: Mutex::new(Calls { next, open: BTreeMap::new() }) }
     }
 
+    pub(crate) fn reaches(&self, to: u16) -> bool {
+        self.carrier.reaches(to)
+    }
+
     pub(crate) fn send(&self, to: u16, frame: &Frame) {
         let frame = frame.encode();
         if (self.group, self.beginning) == (0, 0) {

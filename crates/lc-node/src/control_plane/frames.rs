@@ -21,9 +21,15 @@ pub(super) struct LinkCarrier {
     pub node: OnceLock<Weak<Node>>,
 }
 
+impl LinkCarrier {
+    fn is_silent(&self) -> bool {
+        self.doubt.lock().is_some() || self.is_muted.load(Ordering::Relaxed)
+    }
+}
+
 impl Carrier for LinkCarrier {
     fn send(&self, to: u16, frame: Bytes) {
-        if self.doubt.lock().is_some() || self.is_muted.load(Ordering::Relaxed) {
+        if self.is_silent() {
             return;
         }
         // Frames are lost until the links exist; the group sends them again.
@@ -34,6 +40,11 @@ impl Carrier for LinkCarrier {
             stamped.extend_from_slice(&frame);
             super::relay::send(&node, to, stamped.into());
         }
+    }
+
+    fn reaches(&self, to: u16) -> bool {
+        !self.is_silent()
+            && self.node.get().and_then(Weak::upgrade).is_some_and(|node| super::relay::is_reachable(&node, to))
     }
 }
 

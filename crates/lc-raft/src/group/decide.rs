@@ -26,8 +26,9 @@ impl Member {
     pub(super) async fn ask_once(&self, hint: Option<u16>, ask: &Ask, deadline: Instant) -> Result<Verdict, Error> {
         match hint.or_else(|| self.leader()) {
             Some(leader) if leader == self.settings.me => self.decide(ask.clone(), deadline).await,
-            Some(leader) => Ok(self.forward(leader, ask, deadline).await),
-            None => self.running().map(|()| Verdict::NotLeader(None)),
+            // A command cannot be sent twice, so it waits for a link. A restarted member remembers its leader.
+            Some(leader) if self.wire.reaches(leader) => Ok(self.forward(leader, ask, deadline).await),
+            _ => self.running().map(|()| Verdict::NotLeader(None)),
         }
     }
 

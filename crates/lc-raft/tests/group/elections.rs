@@ -24,6 +24,22 @@ fn members_elect_one_leader_and_a_proposal_through_any_of_them_is_applied_everyw
 }
 
 #[test]
+fn a_proposal_waits_until_the_link_to_the_leader_is_up() {
+    simulate(async {
+        let mut world = World::with_members(1, CALM, 3, |_| {}).await;
+        let follower = world.follower();
+        world.groups[&follower].propose(b"first".to_vec()).await.unwrap();
+        world.isolate(follower);
+        world.post.report_cuts_to(follower);
+        let group = world.groups[&follower].clone();
+        let proposal = tokio::spawn(async move { group.propose(b"second".to_vec()).await });
+        world.pass(Duration::from_millis(200)).await;
+        world.post.heal_all();
+        assert_eq!(proposal.await.unwrap().unwrap(), b"2");
+    });
+}
+
+#[test]
 fn a_group_of_one_decides_alone() {
     simulate(async {
         let world = World::with_members(2, CALM, 1, |_| {}).await;

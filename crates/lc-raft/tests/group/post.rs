@@ -37,6 +37,8 @@ struct State {
     under_way: BTreeMap<(Instant, u64), Letter>,
     sent: u64,
     cut: BTreeSet<(u16, u16)>,
+    /// The members that know of their cut links.
+    aware: BTreeSet<u16>,
     lives: BTreeMap<u16, u64>,
     groups: BTreeMap<u16, Group>,
     trace: Vec<String>,
@@ -59,6 +61,7 @@ impl Post {
             under_way: BTreeMap::new(),
             sent: 0,
             cut: BTreeSet::new(),
+            aware: BTreeSet::new(),
             lives: BTreeMap::new(),
             groups: BTreeMap::new(),
             trace: Vec::new(),
@@ -90,6 +93,10 @@ impl Post {
 
     pub fn cut(&self, a: u16, b: u16) {
         self.state.lock().cut.extend([(a, b), (b, a)]);
+    }
+
+    pub fn report_cuts_to(&self, me: u16) {
+        self.state.lock().aware.insert(me);
     }
 
     pub fn heal_all(&self) {
@@ -184,6 +191,11 @@ impl Carrier for Link {
             drop(state);
             self.post.wake.notify_one();
         }
+    }
+
+    fn reaches(&self, to: u16) -> bool {
+        let state = self.post.state.lock();
+        !(state.aware.contains(&self.me) && state.cut.contains(&(self.me, to)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds the directories of backups and the archives that `--backups` stands for.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::list;
 use crate::Error;
@@ -40,7 +40,7 @@ pub async fn find(at: &str, access: &ArchiveConfig, cluster: Option<&str>) -> Re
         path if !path.is_dir() => return Err(refused("there is no such directory")),
         path if path.join(MANIFEST).exists() => return Err(refused("this is one backup; pass the directory above it")),
         path => {
-            for name in directories(path, DEPTH_MAX)? {
+            for name in directories(path, &mut BTreeSet::new())? {
                 let is_archive = Path::new(&name).join(MARKER).exists();
                 places.push(if is_archive { open_archive(&name, access).await? } else { open_backups(&name)? });
             }
@@ -106,8 +106,12 @@ fn cluster_of(timeline: &Timeline) -> &str {
     timeline.cluster.split('.').next().unwrap_or_default()
 }
 
-/// The archives, and the directories that have backups, down to `depth` levels below `path`.
-fn directories(path: &Path, depth: usize) -> Result<Vec<String>, Error> {
+/// The archives, and the directories that have backups, at or below `path`. `seen` ends loops of symbolic links.
+fn directories(path: &Path, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<String>, Error> {
+    let real = path.canonicalize().map_err(|error| Error::Usage(format!("--backups {}: {error}", path.display())))?;
+    if !seen.insert(real) {
+        return Ok(Vec::new());
+    }
     if path.join(MARKER).exists() {
         return Ok(vec![path.display().to_string()]);
     }
@@ -116,8 +120,8 @@ fn directories(path: &Path, depth: usize) -> Result<Vec<String>, Error> {
     below.sort();
     let (backups, others): (Vec<_>, Vec<_>) = below.iter().partition(|name| path.join(name).join(MANIFEST).exists());
     let mut found: Vec<String> = backups.first().map(|_| path.display().to_string()).into_iter().collect();
-    for name in others.into_iter().filter(|_| depth > 0) {
-        found.extend(directories(&path.join(name), depth - 1)?);
+    for name in others {
+        found.extend(directories(&path.join(name), seen)?);
     }
     Ok(found)
 }
@@ -136,7 +140,5 @@ async fn open_archive(url: &str, access: &ArchiveConfig) -> Result<Place, Error>
     Ok(Place { name: url.to_owned(), content: Content::Archive(store, timelines) })
 }
 
-/// Enough for `/backup/CLUSTER/YEAR/MONTH/REGION/shard-1`, and ends a loop of symbolic links.
-const DEPTH_MAX: usize = 6;
 /// Stands for the command in the name of an archive's list. No node has this id.
 const OPERATOR: u16 = 0;

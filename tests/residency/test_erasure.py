@@ -306,9 +306,10 @@ def test_the_list_outlives_its_table_and_every_flush(nodes: Nodes, tmp_path: Pat
 
 
 def test_an_officer_erases_a_spreadsheets_keys_from_the_backups_below_a_directory(nodes: Nodes, tmp_path: Path) -> None:
-    node, backups = nodes.init("us-east").start(), tmp_path / "backups" / "2027" / "us-east"
+    node, backups = nodes.init("us-east").start(), tmp_path / "backups" / "a/b/c/d/e/f/2027" / "us-east"
     node.redis.mset({"ann": "Dublin", "bob": "Cork"})
     node.cli("backup", "--region", "us-east", "--to", backups)
+    (backups.parent / "loop").symlink_to(tmp_path / "backups")
     node.cli("user", "set", "officer", "on >one right:erase")
     (token := tmp_path / "token").write_text("officer:one\n")
     token.chmod(0o600)
@@ -415,6 +416,8 @@ def test_a_narrowed_placement_can_be_purged(start_cluster: Callable[..., Cluster
     cluster, secret = start_cluster(options=FAST), unique()
     cluster.create_table("users")
     cluster.redis("us-east").execute_command("WITH", "ACK", "all", "SET", "users:ann", secret)
+    request = ("WITH", "ID", "visit", "EVAL", "redis.call('INCR', KEYS[1]) return redis.call('GET', KEYS[2])", 2, "visits", "users:ann")
+    assert cluster.redis("us-east").execute_command(*request) == secret
     assert cluster.cli("erase", "purge") == "no erasures\n"
     assert "erase purge" in cluster.cli("table", "alter", "users", "--placement", "eu-west")
     assert files_with_canaries(cluster.directory("us-east"), secret) != []

@@ -120,7 +120,8 @@ impl KeyHashes {
         self.0.is_empty()
     }
 
-    pub(crate) fn contains(&self, hash: &KeyHash) -> bool {
+    /// Whether the set has the key with this hash.
+    pub fn contains(&self, hash: &KeyHash) -> bool {
         self.0.contains(hash)
     }
 

@@ -67,6 +67,7 @@ pub use backup::{BackupMoment, frozen_rows};
 pub use blocking::popped_twice::PoppedTwice;
 pub use clock_watch::PeerClock;
 pub use conflicts::{Collapse, Conflicts};
+pub use erasure::Redaction;
 pub use failover::promotion::FailoverStep;
 pub use failover::rpo::{Unheld, UnheldRequest, UnheldSearch, UnheldTable};
 pub use reads::requests::{Delivered, Settled, Ticket};

@@ -83,11 +83,11 @@ impl Node {
         ends.any(|&(replica, seq)| vector.get(ReplicaId(replica)) < seq)
     }
 
-    /// The tables of an erasure whose lists this region holds.
+    /// The tables of an erasure whose lists this region holds. The purge of narrowed placements has no lists.
     fn lists_held<'a>(&'a self, erasure: &'a Erasure) -> impl Iterator<Item = &'a String> {
         let tables = self.tables();
         let is_held = move |table: &&String| tables.may_hold(&self.config.region, &lc_policy::erasure_list_key(table));
-        erasure.tables.iter().filter(is_held)
+        erasure.tables.iter().filter(|_| erasure.narrowed_upto.is_none()).filter(is_held)
     }
 
     fn listed_keys(&self, erasure: &Erasure) -> Result<Vec<ErasedKeys>, String> {

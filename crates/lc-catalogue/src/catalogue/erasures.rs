@@ -67,7 +67,7 @@ impl Catalogue {
             ErasureChange::PurgeNarrowed { id } => {
                 let new = self.new_erasure(*id, self.unpurged_narrowings(), at_ms);
                 if !new.tables.is_empty() {
-                    after.push(Erasure { stage: ErasureStage::Purging, narrowed_upto: Some(self.version), ..new });
+                    after.push(Erasure { stage: ErasureStage::Deleting, narrowed_upto: Some(self.version), ..new });
                     fit(&mut after, at_ms)?;
                 }
             }
@@ -135,7 +135,9 @@ impl Catalogue {
         if self.level() < Level::LIFECYCLE {
             return;
         }
-        let fenced: BTreeSet<u64> = before.iter().filter(|it| it.is_fenced()).map(|it| it.id).collect();
+        let has_keys = |it: &&Erasure| it.narrowed_upto.is_none();
+        let fenced: BTreeSet<u64> =
+            before.iter().filter(has_keys).filter(|it| it.is_fenced()).map(|it| it.id).collect();
         let deleted = self.erasures.iter().filter(|it| it.stage == ErasureStage::Purging && fenced.contains(&it.id));
         let tables: BTreeSet<String> = deleted.flat_map(|erasure| erasure.tables.iter().cloned()).collect();
         if !tables.is_empty() {

@@ -5,7 +5,7 @@ use lc_core::wire::Reader;
 
 use super::{FINGERPRINT_BYTES, shows_nothing};
 use crate::Reply;
-use crate::erasure::{KeyHash, KeyHashes, hash_of};
+use crate::erasure::{KeyHash, hash_of};
 
 /// It follows the fingerprint, and leaves out the key beside which the reply is stored.
 #[derive(PartialEq, Eq, Debug)]
@@ -44,12 +44,12 @@ impl Sources {
     }
 }
 
-/// Whether the value of a stored reply may show an erased key, other than the one beside which it is stored.
-pub fn may_show_erased(stored: Bytes, erased: &KeyHashes) -> bool {
+/// Whether the value of a stored reply may show a key that `is_erased` selects, other than the one beside which it is stored.
+pub fn may_show_erased(stored: Bytes, is_erased: &dyn Fn(&KeyHash) -> bool) -> bool {
     let mut reader = Reader::new(stored);
     let Ok(reply) = Reply::decode(&mut reader) else { return false };
     match reader.rest().get(FINGERPRINT_BYTES..).map(Sources::decode) {
-        Some(Sources::Keys(hashes)) => hashes.iter().any(|hash| erased.contains(hash)),
+        Some(Sources::Keys(hashes)) => hashes.iter().any(is_erased),
         Some(Sources::Any) => true,
         // An earlier release has stored it, or a retry after a failover.
         None => has_text(&reply),

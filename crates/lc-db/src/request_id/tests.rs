@@ -142,7 +142,7 @@ fn a_stored_reply_knows_the_keys_that_it_may_show() {
         let Reply::Bulk(stored) = paris.reply(&[b"WITH", b"RAWKEYS", b"GET", b"n\0id\0r"]) else {
             panic!("{commands:?} has stored no reply");
         };
-        let may_show = |key: &str| may_show_erased(stored.clone(), &[hash_of(key.as_bytes())].into_iter().collect());
+        let may_show = |key: &str| may_show_erased(stored.clone(), &|hash| *hash == hash_of(key.as_bytes()));
         assert_eq!(["secret", "other"].map(may_show), expected, "{commands:?}");
     }
 }

@@ -58,7 +58,8 @@ pub(crate) fn run_one(
     if txn.view().may_have_locks() {
         txn.view().check_readable(&commands::keys_of(command, args))?;
     }
-    txn.reply_scope.has_undeclared_keys |= matches!(command.name, "sort" | "sort_ro" | "keys" | "scan" | "randomkey");
+    txn.reply_scope.has_undeclared_keys |=
+        txn.reply_scope.is_stored && matches!(command.name, "sort" | "sort_ro" | "keys" | "scan" | "randomkey");
     match command.run {
         Run::Read(run) => {
             txn.reply_scope.has_undeclared_keys |= command.group == crate::Group::Scripts;

@@ -4,13 +4,25 @@
 use bytes::Bytes;
 use lc_core::{Dot, Level, NodeId, ReplicaId};
 use lc_crdt::{Entry, Kind, Op};
-use lc_db::erasure::{ErasedKeys, KeyHashes, list_names, may_show_erased, oldest_write_ms};
+use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, list_names, may_show_erased, oldest_write_ms};
 use lc_db::{Bounds, Error, Expiry, Reply, View};
 use lc_journal::Position;
 use lc_policy::{Tables, erasure_list_key, is_stranded};
 
 use super::Member;
+use super::forwarding::primary_lookup::Executor;
 use crate::placement::encoded;
+
+/// What became of a stored reply that must be emptied.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Redaction {
+    /// It is empty.
+    Done,
+    /// Another node is its primary.
+    ByAnotherNode,
+    /// Its primary is changing, or is this node and cannot write it at the moment.
+    NotYet,
+}
 
 impl Member {
     /// Refuses all writes to these keys except deletions, until other keys are set.
@@ -51,11 +63,16 @@ impl Member {
         Ok(lists)
     }
 
-    /// Whether a table has a list of erased keys here that would not be found after the table is dropped.
-    pub fn has_unindexed_list(&self, table: &str) -> Result<bool, Error> {
-        let view = View::new(&self.records, 0, 0);
-        let exists = view.length(&erasure_list_key(table), Kind::Hash)? > 0;
-        Ok(exists && !list_names(&view, &Tables::default())?.contains(table))
+    /// The tables among `tables` whose lists of erased keys would not be found here after the table is dropped.
+    pub fn unindexed_lists(&self, tables: &[&str]) -> Result<Vec<String>, Error> {
+        let (view, mut unindexed) = (View::new(&self.records, 0, 0), Vec::new());
+        let found = list_names(&view, &Tables::default())?;
+        for &table in tables.iter().filter(|table| !found.contains(**table)) {
+            if view.length(&erasure_list_key(table), Kind::Hash)? > 0 {
+                unindexed.push(table.to_owned());
+            }
+        }
+        Ok(unindexed)
     }
 
     /// When the oldest known value of a record was written, Unix ms; `None` if there is no record.
@@ -91,19 +108,28 @@ impl Member {
         Ok(View::new(&self.records, 0, 0).stored_head(key)?.is_none())
     }
 
-    /// Empties a stored reply that may show an erased key, if this node executes its writes. A retry then gets an error,
-    /// and is not executed again.
-    pub fn redact_reply(&mut self, wall_ms: u64, key: &[u8], erased: &KeyHashes) -> Result<(), Error> {
-        let stored = View::new(&self.records, 0, 0).string(key)?;
-        let is_affected = stored.is_some_and(|stored| may_show_erased(stored, erased));
-        if is_affected && self.tables.level() >= Level::LIFECYCLE && self.executes_writes(key) {
-            self.decide(wall_ms, 0, &mut |txn| match txn.view().exists(key)? {
-                true => txn.set_string(key, b"", Expiry::Keep).map(|()| Reply::OK),
-                // It has expired.
-                false => txn.delete(key).map(|_| Reply::OK),
-            })?;
+    /// The write of a stored reply, if the reply may show a key that `is_erased` selects. Below level 14 none can be
+    /// emptied.
+    pub fn reply_to_redact(&self, key: &[u8], is_erased: &dyn Fn(&KeyHash) -> bool) -> Result<Option<Dot>, Error> {
+        if self.tables.level() < Level::LIFECYCLE {
+            return Ok(None);
         }
-        Ok(())
+        let replies = View::new(&self.records, 0, 0).stored_head(key)?.into_iter().flat_map(|it| it.string.siblings);
+        Ok(replies.filter(|reply| may_show_erased(reply.value.clone(), is_erased)).map(|reply| reply.dot).next())
+    }
+
+    /// Empties a stored reply, if this node executes its writes. A retry then gets an error, and is not executed again.
+    pub fn redact_reply(&mut self, wall_ms: u64, key: &[u8]) -> Result<Redaction, Error> {
+        if !self.executes_writes(key) {
+            let is_elsewhere = matches!(self.executor_of(&[key])?, Executor::There(..));
+            return Ok(if is_elsewhere { Redaction::ByAnotherNode } else { Redaction::NotYet });
+        }
+        self.decide(wall_ms, 0, &mut |txn| match txn.view().exists(key)? {
+            true => txn.set_string(key, b"", Expiry::Keep).map(|()| Reply::OK),
+            // It has expired.
+            false => txn.delete(key).map(|_| Reply::OK),
+        })?;
+        Ok(Redaction::Done)
     }
 
     /// Removes the ops on erased keys from a page of the stranded writes under `key`. Returns the cursor of the next page;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
 use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work};
-use lc_member::{Settled, Ticket};
+use lc_member::{Redaction, Settled, Ticket};
 use lc_policy::{DiscardedRange, Homes, Placement, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
@@ -103,6 +103,28 @@ fn a_copy_of_a_write_that_reaches_the_next_process_is_not_executed() {
     cluster.deliver(delayed);
     cluster.pass(500);
     assert_eq!(cluster.get(HOME, "orders:n").as_deref(), Some("1"));
+}
+
+#[test]
+fn a_stored_reply_is_not_reported_as_redacted_while_its_primary_cannot_write() {
+    let mut cluster = three_regions();
+    let (key, mut stored) = (lc_policy::mark_of(b"orders:n", b"id"), Vec::new());
+    Reply::bulk(b"secret").encode(&mut stored);
+    let wall_ms = cluster.true_ms();
+    let store = &mut |txn: &mut lc_db::Txn<'_>| txn.set_string(&key, &stored, lc_db::Expiry::Keep).map(|()| Reply::OK);
+    cluster.members[HOME].write(wall_ms, 1, store).0.unwrap();
+    cluster.pass(300);
+    // The new primary lacks writes of the old one.
+    adopt(&mut cluster, tables(3, "home(region-2)", &[(1, 1000)]));
+    let redact =
+        |cluster: &mut Cluster| [HOME, THIRD].map(|at| cluster.members[at].redact_reply(wall_ms, &key).unwrap());
+    assert_eq!(redact(&mut cluster), [Redaction::ByAnotherNode, Redaction::NotYet]);
+    assert!(cluster.members[AFAR].reply_to_redact(&key, &|_| true).unwrap().is_some());
+    adopt(&mut cluster, tables(4, "home(region-2)", &[]));
+    cluster.pass(300);
+    assert_eq!(redact(&mut cluster), [Redaction::ByAnotherNode, Redaction::Done]);
+    cluster.pass(300);
+    assert_eq!(cluster.members[AFAR].reply_to_redact(&key, &|_| true), Ok(None));
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
 use lc_core::ReplicaId;
-use lc_db::erasure::{ErasedKeys, KeyHashes};
+use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes};
+use lc_member::Redaction;
 use lc_policy::{has_stranded_writes, is_global_copy, record_key};
 
 use super::hashes_of;
@@ -43,7 +44,7 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
         return Ok(());
     }
     let lists = fenced_keys(node, &ready).await?;
-    let left = sweep(node, &hashes_of(&lists)).await?;
+    let left = sweep(node, &hashes_of(&lists), &ready).await?;
     if stage == ErasureStage::Deleting {
         if left > 0 {
             return Err(format!("waiting for the primaries of {left} keys to delete them"));
@@ -76,7 +77,8 @@ async fn sweep_remote_writes(node: &Node, swept: &mut Vec<(ReplicaId, u64)>) -> 
     if written != *swept {
         // No node accepts writes of the keys before this one has run the second stage.
         confirm_catalogue(node).await?;
-        sweep(node, &hashes_of(&fenced_keys(node, &fencing()).await?)).await?;
+        let erasures = fencing();
+        sweep(node, &hashes_of(&fenced_keys(node, &erasures).await?), &erasures).await?;
         *swept = written;
     }
     Ok(())
@@ -107,12 +109,12 @@ async fn fenced_keys(node: &Node, erasures: &[Erasure]) -> Result<Vec<ErasedKeys
 }
 
 /// Deletes the keys' records, stored replies, stranded writes and conflicts. Only hashes are known, and stored replies
-/// have keys of their own, so it scans all keys. Returns how many keys are left for other nodes to delete.
-async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
-    if erased.is_empty() {
+/// have keys of their own, so it scans all keys. Returns how many keys and replies are left for their primaries.
+async fn sweep(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<usize, String> {
+    if erased.is_empty() && !has_narrowing(erasures) {
         return Ok(0);
     }
-    let Found { erased: found, mut left, stranded } = scan(node, erased).await?;
+    let Found { erased: found, mut left, stranded } = scan(node, erased, erasures).await?;
     for key in &found {
         // The error's text may name the key, and monitors see why an erasure waits.
         let is_gone = node
@@ -137,14 +139,14 @@ async fn sweep(node: &Node, erased: &KeyHashes) -> Result<usize, String> {
 #[derive(Default)]
 struct Found {
     erased: Vec<Vec<u8>>,
-    /// The erased keys beyond [`FOUND_MAX`].
+    /// The erased keys beyond [`FOUND_MAX`], and the stored replies that are not redacted yet.
     left: usize,
     /// These include the stranded writes of dropped tables.
     stranded: Vec<Vec<u8>>,
 }
 
 /// Scans all keys. Stored replies can be numerous, so it redacts them at once.
-async fn scan(node: &Node, erased: &KeyHashes) -> Result<Found, String> {
+async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<Found, String> {
     let (mut keys, mut from) = (Found::default(), None);
     while !node.stopping.load(Ordering::Relaxed) {
         let mut replies = Vec::new();
@@ -157,8 +159,9 @@ async fn scan(node: &Node, erased: &KeyHashes) -> Result<Found, String> {
         });
         from = step.map_err(|error| error.to_string())?;
         for key in &replies {
-            node.write_records(|member| member.redact_reply(node.wall_ms(), key, erased))
+            let is_left = redact(node, key, erased, erasures)
                 .map_err(|error| format!("cannot redact a stored reply yet: {}", error.code()))?;
+            keys.left += usize::from(is_left);
         }
         if from.is_none() {
             return Ok(keys);
@@ -166,6 +169,24 @@ async fn scan(node: &Node, erased: &KeyHashes) -> Result<Found, String> {
         tokio::time::sleep(PAUSE).await;
     }
     Err("the node is stopping".to_owned())
+}
+
+/// Empties a stored reply that may show an erased key. Returns whether the stage must wait for that.
+fn redact(node: &Node, key: &[u8], erased: &KeyHashes, erasures: &[Erasure]) -> Result<bool, lc_db::Error> {
+    // A hash does not tell its key's table, so any key may be one of a narrowed table.
+    let is_erased = |hash: &KeyHash| has_narrowing(erasures) || erased.contains(hash);
+    let Some(write) = node.read_records(|member| member.reply_to_redact(key, &is_erased))? else { return Ok(false) };
+    let includes_write = |&(replica, seq): &(u16, u64)| write.replica.0 == replica && write.seq <= seq;
+    Ok(match node.write_records(|member| member.redact_reply(node.wall_ms(), key))? {
+        Redaction::Done => false,
+        Redaction::NotYet => true,
+        // After a failover, this node may be the only one to do it. Newer replies arrive for as long as clients write.
+        Redaction::ByAnotherNode => erasures.iter().all(|erasure| erasure.after.iter().any(includes_write)),
+    })
+}
+
+fn has_narrowing(erasures: &[Erasure]) -> bool {
+    erasures.iter().any(|erasure| erasure.narrowed_upto.is_some())
 }
 
 /// Writers get the member's lock between two steps of a scan.

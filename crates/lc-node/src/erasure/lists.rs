@@ -159,11 +159,8 @@ async fn index_lists(node: &Node, others: &BTreeSet<String>) -> bool {
 }
 
 fn unindexed_lists(node: &Node, others: &BTreeSet<String>) -> Result<Vec<ErasedKeys>, lc_db::Error> {
-    let (catalogue, mut lists) = (node.control_plane.catalogue(), Vec::new());
-    for table in catalogue.table_names().chain(others.iter().map(String::as_str)) {
-        if node.read_records(|member| member.has_unindexed_list(table))? {
-            lists.push(ErasedKeys { table: table.to_owned(), ..ErasedKeys::default() });
-        }
-    }
-    Ok(lists)
+    let catalogue = node.control_plane.catalogue();
+    let tables: Vec<&str> = catalogue.table_names().chain(others.iter().map(String::as_str)).collect();
+    let unindexed = node.read_records(|member| member.unindexed_lists(&tables))?;
+    Ok(unindexed.into_iter().map(|table| ErasedKeys { table, ..ErasedKeys::default() }).collect())
 }

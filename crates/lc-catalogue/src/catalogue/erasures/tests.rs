@@ -151,6 +151,7 @@ fn each_narrowing_is_purged_once() {
     assert!(!purge(&mut catalogue, 0));
     apply(&mut catalogue, 40, alter("eu", &[RESTRICTED], None)).expect("narrowed");
     assert!(purge(&mut catalogue, 0) && !purge(&mut catalogue, 1));
+    assert_eq!(report(&mut catalogue, ErasureStage::Deleting, &[1, 2, 3]), ErasureStage::Purging);
     assert_eq!(report(&mut catalogue, ErasureStage::Purging, &[1, 2, 3]), ErasureStage::Complete);
     apply(&mut catalogue, 60, alter("eu", &[("placement", "oslo")], None)).expect("narrowed");
     assert!(purge(&mut catalogue, 1));

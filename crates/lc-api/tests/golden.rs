@@ -66,6 +66,13 @@ fn routing_bodies_are_compatible() {
     assert_compatible_since::<lc_api::routing::Explanation>(&[], "explanation");
     assert_compatible_since::<lc_api::routing::DrainStatus>(&[], "drain");
     assert_compatible_since::<lc_api::routing::Canaries>(&[], "canaries");
+    assert_compatible_since::<lc_api::proxies::Proxies>(&[], "proxies");
+    assert_compatible_since::<lc_api::dns::Challenge>(&[], "dns_challenge");
+}
+
+#[test]
+fn latest_backups_are_compatible() {
+    assert_compatible_since::<lc_api::backups::LatestBackups>(&[], "latest_backups");
 }
 
 #[test]

@@ -306,3 +306,37 @@ fn commands_of_version_14_and_the_catalogue_that_they_make() {
     }
     assert_eq!(Catalogue::restore(&golden("snapshot_14", &[catalogue.snapshot()])[0]), Ok(catalogue));
 }
+
+#[test]
+fn routing_commands_of_version_14_and_the_catalogue_that_they_make() {
+    let record = serde_json::json!({"name": "shop.test", "type": "MX", "value": "10 mail.test", "ttl_s": 60});
+    let (name, value) = ("_acme-challenge.shop.test", "a");
+    let challenge = serde_json::json!({"name": name, "type": "TXT", "value": value, "ttl_s": 1, "expires_ms": 2000});
+    let service = serde_json::json!({"dns_name": "shop.test", "probe": "https://shop.test/up"});
+    let setup = serde_json::json!({"services": {"shop": service}, "records": [record]});
+    let origin = serde_json::json!({
+        "writes": {"node": 1, "vector": {}}, "region": "paris", "awaited": [], "edition": {"generation": 500, "version": 9},
+        "clusters": [], "is_shard": false,
+    });
+    let changes = serde_json::json!([
+        {"Restore": {"incarnations": [[1, 1]], "tables": [], "setup": setup, "origin": origin}},
+        {"Traffic": {"ReplaceRecords": [record]}},
+        {"Traffic": {"AddRecord": challenge}},
+        {"Traffic": {"RemoveChallenge": {"name": name, "value": "b"}}},
+        {"Traffic": {"RemoveRecords": {"name": "shop.test", "kind": "TXT", "value": null}}},
+        {"Traffic": "ExpireRecords"},
+    ]);
+    let later: Vec<Change> = serde_json::from_value(changes).expect("changes of version 14");
+    let all = [self::changes().remove(0)].into_iter().chain(later);
+    let commands: Vec<Command> = all.map(|change| Command { at_ms: 1000, actor: "ann".to_owned(), change }).collect();
+    let mut catalogue = Catalogue::default();
+    for command in &commands {
+        assert!(catalogue.apply(command).is_ok(), "{command:?}: {:?}", catalogue.apply(command));
+    }
+    let stored = golden("commands_14_routing", &commands.iter().map(encode_command).collect::<Vec<_>>());
+    for (bytes, command) in stored.iter().zip(&commands) {
+        assert_eq!(decode_command(bytes).as_ref(), Ok(command));
+    }
+    assert_eq!(catalogue.traffic().records.len(), 2);
+    assert_eq!(Catalogue::restore(&golden("snapshot_14_routing", &[catalogue.snapshot()])[0]), Ok(catalogue));
+}

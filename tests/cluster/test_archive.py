@@ -117,6 +117,22 @@ def test_a_restore_brings_back_services_records_and_reports(nodes: Nodes, archiv
 
 
 @pytest.mark.long
+def test_a_restore_undoes_a_drop_on_an_idle_node(nodes: Nodes, archive: Path) -> None:
+    def uploads() -> list[int]:
+        return sorted(int(segment.name.split("-")[1]) for segment in archive.glob("**/log/*-*") if "." not in segment.name)
+
+    node = archiving(nodes, archive)
+    node.cli("table", "create", "carts")
+    wait_until(lambda: time.time() * 1000 > uploads()[-1] + 2500, "the node uploads only now and then")
+    at = moment()
+    time.sleep(3)
+    node.cli("table", "drop", "carts")
+    node.stop()
+    new = restored(nodes, archive, "--to-time", utc(at))
+    wait_until(lambda: "carts" in new.cli("table", "list"), "the table is declared")
+
+
+@pytest.mark.long
 def test_an_outage_raises_the_alarm_and_loses_nothing(nodes: Nodes, archive: Path) -> None:
     node = archiving(nodes, archive, "journal_segment_bytes = 1048576\ndirty_bytes_max = 1048576", lag_alarm_s=1)
     archive.rename(away := archive.with_name("away"))

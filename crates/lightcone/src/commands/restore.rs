@@ -121,6 +121,10 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
         // Writing to a String cannot fail, here and below.
         let _ = writeln!(notes, "warning: this archive may lack writes that other nodes accepted{since}");
     }
+    if let Some(late_ms) = plan.late_definitions_ms {
+        let why = "because the archive has no upload in between; pass an earlier time for the earlier ones";
+        let _ = writeln!(notes, "warning: tables, users and services are those of {} UTC, {why}", utc(late_ms));
+    }
     if restored.discarded > 0 {
         let _ = writeln!(notes, "left out {} writes that a failover discarded", restored.discarded);
     }

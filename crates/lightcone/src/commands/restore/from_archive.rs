@@ -27,6 +27,8 @@ pub struct Plan {
     pub time_ms: u64,
     /// The tables and users at that time, with the latest discards that any node of the shard has archived.
     pub definitions: Definitions,
+    /// The time of those definitions, if they changed during an outage of the archive that includes `time_ms`.
+    pub late_definitions_ms: Option<u64>,
     /// The latest tables and users.
     pub latest: Latest,
     /// The region in which the archive is stored.
@@ -56,6 +58,12 @@ impl Plan {
         let (definitions, _) = store.read::<Definitions>(&found.timeline.tables_key(header.catalogue_version)).await?;
         let of_shard = of_shard.unwrap_or_else(|| definitions.clone());
         let latest = latest::of_archive(&store, timelines, &choice, of_shard).await;
+        let late_ms = Some(segments[at_time].until_ms).filter(|until_ms| *until_ms > time_ms + UPLOAD_DELAY_MS_MAX);
+        let mut late_definitions_ms = None;
+        if let Some(previous) = segments[..at_time].last().filter(|_| late_ms.is_some()) {
+            let (earlier, _) = store.read::<SegmentHeader>(&found.timeline.segment_key(*previous)).await?;
+            late_definitions_ms = late_ms.filter(|_| earlier.catalogue_version != header.catalogue_version);
+        }
         let needed = if wanted.before_ms.is_some() { segments.len() } else { at_time + 1 };
         Ok(Plan {
             store,
@@ -65,6 +73,7 @@ impl Plan {
             before_ms: wanted.before_ms,
             time_ms,
             definitions: Definitions { discards, ..definitions },
+            late_definitions_ms,
             latest,
             location: header.continuity.location,
         })
@@ -169,5 +178,7 @@ async fn snapshot_for(
 
 /// The log is read this much further than the time, for the writes of a node whose clock was behind.
 const CLOCK_SKEW_MS: u64 = 60_000;
+/// Twice the default interval of uploads.
+const UPLOAD_DELAY_MS_MAX: u64 = 2000;
 /// Each download holds up to about 20 MiB.
 const DOWNLOADS_MAX: usize = 8;

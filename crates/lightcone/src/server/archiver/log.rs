@@ -29,6 +29,8 @@ pub struct Log {
     vector: Vector,
     position: Position,
     tables: Option<Uploaded>,
+    /// The last empty segment that was not due, with its time.
+    skipped: Option<(u64, SegmentHeader)>,
     snapshots: Snapshots,
     erasures: Erasures,
 }
@@ -94,6 +96,7 @@ impl Log {
             vector,
             position,
             tables: None,
+            skipped: None,
             snapshots: Snapshots::after(None),
             erasures: Erasures::default(),
         }
@@ -134,8 +137,11 @@ impl Log {
             || self.until_ms + IDLE_MS <= state.at_ms
             || self.snapshot_ms().is_some_and(|from_ms| self.until_ms < from_ms);
         if !is_due {
+            let end = Checkpoint { vector: self.vector.clone(), ..Checkpoint::default() };
+            self.skipped = Some((state.at_ms.max(self.until_ms), self.header(end, None, catalogue_version)));
             return Ok(Appended::All);
         }
+        self.date_earlier_definitions(catalogue_version).await?;
         loop {
             let entries = node.archive_entries(state, self.position, &self.vector).await.map_err(refused)?;
             let Some(entries) = entries else { return Ok(Appended::EntriesGone) };
@@ -147,8 +153,7 @@ impl Log {
                 true => (state.at_ms.max(self.until_ms), state.complete_ms, state.checkpoint.clone()),
                 false => (self.until_ms, None, Checkpoint { vector: entries.vector.clone(), ..Checkpoint::default() }),
             };
-            let (begin, continuity) = (self.vector.clone(), self.continuity.clone());
-            let header = SegmentHeader { begin, end, complete_ms, catalogue_version, continuity };
+            let header = self.header(end, complete_ms, catalogue_version);
             let key = self.timeline.segment_key(Segment { number: self.next, until_ms });
             self.store.write(&key, &header, entries.records).await?;
             if entries.vector != self.vector {
@@ -161,6 +166,25 @@ impl Log {
                 return Ok(Appended::All);
             }
         }
+    }
+
+    fn header(&self, end: Checkpoint, complete_ms: Option<u64>, catalogue_version: u64) -> SegmentHeader {
+        let (begin, continuity) = (self.vector.clone(), self.continuity.clone());
+        SegmentHeader { begin, end, complete_ms, catalogue_version, continuity }
+    }
+
+    /// A restore takes the definitions of the first segment at or after its time. So if they change while the node is
+    /// idle, the skipped segment must show how long the earlier ones held.
+    async fn date_earlier_definitions(&mut self, catalogue_version: u64) -> Result<(), Error> {
+        if let Some((until_ms, header)) = &self.skipped
+            && header.catalogue_version != catalogue_version
+        {
+            let key = self.timeline.segment_key(Segment { number: self.next, until_ms: *until_ms });
+            self.store.write(&key, header, Vec::new()).await?;
+            (self.next, self.until_ms) = (self.next + 1, *until_ms);
+        }
+        self.skipped = None;
+        Ok(())
     }
 
     /// Uploads the table definitions if they have changed. Returns the version in their name.

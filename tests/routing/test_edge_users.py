@@ -88,7 +88,10 @@ def test_users_share_the_cache_within_their_rights_and_lose_it_with_them(shared:
         assert stranger("GET open:1").startswith("-NOAUTH")
         for line in ("AUTH sydney", "AUTH default sydney", "AUTH ann wrong"):
             assert stranger(line).startswith("-WRONGPASS"), line
-        assert bob("SELECT 1") == "OK" and is_closed(bob, "GET a"), "bob may not select a database"
+        assert bob("SELECT 1").startswith("-NOPERM") and bob("GET open:1") == "lamp"
+        set_user(shared, "cy", "+select +get ~open:* ~db1:*")
+        cy = sign_in(edge, "cy")
+        assert [cy(line) for line in ("SELECT 1", "GET open:1", "SELECT 0", "GET open:1")] == ["OK", None, "OK", "lamp"]
 
         set_user(shared, "ann", "+@read ~open:*")
         wait_until(lambda: ann("GET secret:1").startswith("-NOPERM"), "the narrowed user loses the cached key")

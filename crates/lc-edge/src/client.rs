@@ -80,6 +80,8 @@ enum Step {
     AfterReplay(u64),
     /// The node must verify this login, and then the request is handled again.
     SignIn(Login),
+    /// The node must allow a named user's `SELECT` of this database, and answers it.
+    Select(u8),
     /// From this request on, requests and replies are passed through unchanged.
     Tunnel,
     Close,
@@ -148,6 +150,10 @@ impl Connection<'_> {
                     }
                 }
                 Step::SignIn(login) => Box::pin(self.verify(login)).await,
+                Step::Select(database) => {
+                    input.advance(length);
+                    Box::pin(self.select_at_node(database)).await?;
+                }
                 Step::Tunnel => return Box::pin(self.tunnel(input)).await,
                 Step::Close => return Ok(()),
             }

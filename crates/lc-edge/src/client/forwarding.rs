@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Waker};
 
 use bytes::{Bytes, BytesMut};
-use lc_db::{Access, Command, Group};
+use lc_db::{Access, Command, Error, Group, Reply};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{BATCH_BYTES, BATCH_REQUESTS, Connection, Login, NO_NODE, Options, Step, send};
@@ -199,6 +199,23 @@ impl Connection<'_> {
         let Some(mut open) = open else { return Ok(None) };
         open.apply(options).await?;
         Ok(Some(open))
+    }
+
+    /// Answers a named user's `SELECT`. While no node is reachable, the next forwarded command checks it instead.
+    pub(super) async fn select_at_node(&mut self, database: u8) -> io::Result<()> {
+        let (options, mut outcome) = (self.options.clone(), Ok(Reply::OK));
+        if let Some(mut open) = self.take_open(&options).await? {
+            match open.upstream.call([&[b"SELECT", database.to_string().as_bytes()]]).await? {
+                [reply] if frame::is_error(&reply) => outcome = Err(Error::Raised(frame::text_of(&reply))),
+                _ => open.options.database = database,
+            }
+            self.forwarding.open = Some(open);
+        }
+        if outcome.is_ok() {
+            self.options.database = database;
+        }
+        self.reply(outcome.into());
+        Ok(())
     }
 
     /// Sends the batch, and appends its replies. If the node is lost meanwhile, the outcome is unknown, and the

@@ -71,6 +71,12 @@ impl Connection<'_> {
         if let Some(login) = Login::in_request(name, words).filter(|_| self.verdict.is_none()) {
             return Some(Step::SignIn(login));
         }
+        if name == "select"
+            && self.login.is_some()
+            && let Ok(database) = database_of(words[1])
+        {
+            return Some(Step::Select(database));
+        }
         let outcome = self.execute(name, &words[1..]);
         self.verdict = None;
         self.reply(outcome.into());
@@ -90,11 +96,7 @@ impl Connection<'_> {
             ("receipt", [word]) if is(word, "on") || is(word, "off") => self.options.receipts = is(word, "on"),
             ("auth", [password]) => self.authenticate(b"default", password)?,
             ("auth", [user, password]) => self.authenticate(user, password)?,
-            ("select", [number]) => {
-                let number = u8::try_from(lc_db::arguments::int(number)?).ok();
-                let number = number.filter(|number| database_prefix(*number).is_some());
-                self.options.database = number.ok_or(Error::caller("DB index is out of range"))?;
-            }
+            ("select", [number]) => self.options.database = database_of(number)?,
             ("client", [word, name]) if is(word, "setname") => self.options.name = checked_name(name)?,
             ("client", [word, _, _]) if is(word, "setinfo") => {}
             ("reset", _) => {
@@ -143,6 +145,11 @@ impl Connection<'_> {
         self.options = options;
         Ok(lc_db::greeting(self.options.protocol, self.id, false))
     }
+}
+
+fn database_of(number: &[u8]) -> Result<u8, Error> {
+    let number = u8::try_from(lc_db::arguments::int(number)?).ok();
+    number.filter(|number| database_prefix(*number).is_some()).ok_or(Error::caller("DB index is out of range"))
 }
 
 fn checked_name(name: &[u8]) -> Result<Bytes, Error> {

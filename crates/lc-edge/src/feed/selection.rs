@@ -114,6 +114,7 @@ fn error_of(text: String) -> io::Error {
     match frame::loggable(&text) {
         // Release 7458f05 does not report shards in `INFO routing`.
         "ERR" if text.contains("several shards") => has_shards(),
+        "ERR" if text.contains("unknown subcommand") => refusal("--user needs nodes of a later release".to_owned()),
         "ERR" | "NOPERM" => refusal(text),
         _ => io::Error::other(text),
     }

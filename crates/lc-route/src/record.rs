@@ -69,6 +69,10 @@ impl Record {
             (RecordKind::Caa, [flags, tag, rest @ ..]) if !rest.is_empty() => {
                 format!("{flags} {} {}", tag.to_ascii_lowercase(), rest.join(" ").trim_matches('"'))
             }
+            (RecordKind::Txt, _) => match self.value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+                Some(strings) => strings.replace("\" \"", ""),
+                None => self.value.clone(),
+            },
             _ => self.value.clone(),
         };
         Record { name: plain_name(&self.name), value, ..self }
@@ -93,13 +97,14 @@ impl Record {
         match self.kind {
             RecordKind::Txt => Ok(RecordData::Txt(value)),
             RecordKind::Caa => {
-                caa(value).ok_or_else(|| invalid("write 0 or 128, a tag and a value, as in: 0 issue example.net"))
+                let form = "write 0 or 128, a tag and a value, as in: 0 issue example.net; the tags are";
+                caa(value).ok_or_else(|| invalid(&format!("{form} {}", CAA_TAGS.join(", "))))
             }
             RecordKind::Mx => {
                 mx(value).ok_or_else(|| invalid("write a preference and a host name, as in: 10 mail.example.org"))
             }
             RecordKind::Cname if is_host(value) && value != self.name => Ok(RecordData::Cname(value)),
-            RecordKind::Cname => Err(invalid("the value must be another host name")),
+            RecordKind::Cname => Err(invalid("the value must be the full name of another host")),
         }
     }
 
@@ -122,8 +127,7 @@ pub fn is_within(name: &str, parent: &str) -> bool {
 fn caa(text: &str) -> Option<RecordData<'_>> {
     let (flags, rest) = text.split_once(' ').filter(|(flags, _)| matches!(*flags, "0" | "128"))?;
     let (tag, value) = rest.split_once(' ')?;
-    let is_tag = (1..=15).contains(&tag.len()) && tag.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    is_tag.then_some(RecordData::Caa(flags == "128", tag, value))
+    CAA_TAGS.contains(&tag).then_some(RecordData::Caa(flags == "128", tag, value))
 }
 
 fn mx(text: &str) -> Option<RecordData<'_>> {
@@ -140,7 +144,7 @@ fn is_name(name: &str) -> bool {
 
 /// An IP address has the form of a name, but no resolver would take it for an address.
 fn is_host(name: &str) -> bool {
-    is_name(name) && name.parse::<std::net::Ipv4Addr>().is_err()
+    is_name(name) && name.contains('.') && name.parse::<std::net::Ipv4Addr>().is_err()
 }
 
 fn default_ttl_s() -> u32 {
@@ -171,6 +175,8 @@ impl fmt::Display for RecordKind {
     }
 }
 
+/// Authorities ignore any other tag, so a misspelled one would restrict nothing.
+const CAA_TAGS: [&str; 7] = ["issue", "issuewild", "issuemail", "issuevmc", "iodef", "contactemail", "contactphone"];
 const TTL_S_MAX: u32 = 86_400;
 /// Enough for a DKIM key of 4,096 bits.
 const VALUE_BYTES_MAX: usize = 1024;
@@ -184,6 +190,7 @@ mod tests {
     fn the_spellings_of_zone_files_are_accepted() {
         for (kind, value, data) in [
             (Txt, "v=spf1  -All", RecordData::Txt("v=spf1  -All")),
+            (Txt, "\"v=DKIM1; \" \"p=AB\"", RecordData::Txt("v=DKIM1; p=AB")),
             (Caa, "128 Issue \"ca.test; a=B\"", RecordData::Caa(true, "issue", "ca.test; a=B")),
             (Mx, "10  Mail.test.", RecordData::Mx(10, "mail.test")),
             (Mx, "0 .", RecordData::Mx(0, ".")),
@@ -203,6 +210,8 @@ mod tests {
             ("a.test", Txt, "a\nb"),
             ("a.test", Caa, "1 issue x"),
             ("a.test", Caa, "0 issue"),
+            ("a.test", Caa, "0 isue x"),
+            ("a.test", Cname, "shop"),
             ("a.test", Mx, "mail.test"),
             ("a.test", Mx, "70000 mail.test"),
             ("a.test", Cname, "192.0.2.1"),

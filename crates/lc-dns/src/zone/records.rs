@@ -34,7 +34,26 @@ struct Target<'a> {
 }
 
 impl Zone {
+    /// The records of a name, and those of its alias targets in this zone (RFC 1034, section 4.3.2).
     pub(super) fn records(&self, question: &Query, client: IpAddr, context: &Context<'_>) -> Found {
+        let mut found = self.records_of_name(question, client, context);
+        if matches!(question.query_type, RecordType::CNAME | RecordType::ANY) {
+            return found;
+        }
+        for _ in 0..ALIASES_MAX {
+            let Some(RData::CNAME(target)) = found.records.last().map(|record| &record.data) else { break };
+            let mut next = question.clone();
+            next.name = target.0.clone();
+            let is_here = is_within(&plain(&next.name), &self.name);
+            let further = is_here.then(|| self.records_of_name(&next, client, context));
+            let Some(further) = further.filter(|further| !further.records.is_empty()) else { break };
+            found.depends_on_client |= further.depends_on_client;
+            found.records.extend(further.records);
+        }
+        found
+    }
+
+    fn records_of_name(&self, question: &Query, client: IpAddr, context: &Context<'_>) -> Found {
         let (name, map) = (plain(&question.name), context.map);
         let Some(target) = self.target(&name, map) else {
             let routed = map.services.values().filter_map(|service| service.dns_name.as_ref());
@@ -130,3 +149,5 @@ fn addresses(target: &Target<'_>, wants_v6: bool, client: IpAddr, context: &Cont
 const NS_TTL_S: u32 = 3600;
 /// Short, so that a new service resolves soon.
 const NEGATIVE_TTL_S: u32 = 10;
+/// The resolver follows a longer chain by itself.
+const ALIASES_MAX: usize = 8;

@@ -138,7 +138,8 @@ fn the_operators_records_are_served_beside_the_routed_names() {
     assert_eq!(answers(&map, "geo.test.", RecordType::MX, None), ["10 mail.test."]);
     assert_eq!(answers(&map, "A._domainkey.geo.test.", RecordType::TXT, None), [long.as_str(), "second"]);
     assert!(ask(&map, &query("a._domainkey.geo.test.", RecordType::TXT, None)).answers.iter().all(|it| it.ttl == 5));
-    assert_eq!(answers(&map, "www.geo.test.", RecordType::AAAA, None), [SHOP]);
+    assert_eq!(answers(&map, "www.geo.test.", RecordType::TXT, None), [SHOP]);
+    assert_eq!(answers(&map, "www.geo.test.", RecordType::A, None), [SHOP, "10.1.0.2"]);
     assert_eq!(answers(&map, "west.geo.test.", RecordType::TXT, None), [""; 0]);
     for name in ["_domainkey.geo.test.", "a._domainkey.geo.test."] {
         let response = ask(&map, &query(name, RecordType::A, None));

@@ -14,6 +14,7 @@ impl Catalogue {
         }
         if new.kind == RecordKind::Cname {
             self.check_alias(name)?;
+            check_no_loop(records, new)?;
         }
         records.retain(|it| !it.is_same_value(new));
         let excludes = |it: &&Record| it.name == *name && [it.kind, new.kind].contains(&RecordKind::Cname);
@@ -51,6 +52,17 @@ impl Catalogue {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// Refuses an alias whose chain of targets leads back to its name.
+fn check_no_loop(records: &[Record], new: &Record) -> Result<(), Refused> {
+    let next = |alias: &&Record| records.iter().find(|it| it.kind == RecordKind::Cname && it.name == alias.value);
+    match std::iter::successors(Some(new), next).take(records.len() + 1).any(|alias| alias.value == new.name) {
+        true => {
+            Err(conflict(format!("{} is an alias of {}, so the CNAME records would form a loop", new.value, new.name)))
+        }
+        false => Ok(()),
     }
 }
 

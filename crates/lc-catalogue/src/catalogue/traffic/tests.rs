@@ -97,6 +97,8 @@ fn an_alias_excludes_routed_names_and_other_records() {
     let mut catalogue = upgraded();
     assert_eq!(change(&mut catalogue, record("www.test", "CNAME", "shop.test", None)), Ok(true));
     assert!(change(&mut catalogue, put("www.test")).is_err_and(|why| why.contains("has a CNAME")));
+    let back = change(&mut catalogue, record("shop.test", "CNAME", "www.test", None));
+    assert!(back.is_err_and(|why| why.contains("loop")));
     assert_eq!(change(&mut catalogue, put("shop.test")), Ok(true));
     for (name, kind, why) in [
         ("shop.test", "CNAME", "name of service"),

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
@@ -99,6 +100,17 @@ def test_a_thousand_stalled_uploads_take_bounded_memory_and_harm_nobody(site: Si
     assert resident_bytes(site) - before < 200_000_000
     for body in [b"", b"small", bytes(1 << 20)] * 20:
         assert Browser().send(site.at[US], "POST", "/", body).json()["sha256"] == hashlib.sha256(body).hexdigest()
+
+
+def test_a_client_that_reads_no_responses_gets_half_of_the_workers(site: Site) -> None:
+    site.start("--workers", "4", "--response-timeout", "10m", "--idle-timeout", "10m", regions=(US,))
+    request = b"GET /large?bytes=30000000 HTTP/1.1\r\nHost: shop.test\r\n\r\n"
+    stalled = [connect(site, request, source="127.0.0.2") for _ in range(12)]
+    wait_until(lambda: site.seen(US, "/large") == 2, "the client has its share")
+    assert [Browser().send(site.at[US], "GET", "/").status for _ in range(20)] == [200] * 20
+    assert site.seen(US, "/large") == 2
+    with ThreadPoolExecutor(len(stalled)) as pool:
+        assert list(pool.map(lambda client: len(reply_of(client).body), stalled)) == [30_000_000] * len(stalled)
 
 
 def test_one_client_gets_half_of_the_connections(site: Site) -> None:

@@ -42,7 +42,7 @@ pub(crate) struct Entry {
     pub bytes: u64,
     duration_ms: u64,
     region: Option<String>,
-    error: Option<String>,
+    pub error: Option<String>,
     referer: Option<String>,
     user_agent: Option<String>,
     #[serde(skip)]

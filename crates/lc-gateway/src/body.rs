@@ -47,6 +47,8 @@ pub(crate) struct Download {
     body: Incoming,
     lease: Option<Lease>,
     is_complete: bool,
+    /// The request's place among the application's workers.
+    pub worker: Option<Share>,
 }
 
 impl Body {
@@ -81,7 +83,7 @@ impl Body {
     }
 
     pub(crate) fn download(body: Incoming, lease: Option<Lease>) -> Body {
-        Body::Download(Download { body, lease, is_complete: false })
+        Body::Download(Download { body, lease, is_complete: false, worker: None })
     }
 }
 

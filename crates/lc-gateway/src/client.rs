@@ -168,8 +168,10 @@ impl hyper::body::Body for Reply {
         let Reply { body, running } = self.get_mut();
         let polled = Pin::new(body).poll_frame(context);
         running.set_active(polled.is_pending());
-        if let (Some(entry), Poll::Ready(Some(Ok(frame)))) = (&mut running.entry, &polled) {
-            entry.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
+        match (&mut running.entry, &polled) {
+            (Some(entry), Poll::Ready(Some(Ok(frame)))) => entry.bytes += frame.data_ref().map_or(0, Bytes::len) as u64,
+            (Some(entry), Poll::Ready(Some(Err(_)))) => entry.error = Some(Refusal::BadResponse.code().to_owned()),
+            _ => {}
         }
         polled
     }

@@ -290,5 +290,6 @@ async fn handshake(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static)
 pub(crate) const BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// Of a response. Browsers keep 180 cookies for a domain.
 const HEADERS_MAX: usize = 256;
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a waiting request asks whether to give up.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_CONNECTIONS_MAX: usize = 256;

@@ -56,6 +56,8 @@ pub struct Settings {
     pub connections_max: u32,
     /// The limit of uploads that are streamed to the application at once.
     pub uploads_max: u32,
+    /// The number of requests that the application can process at once, if that is limited.
+    pub workers: Option<u32>,
     /// The file of the access log, or `-` for standard output.
     pub access_log: Option<PathBuf>,
 }

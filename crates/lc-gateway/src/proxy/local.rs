@@ -1,21 +1,23 @@
 //! Serves a request with this region's application.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
+use tokio::time::timeout;
 
 use super::attempts::Pass;
 use super::inbound::Inbound;
 use super::{Outcome, Proxy, set_cookie};
 use crate::body::Body;
 use crate::cookies::{Session, TOKEN_BYTES_MAX};
-use crate::destination::{Destination, GivesUp, never};
+use crate::destination::{CHECK_INTERVAL, Destination, GivesUp, never};
 use crate::refusal::Refusal;
 use crate::sessions::{Coverage, Sessions, take_token};
-use crate::shares::Shares;
+use crate::shares::{Share, Shares};
 use crate::{Error, SessionMode, Settings, headers};
 
 /// The application in this region.
@@ -28,6 +30,8 @@ pub(super) struct Application {
     sessions: Sessions,
     /// A slow upload occupies a worker of the application.
     uploads: Shares,
+    /// So does every other request, until its client has read the response.
+    workers: Option<Shares>,
 }
 
 impl Application {
@@ -43,6 +47,7 @@ impl Application {
             next_upstream: AtomicUsize::new(0),
             sessions: Sessions::default(),
             uploads: Shares::new(settings.uploads_max),
+            workers: settings.workers.map(Shares::new),
         })
     }
 }
@@ -59,6 +64,10 @@ impl Proxy {
         if coverage == Coverage::Behind && self.settings.sessions == SessionMode::Strict {
             return Err(Refusal::SessionBehind);
         }
+        let worker = match &self.application.workers {
+            Some(workers) => Some(Box::pin(self.wait_for_worker(workers, inbound.address, gives_up)).await?),
+            None => None,
+        };
         let is_lost = coverage != Coverage::Covered;
         if is_lost {
             inbound.outbound.headers.insert(headers::SESSION_LOST, HeaderValue::from_static("1"));
@@ -72,6 +81,9 @@ impl Proxy {
             Err(refusal) => refusal.is_server_failure(),
         });
         let mut response = outcome?;
+        if let Body::Download(download) = response.body_mut() {
+            download.worker = worker;
+        }
         let has_written = headers::take_write_mark(response.headers_mut()) || !inbound.outbound.is_safe;
         // A lost session is replaced even without a new token, or each of the user's requests would wait again.
         if is_lost || has_written && self.settings.sessions != SessionMode::Off {
@@ -86,6 +98,20 @@ impl Proxy {
         }
         self.metrics.local.add(1);
         Ok(response)
+    }
+
+    async fn wait_for_worker(&self, workers: &Shares, client: IpAddr, gives_up: GivesUp<'_>) -> Result<Share, Refusal> {
+        let (mut granted, mut left) = (workers.request(client), self.settings.response_timeout);
+        while !left.is_zero() {
+            if let Ok(worker) = timeout(left.min(CHECK_INTERVAL), &mut granted).await {
+                return worker.map_err(|_| Refusal::Unavailable);
+            }
+            if gives_up() {
+                return Err(Refusal::Unavailable);
+            }
+            left = left.saturating_sub(CHECK_INTERVAL);
+        }
+        Err(Refusal::TooManyRequests)
     }
 
     async fn await_session(&self, session: &Session) -> Coverage {

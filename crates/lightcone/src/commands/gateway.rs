@@ -125,6 +125,7 @@ fn settings(options: &GatewayOptions) -> Result<Settings, Error> {
         idle_timeout: Duration::from_millis(options.idle_timeout.unwrap_or(idle_ms_default)),
         connections_max: fit_connections(options.connections_max),
         uploads_max: options.uploads_max,
+        workers: options.workers,
         access_log: options.access_log.clone(),
     })
 }

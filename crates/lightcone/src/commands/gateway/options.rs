@@ -107,10 +107,13 @@ pub struct GatewayOptions {
     /// Limit of client connections, and of running requests, including WebSockets. One client gets at most half.
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub connections_max: u32,
-    /// Limit of uploads above 64 KiB that the application receives at once. One client gets at most half. If the
-    /// application has a fixed number of workers, choose a lower number than that.
+    /// Limit of uploads above 64 KiB that the application receives at once. One client gets at most half.
     #[arg(long, value_name = "N", default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub uploads_max: u32,
+    /// The number of requests that all upstreams together can process at once, such as Gunicorn's workers. One client
+    /// gets at most half of them, and further requests wait in the gateway.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub workers: Option<u32>,
     /// Append a line of JSON for each request to this file, or to standard output if it is '-'.
     #[arg(long, value_name = "FILE")]
     pub access_log: Option<PathBuf>,

@@ -291,7 +291,7 @@ def test_an_edge_never_serves_a_user_another_users_cached_key(shared: Cluster) -
                     with pytest.raises(NoPermissionError):
                         edgar.get("edge:other")
                 shared.cli("user", "set", "edgar", "-select")
-                with pytest.raises(redis.ConnectionError):
+                with pytest.raises(redis.exceptions.NoPermissionError):
                     redis.Redis(username="edgar", password="edgar", db=1, **options).get("edge:mine")
                 with pytest.raises(AuthenticationError):
                     redis.Redis(username="edgar", password="wrong", **options).ping()

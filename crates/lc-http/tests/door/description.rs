@@ -39,6 +39,8 @@ fn body(schema: &str) -> Value {
         "Service" | "Latencies" | "NewCanary" => json!({}),
         "LatencyReport" => json!({ "network": "10.0.0.0/24", "rtt_ms": { "oslo": 3.5 } }),
         "CertificateReport" => json!({ "service": "shop", "region": "oslo" }),
+        "DnsRecord" => json!({ "name": "shop.test", "type": "TXT", "value": "a" }),
+        "BackupReport" => json!({ "full": true, "bytes": 1, "location": "/backups/0001" }),
         "RequestReport" => json!({ "succeeded": 9, "failed": 1 }),
         "SessionWait" => json!({ "session": "unsigned" }),
         "SetUser" | "SetRole" => json!({ "rules": ["+get"] }),
@@ -83,6 +85,8 @@ fn filled(path: &str, made: &Made) -> String {
         ("import", "ff"),
         ("report", "plans"),
         ("service", "shop"),
+        ("name", "shop.test"),
+        ("value", "abc"),
         ("user", "ann"),
         ("role", "support"),
         ("uid", "1"),
@@ -131,6 +135,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "POST /v1/drill" => "conflict",
         "DELETE /v1/drill" => "not_found",
         "GET /v1/services/{service}" | "PATCH /v1/services/{service}" | "DELETE /v1/services/{service}" => "not_found",
+        "PUT /v1/dns/challenges/{name}/{value}" | "DELETE /v1/dns/records" => "invalid_request",
         "POST /v1/shards/split" => "invalid_request",
         "POST /v1/repairs" => "unreachable",
         "POST /v1/bundles/exports" | "GET /v1/bundles/exports/{export}" => "not_found",
@@ -149,7 +154,7 @@ async fn every_described_route_is_there() {
             operations.as_object().expect("operations").iter().filter(|(key, _)| *key != "parameters")
         {
             // A fresh node for each request, because some requests remove objects that others read.
-            let node = if path.contains("/records") { furnished() } else { Node::operated().await };
+            let node = if path.contains("}/records") { furnished() } else { Node::operated().await };
             if path.contains("/quota") {
                 assert_eq!(node.run("QUOTA.CREATE users:stock 10"), "1");
             }

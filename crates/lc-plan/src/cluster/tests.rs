@@ -38,7 +38,9 @@ fn cluster(place: &serde_json::Value) -> Cluster {
 fn the_ttl_of_the_clusters_name_servers_counts_unless_the_plan_has_one() {
     let cluster = Cluster { dns_ttl_s: Some(30), ..cluster(&json!(null)) };
     let recovery_s = |figures: &str| {
-        let text = format!("[figures]\nwarm_up_s = 0\n{figures}\n[regions.us-east]\nusers = 10\n[regions.eu-west]\n");
+        let text = format!(
+            "[figures]\nwarm_up_s = 0\n{figures}\n[regions.us-east]\nusers = 10\n[regions.eu-west]\nusers = 10\n"
+        );
         let plan = Plan { cluster: Some(cluster.clone()), ..Plan::parse(&text).expect("a valid plan") };
         let forecast = forecast(&plan);
         let ttl = forecast.figures.iter().find(|figure| figure.setting == "dns_ttl_s").expect("listed");

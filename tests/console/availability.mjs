@@ -6,7 +6,7 @@ import { rowOf, shows } from "./rows.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function failuresMissTheTarget(page, world) {
-  await world.ask("us-east", "POST", "/v1/tables", { name: "votes", ack: "all", ack_timeout_ms: 100 });
+  await world.ask("us-east", "POST", "/v1/tables", { name: "votes", ack: "all", ack_timeout_ms: 500 });
   await world.fault("cut", "ap-northeast");
   try {
     await world.write("us-east", "votes", "ann", "yes").catch(() => {});

@@ -27,8 +27,7 @@ export async function withShop(world, act) {
   /** @type {import("node:child_process").ChildProcess[]} */
   const processes = [];
   /** @param {string[]} words */
-  const start = (...words) =>
-    processes.push(spawn(world.lightcone, [...words, "--exit-with-stdin"], { stdio: ["pipe", "ignore", "inherit"] }));
+  const start = (...words) => processes.push(spawn(world.lightcone, words, { stdio: ["ignore", "ignore", "inherit"] }));
   try {
     const endpoints = { "us-east": [us.address], "eu-west": [gateway], "ap-northeast": [ap.address] };
     await world.ask("eu-west", "PUT", "/v1/services/shop", { endpoints, probe: "/healthz" });

@@ -1,6 +1,6 @@
 //! The files on which a step's outcome depends, so that a fix to one suite does not discard the outcomes of the others.
 //!
-//! Every file is an input of every step, except the Python files of suites that the step does not run or import.
+//! Every file is an input of every step, except the files of tests that the step does not run, import or lint.
 
 use super::steps;
 use crate::kept;
@@ -17,6 +17,12 @@ pub(super) fn fingerprint(step: &str, tree: &str) -> String {
 }
 
 fn reads(step: &str, path: &str) -> bool {
+    if path.starts_with("crates/") && path.split('/').nth(2) == Some("tests") {
+        return steps::named(step).is_none_or(|step| !step.needs_programs);
+    }
+    if path.starts_with("tests/console/") {
+        return step == "console";
+    }
     let Some(python_file) = path.strip_prefix("tests/").filter(|path| path.ends_with(".py")) else { return true };
     if RUST_STEPS.contains(&step) {
         return false;
@@ -33,7 +39,7 @@ mod tests {
     use crate::workspace;
 
     #[test]
-    fn a_step_reads_all_files_except_the_python_of_other_suites() {
+    fn a_step_reads_all_files_except_the_tests_of_other_steps() {
         let readers = |path| ["python", "sim", "zones", "homes"].map(|step| reads(step, path));
         assert_eq!(readers("crates/lc-db/src/lib.rs"), [true; 4]);
         assert_eq!(readers("docs/reference/commands.md"), [true; 4]);
@@ -41,6 +47,10 @@ mod tests {
         assert_eq!(readers("tests/crash/run.py"), [true, false, true, true]);
         assert_eq!(readers("tests/zones/run.py"), [true, false, true, false]);
         assert_eq!(readers("tests/shards/test_split.py"), [true, false, false, false]);
+        let readers = |path| ["clippy", "tests", "console", "zones"].map(|step| reads(step, path));
+        assert_eq!(readers("crates/lc-db/tests/it/main.rs"), [true, true, false, false]);
+        assert_eq!(readers("crates/lc-db/src/permissions/tests.rs"), [true; 4]);
+        assert_eq!(readers("tests/console/map.mjs"), [false, false, true, false]);
     }
 
     #[test]

@@ -80,7 +80,8 @@ class Run:
         def error() -> Any:
             replies[:] = self.send(node, [with_id])
             # The upgraded cluster cannot tell which keys a reply of an earlier release shows, and may withhold it.
-            is_withheld = with_id[2].startswith(BEFORE_UPGRADE) and "applied already" in str(replies[0])
+            may_be_withheld = with_id[2].startswith(BEFORE_UPGRADE) or with_id[2] in self.model.purged_requests
+            is_withheld = may_be_withheld and "applied already" in str(replies[0])
             return isinstance(replies[0], redis.ResponseError) and not is_withheld and str(replies[0])
 
         self.until(f"{node} acknowledges {command}", error)

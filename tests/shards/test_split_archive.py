@@ -2,9 +2,12 @@
 
 import json
 import shutil
+import socket
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 import redis
@@ -75,6 +78,18 @@ def test_both_halves_are_restored_from_one_archive(nodes: Nodes, archive: Path) 
         lower.start().redis.get("bar")
     upper.start()
     assert sorted(wait_until(lambda: lower.redis.keys(), "every slot has an owner")) == sorted(keys)
+
+
+def test_the_first_node_of_a_shard_lists_its_alarms_before_it_knows_any_shard(nodes: Nodes) -> None:
+    node = nodes.init("us-east").as_shard(0, LOWER)
+    with ThreadPoolExecutor(1) as pool:
+        starting, is_listening = pool.submit(node.start), False
+        # Without a pause, because the node knows its shard a few milliseconds after it begins to listen.
+        while not is_listening and not starting.done():
+            with socket.socket() as probe:
+                is_listening = probe.connect_ex(("127.0.0.1", urlsplit(node.url).port)) == 0
+        assert "alarms" in node.get("/v1/alarms")
+        starting.result()
 
 
 def test_nodes_with_one_id_in_two_shards_prune_only_their_own_timelines(nodes: Nodes, archive: Path) -> None:

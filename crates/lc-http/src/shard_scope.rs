@@ -59,6 +59,8 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
             return Err(Problem::invalid(format!("send this request directly to a node of shard {shard}")));
         }
         (Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
+        // A node that founds or restores a shard knows none at first, not even its own.
+        (Scope::Every(Merge::Alarms), None) if node.shard_numbers().is_empty() => (own, false),
         (Scope::Every(merge), _) if named.is_none() || merge.is_indivisible() => {
             return to_every_shard(route, asked, &node, merge).await;
         }

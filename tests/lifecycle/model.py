@@ -98,7 +98,6 @@ class Model:
     users: dict[str, bool] = field(default_factory=dict)
     # Each service has a DNS name with one TXT record.
     services: set[str] = field(default_factory=set)
-    reports: list[str] = field(default_factory=list)
     # The tables of which no value has ever been allowed in a remote region.
     private_tables: set[str] = field(default_factory=set)
     restore_points: list[RestorePoint] = field(default_factory=list)
@@ -153,7 +152,6 @@ class Model:
             allowed = latest[name].placement
             is_narrowed = allowed is not None and (table.placement is None or not table.placement <= allowed)
             self.tables[name] = latest[name] if is_narrowed else table
-        self.reports.clear()
 
     def remove_region(self, region: str) -> None:
         for table in self.tables.values():

@@ -61,5 +61,4 @@ def backup_options(run: Run) -> list[str | Path]:
 def publish_report(run: Run) -> None:
     """Each customer becomes a group, whose name is stored in the catalogue."""
     options = ("--table", "orders", "--group-by", "customer", "--min-group", ORDERS_PER_CUSTOMER)
-    run.model.reports.append(f"customers{len(run.model.reports) + 1}")
-    run.random.choice(run.cluster.nodes).cli("report", "create", run.model.reports[-1], *options)
+    run.random.choice(run.cluster.nodes).cli("report", "create", f"customers{next(run.numbers)}", *options)

@@ -89,8 +89,8 @@ def split(run: Run) -> None:
     """The manual requires two nodes in each region, no unfinished erasure and no report."""
     if has_remains(run):
         purge(run)
-    while run.model.reports:
-        run.cluster.anchor().cli("report", "drop", run.model.reports.pop())
+    for report in run.cluster.anchor().get("/v1/reports")["reports"]:
+        run.cluster.anchor().cli("report", "drop", report["name"])
     for region in run.cluster.regions:
         if len(run.cluster.select(region)) < 2:
             run.cluster.join(region).start()

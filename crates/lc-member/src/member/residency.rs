@@ -27,8 +27,9 @@ impl Member {
     pub(super) fn check_slots<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) -> Result<(), lc_db::Error> {
         let Some(shard) = self.tables.shard() else { return Ok(()) };
         // The prefix of a database stands for all its keys, and a flush stores its reply beside a key that stands for a table.
-        let is_exempt =
-            |key: &[u8]| lc_policy::is_mark(key) || (1..16).any(|it| lc_db::database_prefix(it) == Some(key));
+        let is_exempt = |key: &[u8]| {
+            lc_policy::is_mark(lc_policy::owner_key(key)) || (1..16).any(|it| lc_db::database_prefix(it) == Some(key))
+        };
         let foreign = keys.filter(|key| !shard.owns(key) && !is_exempt(key)).find_map(lc_policy::slot_of);
         foreign.map_or(Ok(()), |slot| Err(lc_db::Error::Moved(slot)))
     }

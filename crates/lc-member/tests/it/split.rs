@@ -78,6 +78,23 @@ fn each_half_hides_and_then_removes_the_keys_of_the_other_one() {
 }
 
 #[test]
+fn a_half_writes_no_global_copy_of_the_other_half() {
+    let mut cluster = Cluster::of(3);
+    cluster.pass(200);
+    cluster.set(0, LOWER, "x").expect("not paused");
+    stop_at_cut(&mut cluster);
+    (0..3).for_each(|index| divide(&mut cluster, index));
+    let wall_ms = cluster.true_ms();
+    let [own, foreign] = [LOWER, UPPER].map(|tag| {
+        let copy = lc_policy::global_copy_key(tag.as_bytes());
+        let repair = &mut |txn: &mut lc_db::Txn<'_>| txn.put_element(&copy, lc_crdt::Kind::Hash, b"plan", b"pro");
+        cluster.members[0].write(wall_ms, 1, &mut |txn| repair(txn).map(|_| Reply::OK)).0
+    });
+    assert_eq!(own, Ok(Reply::OK));
+    assert!(matches!(foreign, Err(lc_db::Error::Moved(_))), "{foreign:?}");
+}
+
+#[test]
 fn a_member_that_has_not_heard_the_outcome_accepts_no_later_entry() {
     let mut cluster = Cluster::of(3);
     cluster.pass(200);

@@ -10,6 +10,8 @@ pub const FIELD_BYTES_MAX: usize = 32 * 1024;
 pub const VALUE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Largest entry: one write or one transaction, encoded.
 pub const ENTRY_BYTES_MAX: usize = 12 * 1024 * 1024;
+/// Largest value of an element that is read from a peer or a disk. A stranded write is one element, and has a whole entry.
+pub const ELEMENT_BYTES_MAX: usize = ENTRY_BYTES_MAX;
 /// Largest collection that `COPY` and `RENAME` take. They write it in several entries, all of which wait for the disk together.
 pub const COPY_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// How much of a copy goes into one entry.

@@ -242,7 +242,7 @@ impl Cell {
             let (dot, hlc) = decode_dot(reader)?;
             let flags = reader.bounded(3, "sibling flags")?;
             let expires_ms = if flags & 2 > 0 { Some(reader.varint("expiry")?) } else { None };
-            let value = reader.bytes(limits::VALUE_BYTES_MAX, "value")?;
+            let value = reader.bytes(limits::ELEMENT_BYTES_MAX, "value")?;
             siblings.push(Sibling { dot, hlc, value, expires_ms, expiry_replaced: flags & 1 > 0 });
         }
         Ok(Cell { siblings, counts: counter::decode(reader)? })

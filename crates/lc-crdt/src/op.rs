@@ -425,7 +425,7 @@ impl Op {
 
     fn decode_put(reader: &mut Reader, plain: bool) -> Result<Op, Malformed> {
         let at = Address::decode(reader)?;
-        let value = reader.bytes(limits::VALUE_BYTES_MAX, "value")?;
+        let value = reader.bytes(limits::ELEMENT_BYTES_MAX, "value")?;
         if at.kind == Kind::Sorted && value.len() != 8 {
             return Err(Malformed::OutOfBounds("score"));
         }

@@ -4,6 +4,7 @@ mod catch_up;
 mod decimals;
 mod golden;
 mod join;
+mod large_elements;
 mod merge;
 mod plain_string;
 mod range_parts;

@@ -230,7 +230,7 @@ fn take_kept(reader: &mut Reader) -> Result<KeptValue, Malformed> {
     let hlc = Hlc(reader.fixed_u64("hlc")?);
     let has_expiry = reader.bounded(1, "flags of a value")? == 1;
     let expires_ms = if has_expiry { Some(reader.varint("expiry")?) } else { None };
-    let value_bytes = reader.bounded(limits::VALUE_BYTES_MAX as u64, "length of a value")? as usize;
+    let value_bytes = reader.bounded(limits::ELEMENT_BYTES_MAX as u64, "length of a value")? as usize;
     let shown = reader.bytes(value_bytes, "value")?;
     let value = (shown.len() == value_bytes).then(|| shown.clone());
     Ok(KeptValue { dot, hlc, value, shown, value_bytes, expires_ms })

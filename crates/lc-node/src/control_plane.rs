@@ -28,7 +28,7 @@ mod whereabouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -169,8 +169,6 @@ pub(crate) struct ControlPlane {
     split_news: split::SplitNews,
     publish: Arc<watch::Sender<Arc<Catalogue>>>,
     published: watch::Receiver<Arc<Catalogue>>,
-    /// How many state machines have been created: one for each start of a group.
-    machines: Arc<AtomicU64>,
     /// The version of the catalogue that is in force on this node.
     followed: watch::Sender<u64>,
     links: Arc<LinkCarrier>,
@@ -197,8 +195,8 @@ impl ControlPlane {
         let (publish, published) = watch::channel(Arc::new(Catalogue::default()));
         let publish = Arc::new(publish);
         let audit = Arc::<crate::audit::Audit>::default();
-        let machines = Arc::default();
-        let machine = CatalogueMachine::new(&publish, &audit, &machines);
+        let machine =
+            CatalogueMachine { catalogue: Catalogue::default(), publish: publish.clone(), audit: audit.clone() };
         let links = Arc::new(LinkCarrier::default());
         let removal = Removal::open(disk.as_ref())?;
         let newcomer = Newcomer::open(config, disk.as_ref())?;
@@ -218,7 +216,6 @@ impl ControlPlane {
             split_news: split::SplitNews::default(),
             publish,
             published,
-            machines,
             followed: watch::Sender::new(0),
             links,
             turned_away: AtomicBool::new(false),
@@ -543,25 +540,6 @@ struct CatalogueMachine {
     audit: Arc<crate::audit::Audit>,
     catalogue: Catalogue,
     publish: Arc<watch::Sender<Arc<Catalogue>>>,
-    /// Only the newest machine publishes. That of a stopped group may still be applying entries.
-    number: u64,
-    machines: Arc<AtomicU64>,
-}
-
-impl CatalogueMachine {
-    fn new(
-        publish: &Arc<watch::Sender<Arc<Catalogue>>>,
-        audit: &Arc<crate::audit::Audit>,
-        machines: &Arc<AtomicU64>,
-    ) -> CatalogueMachine {
-        CatalogueMachine {
-            audit: audit.clone(),
-            catalogue: Catalogue::default(),
-            publish: publish.clone(),
-            number: machines.fetch_add(1, Ordering::SeqCst) + 1,
-            machines: machines.clone(),
-        }
-    }
 }
 
 impl Machine for CatalogueMachine {
@@ -587,7 +565,7 @@ impl Machine for CatalogueMachine {
     fn applied(&mut self, _index: u64) {
         let version = self.catalogue.version();
         self.publish.send_if_modified(|published| {
-            let news = published.version() != version && self.machines.load(Ordering::SeqCst) == self.number;
+            let news = published.version() != version;
             if news {
                 *published = Arc::new(self.catalogue.clone());
             }
@@ -601,20 +579,3 @@ const COPIED: &str =
 /// The operator's ways out for such a directory.
 const AMENDS: &str = "if the directory has no other copy, start the node once with `lightcone server --only-copy`; otherwise \
     reinitialize the node (lightcone region reinitialize-node) and restart it";
-
-#[cfg(test)]
-mod tests {
-    use super::{Arc, Catalogue, CatalogueMachine, Machine, watch};
-
-    #[test]
-    fn the_machine_of_a_stopped_group_does_not_publish_over_its_successor() {
-        let (publish, published) = watch::channel(Arc::new(Catalogue::default()));
-        let (publish, audit, machines) = (Arc::new(publish), Arc::default(), Arc::default());
-        let [mut old, mut new] = [(); 2].map(|()| CatalogueMachine::new(&publish, &audit, &machines));
-        let json = include_str!("../../lc-catalogue/tests/golden/snapshot_14").trim_start_matches("14 ");
-        new.restore(&[&[14], json.trim_end().as_bytes()].concat()).expect("a snapshot");
-        new.applied(1);
-        old.applied(7);
-        assert_eq!(published.borrow().version(), 6);
-    }
-}

@@ -25,6 +25,7 @@ use openraft::storage::RaftLogStorage;
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::InstantOf;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::bytes_budget::BytesBudget;
@@ -62,6 +63,8 @@ struct Member {
     /// The runtime for requests, because frames may come from any thread.
     runtime: Handle,
     keeper: JoinHandle<()>,
+    /// Closed once the state machine has been dropped.
+    machine_alive: watch::Sender<()>,
     /// Whether this member may call elections.
     stands: AtomicBool,
 }
@@ -99,7 +102,8 @@ impl Group {
         config.enable_elect = !waits;
         let log = Log::open(Arc::clone(&disk), settings.disk_work, settings.segment_bytes).await?;
         let snapshots = Snapshots::open(disk, settings.disk_work).await?;
-        let machine = StateMachine::new(machine, log.clone(), snapshots, settings.snapshot_bytes_max);
+        let (machine_alive, alive) = watch::channel(());
+        let machine = StateMachine::new(machine, log.clone(), snapshots, settings.snapshot_bytes_max, alive);
         let beginning = lineage.last().copied().unwrap_or(0);
         let wire = Arc::new(Wire::new(carrier, settings.random.as_ref(), settings.group, beginning));
         let answer_timeout = Duration::from_millis(settings.answer_timeout_ms);
@@ -115,6 +119,7 @@ impl Group {
             core,
             wire,
             log,
+            machine_alive,
             lineage,
             files: whole,
             stands: AtomicBool::new(!waits),
@@ -348,11 +353,14 @@ impl Group {
         }
     }
 
-    /// Stops this member. When it returns, everything that the member accepted is durable. The other members continue.
+    /// Stops this member. When it returns, everything that the member accepted is durable, and its machine has been
+    /// dropped. The other members continue.
     pub async fn stop(&self) {
         let _ = self.member.core.shutdown().await;
         self.member.keeper.abort();
         self.member.log.close().await;
+        // The machine runs in a task of its own, which may still be applying entries.
+        self.member.machine_alive.closed().await;
     }
 
     async fn ask(&self, ask: Ask, timeout_ms: u64) -> Result<Bytes, Error> {

@@ -7,6 +7,7 @@ use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::Machine;
 use crate::log::Log;
@@ -22,6 +23,8 @@ pub(crate) struct StateMachine {
     snapshot_bytes_max: usize,
     applied: Option<LogId>,
     members: StoredMembers,
+    /// Its sender learns when the machine has been dropped.
+    _alive: watch::Receiver<()>,
 }
 
 impl StateMachine {
@@ -30,6 +33,7 @@ impl StateMachine {
         log: Log,
         snapshots: Snapshots,
         snapshot_bytes_max: usize,
+        alive: watch::Receiver<()>,
     ) -> StateMachine {
         StateMachine {
             machine: Mutex::new(machine),
@@ -38,6 +42,7 @@ impl StateMachine {
             snapshot_bytes_max,
             applied: None,
             members: StoredMembers::default(),
+            _alive: alive,
         }
     }
 

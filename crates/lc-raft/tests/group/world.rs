@@ -179,6 +179,7 @@ impl World {
     pub async fn stop(&mut self, me: u16) {
         self.post.end_life(me);
         self.groups.remove(&me).unwrap().stop().await;
+        assert_eq!(Arc::strong_count(&self.published[&me]), 1, "the machine of a stopped member can still publish");
     }
 
     pub fn isolate(&self, me: u16) {

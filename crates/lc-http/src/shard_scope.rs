@@ -59,8 +59,6 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
             return Err(Problem::invalid(format!("send this request directly to a node of shard {shard}")));
         }
         (Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
-        // A node that founds or restores a shard knows none at first, not even its own.
-        (Scope::Every(Merge::Alarms), None) if node.shard_numbers().is_empty() => (own, false),
         (Scope::Every(merge), _) if named.is_none() || merge.is_indivisible() => {
             return to_every_shard(route, asked, &node, merge).await;
         }
@@ -123,8 +121,8 @@ async fn preview_elsewhere(
     }
     request.uri = format!("{}?dry_run", request.uri.split('?').next().unwrap_or_default());
     request.body = body.to_string().into();
-    let others = node.shard_numbers().into_iter().filter(|shard| *shard != 0).collect();
-    relay_to(node, others, request, true).await
+    let others = all_shards(node)?.into_iter().filter(|shard| *shard != 0).collect();
+    Ok(relay_to(node, others, request, true).await)
 }
 
 async fn to_every_shard(
@@ -141,20 +139,31 @@ async fn to_every_shard(
     }
     // Sessions and sizes are about this region, and the keys of an erasure must not leave it.
     let any_region = !erases && !route.path.starts_with("/v1/sessions") && route.path != "/v1/table-sizes";
-    let responses = relay_to(node, node.shard_numbers(), request, any_region).await?;
+    // Alarms matter most while a shard is missing.
+    let shards = if merge == Merge::Alarms { node.shard_numbers() } else { all_shards(node)? };
+    if shards.is_empty() {
+        // A node that founds or restores a shard knows none at first, not even its own.
+        return (route.answer)(asked).await;
+    }
+    let responses = relay_to(node, shards, request, any_region).await;
     respond(asked, merge.apply(node, responses))
 }
 
-/// Sends a request to several shards at once. Refuses if some shard is not even known.
+/// The numbers of all shards. Refuses if some shard is not even known.
+fn all_shards(node: &Node) -> Result<Vec<u16>, Problem> {
+    match node.shard_map_flaw() {
+        Some(flaw) => Err(Problem::unavailable(format!("{flaw}; nothing was changed"))),
+        None => Ok(node.shard_numbers()),
+    }
+}
+
+/// Sends a request to several shards at once.
 async fn relay_to(
     node: &Arc<Node>,
     shards: Vec<u16>,
     request: AdminRequest,
     any_region: bool,
-) -> Result<Vec<(u16, AdminResponse)>, Problem> {
-    if let Some(flaw) = node.shard_map_flaw().filter(|_| request.route != "/v1/alarms") {
-        return Err(Problem::unavailable(format!("{flaw}; nothing was changed")));
-    }
+) -> Vec<(u16, AdminResponse)> {
     let mut relays = JoinSet::new();
     for shard in shards {
         let (node, request) = (node.clone(), request.clone());
@@ -167,7 +176,7 @@ async fn relay_to(
     }
     let mut responses = relays.join_all().await;
     responses.sort_by_key(|(shard, _)| *shard);
-    Ok(responses)
+    responses
 }
 
 fn named_shard(asked: &Asked) -> Result<Option<u16>, Problem> {

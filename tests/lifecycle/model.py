@@ -103,9 +103,7 @@ class Model:
     restore_points: list[RestorePoint] = field(default_factory=list)
     # Counts the steps that the manual allows to freeze shares of a bounded counter.
     retirements: int = 0
-    # Whether a placement was narrowed after the last purge.
-    is_narrowed: bool = False
-    # The ids of scripts that preceded the purge of a narrowed placement, which empties their replies.
+    # The ids of scripts that preceded a purge of changed placements, which empties their replies.
     purged_requests: set[str] = field(default_factory=set)
 
     def table_of(self, key: str) -> Table:
@@ -123,10 +121,10 @@ class Model:
         for canary in self.canaries.values():
             allowed = filter(self.tables[canary.table].allows, canary.unpurged)
             canary.unpurged = set() if canary.is_erased else set(allowed)
-        if self.is_narrowed:
-            writes = filter(None, (record.last_write for record in self.records.values()))
-            self.purged_requests |= {request_id for request_id, command in writes if command[0] == "EVAL"}
-        self.is_narrowed = False
+
+    def empty_script_replies(self) -> None:
+        writes = filter(None, (record.last_write for record in self.records.values()))
+        self.purged_requests |= {request_id for request_id, command in writes if command[0] == "EVAL"}
 
     def keys_with(self, canaries: Iterable[str]) -> list[str]:
         return [key for key, record in self.records.items() if record.canary in canaries]

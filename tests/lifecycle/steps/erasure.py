@@ -1,5 +1,6 @@
 """Erasing people, and making the copies that an erasure must find."""
 
+import json
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
@@ -37,9 +38,18 @@ def has_remains(run: Run) -> bool:
 
 @step(when=has_remains, weight=2)
 def purge(run: Run) -> None:
+    earlier = placement_purges(run)
     with courier(run):
         wait_for_erasure(run, "purge")
     run.model.purge()
+    if placement_purges(run) - earlier:
+        run.model.empty_script_replies()
+
+
+def placement_purges(run: Run) -> set[str]:
+    """The ids of the purges that followed a restricted table's creation, restore or new placement."""
+    listed = json.loads(run.cluster.anchor().cli("erase", "status", "--json", is_noted=False))["erasures"]
+    return {erasure["id"] for erasure in listed if erasure["keys"] == 0}
 
 
 def wait_for_erasure(run: Run, *arguments: object) -> None:

@@ -41,7 +41,6 @@ def widenings(run: Run) -> list[tuple[str, frozenset[str] | None]]:
 def narrow(run: Run) -> None:
     name, placement = run.random.choice(narrowings(run))
     tables.place(run, name, replace(run.model.tables[name], placement=placement))
-    run.model.is_narrowed = True
 
 
 @step(when=widenings, weight=1.5, before_upgrade=True)

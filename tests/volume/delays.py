@@ -129,5 +129,7 @@ def wait_while_a_response_is_overtaken(
         altered = pool.submit(cluster.cli, "table", "alter", table, "--placement", "us-east,eu-west")
         wait = measure(cluster, run, REGIONS[:1], is_restricted=True)
         altered.result()
+    # The region refuses commands until the catalogue has recorded its arrival, which follows the transfer.
+    wait_until(lambda: not cluster.json("table", "show", table, node="us-east")["arriving"], "us-east has arrived")
     assert cluster.redis("us-east").get(f"{table}:key") == "1"
     return wait

@@ -70,7 +70,7 @@ def test_uncached_keys_give_the_same_replies(new_node: Callable[..., Node], s3: 
         restart(node)
         with Pipeline(node.port) as pipeline:
             replies.append([pipeline.run([command]) for command in commands])
-        assert len(set(node.redis().scan_iter(count=50))) == 808
+        assert len(set(node.redis().scan_iter(count=500))) == 808
     assert replies[0] == replies[1]
     assert remote.metric("lightcone_bucket_fetches_total") > 50 and remote.metric(BLOCKING) == 0
 

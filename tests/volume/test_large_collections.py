@@ -13,9 +13,6 @@ from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline, encoded
 from primaries import create
 
-# On a busy machine, a long write could otherwise cause a failover or a timeout, which are not measured here.
-PATIENT = ("--failover", "manual", "--ack-timeout-ms", "60000")
-
 
 def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
     start_cluster: Callable[..., Cluster],
@@ -118,7 +115,7 @@ def test_counting_unreplicated_writes_delays_no_other_client(start_cluster: Call
 def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     regions = ["us-east", "ap-northeast"]
     cluster = start_cluster(regions=regions)
-    create(cluster, "t", "ap-northeast", *PATIENT)
+    create(cluster, "t", "ap-northeast")
     write(cluster, "set", 1_000_000, "t:big", "ap-northeast")
     cluster.wait_converged()
     # The bound is shorter than the way to us-east, so only the primary can meet it.
@@ -129,7 +126,7 @@ def test_a_long_read_for_another_region_delays_no_other_client(start_cluster: Ca
 
 
 def test_a_forwarded_blocking_pop_of_many_elements_delays_no_other_client(cluster: Cluster) -> None:
-    create(cluster, "t", "us-east", *PATIENT)
+    create(cluster, "t", "us-east")
     fill(cluster, "sorted set", 250_000, "t:source")
     with ThreadPoolExecutor() as pool, Pipeline(cluster.resp_port("eu-west")) as client:
         client.socket.settimeout(120)
@@ -143,7 +140,7 @@ def test_a_forwarded_blocking_pop_of_many_elements_delays_no_other_client(cluste
 
 @pytest.mark.parametrize("prefix", ["", "t:"])
 def test_a_write_of_many_keys_delays_no_other_client(cluster: Cluster, prefix: str) -> None:
-    create(cluster, "t", "us-east", *PATIENT)
+    create(cluster, "t", "us-east")
     client = cluster.redis("us-east", socket_timeout=120)
     for call in ["'SET', ARGV[1] .. i, 1", "'DEL', ARGV[1] .. i"]:
         script = f"for i = 1, 300000 do redis.call({call}) end"
@@ -152,7 +149,7 @@ def test_a_write_of_many_keys_delays_no_other_client(cluster: Cluster, prefix: s
 
 
 def test_a_forwarded_write_of_many_keys_delays_no_other_client(cluster: Cluster) -> None:
-    create(cluster, "t", "eu-west", *PATIENT)
+    create(cluster, "t", "eu-west")
     cluster.create_table("restricted", "--placement", "eu-west")
     with Pipeline(cluster.resp_port("us-east")) as client:
         client.socket.settimeout(30)
@@ -198,7 +195,7 @@ def test_large_values_delay_no_other_client(start_cluster: Callable[..., Cluster
 @pytest.mark.parametrize("home", REGIONS)
 def test_a_pipeline_of_slow_commands_delays_no_other_client(start_cluster: Callable[..., Cluster], home: str) -> None:
     cluster = start_cluster(regions=REGIONS)
-    create(cluster, "t", home, *PATIENT)
+    create(cluster, "t", home)
     for number in range(250):
         write(cluster, "set", 3000, f"t:{number}", home)
     cluster.wait_converged()
@@ -230,7 +227,7 @@ def test_large_documents_are_checked_and_merged_without_delay(start_cluster: Cal
 
 def test_work_without_rows_delays_no_other_client(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
-    create(cluster, "t", "eu-west", *PATIENT)
+    create(cluster, "t", "eu-west")
     commands: list[Command] = [
         ["COMMAND", "INFO", *["get"] * 100_000],
         ["EVAL", "return #table.concat(table.create(2e6, 1.5))", 0],

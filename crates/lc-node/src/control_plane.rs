@@ -195,12 +195,11 @@ impl ControlPlane {
         let (publish, published) = watch::channel(Arc::new(Catalogue::default()));
         let publish = Arc::new(publish);
         let audit = Arc::<crate::audit::Audit>::default();
-        let machine =
-            CatalogueMachine { catalogue: Catalogue::default(), publish: publish.clone(), audit: audit.clone() };
+        let machine = CatalogueMachine::empty(&publish, &audit);
         let links = Arc::new(LinkCarrier::default());
         let removal = Removal::open(disk.as_ref())?;
         let newcomer = Newcomer::open(config, disk.as_ref())?;
-        let group = Group::start(settings(config.node_id), disk.clone(), Box::new(machine), links.clone()).await?;
+        let group = Group::start(settings(config.node_id), disk.clone(), machine, links.clone()).await?;
         if config.remote.is_some() {
             publish.send_replace(Arc::new(remote::stored(disk.as_ref())?));
         }
@@ -540,6 +539,12 @@ struct CatalogueMachine {
     audit: Arc<crate::audit::Audit>,
     catalogue: Catalogue,
     publish: Arc<watch::Sender<Arc<Catalogue>>>,
+}
+
+impl CatalogueMachine {
+    fn empty(publish: &Arc<watch::Sender<Arc<Catalogue>>>, audit: &Arc<crate::audit::Audit>) -> Box<CatalogueMachine> {
+        Box::new(CatalogueMachine { catalogue: Catalogue::default(), publish: publish.clone(), audit: audit.clone() })
+    }
 }
 
 impl Machine for CatalogueMachine {

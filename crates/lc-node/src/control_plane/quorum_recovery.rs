@@ -5,7 +5,6 @@
 //! cut off, and only people can say which of the two groups is right.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -246,12 +245,8 @@ impl ControlPlane {
     ) -> Result<(), lc_raft::Error> {
         self.group().stop().await;
         let changed = change.await;
-        let machine = CatalogueMachine {
-            catalogue: Catalogue::default(),
-            publish: Arc::clone(&self.publish),
-            audit: self.audit.clone(),
-        };
-        let group = Group::start(self.settings(), self.disk.clone(), Box::new(machine), self.links.clone()).await?;
+        let machine = CatalogueMachine::empty(&self.publish, &self.audit);
+        let group = Group::start(self.settings(), self.disk.clone(), machine, self.links.clone()).await?;
         *self.group.write() = group;
         changed
     }

@@ -10,7 +10,6 @@ use lc_core::{Dot, VersionVector};
 use lc_journal::Position;
 
 use foldhash::fast::FixedState;
-use std::hash::BuildHasher;
 
 #[derive(Default)]
 pub(crate) struct Unsynced {
@@ -88,7 +87,8 @@ impl Unsynced {
 /// More keys than usually wait for one sync.
 const KEYS_KEPT: usize = 4096;
 
-/// A key's hash. A collision only makes a reader wait for a write to another key.
+/// A key's hash. A collision only makes a reader wait for a write to another key. Lists of uncommitted writes are stored
+/// and sent with these hashes, so the function must not change.
 pub(crate) fn key_hash(key: &[u8]) -> u64 {
-    FixedState::default().hash_one(key)
+    xxhash_rust::xxh3::xxh3_64(key)
 }

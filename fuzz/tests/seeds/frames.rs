@@ -75,7 +75,14 @@ fn ranges(vector: &VersionVector) -> [(&'static str, RangeMessage); 5] {
     let (at_least, placement) = (vector.clone(), 9);
     let ask = RangeAsk { id: 7, table: table.clone(), salt, at_least, bytes_max: 1 << 18, spans, placement };
     let hlc = Hlc::from_ms(lc_fuzz::member_frames::WALL_MS);
-    let rows = RangeRows { vector: vector.clone(), hlc, whole: 1, cut: "c1".into(), rows: Bytes::new() };
+    let rows = RangeRows {
+        vector: vector.clone(),
+        hlc,
+        whole: 1,
+        cut: "c1".into(),
+        rows: Bytes::new(),
+        uncommitted: Bytes::new(),
+    };
     let answer = |answer| RangeMessage::Answer { id: 7, answer };
     let behind = RangeAnswer::Behind { applied: vector.clone(), catching_up: true };
     let sums = Sums { salt, depth: 10, fan: 2, first: 3, vector: Some(vector.clone()), sums: Bytes::from(vec![7; 32]) };

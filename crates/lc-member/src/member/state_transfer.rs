@@ -355,6 +355,11 @@ impl Member {
             self.health.clock_ahead(ReplicaId::new(from, 0), ahead.ahead_ms);
             return;
         }
+        if let RangeMessage::Answer { answer: RangeAnswer::Rows(rows), .. } = &message
+            && self.note_unguarded_writes(rows.uncommitted.clone()).is_err()
+        {
+            return self.carry_out(vec![Do::Refuse { from }], Ok(()), out);
+        }
         // A request is only queued, and reads no rows yet.
         let is_request = matches!(message, RangeMessage::Ask(_) | RangeMessage::SumsAsk(_));
         if is_request || !self.has_backlog() && !self.has_transfer_slice() && !self.must_postpone(&message) {
@@ -772,7 +777,7 @@ impl Member {
     fn carry_out(&mut self, todo: Vec<Do>, outcome: Result<(), lc_crdt::RowError>, out: &mut Vec<Outgoing>) {
         for what in todo {
             match what {
-                Do::Send { to, message } => self.send_ranges(to, &message, out),
+                Do::Send { to, message } => self.send_ranges(to, message, out),
                 Do::Merged => {
                     self.counters.merges += 1;
                     self.state_transfer.then(AfterFlush::Merged);
@@ -824,9 +829,12 @@ impl Member {
     }
 
     /// Records and hashes reflect everything that is applied, so all of it must be durable before they are sent.
-    fn send_ranges(&mut self, to: NodeId, message: &RangeMessage, out: &mut Vec<Outgoing>) {
+    fn send_ranges(&mut self, to: NodeId, mut message: RangeMessage, out: &mut Vec<Outgoing>) {
+        if let RangeMessage::Answer { answer: RangeAnswer::Rows(rows), .. } = &mut message {
+            rows.uncommitted = self.unguarded_writes_for(to);
+        }
         let frame =
-            Outgoing { to, frame: wire::encode_ranges(message), label: crate::Label::filtered_by(&self.tables) };
+            Outgoing { to, frame: wire::encode_ranges(&message), label: crate::Label::filtered_by(&self.tables) };
         let speaks =
             matches!(message, RangeMessage::Answer { answer: RangeAnswer::Rows(_), .. } | RangeMessage::Sums(_));
         let appended = self.write_path.journal.appended();

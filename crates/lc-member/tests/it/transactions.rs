@@ -40,7 +40,7 @@ pub fn after_failover(failed: u16, last: u64) -> Tables {
     tables(3, "region-1", homes)
 }
 
-fn in_five_regions(tables: Tables) -> Tables {
+pub fn in_five_regions(tables: Tables) -> Tables {
     let nodes = (0..5).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
     let homes = Homes { nodes, ..tables.homes().clone() };
     tables.decided_by(homes)

@@ -9,7 +9,7 @@ use lc_policy::Homes;
 use crate::cluster::Cluster;
 use crate::commit_point::{read, waits, write};
 use crate::homes::{adopt, ask, forwarded, reply};
-use crate::transactions::{ANN, after_failover, tables, transaction};
+use crate::transactions::{ANN, after_failover, in_five_regions, tables, transaction};
 
 /// Region 0 has executed a checkout, and has been isolated since just before. Also returns its last committed entry.
 fn with_uncommitted_checkout() -> (Cluster, u64) {
@@ -118,6 +118,65 @@ fn a_restarted_node_still_knows_the_keys() {
         cluster.pass(100);
         assert_eq!(["cart", "other"].map(|key| waits(&mut cluster, 0, key)), [true, false], "{is_flushed}");
     }
+}
+
+/// Five regions. Region 0 has executed a checkout and reaches only region 1, which has begun to fetch its records without
+/// the entries. Also returns the last committed entry of region 0.
+fn with_transferred_checkout() -> (Cluster, u64) {
+    let tables = Arc::new(in_five_regions(tables(2, "region-0", Homes::default())));
+    let mut cluster = Cluster::with(5, |settings| settings.tables = tables.clone());
+    cluster.unlink(1);
+    let frames = cluster.take_frames().into_iter().filter(|(from, to, _)| *from != 1 && *to != 1);
+    frames.for_each(|frame| cluster.deliver(frame));
+    cluster.pass(500);
+    // An empty node fetches records if there are more entries than this.
+    (0..4100).for_each(|number| cluster.set(0, &format!("key{}", number % 10), "1").unwrap());
+    cluster.set(0, "cart", "full").unwrap();
+    cluster.pass(1000);
+    cluster.isolated = vec![2, 3, 4];
+    let last = cluster.members[0].last_dot().seq;
+    ask(&mut cluster, 0, transaction(&[&format!("DECR {ANN}"), "SET cart empty"]));
+    cluster.link(1);
+    cluster.pass(2000);
+    assert_eq!(cluster.get(1, "cart").as_deref(), Some("empty"));
+    (cluster, last)
+}
+
+fn pass_with_flushes(cluster: &mut Cluster, ms: u64) {
+    for _ in 0..ms / 100 {
+        cluster.pass(100);
+        for member in &mut cluster.members {
+            if let Some((job, _)) = member.begin_flush(true) {
+                member.finish_flush(job.run()).unwrap();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_state_transfer_tells_which_keys_wait() {
+    let (mut cluster, _) = with_transferred_checkout();
+    let waiting = |cluster: &mut Cluster| ["cart", "key1"].map(|key| waits(cluster, 1, key));
+    assert_eq!(waiting(&mut cluster), [true, false]);
+    pass_with_flushes(&mut cluster, 500);
+    assert_eq!(cluster.members[1].snapshot().counters.catch_ups, 1);
+    cluster.restart(1);
+    assert_eq!(waiting(&mut cluster), [true, false]);
+    cluster.isolated.clear();
+    pass_with_flushes(&mut cluster, 5000);
+    assert_eq!(waiting(&mut cluster), [false, false]);
+}
+
+#[test]
+fn a_failover_during_a_state_transfer_discards_the_transferred_transaction() {
+    let (mut cluster, last) = with_transferred_checkout();
+    assert!(cluster.members[1].is_transferring());
+    adopt(&mut cluster, in_five_regions(after_failover(0, last)));
+    cluster.pass(100);
+    cluster.isolated.clear();
+    pass_with_flushes(&mut cluster, 20_000);
+    assert_eq!(cluster.get(1, "cart").as_deref(), Some("full"));
+    assert!(cluster.is_settled());
 }
 
 #[test]

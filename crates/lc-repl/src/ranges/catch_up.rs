@@ -459,7 +459,7 @@ impl CatchUp {
 
     fn on_rows(&mut self, from: NodeId, asked: Asked, rows: RangeRows, out: &mut Vec<CatchUpOutput>) {
         self.silent = 0;
-        let RangeRows { vector, hlc, whole, cut, rows } = rows;
+        let RangeRows { vector, hlc, whole, cut, rows, .. } = rows;
         let (at_least, mark, merges) = (asked.at_least, asked.mark, asked.merges);
         let mut spans = asked.spans;
         self.tell_equal(from, &vector, out);

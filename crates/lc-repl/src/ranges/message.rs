@@ -71,6 +71,8 @@ pub struct RangeRows {
     pub cut: Bytes,
     /// The records.
     pub rows: Bytes,
+    /// The sender's list of uncommitted writes that the records may include; usually empty.
+    pub uncommitted: Bytes,
 }
 
 /// A request for digest sums.
@@ -197,6 +199,7 @@ impl RangeAnswer {
                 put_varint(out, u64::from(rows.whole));
                 put_bytes(out, &rows.cut);
                 put_bytes(out, &rows.rows);
+                out.extend_from_slice(&rows.uncommitted);
             }
             RangeAnswer::Behind { applied, catching_up } => {
                 applied.encode(out);
@@ -218,6 +221,7 @@ impl RangeAnswer {
                 whole: reader.bounded(SPANS_MAX as u64, "stretches")? as u32,
                 cut: reader.bytes(POSITION_BYTES_MAX, "place")?,
                 rows: reader.bytes(reader.remaining(), "records")?,
+                uncommitted: reader.take(reader.remaining(), "uncommitted writes")?,
             })),
             _ => Ok(RangeAnswer::Busy),
         }

@@ -33,7 +33,14 @@ fn a_question_for_records() {
 #[test]
 fn answers_with_records_and_without() {
     let hlc = Hlc(1_800_000_000_000 << 16 | 7);
-    let rows = RangeRows { vector: vector(), hlc, whole: 1, cut: text("c1"), rows: text("rows of their own format") };
+    let rows = RangeRows {
+        vector: vector(),
+        hlc,
+        whole: 1,
+        cut: text("c1"),
+        rows: text("rows of their own format"),
+        uncommitted: text(""),
+    };
     let answer = |answer| RangeMessage::Answer { id: 7, answer };
     is_golden("range_answer_1_rows", answer(RangeAnswer::Rows(rows)));
     is_golden("range_answer_1_behind", answer(RangeAnswer::Behind { applied: vector(), catching_up: true }));

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use lc_core::{Dot, ReplicaId, VersionVector};
+use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
+use lc_core::{Dot, ReplicaId, limits};
 
 /// Keys are identified by their hashes. A collision only makes a reply wait for a write to another key.
 #[derive(Default)]
@@ -38,11 +40,17 @@ impl Uncommitted {
         let is_full = self.count >= WRITES_MAX;
         let writes = self.writes_of(table, ruled_by, dot.replica);
         if is_full {
-            writes.unlisted = dot.seq;
+            writes.unlisted = writes.unlisted.max(dot.seq);
             return;
         }
-        writes.order.push_back((dot.seq, key));
-        writes.last.insert(key, dot.seq);
+        // A state transfer can report a write more than once, and before earlier entries are applied.
+        let last = writes.last.entry(key).or_default();
+        if *last >= dot.seq {
+            return;
+        }
+        *last = dot.seq;
+        let later = writes.order.iter().rev().take_while(|(seq, _)| *seq > dot.seq).count();
+        writes.order.insert(writes.order.len() - later, (dot.seq, key));
         self.count += 1;
     }
 
@@ -81,14 +89,46 @@ impl Uncommitted {
         self.tables.keys().map(|table| &**table)
     }
 
-    /// Each replica's first uncommitted write.
-    pub(super) fn first_writes(&self) -> VersionVector {
-        let mut first: BTreeMap<ReplicaId, u64> = BTreeMap::new();
-        for writes in self.tables.values().flatten() {
-            let seq = writes.order.front().map_or(writes.unlisted, |(seq, _)| *seq);
-            first.entry(writes.replica).and_modify(|other| *other = seq.min(*other)).or_insert(seq);
+    /// Encodes the writes to the chosen tables as in `docs/formats/rows.md`; no bytes if there are none. Beyond
+    /// `writes_max` writes, the others count as writes to every key of their tables.
+    pub(super) fn encode(&self, is_chosen: impl Fn(&str) -> bool, mut writes_max: usize) -> Vec<u8> {
+        let mut out = Vec::new();
+        for (table, all) in self.tables.iter().filter(|(table, _)| is_chosen(table)) {
+            for writes in all {
+                let listed = writes.order.len().min(writes_max);
+                writes_max -= listed;
+                let left_out = writes.order.range(listed..).next_back().map_or(0, |(seq, _)| *seq);
+                put_bytes(&mut out, table.as_bytes());
+                put_bytes(&mut out, writes.ruled_by.as_bytes());
+                for number in [writes.replica.0.into(), writes.unlisted.max(left_out), listed as u64] {
+                    put_varint(&mut out, number);
+                }
+                for (seq, key) in writes.order.range(..listed) {
+                    put_varint(&mut out, *seq);
+                    out.extend_from_slice(&key.to_le_bytes());
+                }
+            }
         }
-        first.into_iter().collect()
+        out
+    }
+
+    /// Adds the writes that [`Uncommitted::encode`] has listed.
+    pub(super) fn add_encoded(&mut self, bytes: Bytes) -> Result<(), Malformed> {
+        const WHAT: &str = "uncommitted writes";
+        let mut reader = Reader::new(bytes);
+        while reader.remaining() > 0 {
+            let mut name = || -> Result<Arc<str>, Malformed> {
+                Ok(String::from_utf8_lossy(&reader.bytes(limits::KEY_BYTES_MAX, WHAT)?).into())
+            };
+            let (table, ruled_by) = (name()?, name()?);
+            let replica = ReplicaId(reader.bounded(u16::MAX.into(), WHAT)? as u16);
+            self.changed_all((&table, &ruled_by), Dot::new(replica, reader.varint(WHAT)?));
+            for _ in 0..reader.bounded(WRITES_MAX as u64, WHAT)? {
+                let dot = Dot::new(replica, reader.varint(WHAT)?);
+                self.changed((&table, &ruled_by), reader.fixed_u64(WHAT)?, dot);
+            }
+        }
+        Ok(())
     }
 
     /// Forgets the writes up to `reached`, and calls `removed` for each table and replica that had any.
@@ -146,6 +186,20 @@ mod tests {
         assert_eq!((last(&uncommitted, Some(7)), last(&uncommitted, None)), (vec![(1, 4)], vec![(1, 5)]));
         uncommitted.remove_committed(|_, _| 5, |_, _| {});
         assert!(uncommitted.is_empty() && uncommitted.count == 0);
+    }
+
+    #[test]
+    fn an_encoded_list_can_arrive_twice_and_before_earlier_writes() {
+        let (mut sender, mut receiver, table) = (Uncommitted::default(), Uncommitted::default(), Arc::from("t"));
+        (5..=7).for_each(|seq| sender.changed((&table, &table), seq, Dot::new(ReplicaId(1), seq)));
+        assert!(sender.encode(|_| false, 3).is_empty());
+        (0..2).for_each(|_| receiver.add_encoded(sender.encode(|_| true, 3).into()).expect("valid"));
+        receiver.changed((&table, &table), 4, Dot::new(ReplicaId(1), 4));
+        receiver.remove_committed(|_, _| 5, |_, _| {});
+        assert_eq!([4, 5, 6].map(|key| last(&receiver, Some(key))), [vec![], vec![], vec![(1, 6)]]);
+        assert_eq!(receiver.count, 2);
+        receiver.add_encoded(sender.encode(|_| true, 2).into()).expect("valid");
+        assert_eq!(last(&receiver, Some(99)), [(1, 7)], "a write that is not listed counts for every key");
     }
 
     #[test]

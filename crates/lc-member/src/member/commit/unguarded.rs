@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::wire::Reader;
-use lc_core::{Dot, Level, VersionVector};
+use lc_core::wire::Malformed;
+use lc_core::{Dot, Level, NodeId};
 use lc_crdt::{Address, Entry, Kind, Op};
 use lc_db::{Error, KeyUses};
 use lc_journal::Position;
@@ -28,8 +28,8 @@ pub(super) struct Unguarded {
     pub writes: Uncommitted,
     /// The reason why the last write was refused.
     refusal: Option<AwaitedWrites>,
-    /// The content of [`FIRST_WRITES_ROW`].
-    stored: VersionVector,
+    /// Whether the store may have [`WRITES_ROW`].
+    has_row: bool,
 }
 
 /// The uncommitted writes that a refused write has to wait for.
@@ -159,36 +159,40 @@ impl Member {
         self.state_of(&awaited.dependency) != CommitState::Pending && self.has_rolled_back()
     }
 
-    /// Adds a row to the next flush that tells a restarted node where the uncommitted writes begin in the journal.
+    /// The list of uncommitted writes that goes with records for a peer, which does not get their entries.
+    pub(in crate::member) fn unguarded_writes_for(&self, peer: NodeId) -> Bytes {
+        let is_received = |name: &str| self.tables.named(name).is_some_and(|it| it.receives(self.region_of(peer)));
+        let can_list = self.tables.level() >= Level::LIFECYCLE;
+        self.commits.unguarded.writes.encode(|table| can_list && is_received(table), SENT_WRITES_MAX).into()
+    }
+
+    /// Adds the list that has come with a peer's records.
+    pub(in crate::member) fn note_unguarded_writes(&mut self, list: Bytes) -> Result<(), Malformed> {
+        self.commits.unguarded.writes.add_encoded(list)
+    }
+
+    /// Adds the list of uncommitted writes to the next flush, for a node that restarts.
     pub(in crate::member) fn store_unguarded(&mut self) {
-        let first = self.commits.unguarded.writes.first_writes();
-        if first == self.commits.unguarded.stored || self.tables.level() < Level::LIFECYCLE {
+        let unguarded = &mut self.commits.unguarded;
+        if unguarded.writes.is_empty() && !unguarded.has_row || self.tables.level() < Level::LIFECYCLE {
             return;
         }
-        let mut row = vec![VERSION];
-        first.encode(&mut row);
-        self.records.table.put(Bytes::from_static(FIRST_WRITES_ROW), (!first.is_empty()).then(|| row.into()));
-        self.commits.unguarded.stored = first;
+        unguarded.has_row = !unguarded.writes.is_empty();
+        let row = [&[VERSION][..], &unguarded.writes.encode(|_| true, STORED_WRITES_MAX)].concat();
+        self.records.table.put(Bytes::from_static(WRITES_ROW), unguarded.has_row.then(|| row.into()));
     }
 
     /// Finds the writes again after a restart. The entries from `flushed` on came after the last flush.
     pub(in crate::member) fn restore_unguarded(&mut self, flushed: Position) {
-        if self.commits.guards.is_empty() {
-            return;
+        // Disk repair reports a row that cannot be read, and so does the first peer that needs a corrupt entry.
+        if let Ok(Some(row)) = self.records.table.get(WRITES_ROW) {
+            self.commits.unguarded.has_row = true;
+            if row.first() == Some(&VERSION) {
+                let _ = self.note_unguarded_writes(row.slice(1..));
+            }
         }
-        let row = self.records.table.get(FIRST_WRITES_ROW).ok().flatten();
-        let stored = row.and_then(decode).unwrap_or_default();
-        let starts = stored.iter().map(|(replica, seq)| self.write_path.journal.seek(replica.0, seq));
-        let first = starts.fold(flushed, Position::min);
-        self.commits.unguarded.stored = stored;
-        let read = self.note_unguarded_in(first..flushed.min(Position(first.0 + FLUSHED_BYTES_MAX)));
-        self.note_unguarded_in(flushed.max(read)..self.write_path.journal.durable());
-    }
-
-    /// Returns the position at which it has stopped. A part that cannot be read is reported when a peer needs it.
-    fn note_unguarded_in(&mut self, positions: std::ops::Range<Position>) -> Position {
-        let mut from = positions.start;
-        while from < positions.end {
+        let mut from = flushed;
+        while !self.commits.guards.is_empty() && from < self.write_path.journal.durable() {
             let mut entries = Vec::new();
             let read = self.write_path.journal.read(from, CHUNK_BYTES, |record| {
                 entries.extend(Entry::decode(record.payload).ok().filter(|entry| entry.anchor().is_some()));
@@ -200,14 +204,7 @@ impl Member {
                 _ => break,
             }
         }
-        from
     }
-}
-
-fn decode(row: Bytes) -> Option<VersionVector> {
-    let mut reader = Reader::new(row);
-    reader.version(VERSION, "version of the first uncommitted writes").ok()?;
-    VersionVector::decode(&mut reader).ok()
 }
 
 fn hashes(keys: &[Bytes]) -> impl Iterator<Item = u64> {
@@ -229,9 +226,10 @@ fn element_hash(at: &Address) -> u64 {
 
 pub(in crate::member) const UNCOMMITTED: &str = "a transaction that has written one of the keys is not known to be committed; the command was \
     not executed, retry";
-/// Each replica's first uncommitted write of a `writers=any` key at the last flush.
-const FIRST_WRITES_ROW: &[u8] = b"m\0uncommitted";
-const VERSION: u8 = 1;
+/// The uncommitted writes of `writers=any` keys at the last flush.
+const WRITES_ROW: &[u8] = b"m\0uncommitted";
+const VERSION: u8 = 2;
 const CHUNK_BYTES: usize = 1 << 20;
-/// A coordinator without a majority loses its lease within a second, so its uncommitted entries lie close together.
-const FLUSHED_BYTES_MAX: u64 = 256 << 20;
+/// A listed write takes about 12 bytes.
+const STORED_WRITES_MAX: usize = 65_536;
+const SENT_WRITES_MAX: usize = 4096;

@@ -160,6 +160,11 @@ impl Member {
     /// Rolls back one range. `None` if some of its writes are not in the journal yet.
     fn roll_back(&mut self, table: &str, discard: DiscardedRange) -> Option<()> {
         let last = self.replicator.applied().get(discard.replica).min(discard.upto);
+        if self.shown().get(discard.replica).min(discard.upto) > last.max(discard.after) {
+            // An unfinished state transfer has brought rows without their entries.
+            self.records.roll_back([Span::all()]);
+            return Some(());
+        }
         if last <= discard.after {
             return Some(());
         }

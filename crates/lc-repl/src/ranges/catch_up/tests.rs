@@ -36,7 +36,14 @@ fn now(ms: u64) -> Time {
 
 fn rows(vector: &VersionVector, whole: u32) -> RangeAnswer {
     let (vector, bytes) = (vector.clone(), Bytes::new());
-    RangeAnswer::Rows(RangeRows { vector, hlc: Hlc(1), whole, cut: bytes.clone(), rows: bytes })
+    RangeAnswer::Rows(RangeRows {
+        vector,
+        hlc: Hlc(1),
+        whole,
+        cut: bytes.clone(),
+        rows: bytes,
+        uncommitted: Bytes::new(),
+    })
 }
 
 fn vector(seq: u64) -> VersionVector {

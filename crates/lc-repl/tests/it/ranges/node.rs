@@ -244,7 +244,7 @@ impl Node {
         let bytes = rows.finish();
         self.serving.sent(bytes.len());
         let (vector, hlc) = (self.applied.clone(), Hlc(self.hlc));
-        let rows = RangeRows { vector, hlc, whole, cut, rows: bytes };
+        let rows = RangeRows { vector, hlc, whole, cut, rows: bytes, uncommitted: Bytes::new() };
         RangeMessage::Answer { id: ask.id, answer: RangeAnswer::Rows(rows) }
     }
 

@@ -40,7 +40,7 @@ fn read(job: &Job, contexts: &Contexts, here: &Here<'_>, cells: &mut usize) -> R
     }
     *cells += CELLS_AT_ONCE - room.cells + whole as usize;
     let vector = vector.unwrap_or_else(|| here.applied.clone());
-    let rows = RangeRows { vector, hlc: here.hlc, whole, cut, rows: rows.finish() };
+    let rows = RangeRows { vector, hlc: here.hlc, whole, cut, rows: rows.finish(), uncommitted: Bytes::new() };
     Ok(RangeMessage::Answer { id: ask.id, answer: RangeAnswer::Rows(rows) })
 }
 

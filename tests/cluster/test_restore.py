@@ -167,6 +167,31 @@ def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_
 
 
 @pytest.mark.long
+def test_a_discarded_payment_is_not_merged_with_the_one_after_the_failover(
+    start_cluster: Callable[..., Cluster], nodes: Nodes, tmp_path: Path
+) -> None:
+    cluster = start_cluster()
+    cluster.create_table("bank", "--writers", "consensus(us-east)")
+    cluster.redis("us-east").set("bank:ann", 100)
+    cluster.fault("cut", "us-east")
+    with pytest.raises(redis.RedisError):
+        cluster.redis("us-east").eval(PAY, 2, "bank:ann", "bank:bob")
+    wait_until(lambda: cluster.redis("eu-west").eval(PAY, 2, "bank:ann", "bank:kim"), "a failover")
+    for region in ("us-east", "eu-west"):
+        cluster.cli("backup", "--region", region, "--to", str(tmp_path / region), node=region)
+    cluster.stop()
+    assert json.loads((tmp_path / "us-east/0001/manifest.json").read_text())["end"]["uncommitted"]
+
+    eu = nodes.init("eu-west")
+    eu.restore("--from", tmp_path / "eu-west")
+    us = nodes.join(eu.start(), "us-east")
+    us.restore("--from", tmp_path / "us-east")
+    us.spawn()
+    wait_until(lambda: "a failover discarded" in us.get("/status")["trouble"], "the catalogue rejects the backup")
+    assert [peer["have"] for peer in eu.get("/status")["peers"]] == [{}]
+
+
+@pytest.mark.long
 def test_a_table_opens_without_a_region_that_is_never_restored(nodes: Nodes, uneven_backups: Path) -> None:
     us = nodes.init("us-east")
     us.restore("--from", uneven_backups / "us-east")

@@ -41,7 +41,7 @@ pub use erasures::{Erasure, ErasureChange, ErasureStage};
 pub use format::{decode_answer, decode_command, encode_answer, encode_command};
 pub use invitation::{Invitation, Used};
 pub use node::{Node, NodeState, Remote, zone_name};
-pub use provenance::{Edition, Origin, Provenance, RestoredWrites};
+pub use provenance::{DiscardedEntries, Edition, Origin, Provenance, RestoredWrites};
 pub use refused::Refused;
 pub use region::{Coordinates, Region};
 pub use reports::{Report, ReportChange, ReportDefinition, ReportGroup, ReportResult};

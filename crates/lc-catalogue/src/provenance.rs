@@ -28,6 +28,21 @@ pub struct Provenance {
     /// The highest incarnation of each node id, if it is above 0. A replica that has written nothing is in no version
     /// vector, but it may own a share of a quota.
     pub incarnations: BTreeMap<u16, u16>,
+    /// The entries that failovers have discarded in some table.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub discarded: BTreeSet<DiscardedEntries>,
+}
+
+/// A replica, its last entry that a failover has kept, and the last one that it has discarded.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct DiscardedEntries(pub u16, pub u64, pub u64);
+
+impl DiscardedEntries {
+    /// Whether one of these entries is the last one of its replica in `vector`.
+    pub fn include(&self, vector: &BTreeMap<u16, u64>) -> bool {
+        let DiscardedEntries(replica, after, upto) = self;
+        vector.get(replica).is_some_and(|seq| after < seq && seq <= upto)
+    }
 }
 
 /// A restored node's description of its backup.
@@ -46,6 +61,12 @@ pub struct Origin {
     pub clusters: Vec<String>,
     /// Whether the old cluster had other shards.
     pub is_shard: bool,
+    /// Each replica's last restored write that was not known to be committed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub uncommitted: BTreeMap<u16, u64>,
+    /// See [`Provenance::discarded`]. The restored records have none of these writes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub discarded: BTreeSet<DiscardedEntries>,
 }
 
 /// The writes of the old cluster that a node has.

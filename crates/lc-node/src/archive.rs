@@ -33,6 +33,9 @@ pub struct Checkpoint {
     pub digest: Option<(String, u64)>,
     /// The highest timestamp in the records.
     pub hlc: u64,
+    /// Each replica's last write that was not known to be committed.
+    #[serde(default, skip_serializing_if = "Vector::is_empty")]
+    pub uncommitted: Vector,
 }
 
 /// While this stays the same, a snapshot and the later journal entries give the node's records.
@@ -289,7 +292,8 @@ impl State {
 impl Checkpoint {
     fn of(moment: &BackupMoment, has_digest: bool) -> Checkpoint {
         Checkpoint {
-            vector: moment.vector.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
+            vector: stored(&moment.vector),
+            uncommitted: stored(&moment.uncommitted),
             digest: has_digest.then(|| (format!("{:032x}", moment.digest), moment.keys)),
             hlc: moment.hlc.0,
         }
@@ -354,6 +358,10 @@ impl Snapshot {
         self.after = last;
         Ok(Some(rows))
     }
+}
+
+pub(crate) fn stored(vector: &VersionVector) -> Vector {
+    vector.iter().map(|(replica, seq)| (replica.0, seq)).collect()
 }
 
 pub(crate) fn vector_of(vector: &Vector) -> VersionVector {

@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use self::tables::{declarations_of, tables_of};
-use crate::archive::{Checkpoint, Definitions, Vector, vector_of};
+use crate::archive::{Checkpoint, Definitions, Vector, stored, vector_of};
 use crate::control_plane::RESTORED_TABLES;
 use crate::encryption::{self, create_store, records_name};
 use crate::erasure::lists::{RESTORED_ERASURES, exported, imported};
@@ -36,6 +36,8 @@ pub struct Draft {
     restoring: Restoring,
     tables: Arc<Tables>,
     keys: Option<Arc<dyn Keys>>,
+    /// The source's last uncommitted writes at the latest moment that was read.
+    uncommitted: Vector,
 }
 
 /// Where a backup comes from. It has the tables whose placements allow both regions.
@@ -160,7 +162,7 @@ impl Draft {
         fs::create_dir_all(&draft).and_then(|()| fs::write(draft.join(MARK), MARK_TEXT)).map_err(on(&draft))?;
         let store = create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?;
         let restoring = Restoring::new(store.clone(), &source.region, tables.clone())?;
-        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, keys })
+        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, keys, uncommitted: Vector::new() })
     }
 
     /// The directory that will become the data directory.
@@ -188,6 +190,9 @@ impl Draft {
         let level = moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level);
         self.needs(level)?;
         let end = moment_of(moment)?;
+        let uncommitted = Option::<Vector>::deserialize(&moment["uncommitted"]);
+        self.uncommitted =
+            uncommitted.map_err(|error| Error::Restore(format!("uncommitted: {error}")))?.unwrap_or_default();
         // Releases c1fe62a and 9eb22f9 do not name their numbering, but no node above 63 exists at their levels.
         let has_high_id = end.vector.iter().any(|(id, _)| Numbering::Standard.decode(id).0.0 > NodeId::SHORT_MAX);
         if moment["legacy_numbering"] == true || level < Level::HANDOVER && has_high_id {
@@ -215,7 +220,11 @@ impl Draft {
     }
 
     /// Checks the records after a segment of an archive's log, if they can be compared with the source's.
-    pub fn segment_end(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
+    pub fn segment_end(&mut self, checkpoint: &Checkpoint) -> Result<(), Error> {
+        // A segment that ends in the middle of an upload has only a vector.
+        if checkpoint.hlc > 0 {
+            self.uncommitted.clone_from(&checkpoint.uncommitted);
+        }
         match checkpoint.digest {
             Some(_) => Ok(self.restoring.check_if_at(&moment_at(checkpoint)?)?),
             None => Ok(()),
@@ -237,7 +246,7 @@ impl Draft {
     /// Moves the directory to its place. Leaves out the tables that the target must not have by the declared
     /// placements, and those that it does not want.
     pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
-        let Draft { place, source, draft, store, mut restoring, tables, keys } = self;
+        let Draft { place, source, draft, store, mut restoring, tables, keys, uncommitted } = self;
         let (Target { cluster, node_id, in_place_of, .. }, declared) = (*target, tables_of(target.tables)?);
         // Records are in the backup by their table of that time, and may be here by their table in the new cluster.
         let is_here = |then: &Table, now: &Table| source.has(then) && target.wants(then) && now.is_held_in(in_place_of);
@@ -265,7 +274,7 @@ impl Draft {
             let kept = create_store(&draft.join("kept"), keys.as_ref())?;
             restoring.finish(disk.as_ref(), cluster, node, Some((kept, &keep)))?
         };
-        let restore = serde_json::to_vec(&declaration(&moment.vector, target)?);
+        let restore = serde_json::to_vec(&declaration(&moment.vector, uncommitted, target)?);
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         if !erased.unfinished.is_empty() {
             let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
@@ -280,7 +289,7 @@ impl Draft {
         put_in_place(&draft, &place, target.begins_cluster).map_err(on(&place))?;
         Ok(Restored {
             keys: moment.keys,
-            vector: moment.vector.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
+            vector: stored(&moment.vector),
             discarded,
             digest: format!("{:032x}", moment.digest),
             incarnation: identity.incarnation,
@@ -299,15 +308,22 @@ fn awaited_by_homes(tables: &Tables, target: &Target<'_>) -> Vec<String> {
 }
 
 /// What the restored node tells the catalogue at its first start.
-fn declaration(vector: &VersionVector, target: &Target<'_>) -> Result<Restore, Error> {
+fn declaration(vector: &VersionVector, mut uncommitted: Vector, target: &Target<'_>) -> Result<Restore, Error> {
     let mut used: BTreeMap<u16, u16> = target.provenance.incarnations.clone();
     for (replica, _) in vector.iter() {
         let highest = used.entry(replica.node().0).or_default();
         *highest = replica.incarnation().max(*highest);
     }
-    let vector = vector.iter().map(|(replica, seq)| (replica.0, seq)).collect();
+    let discarded = target.provenance.discarded.clone();
+    // The restore has left out the writes after its time, and those that it knows to be discarded.
+    uncommitted.retain(|replica, seq| {
+        *seq = vector.get(ReplicaId(*replica)).min(*seq);
+        !discarded.iter().any(|entries| entries.include(&[(*replica, *seq)].into()))
+    });
     let origin = Origin {
-        writes: RestoredWrites { node: target.node_id, vector },
+        writes: RestoredWrites { node: target.node_id, vector: stored(vector) },
+        uncommitted,
+        discarded,
         region: target.region.to_owned(),
         awaited: target.awaited.clone(),
         edition: target.provenance.edition,

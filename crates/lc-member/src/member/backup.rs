@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Hlc, VersionVector};
+use lc_core::{Hlc, Level, VersionVector};
 use lc_crdt::RowKind;
 use lc_journal::{Position, ReadJob};
 use lc_store::Frozen;
@@ -30,6 +30,8 @@ pub struct BackupMoment {
     pub keys: u64,
     /// Highest stamp given or seen.
     pub hlc: Hlc,
+    /// See [`Member::last_uncommitted_writes`]; known only for the current moment, and from level 14 on.
+    pub uncommitted: VersionVector,
 }
 
 /// Whether a backup wants a flush that nothing else needs.
@@ -75,6 +77,7 @@ impl Member {
             digest: standing.digest.0,
             keys: standing.keys,
             hlc: standing.hlc,
+            ..BackupMoment::default()
         };
         Ok((frozen, moment))
     }
@@ -88,6 +91,10 @@ impl Member {
             digest: standing.digest.0,
             keys: standing.keys,
             hlc: standing.hlc,
+            uncommitted: match self.tables.level() >= Level::LIFECYCLE {
+                true => self.last_uncommitted_writes(),
+                false => VersionVector::new(),
+            },
         }
     }
 

@@ -177,6 +177,7 @@ impl Restoring {
             digest: standing.digest.0,
             keys: standing.keys,
             hlc: standing.hlc,
+            ..BackupMoment::default()
         };
         Ok((identity, moment))
     }

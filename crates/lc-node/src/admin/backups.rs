@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{Refusal, RefusalKind};
+use crate::archive::stored;
 use crate::{Node, control_plane};
 
 const DIGEST_WAIT_MAX: Duration = Duration::from_secs(20);
@@ -279,14 +280,16 @@ fn wanted(body: &Value) -> Result<Option<(VersionVector, u64)>, Refusal> {
 }
 
 fn moment(moment: &BackupMoment) -> Value {
-    let vector: serde_json::Map<String, Value> =
-        moment.vector.iter().map(|(replica, seq)| (replica.0.to_string(), json!(seq))).collect();
-    json!({
-        "vector": vector,
+    let mut told = json!({
+        "vector": stored(&moment.vector),
         "digest": format!("{:032x}", moment.digest),
         "keys": moment.keys,
         "hlc": moment.hlc.0,
-    })
+    });
+    if !moment.uncommitted.is_empty() {
+        told["uncommitted"] = json!(stored(&moment.uncommitted));
+    }
+    told
 }
 
 /// The backup has to begin again: its journal was truncated, or the store was opened again.

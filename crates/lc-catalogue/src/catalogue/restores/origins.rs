@@ -3,6 +3,9 @@
 //! A primary that lacks a restored write would execute the next write on an outdated record. So a table with a home
 //! waits until all regions that stored it have joined, and all nodes that store it have the same restored writes. Any of
 //! them can then become the primary. A node that brings further writes after that is refused.
+//!
+//! The backup of a primary that was cut off can have writes that a failover discarded. Merging it with a backup from
+//! after that failover would spend the same money twice, so the later of the two reports is refused too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +14,7 @@ use lc_policy::{Policy, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::Restore;
-use crate::{Catalogue, Edition, Node, Origin, Provenance, Refused, RestoredWrites, names};
+use crate::{Catalogue, DiscardedEntries, Edition, Node, Origin, Provenance, Refused, RestoredWrites, names};
 
 type Vector = BTreeMap<u16, u64>;
 
@@ -32,6 +35,34 @@ pub(in crate::catalogue) struct Origins {
     clusters: Vec<String>,
     /// Whether the old cluster had other shards.
     pub is_shard: bool,
+    /// The region and the uncommitted writes of each backup that has any.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    uncommitted: BTreeSet<(String, Vec<(u16, u64)>)>,
+    /// The entries that some backup knows to be discarded.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    discarded: BTreeSet<DiscardedEntries>,
+}
+
+impl Origins {
+    /// Refuses a backup if it, or an earlier one, has a write that the other one's failover has discarded.
+    fn check_same_failovers(&self, origin: &Origin) -> Result<(), Refused> {
+        if self.discarded.iter().any(|entries| entries.include(&origin.uncommitted)) {
+            let right =
+                "another backup is from after that failover: remove this node, and let it join without a restore";
+            return Err(Refused::bounds("the backup", "has writes that a failover discarded", right));
+        }
+        let is_discarded = |(_, writes): &&(String, Vec<(u16, u64)>)| {
+            origin.discarded.iter().any(|entries| entries.include(&writes.iter().copied().collect()))
+        };
+        self.uncommitted.iter().find(is_discarded).map_or(Ok(()), |(region, _)| {
+            let is = "is from after a failover";
+            let right = format!(
+                "that of {region} has writes which the failover discarded: restore the cluster again, begin with this \
+                 backup, and let {region} join without a restore"
+            );
+            Err(Refused::bounds("the backup", is, right))
+        })
+    }
 }
 
 impl Catalogue {
@@ -53,7 +84,19 @@ impl Catalogue {
             regions: self.regions.keys().cloned().collect(),
             nodes: self.active_nodes().count(),
             incarnations,
+            discarded: self.discarded_entries(),
         })
+    }
+
+    /// One range for each failover, whichever tables it concerned.
+    fn discarded_entries(&self) -> BTreeSet<DiscardedEntries> {
+        let mut ranges = BTreeMap::<(u64, u16), u64>::new();
+        for range in self.discards().into_values().flatten() {
+            let upto = ranges.entry((range.after, range.replica.0)).or_default();
+            *upto = range.upto.max(*upto);
+        }
+        let latest = ranges.into_iter().rev().take(FAILOVERS_MAX);
+        latest.map(|((after, replica), upto)| DiscardedEntries(replica, after, upto)).collect()
     }
 
     /// Whether some table waits for the nodes' reports of their restored writes.
@@ -110,6 +153,7 @@ impl Catalogue {
         let Origin { writes: RestoredWrites { node, vector }, awaited, edition, clusters, is_shard, .. } = origin;
         Refused::check_node_id(NodeId(*node))?;
         awaited.iter().try_for_each(|region| names::check_place("region", region))?;
+        self.origins().map_or(Ok(()), |origins| origins.check_same_failovers(origin))?;
         self.check_not_too_late(origin)?;
         let replaces = restore.replaces.clone().filter(|(old, _)| !self.regions.contains_key(old));
         let first = || Origins {
@@ -121,6 +165,10 @@ impl Catalogue {
         };
         let origins = self.restored.get_or_insert_default().origins.get_or_insert_with(first);
         origins.vectors.insert(*node, vector.clone());
+        origins.discarded.extend(&origin.discarded);
+        if !origin.uncommitted.is_empty() {
+            origins.uncommitted.insert((origin.region.clone(), origin.uncommitted.clone().into_iter().collect()));
+        }
         if *edition > origins.edition {
             (origins.edition, origins.newest) = (*edition, *node);
         }
@@ -200,3 +248,5 @@ fn covers(vector: &Vector, other: &Vector) -> bool {
 
 /// The longest list of clusters that a backup records.
 const CLUSTERS_MAX: usize = 32;
+/// The most failovers that a backup records, so that its report fits into a command.
+const FAILOVERS_MAX: usize = 512;

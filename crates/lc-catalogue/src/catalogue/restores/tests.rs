@@ -115,7 +115,7 @@ fn report(node: u16, region: &str, writes: u64, awaited: &[&str], tables: Vec<Re
         awaited: awaited.iter().map(|region| (*region).to_owned()).collect(),
         edition: Edition { generation: 7, version: writes },
         clusters: vec!["0badcafe".to_owned()],
-        is_shard: false,
+        ..Origin::default()
     };
     Restore { incarnations: vec![(1, 1)], tables, origin: Some(origin), ..Restore::default() }
 }
@@ -182,6 +182,24 @@ fn an_open_table_admits_an_older_backup_but_no_newer_one() {
     assert!(refused.to_string().contains("--wait-for kyiv"), "{refused}");
     submit(&mut catalogue, report(2, "kyiv", 9, &[], bank())).expect("nothing new");
     assert_eq!(primary(&catalogue, "bank:ann"), Some(1));
+}
+
+#[test]
+fn a_backup_with_a_discarded_write_is_not_merged_with_one_from_after_the_failover() {
+    let backup = |node, region, uncommitted: &[(u16, u64)], kept: Option<u64>| {
+        let mut restore = report(node, region, 12, &["kyiv"], bank());
+        let origin = restore.origin.as_mut().expect("set");
+        origin.uncommitted.extend(uncommitted.iter().copied());
+        origin.discarded.extend(kept.map(|kept| crate::DiscardedEntries(1, kept, 1000)));
+        restore
+    };
+    let second = |first, second| submit(&mut founded_by(first), second).map_err(|refused| refused.to_string());
+    let cut_off_first = second(backup(1, "oslo", &[(1, 11)], None), backup(2, "kyiv", &[], Some(10)));
+    assert!(cut_off_first.is_err_and(|why| why.contains("let oslo join without a restore")));
+    let cut_off_last = second(backup(1, "oslo", &[], Some(10)), backup(2, "kyiv", &[(1, 11)], None));
+    assert!(cut_off_last.is_err_and(|why| why.contains("remove this node")));
+    assert_eq!(second(backup(1, "oslo", &[(1, 11)], None), backup(2, "kyiv", &[], Some(11))), Ok(()));
+    assert_eq!(second(backup(1, "oslo", &[], None), backup(2, "kyiv", &[], Some(10))), Ok(()));
 }
 
 #[test]

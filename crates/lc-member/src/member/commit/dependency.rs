@@ -7,7 +7,7 @@ use lc_core::{Dot, Fault, VersionVector};
 use lc_crdt::{Entry, Op};
 use lc_db::{AckRequirement, Error, Reply, View};
 use lc_journal::Position;
-use lc_policy::{DiscardedRange, Tables};
+use lc_policy::{DiscardedRange, Tables, Writers};
 use parking_lot::Mutex;
 
 use super::touched::{ObservedRows, Touched};
@@ -106,6 +106,19 @@ impl Member {
         } else {
             self.dependency_of(&self.new_touched().with(&self.tables, keys))
         }
+    }
+
+    /// Each replica's last write in the rows that a failover could discard, as far as this node knows. With `ack=local`
+    /// that is any write of a table's primary.
+    pub fn last_uncommitted_writes(&self) -> VersionVector {
+        let has_home = self.tables.iter().filter(|table| table.policy.writers != Writers::Any);
+        let unguarded = has_home.filter(|table| !self.commits.is_guarded(&table.name));
+        let pending = self.dependency_on(&[]).writes.into_iter().map(|(_, dot)| dot);
+        let mut last = VersionVector::new();
+        for dot in unguarded.flat_map(|table| self.last_writes_to(&table.name)).chain(pending) {
+            last.raise(dot.replica, dot.seq);
+        }
+        last
     }
 
     /// Like [`Member::dependency_on`], for a read on a snapshot, which may also use other keys of the same tables.

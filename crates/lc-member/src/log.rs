@@ -29,8 +29,11 @@ impl Cursors {
         self.trouble.lock().take()
     }
 
-    fn find(&self, origin: ReplicaId, after: u64) -> Option<Position> {
-        self.ends.lock().iter().find(|end| end.0 == origin && end.1 == after).map(|end| end.2)
+    /// A position shortly before the origin's first entry after `after`.
+    fn start(&self, journal: &Journal, origin: ReplicaId, after: u64) -> Position {
+        let last_end = self.ends.lock().iter().find(|end| end.0 == origin && end.1 == after).map(|end| end.2);
+        // Any number of other origins' entries may follow the end of the last read, or that part may have been dropped.
+        journal.seek(origin.0, after + 1).max(last_end.unwrap_or(journal.first()))
     }
 
     fn keep(&self, origin: ReplicaId, last: u64, next: Position) {
@@ -146,9 +149,7 @@ impl Log for JournalLog<'_> {
             }
             after = self.missing_before(origin);
         }
-        let known = self.cursors.find(origin, after).unwrap_or_else(|| self.journal.seek(origin.0, after + 1));
-        // The position where the last read ended may have been dropped, with no entry of this origin after it.
-        let mut from = known.max(self.journal.first());
+        let mut from = self.cursors.start(self.journal, origin, after);
         let (mut found, mut bytes) = (Vec::new(), 0);
         // A part of the journal may hold only other origins' entries: go on until something is found or it ends.
         while found.is_empty() && from < self.journal.durable() {
@@ -191,3 +192,29 @@ impl Log for JournalLog<'_> {
 const CURSORS_MAX: usize = 32;
 /// Bytes of the journal in one read.
 const READ_BYTES: usize = 1 << 20;
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use lc_core::ReplicaId;
+    use lc_env::MemoryDisk;
+    use lc_journal::Journal;
+
+    use super::Cursors;
+
+    #[test]
+    fn a_read_skips_the_entries_that_other_origins_have_written_since_the_last_one() {
+        let (mut journal, _) = Journal::open(Arc::new(MemoryDisk::new()), lc_journal::Options::default()).unwrap();
+        let (cursors, origin) = (Cursors::default(), ReplicaId(1));
+        let mut append = |replica, seq| journal.append(replica, seq, &[0; 1000]).map(|_| journal.appended()).unwrap();
+        let after_first = append(1, 1);
+        let after_second = append(1, 2);
+        let after_others = (1..1000).map(|seq| append(2, seq)).max();
+        append(1, 3);
+        cursors.keep(origin, 1, after_first);
+        cursors.keep(origin, 2, after_second);
+        assert_eq!(cursors.start(&journal, origin, 1), after_first);
+        assert_eq!(Some(cursors.start(&journal, origin, 2)), after_others);
+    }
+}

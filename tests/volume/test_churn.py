@@ -67,6 +67,12 @@ def disk_bytes(directory: Path) -> int:
     return sum(path.stat().st_size for path in directory.rglob("*") if path.is_file())
 
 
+def allocated_bytes(cluster: Cluster, node: str) -> int:
+    """Resident memory without the program's own pages. The kernel evicts those at any time, which would hide a leak."""
+    status = dict(line.split(":", 1) for line in Path(f"/proc/{cluster.pid(node)}/status").read_text().splitlines())
+    return int(status["RssAnon"].split()[0]) << 10
+
+
 def assert_steady(
     start: Callable[[], Cluster], workloads: Workloads, writers: Sequence[str], rounds: int, slack_mib: int
 ) -> Cluster:
@@ -78,7 +84,7 @@ def assert_steady(
     old, memory, disk = start(), [], []
     for number in range(rounds):
         run(old, number)
-        memory.append(max(old.metric("lightcone_resident_bytes", node) for node in old.nodes))
+        memory.append(max(allocated_bytes(old, node) for node in old.nodes))
         disk.append(max(disk_bytes(old.directory(node) / "data" / "records") for node in old.nodes))
         print(f"memory {memory[-1] / 2**20:.0f} MiB, records {disk[-1] / 2**20:.0f} MiB")
     # Buffers with a limit fill up during the first half.
@@ -114,7 +120,8 @@ def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_c
         return cluster
 
     try:
-        cluster = assert_steady(start, COORDINATION_FREE, REGIONS, rounds=32, slack_mib=8)
+        # Each half has to include a compaction of the records, which happens every 25 to 37 rounds.
+        cluster = assert_steady(start, COORDINATION_FREE, REGIONS, rounds=80, slack_mib=8)
         assert all(consumer.poll() is None for consumer in consumers), "a feed has ended"
     finally:
         for consumer in consumers:

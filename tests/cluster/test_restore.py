@@ -166,17 +166,41 @@ def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_
     assert us.redis.mget("bank:bob", "bank:kim") == [None, "100"]
 
 
-@pytest.mark.long
-def test_a_discarded_payment_is_not_merged_with_the_one_after_the_failover(
-    start_cluster: Callable[..., Cluster], nodes: Nodes, tmp_path: Path
-) -> None:
-    cluster = start_cluster()
-    cluster.create_table("bank", "--writers", "consensus(us-east)")
+def pay_on_both_sides_of_a_failover(cluster: Cluster, *dials: str) -> None:
+    """Leaves us-east cut off, with a payment to bob that the failover has discarded."""
+    cluster.create_table("bank", *dials)
     cluster.redis("us-east").set("bank:ann", 100)
     cluster.fault("cut", "us-east")
     with pytest.raises(redis.RedisError):
         cluster.redis("us-east").eval(PAY, 2, "bank:ann", "bank:bob")
     wait_until(lambda: cluster.redis("eu-west").eval(PAY, 2, "bank:ann", "bank:kim"), "a failover")
+
+
+@pytest.mark.long
+def test_a_backup_of_a_returning_primary_has_only_one_payment(
+    start_cluster: Callable[..., Cluster], nodes: Nodes, tmp_path: Path
+) -> None:
+    cluster = start_cluster()
+    pay_on_both_sides_of_a_failover(cluster, "--home", "us-east", "--failover", "auto", "--ack", "majority")
+    cluster.fault("heal")
+    # The new primary's entries usually arrive before the catalogue that tells of the failover.
+    wait_until(lambda: len(cluster.http("GET", "/status", node="us-east")[1]["applied"]) > 1, "an entry arrives")
+    backup = ["backup", "--region", "us-east", "--to", str(tmp_path / "backup")]
+    wait_until(lambda: cluster.run(*backup, node="us-east").returncode == 0, "us-east has rolled back")
+    cluster.stop()
+
+    us = nodes.init("us-east")
+    us.restore("--from", tmp_path / "backup", "--wait-for", "none")
+    us.start()
+    assert wait_until(lambda: us.redis.mget("bank:ann", "bank:bob", "bank:kim"), "a read") == ["0", None, "100"]
+
+
+@pytest.mark.long
+def test_a_discarded_payment_is_not_merged_with_the_one_after_the_failover(
+    start_cluster: Callable[..., Cluster], nodes: Nodes, tmp_path: Path
+) -> None:
+    cluster = start_cluster()
+    pay_on_both_sides_of_a_failover(cluster, "--writers", "consensus(us-east)")
     for region in ("us-east", "eu-west"):
         cluster.cli("backup", "--region", region, "--to", str(tmp_path / region), node=region)
     cluster.stop()

@@ -2,7 +2,7 @@
 
 mod admission;
 mod aggregates;
-mod backups;
+pub(crate) mod backups;
 mod conflicts;
 pub(crate) mod dns_records;
 mod erasures;

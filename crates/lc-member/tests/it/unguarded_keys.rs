@@ -120,6 +120,22 @@ fn a_restarted_node_still_knows_the_keys() {
     }
 }
 
+#[test]
+fn a_returning_primary_learns_from_its_peers_that_it_may_have_missed_a_failover() {
+    let (mut cluster, last) = with_uncommitted_checkout();
+    cluster.unlink(0);
+    let tables = Arc::new(after_failover(0, last));
+    cluster.members[1..].iter_mut().for_each(|member| member.set_tables(tables.clone()));
+    cluster.pass(500);
+    assert!(!cluster.members[0].may_have_missed_failover(), "an isolated node can be backed up");
+    cluster.lost = None;
+    cluster.link(0);
+    cluster.pass(20);
+    assert!(cluster.members[0].may_have_missed_failover());
+    cluster.members[0].set_tables(tables);
+    assert!(!cluster.members[0].may_have_missed_failover());
+}
+
 /// Five regions. Region 0 has executed a checkout and reaches only region 1, which has begun to fetch its records without
 /// the entries. Also returns the last committed entry of region 0.
 fn with_transferred_checkout() -> (Cluster, u64) {

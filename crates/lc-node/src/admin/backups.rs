@@ -54,6 +54,7 @@ impl Node {
     pub async fn begin_backup(&self, body: &Value) -> Result<Value, Refusal> {
         let after = wanted(body)?;
         self.refuse_another_backup()?;
+        self.wait_for_failovers().await;
         self.flush_for_backup().await?;
         let (running, why_full) = self.prepare_backup(after)?;
         let told = self.told(&running, why_full.as_deref());
@@ -136,6 +137,15 @@ impl Node {
         })
     }
 
+    /// Waits a few seconds at most until this node knows of the same failovers as its peers. Until then, it refuses to
+    /// be backed up or archived. Safe to drop.
+    pub async fn wait_for_failovers(&self) {
+        let until = self.now() + CATALOGUE_WAIT_MAX;
+        while self.member.read().may_have_missed_failover() && self.now() < until {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
     /// Flushes all changed rows. Rows may have been removed without an entry in the journal, so the store must be up to date.
     pub(crate) async fn flush_for_backup(&self) -> Result<(), Refusal> {
         self.member.write().ask_flush();
@@ -156,7 +166,7 @@ impl Node {
         let rows_removed = member.snapshot().counters.rows_removed_elsewhere;
         let increment = after.map(|(vector, version)| {
             if version != placement_version {
-                return Err("placements have changed since the previous backup".to_owned());
+                return Err("a placement has changed, or a failover has happened, since the previous backup".to_owned());
             }
             if self.has_purged_since(&vector) {
                 return Err("erased keys have been purged since the previous backup".to_owned());
@@ -302,7 +312,20 @@ fn again(error: lc_member::Error) -> Refusal {
     }
 }
 
+/// A copy of the records could have both a discarded payment and the one that replaced it, and not know which is which.
+pub(crate) fn refuse_after_missed_failover(member: &lc_member::Member) -> Result<(), Refusal> {
+    match member.may_have_missed_failover() {
+        false => Ok(()),
+        true => Err(Refusal::new(
+            RefusalKind::Conflict,
+            "this node's catalogue is older than that of a peer, so a failover may have discarded some of its writes; \
+             retry when it has caught up, or back up another region",
+        )),
+    }
+}
+
 fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
+    refuse_after_missed_failover(member)?;
     match member.is_being_filled().map_err(again)? || !member.has_rolled_back() {
         false => Ok(()),
         true => Err(Refusal::new(
@@ -326,4 +349,5 @@ const PIECE_BYTES: usize = 4 << 20;
 /// A backup with a request within this time is still being taken.
 const BUSY: Duration = Duration::from_secs(60);
 const IDLE_MAX: Duration = Duration::from_secs(120);
+const CATALOGUE_WAIT_MAX: Duration = Duration::from_secs(5);
 const FLUSH_MAX: Duration = Duration::from_secs(50);

@@ -75,7 +75,7 @@ impl RestoredTables {
     /// Why the node has not declared the tables yet.
     pub(super) fn why_pending(&self) -> String {
         let rejection = self.rejection.lock();
-        rejection.as_ref().map_or(DECLARING.to_owned(), |why| format!("the catalogue rejected its backup: {why}"))
+        rejection.as_ref().map_or(DECLARING.to_owned(), |why| format!("the catalogue rejected its restore: {why}"))
     }
 
     /// Whether the node has yet to declare the tables.

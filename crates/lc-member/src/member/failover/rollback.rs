@@ -140,6 +140,13 @@ impl Member {
         self.tables.homes().discards.is_empty() || self.upkeep.rollback.looked_at == Some(self.tables.version)
     }
 
+    /// Whether a peer may know of a failover that this node has yet to learn of. The rows may then have both the writes
+    /// that it discarded and those of the new primary.
+    pub fn may_have_missed_failover(&self) -> bool {
+        self.replicator.peers().any(|(_, view)| view.placement > self.tables.version)
+            && !self.last_uncommitted_writes().is_empty()
+    }
+
     /// The given nodes that know which writes are discarded, and have passed all of those that are applied here. The
     /// records of any other node may still contain discarded writes, or may not show that they must be removed.
     pub(crate) fn past_discarded(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {

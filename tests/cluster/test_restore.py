@@ -166,6 +166,19 @@ def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_
     assert us.redis.mget("bank:bob", "bank:kim") == [None, "100"]
 
 
+@pytest.mark.long
+def test_a_backup_that_spans_a_repair_is_refused(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=["us-east", "eu-west"])
+    cluster.redis("us-east").set("key", 1)
+    cluster.wait_converged()
+    status, backup = cluster.http("POST", "/v1/backups", {})
+    assert status == 201, backup
+    assert cluster.http("POST", "/v1/repairs", {"from": "eu-west"})[0] == 202
+    wait_until(lambda: (now := cluster.http("GET", "/v1/repairs")[1])["repair"] and not now["filling"], "it has ended")
+    status, problem = cluster.http("POST", f"/v1/backups/{backup['id']}/end")
+    assert status == 409 and "during the backup" in problem["detail"], problem
+
+
 def pay_on_both_sides_of_a_failover(cluster: Cluster, *dials: str) -> None:
     """Leaves us-east cut off, with a payment to bob that the failover has discarded."""
     cluster.create_table("bank", *dials)

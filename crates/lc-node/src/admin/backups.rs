@@ -35,9 +35,28 @@ struct Running {
     position: Position,
     /// The version of the catalogue whose placements decided which rows are here.
     placement_version: u64,
-    /// Rows that were removed without an entry in the journal.
-    rows_removed: u64,
+    /// As they were before the rows were flushed.
+    unlogged: UnloggedChanges,
     state: Mutex<State>,
+}
+
+/// Counts the changes of rows that have no entry in the journal. A backup that spans one could not be restored.
+#[derive(PartialEq)]
+struct UnloggedChanges {
+    transfers: u64,
+    rows_removed: u64,
+}
+
+impl UnloggedChanges {
+    fn of(member: &lc_member::Member) -> Result<UnloggedChanges, Refusal> {
+        let transfers = member.transfers_begun().map_err(again)?;
+        Ok(UnloggedChanges { transfers, rows_removed: member.snapshot().counters.rows_removed_elsewhere })
+    }
+
+    /// `None` while such a change is in progress.
+    fn when_settled(member: &lc_member::Member) -> Result<Option<UnloggedChanges>, Refusal> {
+        member.is_fit_for_snapshot().map_err(again)?.then(|| UnloggedChanges::of(member)).transpose()
+    }
 }
 
 #[derive(Default)]
@@ -55,8 +74,8 @@ impl Node {
         let after = wanted(body)?;
         self.refuse_another_backup()?;
         self.wait_for_failovers().await;
-        self.flush_for_backup().await?;
-        let (running, why_full) = self.prepare_backup(after)?;
+        let unlogged = self.flush_settled().await?;
+        let (running, why_full) = self.prepare_backup(after, unlogged)?;
         let told = self.told(&running, why_full.as_deref());
         *self.backups.running.lock() = Some(Arc::new(running));
         Ok(told)
@@ -140,7 +159,7 @@ impl Node {
     /// Waits a few seconds at most until this node knows of the same failovers as its peers. Until then, it refuses to
     /// be backed up or archived. Safe to drop.
     pub async fn wait_for_failovers(&self) {
-        let until = self.now() + CATALOGUE_WAIT_MAX;
+        let until = self.now() + SETTLE_WAIT_MAX;
         while self.member.read().may_have_missed_failover() && self.now() < until {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -159,11 +178,34 @@ impl Node {
         Ok(())
     }
 
-    fn prepare_backup(&self, after: Option<(VersionVector, u64)>) -> Result<(Running, Option<String>), Refusal> {
+    /// Repeats the flush if rows have changed meanwhile without an entry, because the store may then lack that change.
+    async fn flush_settled(&self) -> Result<UnloggedChanges, Refusal> {
+        let mut until = None;
+        loop {
+            let before = UnloggedChanges::when_settled(&self.member.read())?;
+            self.flush_for_backup().await?;
+            let after = {
+                let member = self.member.read();
+                refuse_while_filled(&member)?;
+                member.placement_settled().ok_or_else(moving)?;
+                UnloggedChanges::when_settled(&member)?
+            };
+            match before.filter(|before| Some(before) == after.as_ref()) {
+                Some(unlogged) => return Ok(unlogged),
+                None if self.now() > *until.get_or_insert(self.now() + SETTLE_WAIT_MAX) => return Err(repaired()),
+                None => tokio::time::sleep(Duration::from_millis(50)).await,
+            }
+        }
+    }
+
+    fn prepare_backup(
+        &self,
+        after: Option<(VersionVector, u64)>,
+        unlogged: UnloggedChanges,
+    ) -> Result<(Running, Option<String>), Refusal> {
         let member = self.member.read();
         refuse_while_filled(&member)?;
         let placement_version = member.placement_settled().ok_or_else(moving)?;
-        let rows_removed = member.snapshot().counters.rows_removed_elsewhere;
         let increment = after.map(|(vector, version)| {
             if version != placement_version {
                 return Err("a placement has changed, or a failover has happened, since the previous backup".to_owned());
@@ -184,7 +226,7 @@ impl Node {
         };
         let state = Mutex::new(State { end: None, asked: self.now() });
         let id = format!("{:016x}", RealRandom.u64());
-        Ok((Running { id, rows, begin, position, placement_version, rows_removed, state }, why_full))
+        Ok((Running { id, rows, begin, position, placement_version, unlogged, state }, why_full))
     }
 
     /// A restore checks the digest of the end, so this waits for a moment at which the digest is not pending.
@@ -208,9 +250,13 @@ impl Node {
     fn end_moment(&self, running: &Running) -> Result<Option<BackupMoment>, Refusal> {
         let member = self.member.read();
         refuse_while_filled(&member)?;
-        let same = member.placement_settled() == Some(running.placement_version)
-            && member.snapshot().counters.rows_removed_elsewhere == running.rows_removed;
-        if same { Ok((!member.is_digest_pending()).then(|| member.backup_moment())) } else { Err(moving()) }
+        if member.placement_settled() != Some(running.placement_version) {
+            return Err(moving());
+        }
+        if UnloggedChanges::of(&member)? != running.unlogged {
+            return Err(repaired());
+        }
+        Ok((!member.is_digest_pending()).then(|| member.backup_moment()))
     }
 
     fn running(&self, id: &str) -> Result<Arc<Running>, Refusal> {
@@ -336,6 +382,12 @@ fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
     }
 }
 
+fn repaired() -> Refusal {
+    let why =
+        "a state transfer, a repair or a clean-up has changed this node's records during the backup; retry shortly";
+    Refusal::new(RefusalKind::Conflict, why)
+}
+
 fn moving() -> Refusal {
     Refusal::new(
         RefusalKind::Conflict,
@@ -349,5 +401,5 @@ const PIECE_BYTES: usize = 4 << 20;
 /// A backup with a request within this time is still being taken.
 const BUSY: Duration = Duration::from_secs(60);
 const IDLE_MAX: Duration = Duration::from_secs(120);
-const CATALOGUE_WAIT_MAX: Duration = Duration::from_secs(5);
+const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
 const FLUSH_MAX: Duration = Duration::from_secs(50);

@@ -15,7 +15,6 @@ from seaweedfs import VOLUMES, SeaweedFs
 
 sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", "presets")]
 
-import load as writers
 import rounds
 import wire
 from cluster import Node, copy_of, template
@@ -25,8 +24,6 @@ from rounds import DECK, Figures, Play
 
 # SeaweedFS can take half a minute to store objects again after one of its servers was killed.
 rounds.START_S_MAX = rounds.SETTLE_S_MAX = wire.SILENCE_S_MAX = 120
-# The rounds are slower too, and keys with a distant expiry must outlive them.
-writers.LONG_MS = (3_600_000, 7_200_000)
 ROUNDS = int(os.environ.get("ROUNDS", "20"))
 TABLES = [[MAJORITY_TABLE, "--ack", "majority", "--ack-timeout-ms", "300"], ["crashsib", "--preset", "siblings"]]
 

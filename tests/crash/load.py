@@ -351,4 +351,5 @@ OLDER_MAX = 300
 LARGE_PART = 0.03
 # From now on, ms.
 SHORT_MS = (50, 900)
-LONG_MS = (60_000, 900_000)
+# These keys must outlive the examination of their round on any machine.
+LONG_MS = (3_600_000, 7_200_000)

@@ -146,10 +146,9 @@ class Node:
             pass
 
 
-# openraft logs these as errors when an orderly stop interrupts a request or a heartbeat. The default log filter hides them.
+# Earlier releases log these as errors when an orderly stop interrupts a request or a heartbeat.
 STOPPED = re.compile(
     r"RaftInner<_>::recv_msg: error: raft stopped$|failed to receive from RaftCore: None$|HeartbeatWorker.* to RaftCore; when:"
-    r"|failed to send RaftMsg to RaftCore: \w+, error: raft stopped$"
 )
 
 

@@ -188,7 +188,7 @@ impl Node {
 
 impl From<BundleError> for Refusal {
     fn from(error: BundleError) -> Refusal {
-        let kind = if matches!(error, BundleError::Busy(_)) { RefusalKind::Unavailable } else { RefusalKind::Conflict };
+        let kind = if error.is_temporary() { RefusalKind::Unavailable } else { RefusalKind::Conflict };
         Refusal::new(kind, error.to_string())
     }
 }

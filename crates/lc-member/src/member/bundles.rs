@@ -41,6 +41,13 @@ pub enum BundleError {
     Failed(String),
 }
 
+impl BundleError {
+    /// Whether the same step may succeed later.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, BundleError::Busy(_) | BundleError::Lacks(_))
+    }
+}
+
 /// The description of a bundle's content.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Manifest {

@@ -218,9 +218,7 @@ impl Node {
         let (deadline, mut pause) = (self.now() + STEP_TIMEOUT, RETRY);
         loop {
             match crate::run_blocking(&step) {
-                Err(BundleError::Busy(_) | BundleError::Lacks(_)) if self.now() < deadline => {
-                    tokio::time::sleep(pause).await
-                }
+                Err(error) if error.is_temporary() && self.now() < deadline => tokio::time::sleep(pause).await,
                 outcome => return outcome,
             }
             pause = (pause * 2).min(RETRY * 16);

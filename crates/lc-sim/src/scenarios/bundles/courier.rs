@@ -93,7 +93,7 @@ impl BundleScenario {
         let (next, retries) = match outcome {
             Ok(None) => return,
             Ok(Some(next)) => (next, 0),
-            Err(BundleError::Busy(_) | BundleError::Lacks(_)) => (next, retries + 1),
+            Err(error) if error.is_temporary() => (next, retries + 1),
             Err(BundleError::Gap) => return self.report.gaps += 1,
             Err(error) => return self.sim.violation("import", format!("{to}: {error}")),
         };

@@ -131,13 +131,10 @@ impl KeyHashes {
     }
 
     /// A stranded write without its ops on erased keys; `None` if it has no such op.
-    pub fn redact(&self, stranded: &Bytes) -> Option<Entry> {
-        let mut entry = Entry::decode(stranded.clone()).ok()?;
-        let count = entry.ops.len();
-        entry.ops.retain(|op| !op.key().is_some_and(|key| self.covers(key)));
-        if entry.ops.len() == count {
-            return None;
-        }
+    pub fn redact(&self, stranded: &Entry) -> Option<Entry> {
+        let is_erased = |op: &Op| op.key().is_some_and(|key| self.covers(key));
+        let mut entry = stranded.ops.iter().any(is_erased).then(|| stranded.clone())?;
+        entry.ops.retain(|op| !is_erased(op));
         // The reply may quote the erased record. Its key stays, so that a replay and a retry count once.
         let is_internal = |op: &Op| op.key().is_some_and(|key| is_mark(key));
         let has_records = !entry.ops.iter().all(is_internal);
@@ -154,7 +151,8 @@ impl KeyHashes {
         entry.ops.retain_mut(|op| {
             if let Op::Put { at, value, .. } = op
                 && has_stranded_writes(&at.key)
-                && let Some(redacted) = self.redact(value)
+                && let Ok(stranded) = Entry::decode(value.clone())
+                && let Some(redacted) = self.redact(&stranded)
             {
                 let mut bytes = Vec::new();
                 redacted.encode(&mut bytes);
@@ -352,9 +350,7 @@ mod tests {
         let delete = |key: &[u8]| Op::Delete { key: Bytes::copy_from_slice(key), resets: Vec::new() };
         let ops = vec![delete(b"ann"), delete(b"anna"), delete(&mark_of(b"anna", b"id"))];
         let entry = Entry { dot: Dot::new(ReplicaId(1), 1), prev_seq: 0, hlc: Hlc(1), deps: VersionVector::new(), ops };
-        let mut bytes = Vec::new();
-        entry.encode(&mut bytes);
-        let redacted = |key: &[u8]| KeyHashes::from_iter([hash_of(key)]).redact(&bytes.clone().into());
+        let redacted = |key: &[u8]| KeyHashes::from_iter([hash_of(key)]).redact(&entry);
         assert_eq!(redacted(b"ann").map(|entry| entry.ops), Some(vec![delete(b"anna")]));
         assert_eq!(redacted(b"bob"), None);
     }

@@ -153,8 +153,9 @@ impl Member {
             if next.is_none() {
                 bytes += cell.siblings.iter().map(|sibling| sibling.value.len()).sum::<usize>();
                 redacted.extend(cell.siblings.iter().find_map(|sibling| {
-                    let rest = encoded(erased.redact(&sibling.value)?);
-                    Some((Bytes::copy_from_slice(id), Entry::decode(sibling.value.clone()).ok()?, rest))
+                    let whole = Entry::decode(sibling.value.clone()).ok()?;
+                    let rest = encoded(erased.redact(&whole)?);
+                    Some((Bytes::copy_from_slice(id), whole, rest))
                 }));
             }
             next.is_none()

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lc_crdt::{Cell, Kind, RowError, Rows, element_prefix, head_of, head_span};
+use lc_crdt::{Cell, Entry, Kind, RowError, Rows, element_prefix, head_of, head_span};
 use lc_db::View;
 use lc_db::erasure::{ErasedKeys, KeyHashes, list_names};
 use lc_policy::{Tables, has_stranded_writes, is_mark, is_stranded};
@@ -83,7 +83,9 @@ impl Restoring {
         self.records.scan(&element_prefix(key, Kind::Hash), &element_prefix(key, Kind::Set), &mut |row, value| {
             let Ok(mut cell) = Cell::decode(value.clone()) else { return true };
             for sibling in &mut cell.siblings {
-                if let Some(entry) = erased.redact(&sibling.value) {
+                if let Ok(whole) = Entry::decode(sibling.value.clone())
+                    && let Some(entry) = erased.redact(&whole)
+                {
                     (_, sibling.value) = encoded(entry);
                 }
             }

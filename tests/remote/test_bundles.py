@@ -260,7 +260,12 @@ def test_a_remote_region_keeps_its_writes_when_a_removed_region_loses_earlier_on
         assert "depends on writes of a removed node" in refusal(earth, export(mars, "earth"))
         wait_reported(earth, "imports from mars are blocked")
         venus.start()
-    assert load(earth, export(mars, "earth"))[0]["applied"] == 1
+        text = must(earth, "bundle", "import", str(export(mars, "earth")))
+        assert "applied 1 new writes" in text and "skipped the lost writes of a removed node in mercury" in text
+    else:
+        file = export(mars, "earth")
+        results = [(it["applied"], it["skipped_lost_writes_of"]) for it in load(earth, file, file)]
+        assert results == [(1, ["mercury"]), (0, [])]
     kill(earth)
     earth.start()
     if is_busy:

@@ -160,4 +160,7 @@ pub struct Imported {
     pub digests_agree: Option<bool>,
     /// Why the sender's later writes cannot be imported in this region.
     pub blocked: Option<String>,
+    /// The regions of removed nodes whose lost writes this import has skipped.
+    #[serde(default)]
+    pub skipped_lost_writes_of: Vec<String>,
 }

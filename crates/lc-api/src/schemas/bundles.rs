@@ -34,6 +34,7 @@ pub(super) fn all() -> Value {
             "cluster": cluster(), "region": text("The sender."), "created_ms": whole, "applied": whole,
             "has_records": flag, "digests_agree": { "type": ["boolean", "null"] },
             "blocked": { "type": ["string", "null"], "description": "Why later writes cannot be imported in this region." },
+            "skipped_lost_writes_of": list_of(text("The region of a removed node whose lost writes were skipped.")),
         })),
     })
 }

@@ -1,5 +1,7 @@
 //! Verifies a bundle's envelope, and applies its chunks in order. An interrupted import can be repeated.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use lc_api::bundles::{Imported, Transfer};
 use lc_bundle::{Cipher, Envelope, Header};
@@ -49,11 +51,12 @@ impl Node {
         if !self.member.read().has_applied(&needed) {
             return Err(BundleError::Gap.into());
         }
+        let mut skipped_lost_writes_of = Vec::new();
         if self.config.remote.is_none() {
             self.admit_sender(header.sender, &status).await?;
             self.remote.levels.lock().insert(NodeId(header.sender), Level(status.level));
-            let skip = || self.member.write().skip_lost_writes(&manifest, &status.journal_start);
-            self.until_done(skip).await.map_err(|error| self.import_failed(&region, error))?;
+            let skipped = self.skip_lost_writes(&manifest, &status).await;
+            skipped_lost_writes_of = skipped.map_err(|error| self.import_failed(&region, error))?;
         } else if !catalogue.is_empty() {
             crate::run_blocking(|| self.control_plane.receive_catalogue(&catalogue)).map_err(Refusal::invalid)?;
             self.control_plane.wait_for(status.catalogue).await;
@@ -70,7 +73,7 @@ impl Node {
         self.member.write().check_own_clock(self.now(), self.wall_ms(), Some(header.created_ms));
         self.member.read().check_bundle(&manifest)?;
         let needs_chunks = !self.member.read().has_bundle(&manifest);
-        let result = Imported { region, created_ms: header.created_ms, ..Imported::default() };
+        let result = Imported { region, created_ms: header.created_ms, skipped_lost_writes_of, ..Imported::default() };
         let next = if needs_chunks { 0 } else { envelope.chunk_count() };
         let session = Session { envelope, cipher, manifest, status, accepts_future, next, result };
         let id = self.remote.imports.add(self.now(), session);
@@ -213,11 +216,26 @@ impl Node {
         }
     }
 
+    /// Skips the lost writes that a bundle depends on, and returns their regions. Writes that arrive meanwhile are not lost.
+    async fn skip_lost_writes(&self, manifest: &Manifest, status: &Status) -> Result<Vec<String>, BundleError> {
+        let mut nodes = BTreeSet::new();
+        let outcome =
+            self.until_done(|| self.member.write().skip_lost_writes(manifest, &status.journal_start, &mut nodes)).await;
+        let catalogue = self.control_plane.catalogue();
+        let regions: BTreeSet<String> =
+            nodes.into_iter().filter_map(|id| Some(catalogue.node(id)?.region.clone())).collect();
+        // The import may still fail, and its repetition has nothing left to skip.
+        if !regions.is_empty() {
+            tracing::warn!(?regions, "a bundle import has skipped the lost writes of a removed node");
+        }
+        outcome.map(|()| Vec::from_iter(regions))
+    }
+
     /// Repeats a step while the member is busy.
-    async fn until_done(&self, step: impl Fn() -> Result<(), BundleError>) -> Result<(), BundleError> {
+    async fn until_done(&self, mut step: impl FnMut() -> Result<(), BundleError>) -> Result<(), BundleError> {
         let (deadline, mut pause) = (self.now() + STEP_TIMEOUT, RETRY);
         loop {
-            match crate::run_blocking(&step) {
+            match crate::run_blocking(&mut step) {
                 Err(error) if error.is_temporary() && self.now() < deadline => tokio::time::sleep(pause).await,
                 outcome => return outcome,
             }

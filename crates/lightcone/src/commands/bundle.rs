@@ -128,7 +128,15 @@ fn imported(file: &Path, done: &Imported) -> String {
         None => "",
     };
     let (file, at) = (file.display(), utc::utc(done.created_ms));
-    format!("{file}: {writes} from {} as of {at}{digests}\n", done.region)
+    let skipped = match done.skipped_lost_writes_of.as_slice() {
+        [] => String::new(),
+        regions => format!(
+            "{file}: warning: skipped the lost writes of a removed node in {}; send each remote region a bundle made \
+             with --full, which removes them there\n",
+            regions.join(" and ")
+        ),
+    };
+    format!("{file}: {writes} from {} as of {at}{digests}\n{skipped}", done.region)
 }
 
 fn status(regions: &RemoteRegions) -> String {

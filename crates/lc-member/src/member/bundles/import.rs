@@ -36,14 +36,23 @@ impl Member {
     }
 
     /// Counts the [`Member::lost_writes`] as applied, so that the sender's writes can follow. Repeat until it succeeds.
-    pub fn skip_lost_writes(&mut self, manifest: &Manifest, journal_start: &[(u16, u64)]) -> Result<(), BundleError> {
+    /// Adds the nodes whose writes it skips to `skipped`.
+    pub fn skip_lost_writes(
+        &mut self,
+        manifest: &Manifest,
+        journal_start: &[(u16, u64)],
+        skipped: &mut BTreeSet<NodeId>,
+    ) -> Result<(), BundleError> {
         let lost = self.lost_writes(manifest, journal_start);
         if self.has_applied(&lost) {
             return Ok(());
         }
         self.health.writable().map_err(failed)?;
-        if !self.is_transferring() && self.has_exact_rows() && !self.has_backlog() && !self.skip_departed(&lost) {
-            return Err(BundleError::Lacks(REMOVED.to_owned()));
+        if !self.is_transferring() && self.has_exact_rows() && !self.has_backlog() {
+            if !self.skip_departed(&lost) {
+                return Err(BundleError::Lacks(REMOVED.to_owned()));
+            }
+            skipped.extend(lost.iter().map(|(origin, _)| origin.node()));
         }
         Err(BundleError::Busy(STORING.to_owned()))
     }

@@ -107,6 +107,38 @@ def test_a_late_transaction_counts_once_despite_a_retry_and_a_replay(sites: Site
         mars.redis().mget(keys)
 
 
+@pytest.mark.parametrize("preset", [[], ["--preset", "external"]], ids=["home", "consensus"])
+def test_a_retry_before_the_import_counts_twice_only_in_tables_without_a_home(sites: Sites, preset: list[str]) -> None:
+    earth = sites.node("earth")
+    importer = [earth, *(sites.node(region, earth) for region in ("venus", "mercury") if preset)][-1]
+    mars = sites.node("mars", earth, remote=True)
+    exchange(earth, mars)
+    expected = {
+        ("t:1", "t:2"): ["-10", "10"],
+        ("t:3", "any:3"): ["-10", "20"],
+        ("any:4", "t:4"): ["-20", "10"],
+        ("any:5", "any:6"): ["-20", "20"],
+    }
+    for pair in [*expected, ("t:7", "any:7")]:
+        assert transfer(mars, *pair) == [-10, 10]
+    must(earth, "table", "create", "t", "--home", "earth", *preset)
+    wait_until(lambda: earth.redis().set("t:ready", 1), "the table takes writes")
+    # The last one is another request with the same id, so it does not replace the late write.
+    for pair in [*expected, ("t:7", "any:8")]:
+        assert transfer(earth, *pair) == [-10, 10]
+    wait_until(lambda: state(importer) == state(earth), "the importer has the retries")
+    load(importer, export(mars, "mercury" if preset else "earth"))
+    wait_until(lambda: state(importer) == state(earth), "the import is passed on")
+    assert stranded(earth) == ["INCRBY t:7 -10"]
+    must(earth, "stranded", "replay")
+    assert [transfer(earth, *pair) for pair in expected] == [[-10, 10]] * 4
+    load(mars, export(earth, "mars", "--full"))
+    converge(earth, mars)
+    for node in (earth, mars):
+        values = {pair: node.redis().execute_command("WITH", "READ", "eventual", "MGET", *pair) for pair in expected}
+        assert values == expected
+
+
 def test_a_late_flush_is_stranded_although_its_origin_learns_of_the_home_first(sites: Sites) -> None:
     earth = sites.node("earth")
     mars = sites.node("mars", earth, remote=True)

@@ -94,6 +94,7 @@ pub use relayed::check_relayed;
 pub use reply::Reply;
 pub use reply_scope::{possible_reply_keys, reply_key};
 pub use reply_wire::REPLY_DEPTH_MAX;
+pub use request_id::retries_of;
 pub use scratch::Scratch;
 pub use session::access::UNKNOWN_USER;
 pub use session::sharding::{ClientKind, Ownership, SlotOwner};

@@ -6,8 +6,10 @@
 
 mod sources;
 
-use lc_core::Level;
+use bytes::Bytes;
 use lc_core::wire::Reader;
+use lc_core::{Dot, Level};
+use lc_crdt::{Entry, Op};
 use lc_policy::{DEFAULT_TABLE, Tables, erasure_list_key, id_of_mark, is_locks, is_stranded, mark_of};
 use sha2::{Digest, Sha256};
 
@@ -18,7 +20,7 @@ use crate::permissions::ScriptScope;
 use crate::permissions::keys::{Need, needed};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{Queued, is_of_records, run_queue};
-use crate::{Bounds, Command, Error, Expiry, Group, Lookups, Reply, Room, Txn, commands};
+use crate::{Bounds, Command, Error, Expiry, Group, Lookups, Reply, Room, Txn, View, commands};
 pub use sources::may_show_erased;
 use sources::{Sources, has_text};
 
@@ -154,6 +156,33 @@ fn stored_reply(
         return Ok(Some(reply));
     }
     Ok(None)
+}
+
+/// The writes that have executed the request of an entry which is not applied yet. They have its id and its fingerprint,
+/// and would have got its reply if the entry had arrived at once.
+pub fn retries_of(view: &View<'_>, entry: &Entry) -> Result<Vec<Dot>, Error> {
+    let mut retries = Vec::new();
+    for op in &entry.ops {
+        if let Op::Put { at, value, expires_ms: Some(expires_ms), .. } = op
+            && id_of_mark(&at.key).is_some()
+            && let Some(request) = stored_fingerprint(value)
+            && let Some(head) = view.stored_head(&at.key)?
+        {
+            let same = head.string.siblings.iter().filter(|reply| {
+                !entry.stamp().saw(reply.dot)
+                    && reply.expires_ms.is_some_and(|at_ms| at_ms.abs_diff(*expires_ms) < REMEMBERED_MS)
+                    && stored_fingerprint(&reply.value) == Some(request)
+            });
+            retries.extend(same.map(|reply| reply.dot));
+        }
+    }
+    Ok(retries)
+}
+
+fn stored_fingerprint(stored: &Bytes) -> Option<[u8; FINGERPRINT_BYTES]> {
+    let mut reader = Reader::new(stored.clone());
+    Reply::decode(&mut reader).ok()?;
+    reader.rest().first_chunk().copied()
 }
 
 /// Prepares the erasure of a key. A stored reply is named after its record, so it cannot stay; a tombstone with the hash

@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 
 use lc_core::{Dot, Level};
 use lc_crdt::{Entry, Kind, Op, Rows, element_row};
+use lc_db::{View, retries_of};
 use lc_policy::{DEFAULT_TABLE, Primary, Tables, id_of_mark, is_global_copy, stranded_key};
 
 use crate::member::Member;
+use crate::member::commit::CommitState;
 use crate::member::failover::rollback::is_listed;
 use crate::member::slices::batches::Received;
 use crate::placement::encoded;
@@ -54,7 +56,16 @@ impl Member {
                 Some(table) => late.entry(table).or_default().push(op.clone()),
             }
         }
-        place_request_id(&tables, &mut kept, &mut late);
+        // If the stored replies cannot be read, the write is listed, which loses nothing.
+        let retries = retries_of(&View::new(&self.records, 0, 0), entry).unwrap_or_default();
+        let is = |dot: Dot, state| late.keys().any(|table| self.commit_state(table, dot) == state);
+        match retries.into_iter().find(|dot| !is(*dot, CommitState::Discarded)) {
+            // A failover could still discard the retry. The commit point of a node that is no primary may never advance.
+            Some(dot) if is(dot, CommitState::Pending) && self.last_uncommitted_writes().covers(dot) => return false,
+            // The client's retry has applied these ops, so a replay would repeat them.
+            Some(_) => late.clear(),
+            None => place_request_id(&tables, &mut kept, &mut late),
+        }
         let id = format!("{}-{}", entry.dot.replica.0, entry.dot.seq);
         let mut listed = late.iter().filter(|(_, ops)| is_listed(entry, ops));
         if listed.any(|(table, ops)| self.list_late_ops(wall_ms, (table, &id), entry, ops).is_err()) {

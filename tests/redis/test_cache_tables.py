@@ -1,5 +1,6 @@
 """Cache tables on real processes. lc-member/tests/it/eviction.rs checks which keys are chosen."""
 
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
@@ -182,15 +183,15 @@ def evict_values(client: redis.Redis) -> None:
 
 def assert_whole_or_missing(client: redis.Redis) -> None:
     wait_until(lambda: client.exists("changed", "evicted") == 2, "the writes of both sides arrive")
-    # A node that catches up is above the limit for a moment, and may evict these too.
-    whole = {"pages:blob": "cbc", "pages:text": "abcd"}
+    # A node that catches up is above the limit for a moment, and may evict this one too.
+    whole = {"pages:text": "abcd"}
     assert set(client.keys("pages:*")) <= set(whole) and not client.exists(*PARTIAL_WRITES.keys() - whole.keys())
     for key, value in whole.items():
         assert client.get(key) in (value, None) and client.ttl(key) != -1
 
 
 def wait_for_cleanup(client: redis.Redis) -> None:
-    wait_until(lambda: client.info("keyspace")["db0"]["expires"] == len(client.keys("pages:*")), "the markers are removed")
+    wait_until(lambda: client.info("keyspace")["db0"]["expires"] == len(client.keys("pages:*")), "the hidden keys are removed")
 
 
 @pytest.mark.short
@@ -218,12 +219,96 @@ def test_an_eviction_during_a_partition_leaves_no_fragment(cluster: Cluster):
     assert [events.get_message(timeout=30)["data"] for _ in range(3)] == ["del", "evicted", "set"]
 
 
+def evict_twice(client: redis.Redis) -> None:
+    evict_values(client)
+    client.mset(dict.fromkeys(PARTIAL_WRITES, "text"))
+    evict_values(client)
+
+
+def evict_and_flush(client: redis.Redis) -> None:
+    evict_values(client)
+    client.flushdb()
+
+
+@pytest.mark.parametrize("delete", [pytest.param(redis.Redis.flushall, marks=pytest.mark.short), evict_and_flush, evict_twice])
+def test_a_fragment_is_hidden_although_the_deleting_node_keeps_nothing(cluster: Cluster, delete: Callable[..., None]):
+    deleter, writer = cluster.redis("us-east"), cluster.redis("eu-west")
+    cluster.create_table("pages", "--cache", "lru(200KB)")
+    create_values(writer)
+    cluster.wait_converged()
+    cluster.fault("cut", "eu-west")
+    change_values(writer)
+    delete(deleter)
+    deleter.set("evicted", 1)
+    assert deleter.info("keyspace")["db0"]["expires"] == 0
+    cluster.fault("heal")
+    for region in cluster.regions:
+        assert_whole_or_missing(cluster.redis(region))
+    wait_for_cleanup(deleter)
+    cluster.wait_converged()
+
+
+def test_a_nearly_full_disk_leaves_no_fragment(new_node: Callable[..., Node]):
+    first = new_node()
+    first.configure(f"[storage]\ndisk_reserve_bytes = {shutil.disk_usage(first.directory).free * 2 // 3}")
+    first.start()
+    wait_until(lambda: first.run("table", "create", "pages", "--cache", "lru(200KB)").returncode == 0, "the table exists")
+    second = new_node("eu-west", first)
+    second.start()
+    wait_until(lambda: second.redis().info("caches"), "the table is known")
+    create_values(second.redis())
+    wait_until(lambda: first.redis().keys("pages:untouched"), "the values arrive")
+    first.stop()
+    change_values(second.redis())
+    second.stop()
+    first.start()
+    evict_values(first.redis())
+    wait_for_cleanup(first.redis())
+    second.start()
+    for node in (first, second):
+        assert_whole_or_missing(node.redis())
+
+
+def test_concurrent_changes_merge_while_nothing_is_deleted(cluster: Cluster):
+    clients = [cluster.redis("us-east"), cluster.redis("eu-west")]
+    cluster.create_table("pages", "--cache", "lru(200KB)")
+    create_values(clients[0])
+    cluster.wait_converged()
+    cluster.fault("cut", "eu-west")
+    for client in clients:
+        change_values(client)
+        client.incr("pages:new")
+    cluster.fault("heal")
+    cluster.wait_converged()
+    for client in clients:
+        assert client.mget("pages:number", "pages:counter", "pages:new", "pages:blob") == ["102", "102", "2", "cbc"]
+        assert client.lrange("pages:list", 0, -1) == ["a", "b", "c", "c"]
+        assert [key for key in PARTIAL_WRITES if client.ttl(key) < 0] == ["pages:list"]
+
+
+def test_evicting_values_that_are_older_than_the_cache_leaves_no_fragment(cluster: Cluster):
+    evictor, writer = cluster.redis("us-east"), cluster.redis("eu-west")
+    cluster.create_table("pages")
+    create_values(writer)
+    cluster.cli("table", "alter", "pages", "--cache", "lru(200KB)")
+    wait_until(lambda: evictor.info("caches") and writer.info("caches"), "the limit is known")
+    cluster.wait_converged()
+    cluster.fault("cut", "eu-west")
+    change_values(writer)
+    assert writer.exists(*PARTIAL_WRITES) == len(PARTIAL_WRITES)
+    evict_values(evictor)
+    cluster.fault("heal")
+    for client in (evictor, writer):
+        assert_whole_or_missing(client)
+    wait_for_cleanup(evictor)
+
+
 def test_commands_that_delete_a_key_leave_no_fragment(cluster: Cluster):
     deleter, writer = cluster.redis("us-east"), cluster.redis("eu-west")
     cluster.create_table("pages", "--cache", "lru(200KB)")
     commands = [
         "MOVE @ 2", "RENAME @ renamed", "RENAMENX @ other", "SUNIONSTORE @ none", "ZUNIONSTORE @ 1 none",
-        "ZRANGESTORE @ none 0 -1", "SORT none STORE @", "BITOP OR @ none", "LTRIM @ 1 0",
+        "ZRANGESTORE @ none 0 -1", "SORT none STORE @", "BITOP OR @ none", "LTRIM @ 1 0", "LPOP @ 2",
     ]  # fmt: skip
     keys = {f"pages:{command.split()[0]}": command for command in commands}
     for key in keys:

@@ -20,10 +20,32 @@ pub struct ExpirySibling {
 }
 
 impl ExpirySibling {
+    pub(crate) fn class(&self) -> ExpiryClass {
+        match EvictionMarker::decode(self.at_ms) {
+            Some(EvictionMarker::Base) => ExpiryClass::Base,
+            Some(EvictionMarker::Partial) => ExpiryClass::Partial,
+            _ if self.is_field_timer() => ExpiryClass::FieldTimer,
+            _ => ExpiryClass::Key,
+        }
+    }
+
     /// Whether this is a [`FieldTimer`], and not the key's own expiry.
     pub fn is_field_timer(&self) -> bool {
         FieldTimer::decode(self.at_ms).is_some()
     }
+}
+
+/// An [`ExpirySibling`] replaces only those of its own class.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ExpiryClass {
+    Key,
+    FieldTimer,
+    Base,
+    Partial,
+}
+
+impl ExpiryClass {
+    pub(crate) const ALL: [ExpiryClass; 4] = [Self::Key, Self::FieldTimer, Self::Base, Self::Partial];
 }
 
 /// The state of a key as a whole. An empty head has no row.
@@ -31,7 +53,8 @@ impl ExpirySibling {
 pub struct Head {
     /// The string or counter.
     pub string: Cell,
-    /// Concurrent choices of expiry and [`FieldTimer`]s, sorted by dot. One write can leave one of each, its later op first.
+    /// Concurrent choices of expiry, [`FieldTimer`]s and [`EvictionMarker`]s, sorted by dot. One write can leave one
+    /// of each class, its later op first.
     pub expiry: Vec<ExpirySibling>,
     /// Elements of each of [`Kind::COLLECTIONS`].
     pub lengths: Lengths,
@@ -96,9 +119,13 @@ impl Head {
         self.evicted_ms().or(latest.filter(|&ms| ms < u64::MAX))
     }
 
-    /// The concurrent choices of `EXPIRE` and `PERSIST`, and eviction markers.
+    /// The concurrent choices of `EXPIRE` and `PERSIST`, and tombstones.
     pub fn key_expiry(&self) -> impl Iterator<Item = &ExpirySibling> {
-        self.expiry.iter().filter(|choice| !choice.is_field_timer())
+        self.choices(ExpiryClass::Key)
+    }
+
+    pub(crate) fn choices(&self, class: ExpiryClass) -> impl Iterator<Item = &ExpirySibling> {
+        self.expiry.iter().filter(move |choice| choice.class() == class)
     }
 
     /// Whether the key has ended at `now_ms`. An eviction counts even if the local clock is behind it, except at
@@ -112,7 +139,7 @@ impl Head {
     pub fn is_hidden(&self) -> bool {
         let hides = |choice: &ExpirySibling| choice.at_ms == choice.hlc.ms().checked_sub(HIDDEN_FOR_MS);
         // A copy replaces the whole value, so an eviction of the old one must not interrupt it.
-        let mut choices = self.key_expiry().filter(|choice| !choice.is_eviction_marker());
+        let mut choices = self.key_expiry().filter(|choice| !choice.is_tombstone());
         choices.next().is_some_and(hides) && choices.all(hides)
     }
 
@@ -134,14 +161,15 @@ impl Head {
         if at_ms == EvictionMarker::Clear.encode() {
             return self.forget_expiry(stamp);
         }
-        let is_timer = FieldTimer::decode(at_ms).is_some();
-        self.expiry.retain(|choice| !stamp.saw(choice.dot) || choice.is_field_timer() != is_timer);
-        for sibling in self.string.siblings.iter_mut().filter(|sibling| !is_timer && stamp.saw(sibling.dot)) {
+        let new = ExpirySibling { dot: stamp.dot, hlc: stamp.hlc, at_ms };
+        let is_of_key = new.class() == ExpiryClass::Key;
+        self.expiry.retain(|choice| !stamp.saw(choice.dot) || choice.class() != new.class());
+        for sibling in self.string.siblings.iter_mut().filter(|sibling| is_of_key && stamp.saw(sibling.dot)) {
             sibling.expiry_replaced = true;
             sibling.expires_ms = None;
         }
         let at = self.expiry.partition_point(|choice| choice.dot < stamp.dot);
-        self.expiry.insert(at, ExpirySibling { dot: stamp.dot, hlc: stamp.hlc, at_ms });
+        self.expiry.insert(at, new);
     }
 
     pub(crate) fn forget_expiry(&mut self, stamp: &Stamp<'_>) {

@@ -704,6 +704,9 @@ impl<'a> Txn<'a> {
 
     /// Like [`Txn::emit`] for an op on a string whose head was just read.
     fn emit_on(&mut self, stored: StoredHead, op: Op) -> Result<(), Error> {
+        if self.may_need_marker(&op) {
+            return self.emit_with_marker(op);
+        }
         stored.apply(self.rows, &self.stamp, &op)?;
         self.record(op)
     }
@@ -727,6 +730,9 @@ impl<'a> Txn<'a> {
     }
 
     fn emit(&mut self, op: Op) -> Result<(), Error> {
+        if self.may_need_marker(&op) {
+            return self.emit_with_marker(op);
+        }
         apply_op(self.rows, &self.stamp, &op)?;
         self.record(op)
     }

@@ -45,7 +45,7 @@ impl Dotted for ExpirySibling {
     }
 
     fn is_same(&self, other: &ExpirySibling) -> bool {
-        self.dot == other.dot && self.is_field_timer() == other.is_field_timer()
+        self.dot == other.dot && self.class() == other.class()
     }
 
     fn note(&mut self, _other: &ExpirySibling) {}

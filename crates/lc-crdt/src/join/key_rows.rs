@@ -4,6 +4,7 @@ use bytes::Bytes;
 use lc_core::limits;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 
+use crate::head::ExpiryClass;
 use crate::row::{element_of, element_prefix, element_row, head_row, past};
 use crate::{Cell, Head, Kind, Lengths, RowError, Rows};
 
@@ -120,11 +121,8 @@ fn checked_lengths(bytes: &Bytes) -> Result<Lengths, Malformed> {
         return if seq > 0 { Ok(Lengths::default()) } else { Err(Malformed::OutOfBounds("cell")) };
     }
     let head = Head::decode(bytes.clone())?;
-    let are_distinct = |is_timer: bool| {
-        let of_kind = head.expiry.iter().filter(|choice| choice.is_field_timer() == is_timer);
-        of_kind.is_sorted_by(|one, other| one.dot < other.dot)
-    };
-    let in_order = head.expiry.is_sorted_by_key(|choice| choice.dot) && are_distinct(false) && are_distinct(true);
+    let are_distinct = |class| head.choices(class).is_sorted_by(|one, other| one.dot < other.dot);
+    let in_order = head.expiry.is_sorted_by_key(|choice| choice.dot) && ExpiryClass::ALL.into_iter().all(are_distinct);
     if head.is_empty() || !in_order {
         return Err(Malformed::OutOfBounds("head row"));
     }

@@ -1,15 +1,15 @@
-//! Deletes keys of cache tables so that a concurrent write cannot leave a fragment of the value.
+//! Writes the [`EvictionMarker`]s of cache tables, so that a deletion and a concurrent write leave no readable fragment.
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{EvictionMarker, Head, Number, Op, StoredHead};
-use lc_policy::{Cache, Writers};
+use lc_crdt::{EvictionMarker, Head, Kind, Op, StoredHead, apply_op};
+use lc_policy::{Cache, FUNCTIONS_KEY, Writers, is_mark};
 
 use super::Txn;
 use crate::Error;
 
 impl Txn<'_> {
-    /// Like [`Txn::delete`]. In a cache table it also hides concurrent changes to parts of the value.
+    /// Like [`Txn::delete`]. In a cache table it leaves a tombstone if concurrent changes would not be hidden otherwise.
     pub fn evict(&mut self, key: &[u8]) -> Result<bool, Error> {
         if !self.uses_eviction_markers(key) {
             return self.delete(key);
@@ -17,7 +17,7 @@ impl Txn<'_> {
         let head = self.view().stored_head(key)?;
         let Some(head) = head.filter(|head| !head.is_only_eviction_marker()) else { return Ok(false) };
         let existed = self.delete(key)?;
-        if !is_text(&head) || !self.merge_of(key).keeps_types() {
+        if self.needs_tombstone(key, &head) {
             self.emit_eviction_marker(key, EvictionMarker::Set)?;
         }
         Ok(existed)
@@ -32,15 +32,37 @@ impl Txn<'_> {
         self.emit(Op::Expire { key: Bytes::copy_from_slice(key), at_ms: marker.encode() })
     }
 
-    /// Writes a cached string again with its first patch, because a concurrent eviction of it leaves no marker.
-    pub(super) fn rewrite_cached_text(&mut self, key: &[u8]) -> Result<(), Error> {
-        if !self.uses_eviction_markers(key) {
-            return Ok(());
+    /// Whether an op adds to a cached value without carrying all of it.
+    #[inline]
+    pub(super) fn may_need_marker(&self, op: &Op) -> bool {
+        match op {
+            Op::Put { at, .. } if matches!(at.kind, Kind::String | Kind::FieldExpiry) => false,
+            Op::Put { at, .. } | Op::Add { at, .. } => self.uses_eviction_markers(&at.key),
+            _ => false,
         }
-        let stored = StoredHead::read(self.rows, key)?;
-        let Some(text) = stored.head.string.winner().filter(|_| is_text(&stored.head)) else { return Ok(()) };
-        let (value, expires_ms) = (text.value.clone(), stored.head.expires_ms());
-        self.put_string(stored, key, &value, expires_ms)
+    }
+
+    /// Emits such an op, and a marker if it is the entry's first on the value.
+    pub(super) fn emit_with_marker(&mut self, op: Op) -> Result<(), Error> {
+        let key = op.key().cloned().unwrap_or_default();
+        let before = StoredHead::read(self.rows, &key)?.head;
+        apply_op(self.rows, &self.stamp, &op)?;
+        self.record(op)?;
+        if !before.exists() {
+            self.emit_eviction_marker(&key, EvictionMarker::Base)?;
+        } else if is_tracked(&before) && !before.is_marked_by(self.stamp.dot) {
+            self.emit_eviction_marker(&key, EvictionMarker::Partial)?;
+        }
+        Ok(())
+    }
+
+    fn needs_tombstone(&self, key: &[u8], head: &Head) -> bool {
+        // A global copy has no base, but receives the tombstone of its record.
+        let has_global_copy = self.tables.is_some_and(|tables| tables.of_key(key).has_global_copy(key));
+        head.has_tombstone()
+            || head.exists() && !is_tracked(head)
+            || head.has_elements() && has_global_copy
+            || !self.merge_of(key).keeps_types()
     }
 
     /// A primary orders all writes of its keys, so tables with a home need no markers.
@@ -48,15 +70,13 @@ impl Txn<'_> {
         let tables = self.catalogue.filter(|tables| tables.has_caches() && self.level >= Level::LIFECYCLE);
         let policy = tables.map(|tables| &tables.of_key(key).policy);
         policy.is_some_and(|policy| policy.cache != Cache::Off && policy.writers == Writers::Any)
+            && !is_mark(key)
+            && key != FUNCTIONS_KEY
     }
 }
 
-/// Whether a key is a string that cannot be incremented, as most cached keys are. The next write of such a key
-/// carries the whole value and its expiry.
-fn is_text(head: &Head) -> bool {
-    let is_number = |value: &[u8]| Number::parse_exact(value).is_some();
-    !head.has_elements()
-        && !head.is_evicted()
-        && head.string.counts.is_empty()
-        && !head.string.siblings.iter().any(|sibling| is_number(&sibling.value))
+/// False for a value that was created before its table was a cache. No later write may give it a base, because a
+/// concurrent deletion would not remove that.
+fn is_tracked(head: &Head) -> bool {
+    head.has_base() || head.orphaned_writes().next().is_some()
 }

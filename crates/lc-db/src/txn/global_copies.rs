@@ -5,7 +5,7 @@
 //! record's type, and keeps the copy alive while the record has no global field.
 
 use bytes::Bytes;
-use lc_crdt::{Address, FieldTimer, Kind, Number, Op};
+use lc_crdt::{Address, EvictionMarker, FieldTimer, Kind, Number, Op};
 use lc_policy::{Table, global_copy_key, is_mark, owner_key, parent_of};
 
 use super::{Txn, address};
@@ -53,7 +53,11 @@ impl Txn<'_> {
             Op::Put { at, expires_ms, .. } | Op::PutOver { at, expires_ms, .. } if at.kind == Kind::String => {
                 self.emit(Op::Expire { key: copy, at_ms: *expires_ms })
             }
-            Op::Expire { at_ms, .. } if FieldTimer::decode(*at_ms).is_some() => Ok(()),
+            Op::Expire { at_ms, .. }
+                if FieldTimer::decode(*at_ms).is_some() || EvictionMarker::describes_write(*at_ms) =>
+            {
+                Ok(())
+            }
             Op::Expire { at_ms, .. } => self.emit(Op::Expire { key: copy, at_ms: *at_ms }),
             _ => Ok(()),
         }

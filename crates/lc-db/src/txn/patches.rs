@@ -200,7 +200,6 @@ impl Txn<'_> {
     }
 
     fn append_patch(&mut self, (key, kind): (&[u8], Kind), block: u32, log: &Log, patch: Vec<u8>) -> Result<(), Error> {
-        self.rewrite_cached_text(key)?;
         if log.last_slot < SLOT_MAX {
             return self.put_patch((key, kind), name(block, log.last_slot + 1), patch);
         }

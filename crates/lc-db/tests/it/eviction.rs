@@ -8,11 +8,14 @@ use lc_db::testing::{Replica, settle};
 use lc_db::{Engine, Reply};
 use lc_policy::{Policy, Table, Tables};
 
-fn replicas(level: Level) -> [Replica; 2] {
+fn tables(level: Level) -> Arc<Tables> {
     let policy = Policy::from_words([("cache", "lru(1MB)")]).unwrap();
     let table = Table { name: "c".to_owned(), version: 1, policy, placement_version: 0, target: None };
-    let tables = Arc::new(Tables::new(1, vec![table]).at_level(level));
-    [1, 2].map(|id| Replica::new(id).under(tables.clone()))
+    Arc::new(Tables::new(1, vec![table]).at_level(level))
+}
+
+fn replicas(level: Level) -> [Replica; 2] {
+    [1, 2].map(|id| Replica::new(id).under(tables(level)))
 }
 
 #[test]
@@ -42,12 +45,16 @@ fn a_concurrent_change_is_hidden_by_entries_and_by_a_join_alike() {
 }
 
 #[test]
-fn a_marker_is_left_only_where_needed_and_is_cleared_without_an_event() {
-    for (level, value, has_marker) in
-        [(Level::NEWEST, "1", true), (Level::NEWEST, "text", false), (Level::CONSENSUS, "1", false)]
-    {
-        let [mut paris, _] = replicas(level);
-        paris.run(&format!("SET c:k {value}"));
+fn only_a_value_without_a_base_leaves_a_tombstone_which_is_cleared_without_an_event() {
+    for (created_at, deleted_at, create, has_marker) in [
+        (Level::CONSENSUS, Level::NEWEST, "SADD c:k a", true),
+        (Level::CONSENSUS, Level::NEWEST, "SET c:k 1", false),
+        (Level::NEWEST, Level::NEWEST, "SADD c:k a", false),
+        (Level::CONSENSUS, Level::CONSENSUS, "SADD c:k a", false),
+    ] {
+        let [mut paris, _] = replicas(created_at);
+        paris.run(create);
+        paris = paris.under(tables(deleted_at));
         paris.run("DEL c:k");
         assert_eq!(!paris.rows.is_empty(), has_marker);
         paris.now_ms += 1000;

@@ -65,6 +65,7 @@ impl Part {
                 Part::Range(*kind, from.clone(), to.clone())
             }
             Op::RemoveSpan { kind: Kind::Group, .. } => Part::Head(Some(Kind::Stream)),
+            Op::Expire { at_ms, .. } if lc_crdt::EvictionMarker::describes_write(*at_ms) => return None,
             Op::Expire { .. } => Part::Head(None),
             _ => Part::Whole,
         })

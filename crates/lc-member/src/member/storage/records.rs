@@ -759,7 +759,7 @@ pub(crate) fn expiry_owner(head: &Head) -> Option<ReplicaId> {
 pub(crate) fn choices_of_end(head: &Head) -> impl Iterator<Item = (Option<u64>, Dot)> + '_ {
     let of_values = head.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced);
     let of_values = of_values.map(|sibling| (sibling.expires_ms, sibling.dot));
-    of_values.chain(head.key_expiry().map(|choice| (choice.at_ms, choice.dot)))
+    of_values.chain(head.key_expiry().chain(head.orphaned_writes()).map(|choice| (choice.at_ms, choice.dot)))
 }
 
 /// Stepping over this many removed rows takes a few milliseconds.

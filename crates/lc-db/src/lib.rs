@@ -30,6 +30,7 @@ mod forwarded_write;
 mod geo;
 mod glob;
 mod hyperloglog;
+mod import_records;
 mod key_list;
 mod lists;
 mod locks;

@@ -78,6 +78,8 @@ pub enum Combine {
     Sum,
     /// The lists are joined.
     Join,
+    /// The texts are joined.
+    Text,
     /// One of the replies that are not nil.
     Any,
     /// The command is a change, and all shards give the same reply.
@@ -107,7 +109,8 @@ pub(crate) fn combine_of(command: &Command, args: Args<'_>) -> Option<Combine> {
         "randomkey" => Some(Combine::Any),
         "flushall" | "flushdb" => Some(Combine::Same),
         "script" if is_one_of(&["load", "flush"]) => Some(Combine::Same),
-        "function" if is_one_of(&["load", "delete", "flush", "restore"]) => Some(Combine::Same),
+        "function" if is_one_of(&["load", "delete", "flush", "restore", "import"]) => Some(Combine::Same),
+        "info" if args.len() == 1 && is_one_of(&["peers"]) => Some(Combine::Text),
         _ => None,
     }
 }
@@ -175,7 +178,9 @@ impl Combine {
         }
         let number = |reply: &Reply| if let Reply::Int(number) = reply { *number } else { 0 };
         let items = |reply: Reply| if let Reply::Array(items) = reply { items } else { Vec::new() };
+        let text = |reply: Reply| if let Reply::Text(text) = reply { text } else { String::new() };
         match self {
+            Combine::Text => Reply::Text(replies.into_iter().map(text).collect()),
             Combine::Sum => Reply::Int(replies.iter().map(number).sum()),
             Combine::Join => Reply::Array(replies.into_iter().flat_map(items).collect()),
             Combine::Any | Combine::Same => {

@@ -63,9 +63,6 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
         let mut node = Lightcone::at(&import.target);
         node.check().await?;
         import.target.waits_for_majority.store(node.may_discard_writes().await?, Ordering::Relaxed);
-        import.report.counts().sources[0].phase = Phase::Waiting;
-        import.await_earlier_writes(&mut node.connection).await?;
-        import.report.counts().sources[0].phase = Phase::Reading;
         match &source {
             Some(source) => import.copy_servers(source).await,
             None => import.copy_file().await,
@@ -108,7 +105,7 @@ impl Import {
         for (key, cause) in omissions.keys.into_iter().filter(|(key, _)| self.options.transfer.selects(&key.name)) {
             self.report.record(&key, Some(cause))?;
         }
-        Snapshot::open(self, &file, 0)?.copy().await?;
+        self.as_attempt(async { Snapshot::open(self, &file, 0)?.copy().await }).await?;
         Snapshot::open(self, &file, 0)?.verify().await
     }
 
@@ -119,7 +116,7 @@ impl Import {
         let (mut masters, is_repeated) = (Redis::masters(server).await?, self.checkpoints.has_begun());
         self.report.counts().sources = vec![SourceState::default(); masters.len()];
         let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
-        try_join_all(each).await?;
+        self.as_attempt(async { try_join_all(each).await.map(drop) }).await?;
         if masters.len() > 1 && layout(&masters) != layout(&Redis::masters(server).await?) {
             return Err(fatal("the cluster's masters or slots have changed; repeat the import with --delete-extra"));
         }

@@ -30,8 +30,8 @@ pub struct ImportOptions {
     /// Delete the keys that Lightcone has and a running source lacks, also after a FLUSHALL or FLUSHDB there.
     #[arg(long)]
     pub delete_extra: bool,
-    /// Do not wait for the writes of these unreachable nodes (comma-separated ids). Safe only if no import or
-    /// application has written the imported keys through them.
+    /// Do not wait for an earlier import through these nodes (comma-separated ids, in every shard). Safe only if that
+    /// import had other keys, or all its writes have arrived.
     #[arg(long, value_name = "IDS", value_delimiter = ',')]
     pub ignore_nodes: Vec<u16>,
     /// Directory for temporary copies of the source's data. Default: the temporary directory.

@@ -61,6 +61,8 @@ pub(super) struct Counts {
     failed_keys: BTreeMap<Key, String>,
     #[serde(skip)]
     pub problems: Vec<String>,
+    #[serde(skip)]
+    warnings: Vec<String>,
 }
 
 /// Shared by all tasks of one run.
@@ -101,6 +103,12 @@ impl Report {
             true => Ok(()),
             false => Err(fatal("too many keys have failed; remove the cause, or leave them out with --exclude")),
         }
+    }
+
+    /// Prints a warning, which does not change the exit status.
+    pub(super) fn warn(&self, warning: String) {
+        eprintln!("warning: {warning}");
+        self.counts().warnings.push(warning);
     }
 
     pub(super) fn has_failed(&self, key: &Key) -> bool {
@@ -175,8 +183,9 @@ impl Report {
             let failure = |(key, cause): (&Key, &String)| json!({ "database": key.database, "key": key.name.escape_ascii().to_string(), "cause": cause });
             let failures: Vec<_> = counts.failed_keys.iter().map(failure).collect();
             let phase = if problems.is_empty() { "done" } else { "failed" };
-            json!({ "phase": phase, "counts": &*counts, "failures": failures, "errors": problems, "seconds": seconds })
-                .to_string()
+            json!({ "phase": phase, "counts": &*counts, "failures": failures, "errors": problems,
+                "warnings": counts.warnings, "seconds": seconds })
+            .to_string()
         } else {
             counts.summary(seconds)
         };

@@ -7,6 +7,7 @@ use lc_db::Topic;
 use crate::{Node, Status};
 
 mod caches;
+mod peers;
 mod routing;
 
 /// A section's name, and its fields in order.

@@ -49,7 +49,7 @@ pub(super) fn forbids(category: &str, command: &Command, sub: &[u8]) -> bool {
             matches!(command.run, Run::Read(_)) && group != Group::Scripts && !is_any(&["help"])
                 || matches!(name, "dbsize" | "lolwut")
         }
-        "write" if name == "function" => is_any(&["load", "delete", "flush", "restore"]),
+        "write" if name == "function" => is_any(&["load", "delete", "flush", "restore", "import"]),
         "write" => command.run.writes() && group != Group::Scripts && !is_any(&["help"]),
         "keyspace" => group == Group::Keys,
         "string" => matches!(group, Group::Strings | Group::Counters),

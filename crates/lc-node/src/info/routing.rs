@@ -22,7 +22,7 @@ impl Node {
                 lines
             }
             "caches" => return Some(format!("# Caches\r\n{}", self.cache_lines())),
-            "peers" => return Some(format!("# Peers\r\n{}", self.peer_lines().concat())),
+            "peers" => return Some(crate::run_blocking(|| self.peers_section())),
             "tables" => vec!["# Tables".to_owned()],
             _ => return None,
         };
@@ -36,17 +36,6 @@ impl Node {
             lines.extend(tables.iter().enumerate().map(|(number, table)| format!("table{number}:{}", fields(table))));
         }
         Some(lines.join("\r\n") + "\r\n")
-    }
-
-    /// The staleness of each other node's writes, however long it has been silent. Remote regions are left out.
-    fn peer_lines(&self) -> Vec<String> {
-        let member = self.member.read();
-        let peers = member.staleness_by_peer(self.now()).enumerate();
-        let lines = peers.map(|(number, (peer, staleness))| {
-            let staleness = staleness.map(|age| format!(",staleness_ms={}", age.as_millis())).unwrap_or_default();
-            format!("peer{number}:node={},region={}{staleness}\r\n", peer.node.0, peer.region)
-        });
-        lines.collect()
     }
 
     fn lines_for_edges(&self) -> Vec<String> {

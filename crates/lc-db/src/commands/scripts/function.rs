@@ -15,6 +15,7 @@ use super::eval;
 use crate::arguments::{Args, is};
 use crate::commands::subcommand::{Subcommands, help};
 use crate::glob;
+use crate::import_records;
 use crate::reply_wire;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn, View};
 
@@ -23,8 +24,8 @@ pub(crate) static COMMAND: Command = Command {
     arity: Arity::AtLeast(1),
     group: Group::Scripts,
     keys: KeySpec::NONE,
-    syntax: "LOAD [REPLACE] code | DELETE name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | DUMP | RESTORE dump [FLUSH | APPEND | REPLACE] | STATS | KILL | HELP",
-    summary: "Manages the function libraries for FCALL, which are stored in the hash `lightcone:functions`.",
+    syntax: "LOAD [REPLACE] code | DELETE name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | DUMP | RESTORE dump [FLUSH | APPEND | REPLACE] | STATS | KILL | IMPORT BEGIN id node region | IMPORT END id | HELP",
+    summary: "Manages the function libraries for FCALL, which are stored in the hash `lightcone:functions`. IMPORT is for `lightcone import`, which records its attempts there.",
     concurrent: "Libraries merge independently; for the same name, the latest write wins.",
     run: Run::Write(run),
 };
@@ -40,6 +41,7 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("dump", Arity::Exactly(0)),
         ("restore", Arity::AtLeast(1)),
         ("kill", Arity::Exactly(0)),
+        ("import", Arity::Between(2, 4)),
         ("help", Arity::Exactly(0)),
     ],
     left_out: &[],
@@ -116,6 +118,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         "restore" => restore(txn, sub.args),
         // A function ends by itself, and nobody else is served until then.
         "kill" => Err(Error::Raised("NOTBUSY No scripts in execution right now.".to_owned())),
+        "import" => import_records::change(txn, sub.args),
         "help" => Ok(help(HELP)),
         _ => Err(sub.unknown()),
     }
@@ -150,7 +153,9 @@ fn load(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
 
 fn flush(txn: &mut Txn<'_>) -> Result<(), Error> {
     for field in txn.view().fields(KEY, Kind::Hash)? {
-        txn.remove_element(KEY, Kind::Hash, &field)?;
+        if import_records::writer_of(&field).is_none() {
+            txn.remove_element(KEY, Kind::Hash, &field)?;
+        }
     }
     Ok(())
 }
@@ -382,6 +387,7 @@ const HELP: &[&str] = &[
     "RESTORE dump [FLUSH|APPEND|REPLACE] -- loads the libraries from a dump",
     "STATS -- returns the number of libraries and functions",
     "KILL -- has no effect: every function is stopped at the time limit",
+    "IMPORT BEGIN id node region | END id -- used by `lightcone import` to record an attempt",
     "HELP -- this text",
 ];
 

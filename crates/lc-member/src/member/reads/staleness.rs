@@ -24,9 +24,14 @@ impl Member {
         self.replicator.staleness(now, node)
     }
 
-    /// [`Member::staleness_of`] for each peer.
-    pub fn staleness_by_peer(&self, now: Time) -> impl Iterator<Item = (&Peer, Option<Time>)> {
-        self.settings.peers.iter().map(move |peer| (peer, self.staleness_of(now, peer.node)))
+    /// Each peer with its region. Remote nodes are left out.
+    pub fn peer_regions(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        self.settings.peers.iter().map(|peer| (peer.node, peer.region.as_str()))
+    }
+
+    /// [`View::importing_nodes`] of this node's records.
+    pub fn importing_nodes(&self) -> Option<Vec<(NodeId, String)>> {
+        View::new(&self.records, 0, 0).importing_nodes()
     }
 
     /// How old the records of these keys may be; `None`: unknown. No keys stand for all keys of this region.

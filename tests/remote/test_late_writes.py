@@ -107,10 +107,11 @@ def test_a_late_transaction_counts_once_despite_a_retry_and_a_replay(sites: Site
         mars.redis().mget(keys)
 
 
-@pytest.mark.parametrize("preset", [[], ["--preset", "external"]], ids=["home", "consensus"])
-def test_a_retry_before_the_import_counts_twice_only_in_tables_without_a_home(sites: Sites, preset: list[str]) -> None:
+@pytest.mark.parametrize("dials", [["--ack", "majority"], ["--preset", "external"]], ids=["home", "consensus"])
+def test_a_retry_before_the_import_counts_twice_only_in_tables_without_a_home(sites: Sites, dials: list[str]) -> None:
     earth = sites.node("earth")
-    importer = [earth, *(sites.node(region, earth) for region in ("venus", "mercury") if preset)][-1]
+    sites.node("venus", earth)
+    importer = sites.node("mercury", earth)
     mars = sites.node("mars", earth, remote=True)
     exchange(earth, mars)
     expected = {
@@ -121,13 +122,13 @@ def test_a_retry_before_the_import_counts_twice_only_in_tables_without_a_home(si
     }
     for pair in [*expected, ("t:7", "any:7")]:
         assert transfer(mars, *pair) == [-10, 10]
-    must(earth, "table", "create", "t", "--home", "earth", *preset)
+    must(earth, "table", "create", "t", "--home", "earth", *dials)
     wait_until(lambda: earth.redis().set("t:ready", 1), "the table takes writes")
     # The last one is another request with the same id, so it does not replace the late write.
     for pair in [*expected, ("t:7", "any:8")]:
         assert transfer(earth, *pair) == [-10, 10]
     wait_until(lambda: state(importer) == state(earth), "the importer has the retries")
-    load(importer, export(mars, "mercury" if preset else "earth"))
+    load(importer, export(mars, "mercury"))
     wait_until(lambda: state(importer) == state(earth), "the import is passed on")
     assert stranded(earth) == ["INCRBY t:7 -10"]
     must(earth, "stranded", "replay")

@@ -4,7 +4,7 @@
 
 use lc_core::{Level, NodeId};
 use lc_crdt::Kind;
-use lc_policy::FUNCTIONS_KEY;
+use lc_policy::{FUNCTIONS_KEY, Writers};
 
 use crate::arguments::{Args, int, is};
 use crate::{Error, Reply, Txn, View};
@@ -14,6 +14,10 @@ pub(crate) fn change(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> 
     if txn.level() < Level::LIFECYCLE {
         let level = Level::LIFECYCLE.0;
         return Err(Error::caller(format!("FUNCTION IMPORT requires format level {level}; upgrade every node")));
+    }
+    // The importing node itself must write the record, so that it replicates in order with the imported keys.
+    if txn.tables().is_some_and(|tables| tables.of_key(FUNCTIONS_KEY).policy.writers != Writers::Any) {
+        return Err(Error::caller("FUNCTION IMPORT requires writers=any for the table of the key lightcone:functions"));
     }
     match args {
         [action, id, node, region] if is(action, "begin") => {

@@ -416,13 +416,97 @@ def test_a_repeated_import_waits_for_the_first_node(start_redis: Start, start_cl
     assert_same(contents(source), contents(second))
 
 
-def test_an_import_goes_on_without_remote_and_ignored_nodes(start_redis: Start, start_cluster: Callable[..., Cluster], tmp_path: Path):
-    cluster, source = start_cluster(options=["--remote", "mars", "--mars-speedup", "1"]), start_redis()
+@pytest.mark.parametrize(
+    ("options", "first", "named"),
+    [(["--shards", "2"], "eu-west", "in eu-west (shard 1)"), (["--remote", "moon"], "moon", "in moon")],
+    ids=["shard", "remote"],
+)
+def test_a_repeated_import_waits_for_other_shards_and_remote_regions(
+    start_redis: Start, start_cluster: Callable[..., Cluster], stack: ExitStack, options: list[str], first: str, named: str
+):
+    cluster, source = start_cluster(regions=["us-east", "eu-west"], options=[*options, "--rtt-scale", "0.1"]), start_redis()
+    cluster.regions.append("moon")
+    ports = [cluster.resp_port(first), cluster.resp_port("us-east")]
+    wait_until(lambda: client(ports[0]).set("{foo}n", 0) and client(ports[1]).get("{foo}n"), "the regions are linked")
+    # The tag's slot is in shard 1.
+    client(source).pipeline().set("{foo}n", 10).rpush("{foo}l", "a").execute()
+    following = Following(stack, source, ports[0])
+    following.wait_ready()
+    # `fault` does not apply to a remote region, so its writes are held back by stopping its peers.
+    for fault in [("kill", node) for node in cluster.nodes] if first == "moon" else [("cut", first)]:
+        cluster.fault(*fault)
+    pid = client(ports[0]).info("server")["process_id"]
+    client(source).pipeline().incrby("{foo}n", 5).rpush("{foo}l", "b").execute()
+    wait_until(lambda: client(ports[0]).llen("{foo}l") == 2, "the first attempt has written")
+    following.process.kill()
+    command = ("import", "--from", url(source), "--to", url(ports[1]))
+    with ExitStack() as outage, ThreadPoolExecutor() as pool:
+        if first == "moon":
+            os.kill(pid, signal.SIGSTOP)
+            outage.callback(os.kill, pid, signal.SIGCONT)
+            list(pool.map(lambda peer: cluster.fault("start", peer), cluster.nodes))
+        else:
+            cluster.fault("kill", "eu-west/s1")
+            outage.callback(cluster.fault, "start", "eu-west/s1")
+            cluster.fault("heal", "--no-wait")
+        wait_until(lambda: client(ports[1]).set("{foo}n", 0), "the second node takes writes")
+        refused = transfer(*command, "--retry-for", "5s", status=1)
+        assert named in refused["errors"][0] and refused["counts"]["copied"] == 0
+    transfer(*command, "--retry-for", "90s")
+    for writer, reader in (ports, ports[::-1]):
+        client(source).set(f"{{foo}}{writer}", 1)
+        wait_until(lambda port=writer: client(port).set(f"{{foo}}{port}", 1), "the node takes writes")
+        wait_until(lambda port=reader, key=f"{{foo}}{writer}": client(port).get(key), "its writes have arrived")
+    for port in ports:
+        assert_same(contents(source), contents(port))
+
+
+@pytest.mark.short
+def test_only_an_unfinished_import_needs_its_node(start_redis: Start, start_cluster: Callable[..., Cluster], stack: ExitStack):
+    cluster, source = start_cluster(regions=["us-east", "eu-west"]), start_redis()
+    here, there = cluster.resp_port("us-east"), cluster.resp_port("eu-west")
     client(source).rpush("l", "a", "b")
-    command = ("import", "--from", saved(tmp_path, source), "--to", url(cluster.resp_port("us-east")))
-    cluster.fault("cut", "eu-west")
+    command = ("import", "--from", url(source), "--to", url(here))
+    cluster.fault("kill", "eu-west")
+    assert "node 2 in eu-west" in transfer(*command)["warnings"][0]
+    cluster.fault("start", "eu-west")
+    cluster.wait_converged()
+    transfer("import", "--from", url(source), "--to", url(there))
+    cluster.wait_converged()
+    cluster.fault("kill", "eu-west")
+    assert transfer(*command)["counts"]["verified"] == 1
+
+    cluster.fault("start", "eu-west")
+    cluster.wait_converged()
+    following = Following(stack, source, there)
+    following.wait_ready()
+    following.process.kill()
+    cluster.fault("kill", "eu-west")
+    client(here).function_flush()
+    client(here).flushall()
     assert "node 2 in eu-west" in transfer(*command, "--retry-for", "1s", status=1)["errors"][0]
-    assert transfer(*command, "--ignore-nodes", 2)["counts"]["verified"] == 1
+    assert transfer(*command, "--ignore-nodes", 2)["counts"]["verified"] == client(here).dbsize() == 1
+
+
+def test_an_import_warns_if_its_record_would_need_a_primary(start_redis: Start, cluster: Cluster):
+    cluster.cli("table", "alter", "default", "--home", "eu-west")
+    source = start_redis()
+    client(source).rpush("l", "a")
+    command = ("import", "--from", url(source), "--to", url(cluster.resp_port("us-east")))
+    assert "writers=any" in transfer(*command)["warnings"][0]
+    cluster.create_table("lightcone")
+    assert not any("not recorded" in warning for warning in transfer(*command)["warnings"])
+
+
+def test_a_first_import_warns_of_nodes_without_a_link(start_redis: Start, start_cluster: Callable[..., Cluster], tmp_path: Path):
+    cluster, source = start_cluster(regions=["us-east"], options=["--remote", "mars", "--mars-speedup", "1"]), start_redis()
+    cluster.regions.append("mars")
+    cluster.cli("bundle", "export", "--for", "mars", "--full", "--to", str(tmp_path / "out"))
+    subprocess.run([cluster.program, "bundle", "import", *(tmp_path / "out").iterdir(), "--at", cluster.url("mars")], check=True)
+    client(source).pipeline().rpush("us-east", "a").rpush("mars", "b").execute()
+    for here, there in (cluster.regions, cluster.regions[::-1]):
+        result = transfer("import", "--from", saved(tmp_path, source), "--to", url(cluster.resp_port(here)), "--match", here)
+        assert result["counts"]["verified"] == 1 and f"in {there}" in result["warnings"][0]
 
 
 @pytest.mark.short

@@ -424,7 +424,8 @@ def test_a_repeated_import_waits_for_the_first_node(start_redis: Start, start_cl
 def test_a_repeated_import_waits_for_other_shards_and_remote_regions(
     start_redis: Start, start_cluster: Callable[..., Cluster], stack: ExitStack, options: list[str], first: str, named: str
 ):
-    cluster, source = start_cluster(regions=["us-east", "eu-west"], options=[*options, "--rtt-scale", "0.1"]), start_redis()
+    earth = ["us-east", "eu-west"]
+    cluster, source = start_cluster(regions=earth, options=[*options, "--rtt-scale", "0.1"]), start_redis()
     cluster.regions.append("moon")
     ports = [cluster.resp_port(first), cluster.resp_port("us-east")]
     wait_until(lambda: client(ports[0]).set("{foo}n", 0) and client(ports[1]).get("{foo}n"), "the regions are linked")
@@ -433,9 +434,9 @@ def test_a_repeated_import_waits_for_other_shards_and_remote_regions(
     following = Following(stack, source, ports[0])
     following.wait_ready()
     # `fault` does not apply to a remote region, so its writes are held back by stopping its peers.
-    for fault in [("kill", node) for node in cluster.nodes] if first == "moon" else [("cut", first)]:
+    for fault in [("kill", node) for node in earth] if first == "moon" else [("cut", first)]:
         cluster.fault(*fault)
-    pid = client(ports[0]).info("server")["process_id"]
+    pid = cluster.redis(first).info("server")["process_id"]
     client(source).pipeline().incrby("{foo}n", 5).rpush("{foo}l", "b").execute()
     wait_until(lambda: client(ports[0]).llen("{foo}l") == 2, "the first attempt has written")
     following.process.kill()
@@ -444,7 +445,7 @@ def test_a_repeated_import_waits_for_other_shards_and_remote_regions(
         if first == "moon":
             os.kill(pid, signal.SIGSTOP)
             outage.callback(os.kill, pid, signal.SIGCONT)
-            list(pool.map(lambda peer: cluster.fault("start", peer), cluster.nodes))
+            list(pool.map(lambda peer: cluster.fault("start", peer), earth))
         else:
             cluster.fault("kill", "eu-west/s1")
             outage.callback(cluster.fault, "start", "eu-west/s1")

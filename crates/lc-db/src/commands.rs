@@ -342,9 +342,18 @@ pub(crate) fn offered(name: &[u8], args: Args<'_>) -> Result<&'static Command, E
     find(name).ok_or_else(|| refusal(name, args))
 }
 
+/// The keys whose tables determine where and how a command runs.
+pub(crate) fn keys_of<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    if function::changes_libraries(command, args) {
+        vec![lc_policy::FUNCTIONS_KEY]
+    } else {
+        argument_keys(command, args)
+    }
+}
+
 /// The keys among a command's arguments. If the number of keys is invalid, only those at fixed positions: the command
 /// itself reports the error.
-pub(crate) fn keys_of<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
+pub(crate) fn argument_keys<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
     let keys = command::keys_of(command, args).unwrap_or_else(|_| command.keys_in(args));
     match eval::database_of(command, args) {
         Some(database) => eval::named_keys(&keys, database),

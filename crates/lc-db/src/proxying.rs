@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::arguments::Args;
 use crate::commands::consistency::with::command_of;
-use crate::commands::{find, keys_of};
+use crate::commands::{argument_keys, find};
 use crate::databases::{self, Named};
 
 /// The keys that a request may read or write.
@@ -35,7 +35,7 @@ impl Access {
         let flushes = matches!(command.name, "flushall" | "flushdb");
         let Ok(Named { command, args }) = databases::named(command, args, database) else { return Access::default() };
         let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
-        let keys = keys_of(command, &args).into_iter().map(Bytes::copy_from_slice).collect();
+        let keys = argument_keys(command, &args).into_iter().map(Bytes::copy_from_slice).collect();
         Access { keys, writes: command.run.writes(), flushes }
     }
 }

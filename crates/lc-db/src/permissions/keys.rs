@@ -3,7 +3,7 @@
 use lc_acl::KeyPattern;
 
 use crate::arguments::{Args, is};
-use crate::commands::keys_of;
+use crate::commands::argument_keys;
 use crate::commands::lists::sort;
 use crate::databases::{self, Named};
 use crate::{Command, Group, KeySpec};
@@ -57,7 +57,7 @@ pub(crate) fn each(command: &Command, args: Args<'_>, database: u8, visit: &mut 
     if let Some(Ok(Named { args, .. })) = translated {
         return args.iter().take(2).enumerate().for_each(|(at, key)| visit(at, key));
     }
-    for (at, key) in keys_of(command, args).into_iter().enumerate() {
+    for (at, key) in argument_keys(command, args).into_iter().enumerate() {
         match database {
             0 => visit(at, key),
             _ => visit(at, &[databases::prefix(database), key].concat()),

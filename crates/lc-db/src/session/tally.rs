@@ -5,7 +5,7 @@ use lc_policy::table_of;
 
 use super::TraceParent;
 use super::sampler::{Sampler, TracedCommand};
-use crate::commands::keys_of;
+use crate::commands::argument_keys;
 use crate::{Command, Error, Group, KeySpec, Reply, Run};
 
 /// How a command ended.
@@ -81,7 +81,7 @@ impl Tally {
         let key = match command.keys {
             _ if !is_timed => None,
             KeySpec { first: 1, .. } => args.first().copied(),
-            _ => keys_of(command, args).first().copied(),
+            _ => argument_keys(command, args).first().copied(),
         };
         self.current = key.map(|key| self.place_of(table_of(key)));
     }
@@ -93,7 +93,7 @@ impl Tally {
 
     /// A transaction counts as one command, for the table of its first key.
     fn begins_in_transaction(&mut self, command: &Command, args: &[&[u8]]) {
-        let first_key = || keys_of(command, args).first().map(|key| table_of(key).into());
+        let first_key = || argument_keys(command, args).first().map(|key| table_of(key).into());
         let prefix = self.transaction.take().or_else(first_key);
         self.current = prefix.as_deref().filter(|_| command.name == "exec").map(|prefix| self.place_of(prefix));
         self.transaction = prefix;

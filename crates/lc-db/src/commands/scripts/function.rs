@@ -63,6 +63,12 @@ struct Function {
     description: String,
 }
 
+/// Whether a command writes the hash of the libraries, which its arguments do not name.
+pub(crate) fn changes_libraries(command: &Command, args: Args<'_>) -> bool {
+    let is_change = |word: &&[u8]| ["load", "delete", "flush", "restore"].iter().any(|name| is(word, name));
+    command.name == COMMAND.name && args.first().is_some_and(is_change)
+}
+
 /// Finds a function by its name.
 pub(crate) fn find(view: &View<'_>, name: &[u8]) -> Result<Found, Error> {
     let missing = || Error::caller("Function not found");

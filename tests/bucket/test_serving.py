@@ -1,6 +1,7 @@
 """A node that serves from a bucket: beyond its caches, during an outage, as a clone, and after a restore."""
 
 import json
+import re
 import shutil
 import subprocess
 import time
@@ -12,10 +13,11 @@ import redis
 from harness import Node, wait_until
 from harness.pipeline import Pipeline
 from nodes import SMALL, check, configure, fill, status, value, wait_equal
-from seaweedfs import SeaweedFs
+from seaweedfs import BUCKET, KEY_ID, SECRET, SeaweedFs
 
 BLOCKING = "lightcone_bucket_blocking_fetches_total"
 MIB = 1 << 20
+ULID_DIGITS = str.maketrans("JKMNPQRSTVWXYZ", "IJKLMNOPQRSTUV")
 
 
 def restart(node: Node) -> None:
@@ -31,6 +33,17 @@ def peak_memory(node: Node) -> int:
 
 def disk_bytes(directory: Path) -> int:
     return sum(file.stat().st_size for file in directory.rglob("*") if file.is_file())
+
+
+def has_committed_compaction(s3: SeaweedFs, prefix: str) -> bool:
+    """Whether the latest manifest names the newest large file. A compaction stores its file before it commits it."""
+    _, listing = s3.request("GET", f"?list-type=2&prefix={prefix.replace('/', '%2F')}%2Fcompacted%2F")
+    files = re.findall(r"(\w+)\.sst</Key>.*?<Size>(\d+)</Size>", listing)
+    newest = max(name for name, size in files if int(size) > 4 * MIB)
+    low_half = int(newest.translate(ULID_DIGITS), 32).to_bytes(16, "little")[:8]
+    url = f"{s3.endpoint}/{BUCKET}/{max(s3.objects(f'{prefix}/manifest'))}"
+    command = ["curl", "-sf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{KEY_ID}:{SECRET}"]
+    return low_half in subprocess.check_output([*command, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", url])
 
 
 @pytest.mark.timeout(1800)
@@ -170,6 +183,7 @@ def test_a_new_node_clones_its_neighbour_and_another_region_copies_from_it(
 
     # A clone would compact the 5 MiB too, and store the result under its own prefix.
     wait_until(is_compacted, "the first node has rewritten its records", 120)
+    wait_until(lambda: has_committed_compaction(s3, f"{prefix}/first"), "the first node uses the rewritten records", 120)
     first.redis().set("unflushed", "yes")
     clone = new_node("us-east", first)
     source = {"clone_from": s3.settings(f"{prefix}/first")["url"]}

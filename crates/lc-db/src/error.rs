@@ -247,6 +247,25 @@ impl Error {
         matches!(self.fault(), Fault::Unavailable | Fault::Retry | Fault::Stop)
     }
 
+    /// This error as the outcome of a write that a failed primary may have executed. A refusal holds only for the retry,
+    /// and a client that took it for the whole write would apply that twice.
+    #[cold]
+    #[must_use]
+    pub fn after_lost_attempt(self) -> Error {
+        match self {
+            Error::DiskFull(_)
+            | Error::JournalFull { .. }
+            | Error::Unavailable(_)
+            | Error::NoHome(_)
+            | Error::CrossHome(_)
+            | Error::Elsewhere { .. } => Error::Unknown(format!(
+                "the primary failed before it answered, and the retry got {}: the write may have been applied",
+                self.code()
+            )),
+            other => other,
+        }
+    }
+
     /// The remedy that the caller has.
     pub fn fault(&self) -> Fault {
         match self {

@@ -198,7 +198,7 @@ impl Session {
             }
             // EXEC must not run the other commands of a transaction if one was refused.
             self.queue_broken |= self.queue.is_some() && error != Error::Later;
-            Reply::Error(error)
+            Reply::Error(if self.routing.earlier().is_some() { error.after_lost_attempt() } else { error })
         });
         let is_later = matches!(reply, Reply::Error(Error::Later));
         self.guard.is_repeated = is_later;

@@ -31,6 +31,12 @@ fn a_returning_primary_does_not_execute_its_writes_again() {
     assert_eq!(FailoverScenario::run(413, FailoverOptions::default()).violations, []);
 }
 
+/// The failed primary has applied a write, and its successor has no disk space to store the reply for the retry.
+#[test]
+fn a_refused_retry_does_not_report_an_applied_write_as_refused() {
+    assert_eq!(FailoverScenario::run(82, FailoverOptions::default()).violations, []);
+}
+
 #[test]
 fn seeds_with_blocked_nodes_are_clean() {
     let options = FailoverOptions { blocks: true, ..FailoverOptions::default() };

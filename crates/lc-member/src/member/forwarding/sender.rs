@@ -86,6 +86,18 @@ impl Write {
         self.sent.is_some() || self.is_after_failover
     }
 
+    /// The client's reply, given that of a primary's `process`.
+    fn reply_from(&self, process: u64, reply: Reply) -> Reply {
+        let has_restarted = self.sent.is_some_and(|sent| sent.process != process) && self.attempts > 1;
+        let changes_records = || self.write.lock.is_none() && !self.write.is_read();
+        match reply {
+            Reply::Error(error) if (self.is_after_failover || has_restarted) && changes_records() => {
+                Reply::Error(error.after_lost_attempt())
+            }
+            reply => reply,
+        }
+    }
+
     fn may_go_to(&self, node: NodeId, now: Time) -> bool {
         self.refused.is_none_or(|(by, until)| by != node || now >= until)
     }
@@ -511,6 +523,7 @@ impl Member {
         let (regions, copies) = (vec![from], usize::from(held_by));
         let staleness = decided.is_none().then_some(Time::ZERO);
         let delivered = Delivered { regions, copies, seen: entry, decided, staleness, ..write.delivered(now) };
+        let reply = write.reply_from(process, reply);
         let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
         if confirms_receipt {
             sender.received.push((from, ticket, write.label));

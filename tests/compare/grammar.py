@@ -85,15 +85,14 @@ def parsed(tokens: list[str]) -> list[Sequence]:
     choices: list[Sequence] = [[]]
     while tokens and (token := tokens.pop(0)) not in ("]", ">"):
         if token in ("[", "<"):
-            offered = [choice for choice in parsed(tokens) if choice[0] not in OWN_OPTIONS]
-            choices[-1].append(Optional(offered, token == "<"))
+            choices[-1].append(Optional(parsed(tokens), token == "<"))
         elif token == "|":
             choices.append([])
         elif token == "...":
             repeat_last(choices[-1])
         else:
             choices[-1].append(Part(token))
-    return choices
+    return [choice for choice in choices if not choice or choice[0] not in OWN_OPTIONS]
 
 
 def repeat_last(sequence: Sequence) -> None:
@@ -128,4 +127,4 @@ COMMAND_ROW = re.compile(r"\| `(?P<name>[A-Z]+)` \|(?: `(?P<syntax>.*?)` )?\|")
 DIFFERENCE_ROW = re.compile(r"\| (?P<name>[a-zA-Z][^|]*?) \|")
 OPTION_CHANCE = 0.35
 # Redis has nothing to compare them with.
-OWN_OPTIONS = [Part("IFDOT"), Part("IFCONTEXT")]
+OWN_OPTIONS = [Part("IFDOT"), Part("IFCONTEXT"), Part("IMPORT")]

@@ -88,8 +88,8 @@ class SeaweedFs:
         command += ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{KEY_ID}:{SECRET}"]
         command += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
         command += [] if body is None else ["-H", "Content-Type: text/plain", "--data-binary", body]
-        done = subprocess.run([*command, f"{self.endpoint}/{bucket}{path}"], capture_output=True, text=True, check=False)
-        return int(done.stdout[-3:]), done.stdout[:-3]
+        done = subprocess.run([*command, f"{self.endpoint}/{bucket}{path}"], capture_output=True, check=False)
+        return int(done.stdout[-3:]), done.stdout[:-3].decode(errors="surrogateescape")
 
     def stored_bytes(self, prefix: str) -> int:
         status, listing = self.request("GET", f"?list-type=2&prefix={prefix}%2F")

@@ -13,7 +13,7 @@ import redis
 from harness import Node, wait_until
 from harness.pipeline import Pipeline
 from nodes import SMALL, check, configure, fill, status, value, wait_equal
-from seaweedfs import BUCKET, KEY_ID, SECRET, SeaweedFs
+from seaweedfs import SeaweedFs
 
 BLOCKING = "lightcone_bucket_blocking_fetches_total"
 MIB = 1 << 20
@@ -41,9 +41,8 @@ def has_committed_compaction(s3: SeaweedFs, prefix: str) -> bool:
     files = re.findall(r"(\w+)\.sst</Key>.*?<Size>(\d+)</Size>", listing)
     newest = max(name for name, size in files if int(size) > 4 * MIB)
     low_half = int(newest.translate(ULID_DIGITS), 32).to_bytes(16, "little")[:8]
-    url = f"{s3.endpoint}/{BUCKET}/{max(s3.objects(f'{prefix}/manifest'))}"
-    command = ["curl", "-sf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{KEY_ID}:{SECRET}"]
-    return low_half in subprocess.check_output([*command, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", url])
+    _, manifest = s3.request("GET", "/" + max(s3.objects(f"{prefix}/manifest")))
+    return low_half in manifest.encode(errors="surrogateescape")
 
 
 @pytest.mark.timeout(1800)

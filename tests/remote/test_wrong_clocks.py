@@ -111,6 +111,22 @@ def test_a_problem_ends_when_a_later_bundle_goes_to_another_region(sites: Sites)
     wait_until(lambda: problems(earth) == [], "earth learns of the later bundle")
 
 
+def test_a_problem_stays_when_a_restart_has_set_the_remote_time_back(sites: Sites) -> None:
+    earth, mars = planets(sites)
+    venus = sites.node("venus", earth)
+    # After its restart the node counts on from its last write, which is then older than its last bundle.
+    time.sleep(5)
+    load(earth, export(mars, "earth"))
+    boot(mars, 10 * DAY_S)
+    mars.redis().set("during", 1)
+    wait_reported(mars, "10 days ahead")
+    load(earth, export(mars, "earth"))
+    wait_until(lambda: venus.redis().get("during"), "the write has reached the other region")
+    # That region's heartbeats repeat the time of the older bundle.
+    time.sleep(2)
+    assert "10 days ahead" in str(problems(earth))
+
+
 def test_an_import_names_the_offset_of_a_clock_that_is_behind(sites: Sites) -> None:
     earth, mars = planets(sites)
     set_clock(mars, -3 * 3600)

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use lc_api::bundles::{AcceptedClock, RemoteProblem};
+use lc_core::VersionVector;
 use lc_member::bundles::BundleError;
-use lc_repl::Watermark;
 use parking_lot::MutexGuard;
 
 use crate::Node;
@@ -18,8 +18,9 @@ pub(super) struct Problems {
     found: BTreeMap<String, RemoteProblem>,
     /// The problems that the last bundle reported.
     reported: BTreeMap<String, Vec<RemoteProblem>>,
-    /// The region's latest report at that import. Another report means that a later bundle went to another node.
-    as_of: BTreeMap<String, Option<Watermark>>,
+    /// The writes and the highest time that the region had reported at that import. A change means that a later bundle
+    /// went to another node. The last time would not do: a restart can set it back, and peers then repeat the older one.
+    as_of: BTreeMap<String, (VersionVector, u64)>,
 }
 
 impl Node {
@@ -95,12 +96,17 @@ impl Node {
     /// The problems, without those of regions that have reported since or were removed.
     fn current_problems(&self) -> MutexGuard<'_, Problems> {
         let (tables, reports) = (self.tables(), self.member.read().reports());
-        // The first report is this node's own.
-        let latest = |node| reports.iter().skip(1).map(|it| it.watermark).find(|it| it.origin.node() == node);
-        let as_of: BTreeMap<_, _> =
-            tables.remotes().iter().map(|(node, it)| (it.region.clone(), latest(*node))).collect();
         let mut known = self.remote.problems.lock();
         let before = std::mem::take(&mut known.as_of);
+        let progress = tables.remotes().iter().map(|(node, remote)| {
+            let mut progress = before.get(&remote.region).cloned().unwrap_or_default();
+            // The first report is this node's own.
+            if let Some(report) = reports.iter().skip(1).find(|it| it.watermark.origin.node() == *node) {
+                progress = (report.durable.clone(), progress.1.max(report.watermark.ended_ms));
+            }
+            (remote.region.clone(), progress)
+        });
+        let as_of: BTreeMap<_, _> = progress.collect();
         known.found.retain(|region, _| before.get(region) == as_of.get(region));
         known.reported.retain(|region, _| before.get(region) == as_of.get(region));
         known.as_of = as_of;

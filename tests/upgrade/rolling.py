@@ -89,13 +89,22 @@ class Rolling(Play):
         """In order, or with SIGKILL, under load. How long the last of them took no writes, ms."""
         began = time.monotonic()
         for node in nodes:
-            node.kill() if kill else node.stop()
+            node.kill() if kill else self.stop_in_order(node, to)
         self.pause(0.3, 0.8)
         for node in nodes:
             node.binary = to.binary
             self.cluster.start(node, Sizes(1, 64, 1))
         self.await_ok(nodes)
         return (time.monotonic() - began) * 1000
+
+    def stop_in_order(self, node: Node, to: "Program") -> None:
+        """Reports every logged error, except the one that a released program logs for a proposal during its stop."""
+        errors = node.complaints()
+        node.stop()
+        is_released = to.name == "new"
+        errors += [line for line in node.complaints() if not (is_released and line.endswith(INTERRUPTED_PROPOSAL))]
+        for line in errors:
+            self.find("unhealthy", f"{node.name} logged: {line}")
 
     def equal(self, states: dict[str, Any]) -> bool:
         """One table is in some regions only, so only theirs are alike; every node compares the rest by itself."""
@@ -122,5 +131,6 @@ class Program:
 
 # Earlier releases log "unreadable".
 UNREADABLE = re.compile("(unreadable|malformed) frame from a peer")
+INTERRUPTED_PROPOSAL = "failed to send RaftMsg to RaftCore: ClientWrite, error: raft stopped"
 # More than a writer can make while one node changes.
 STEPS_MAX = 5000

@@ -162,7 +162,7 @@ def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_
     eu.restore("--from", uneven_backups / "eu-west")
     eu.spawn()
     wait_until(lambda: "--wait-for eu-west" in eu.get("/status")["trouble"], "the catalogue rejects the backup")
-    assert "loses the writes that only it has, in every table" in us.get("/status")["trouble"]
+    assert "loses the writes that only it has, in every table" in eu.get("/status")["trouble"]
     assert [peer["have"] for peer in us.get("/status")["peers"]] == [{}], "us-east never learns of the newer writes"
     assert us.redis.mget("bank:bob", "bank:kim") == [None, "100"]
 

@@ -77,6 +77,7 @@ class Rolling(Play):
         for writer in self.load.writers:
             # Until they are told to rest: writes go on for as long as a change takes.
             writer.steps_left = STEPS_MAX
+            writer.pause_s_max = type(writer).pause_s_max * SLOWDOWN
         self.examiner.probes.end_round()
         self.load.go_on()
         self.dials.go_on()
@@ -132,5 +133,7 @@ class Program:
 # Earlier releases log "unreadable".
 UNREADABLE = re.compile("(unreadable|malformed) frame from a peer")
 INTERRUPTED_PROPOSAL = "failed to send RaftMsg to RaftCore: ClientWrite, error: raft stopped"
+# The earlier releases are built without optimisation, and cannot apply writes as fast as a new node accepts them.
+SLOWDOWN = 10
 # More than a writer can make while one node changes.
 STEPS_MAX = 5000

@@ -149,6 +149,35 @@ def test_a_new_shard_0_adopts_the_definitions_of_the_others(nodes: Nodes, tmp_pa
     assert eu_upper.redis.get("patients:{foo}") == "private"
 
 
+def feed(node: Node, *options: str) -> tuple[list[Any], str]:
+    """The events of the table `default` in the node's shard, and the error."""
+    done = lightcone("changes", "default", *options, "--at", node.url)
+    return [json.loads(line) for line in done.stdout.splitlines()], done.stderr
+
+
+@pytest.mark.parametrize("has_backup", [pytest.param(True, marks=pytest.mark.short), False])
+def test_clients_of_a_replaced_shard_learn_of_its_lost_writes(nodes: Nodes, tmp_path: Path, has_backup: bool) -> None:
+    lower = nodes.init("us-east").start()
+    upper = nodes.join(lower, "us-east").start()
+    split(lower)
+    wait_until(lambda: lower.redis.set("{foo}kept", 1), "shard 1 takes writes")
+    eventually(lower, "backup", "--region", "us-east", "--to", tmp_path / "backup")
+    client = redis.Redis(port=lower.port, single_connection_client=True)
+    client.set("{foo}lost", 1)
+    cursors = [feed(node, "--shard", shard, "--snapshot")[0][-1]["cursor"] for node, shard in ((lower, "0"), (upper, "1"))]
+    upper.stop(is_crash=True)
+
+    new = nodes.init("us-east", "--shard-of", str(lower.directory)).as_shard(1, UPPER, lower)
+    if has_backup:
+        new.restore("--from", tmp_path / "backup" / "shard-1")
+    new.start()
+    eventually(lower, "user", "set", "ann", "on >ann +@all ~*")
+    wait_until(lambda: client.exists("{foo}lost") == 0, "a client that has seen the lost write reads again")
+    assert "before a restore" in feed(new, "--shard", "1", "--cursor", cursors[1])[1]
+    client.set("{bar}later", 1)
+    assert "{bar}later" in str(feed(lower, "--shard", "0", "--cursor", cursors[0])[0])
+
+
 def test_a_restored_cluster_can_be_split(nodes: Nodes, tmp_path: Path) -> None:
     old = nodes.init("us-east").start()
     old.redis.mset({"foo": 1, "bar": 2})

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use lc_catalogue::ErasureStage;
-use lc_core::{ReplicaId, VersionVector};
-use lc_db::Principal;
+use lc_catalogue::{Catalogue, ErasureStage};
+use lc_core::{Level, ReplicaId, VersionVector};
+use lc_db::{Principal, SessionKey};
 use lc_member::changes::{Cursor, Feed, Start, Step};
 use tokio::sync::watch;
 
@@ -122,10 +122,13 @@ impl Node {
 
     fn open_cursor(&self, text: &str) -> Result<Cursor, FeedError> {
         let known = self.known();
-        if known.session_keys.is_empty() {
+        if known.cursor_keys.is_empty() {
             return Err(crate::node::no_session_key().into());
         }
-        let Some(content) = known.session_keys.iter().find_map(|key| key.open_cursor(text)) else {
+        let Some(content) = known.cursor_keys.iter().find_map(|key| key.open_cursor(text)) else {
+            // Another shard may have another key. The unverified content only chooses the message.
+            let unverified = SessionKey::split_cursor(text).and_then(|(it, _)| Cursor::decode(it.into()).ok());
+            unverified.map_or(Ok(()), |cursor| cursor.check_shard(self.shard_number()))?;
             return Err(FeedError::BadCursor(UNSIGNED.to_owned()));
         };
         Cursor::decode(content.into()).map_err(|error| FeedError::BadCursor(error.to_string()))
@@ -195,7 +198,7 @@ impl ChangeFeed {
     fn delivery(&mut self, events: Vec<(Event, Cursor)>, has_caught_up: bool) -> Result<Delivery, FeedError> {
         self.checkpoint_at = self.node.now() + CHECKPOINT_EVERY;
         let level = self.node.tables().level();
-        let key = self.node.known().session_keys.first().cloned().ok_or_else(crate::node::no_session_key)?;
+        let key = self.node.known().cursor_keys.first().cloned().ok_or_else(crate::node::no_session_key)?;
         let seal = |cursor: &Cursor| key.seal_cursor(&cursor.encode(level));
         let events = events.into_iter().map(|(event, cursor)| (event, seal(&cursor))).collect();
         Ok(Delivery { events, cursor: seal(self.feed.cursor()), has_caught_up })
@@ -205,6 +208,20 @@ impl ChangeFeed {
 impl Drop for ChangeFeed {
     fn drop(&mut self) {
         self.node.feeds.open.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The keys of valid cursors; the first one signs. Release 7458f05 signs with the session key itself, and its cursors
+/// stay valid until a restore.
+pub(crate) fn cursor_keys(catalogue: &Catalogue, session_keys: &[SessionKey]) -> Vec<SessionKey> {
+    let Some(cluster) = catalogue.cluster() else { return Vec::new() };
+    let own = session_keys.iter().map(|key| key.for_cluster(cluster.id.0));
+    if catalogue.level() < Level::LIFECYCLE {
+        session_keys.iter().cloned().chain(own).collect()
+    } else if catalogue.is_restored_shard() {
+        own.collect()
+    } else {
+        own.chain(session_keys.iter().cloned()).collect()
     }
 }
 

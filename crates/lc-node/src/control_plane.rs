@@ -85,6 +85,8 @@ pub(crate) struct Known {
     pub zones: usize,
     /// Keys of session tokens; the first one signs.
     pub session_keys: Vec<SessionKey>,
+    /// Keys of the cursors of change feeds; the first one signs.
+    pub cursor_keys: Vec<SessionKey>,
 }
 
 impl Known {
@@ -106,7 +108,8 @@ impl Known {
         let regions = names.len() + usize::from(!names.contains(config.region.as_str()) && config.remote.is_none());
         let neighbours: Vec<&Peer> = peers.iter().filter(|peer| peer.region == config.region).collect();
         let zones = neighbours.iter().filter_map(|peer| peer.zone.clone()).chain([config.zone_name()]);
-        let session_keys = catalogue.session_keys();
+        let session_keys: Vec<_> =
+            catalogue.session_keys().iter().map(|key| SessionKey::new(*key.secret.bytes())).collect();
         let has_neighbours = !neighbours.is_empty();
         let zones = zones.collect::<BTreeSet<String>>().len();
         let distant = match &config.remote {
@@ -126,7 +129,8 @@ impl Known {
             tables: crate::test_hooks::enforced_tables(config, control_plane.restored.or_those_of(catalogue)),
             regions,
             left: catalogue.nodes().filter(|node| !node.is_active()).map(|node| node.id).collect(),
-            session_keys: session_keys.iter().map(|key| SessionKey::new(*key.secret.bytes())).collect(),
+            cursor_keys: crate::changes::cursor_keys(catalogue, &session_keys),
+            session_keys,
             peers,
         }
     }

@@ -26,7 +26,12 @@ impl Catalogue {
 
     /// Whether this is a restored shard whose definitions may be older than those of another shard.
     pub fn awaits_definitions(&self) -> bool {
-        self.origins().is_some_and(|origins| origins.is_shard) && self.copied().is_none()
+        self.is_restored_shard() && self.copied().is_none()
+    }
+
+    /// Whether this was restored from the backup of a shard, by a release after 7458f05.
+    pub fn is_restored_shard(&self) -> bool {
+        self.origins().is_some_and(|origins| origins.is_shard)
     }
 
     /// The edition of the backup from which the tables and users were restored; the default if there is none.

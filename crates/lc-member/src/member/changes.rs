@@ -177,10 +177,7 @@ impl Feed {
     /// Fails if the feed cannot continue here. Returns a reason if it cannot continue yet.
     fn check(&self, member: &Member) -> Result<Option<String>, FeedError> {
         let (cursor, shard) = (&self.cursor, shard_of(&member.tables));
-        if cursor.shard.number != shard.number {
-            let (theirs, own) = (cursor.shard.number, shard.number);
-            return Err(FeedError::BadCursor(format!("it belongs to shard {theirs}, and this node to shard {own}")));
-        }
+        cursor.check_shard(shard.number)?;
         if cursor.shard != shard {
             return Err(FeedError::Expired("its shard has been split, and each half has a feed of its own"));
         }

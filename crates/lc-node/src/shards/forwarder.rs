@@ -80,7 +80,7 @@ impl Connection {
         if let Reply::Error(error) = &reply {
             self.node.observation.monitoring.count_error(error);
         }
-        close_if_behind(session, reply)
+        close_if_writes_are_lost(session, reply)
     }
 
     #[cold]
@@ -129,9 +129,9 @@ impl Connection {
     }
 }
 
-/// The node that had a session's writes is lost. A client of that node would have lost its connection too.
-fn close_if_behind(session: &mut Session, reply: Reply) -> Reply {
-    session.closing |= matches!(reply, Reply::Error(Error::Behind(_)));
+/// The node or the shard that had a session's writes is lost. Its own clients have lost their connections too.
+fn close_if_writes_are_lost(session: &mut Session, reply: Reply) -> Reply {
+    session.closing |= matches!(reply, Reply::Error(Error::Behind(_) | Error::Token(_)));
     reply
 }
 
@@ -140,7 +140,7 @@ impl Forwarder {
     fn before(&mut self, session: &mut Session, words: &[&[u8]]) -> Option<Reply> {
         if let Some(reply) = self.reply.take() {
             session.set_blocked_in_shard(false);
-            return Some(close_if_behind(session, reply));
+            return Some(close_if_writes_are_lost(session, reply));
         }
         self.receipt = None;
         let is_named = |name: &str| words.first().is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()));

@@ -6,7 +6,7 @@ use lc_core::{Level, VersionVector};
 use lc_policy::{Shard, SlotRange, Table};
 
 use super::progress::Progress;
-use super::{notices, shard_of};
+use super::{FeedError, notices, shard_of};
 use crate::Member;
 
 /// What a consumer has received. docs/formats/change-cursor.md has its bytes.
@@ -56,6 +56,15 @@ impl Cursor {
             shown: VersionVector::new(),
             progress: Progress::default(),
         }
+    }
+
+    /// Fails for the cursor of another shard than this node's.
+    pub fn check_shard(&self, own: u16) -> Result<(), FeedError> {
+        let theirs = self.shard.number;
+        if theirs == own {
+            return Ok(());
+        }
+        Err(FeedError::BadCursor(format!("it belongs to shard {theirs}, and this node to shard {own}")))
     }
 
     /// Whether the feed sends records.

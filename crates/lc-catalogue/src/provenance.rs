@@ -71,6 +71,9 @@ pub struct Origin {
     /// failover raises.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement_version: Option<u64>,
+    /// The number of tables in all parts of the report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table_count: Option<usize>,
 }
 
 /// The writes of the old cluster that a node has.

@@ -15,7 +15,7 @@ use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
 use lc_member::{BackupMoment, Restoring};
-use lc_policy::{Table, Tables, Writers};
+use lc_policy::{Placement, Table, Tables, Writers};
 use lc_store::Store;
 use serde::Deserialize;
 use serde_json::Value;
@@ -134,10 +134,12 @@ pub fn lacking(tables: &Value, source: &Source, target: &Target<'_>) -> Result<V
     let lacking = declared.iter().filter_map(|table| {
         let before = old.named_or_enclosing(&table.name);
         let is_in_backup = source.has(before);
-        // A table that neither region may have is not missed, nor is one that was taken from this region since.
+        // A table that was taken from this region since is missed only if its new regions have no backup of it.
+        let has_moved =
+            matches!(&table.policy.placement, Placement::Regions(new) if !new.iter().any(|it| before.is_held_in(it)));
         let is_missed = match table.is_held_in(target.in_place_of) {
             true => !is_in_backup,
-            false => is_in_backup && !before.is_held_in(target.in_place_of),
+            false => is_in_backup && (has_moved || !before.is_held_in(target.in_place_of)),
         };
         let placement = if is_in_backup { &table.policy.placement } else { &before.policy.placement };
         let lacking = Lacking { table: table.name.clone(), placement: placement.to_string(), is_in_backup };
@@ -328,6 +330,7 @@ fn declaration(vector: &VersionVector, mut uncommitted: Vector, target: &Target<
         uncommitted,
         discarded,
         placement_version: target.placement_version.filter(|_| has_homes),
+        table_count: Some(tables.len()),
         region: target.region.to_owned(),
         awaited: target.awaited.clone(),
         edition: target.provenance.edition,

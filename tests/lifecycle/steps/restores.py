@@ -46,6 +46,7 @@ def restore_shard(run: Run) -> None:
     """The other shard keeps running, so all tables and users stay as they are."""
     point, shard = run.random.choice(points_of_present_shards(run)), run.random.randrange(run.cluster.shards)
     survivor, restorable = run.cluster.signer(run.cluster.select(shard=1 - shard)), restorable_regions(run, point)
+    restorable = [region for region in restorable if not has_gained(region, point, run.model.tables)]
     run.cluster.destroy(run.cluster.select(shard=shard))
     run.model.rewind(point, lambda key: run.cluster.shard_of(key) == shard)
     with background_load(run):
@@ -75,11 +76,12 @@ def restorable_regions(run: Run, point: RestorePoint) -> list[str]:
     """The regions whose own backups know the latest restrictions, and have every table that those place there."""
     newest = backups(run)[-1] if point.backups else None
     regions, tables = (newest.regions, newest.tables) if newest else (run.cluster.regions, run.model.tables)
+    return [region for region in point.regions if region in regions and not has_gained(region, point, tables)]
 
-    def has_gained(region: str) -> bool:
-        return any(tables[name].allows(region) and not table.allows(region) for name, table in point.tables.items())
 
-    return [region for region in point.regions if region in regions and not has_gained(region)]
+def has_gained(region: str, point: RestorePoint, tables: dict[str, Table]) -> bool:
+    """The cluster rejects such a region's backup: see tests/cluster/test_restore_changed_tables.py."""
+    return any(tables[name].allows(region) and not table.allows(region) for name, table in point.tables.items())
 
 
 def rebuild_shard(run: Run, point: RestorePoint, shard: int, beside: Server | None, storage: Path, restorable: list[str]) -> None:

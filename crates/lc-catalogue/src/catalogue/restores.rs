@@ -6,6 +6,7 @@
 //! cluster can keep its dials, and until its nodes have merged their backups (`origins`).
 
 mod origins;
+mod placements;
 mod setup;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Topology, Writ
 use serde::{Deserialize, Serialize};
 
 use self::origins::Origins;
+use self::placements::Age;
 use super::{Catalogue, Done};
 use crate::placements::Placed;
 use crate::{
@@ -29,7 +31,7 @@ use crate::{
 pub struct Restore {
     /// For each node id that wrote records of the backup, the first incarnation that wrote none.
     pub incarnations: Vec<(u16, u16)>,
-    /// Tables of the backup. One that the catalogue knows is replaced only by a later restriction.
+    /// Tables of the backup. One that the catalogue knows is replaced only by a later backup.
     pub tables: Vec<RestoredTable>,
     /// A region of the old cluster, and the region that replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -154,14 +156,16 @@ impl Catalogue {
         after.restore_access(restore, self.restored_edition());
         after.restore_setup(command, is_newest.then_some(&restore.setup), self.restored_edition());
         // Each table gets at most one version per command, so the tables that are declared here come renamed.
-        for table in &restore.tables {
-            let table = after.replacements().fold(table.clone(), |table, (old, new)| table.renamed(old, new));
-            after.declare_restored(command, &table, is_newest)?;
-        }
+        let rename =
+            |table| after.replacements().fold(table, |table: RestoredTable, (old, new)| table.renamed(old, new));
+        let tables: Vec<RestoredTable> = restore.tables.iter().cloned().map(rename).collect();
+        let age = after.age_of(restore, is_newest);
+        tables.iter().try_for_each(|table| after.declare_restored(command, table, age))?;
         if let Some((old, new)) = &restore.replaces {
             after.replace_region(command, old, new)?;
             after.inherit_keys(old, new);
         }
+        restore.origin.iter().try_for_each(|origin| self.check_placements(&after, (origin, age), &tables))?;
         after.end_waits();
         let changed = after != *self;
         *self = after;
@@ -241,29 +245,38 @@ impl Catalogue {
         }
     }
 
-    /// Whether a newer backup's dials replace those that an older one has declared.
-    fn is_restricted_since(&self, known: &TableHistory, policy: &Policy) -> Result<bool, Refused> {
+    /// Whether a table has its dials from a backup, and neither from the operator nor from shard 0.
+    fn has_restored_dials(&self, table: &str) -> bool {
+        self.copied().is_none() && self.history(table).is_some_and(|known| known.latest().note == NOTE)
+    }
+
+    /// Whether a backup's dials replace those that another one has declared.
+    fn is_replaced(&self, known: &TableHistory, policy: &Policy, age: Age) -> Result<bool, Refused> {
         let name = known.name();
         let Some(old) = known.policy().filter(|_| known.latest().note == NOTE || self.is_waiting(name)) else {
             return Ok(false);
         };
         let old = self.replacements().fold(old.clone(), |policy, (old, new)| renamed(&policy, old, new));
-        let is_restricted = self.confined(name, policy).restricts_more_than(&old);
+        let new = self.confined(name, policy);
+        let is_restricted = age.is_newest && new.restricts_more_than(&old);
         // A primary that is executing writes changes only through a preparation.
-        if is_restricted && !self.is_waiting(name) && old.writers != Writers::Any && old.writers != policy.writers {
+        let keeps_primary = !self.is_waiting(name) && old.writers != Writers::Any && old.writers != policy.writers;
+        if is_restricted && keeps_primary {
             let why = format!(
                 "this node's backup is newer, and has placement={} and writers={}; give the table these dials first",
                 policy.placement, policy.writers
             );
             return Err(Refused::Policy { table: name.to_owned(), why, not_yet: false });
         }
-        Ok(is_restricted)
+        // Only the newest backup can tell that a restriction was lifted, and not made later.
+        let is_later = age.moment.is_gt() && (age.is_newest || !old.restricts_more_than(&new));
+        Ok(is_restricted || is_later && new != old && !keeps_primary && self.has_restored_dials(name))
     }
 
-    fn declare_restored(&mut self, command: &Command, table: &RestoredTable, is_newest: bool) -> Result<(), Refused> {
+    fn declare_restored(&mut self, command: &Command, table: &RestoredTable, age: Age) -> Result<(), Refused> {
         let RestoredTable { name, policy, heirs } = table;
         match self.history(name) {
-            Some(known) if is_newest && self.is_restricted_since(known, policy)? => {
+            Some(known) if self.is_replaced(known, policy, age)? => {
                 // The table keeps its floor and its temporary primaries, unless its writers change.
                 if known.policy().is_some_and(|old| old.writers == policy.writers) {
                     return self.record_restored(command, name, policy);

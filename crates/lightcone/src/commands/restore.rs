@@ -293,7 +293,10 @@ fn refuse_lacking(lacking: &[Lacking], source: &Source, region: &str, options: &
     };
     let (lines, names): (Vec<String>, Vec<&str>) = unnamed.iter().map(|lost| (why(lost), lost.table.as_str())).unzip();
     let next = match unnamed.iter().any(|lost| lost.is_in_backup) {
-        true => "if this region replaces another region, pass --in-place-of REGION",
+        true => {
+            "if this region replaces another region, pass --in-place-of REGION; if a table has moved since, restore \
+             this backup in its new region too (from an archive with --source-region)"
+        }
         false => "restore from a backup of a region that stores the table",
     };
     Err(Error::Usage(format!(

@@ -7,13 +7,14 @@
 //! The backup of a primary that was cut off can have writes that a failover discarded. Merging it with a backup from
 //! after that failover would spend the same money twice, so the later of the two reports is refused too.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
 use lc_policy::{Policy, Writers};
 use serde::{Deserialize, Serialize};
 
-use super::Restore;
+use super::{Age, Restore};
 use crate::{Catalogue, DiscardedEntries, Edition, Node, Origin, Provenance, Refused, RestoredWrites, names};
 
 type Vector = BTreeMap<u16, u64>;
@@ -173,11 +174,7 @@ impl Catalogue {
 
     /// Adds the backup of a report. Returns whether it is the newest one so far.
     pub(super) fn add_origin(&mut self, restore: &Restore) -> Result<bool, Refused> {
-        // A node that starts from a backup of this very cluster brings nothing new.
-        let own = self.cluster().map(|cluster| cluster.id.short());
-        let Some(origin) = restore.origin.as_ref().filter(|it| it.clusters.first() != own.as_ref()) else {
-            return Ok(false);
-        };
+        let Some(origin) = self.foreign_origin(restore) else { return Ok(false) };
         let Origin { writes: RestoredWrites { node, vector }, awaited, edition, clusters, is_shard, .. } = origin;
         Refused::check_node_id(NodeId(*node))?;
         awaited.iter().try_for_each(|region| names::check_place("region", region))?;
@@ -192,8 +189,11 @@ impl Catalogue {
             ..Origins::default()
         };
         let origins = self.restored.get_or_insert_default().origins.get_or_insert_with(first);
-        origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
-        origins.vectors.insert(*node, vector.clone());
+        // The users come in earlier parts of a report, and the backup can still be rejected for its tables.
+        if !restore.tables.is_empty() {
+            origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
+            origins.vectors.insert(*node, vector.clone());
+        }
         origins.discarded.extend(&origin.discarded);
         if !origin.uncommitted.is_empty() {
             origins.uncommitted.insert((origin.region.clone(), origin.uncommitted.clone()));
@@ -207,6 +207,25 @@ impl Catalogue {
             origins.replaced.insert(old, new);
         }
         Ok(origins.newest == *node && origins.edition == *edition)
+    }
+
+    /// Compares an added backup with those of the other nodes: by their writes, or else by their editions.
+    pub(super) fn age_of(&self, restore: &Restore, is_newest: bool) -> Age {
+        let moment = self.origins().zip(self.foreign_origin(restore)).and_then(|(origins, origin)| {
+            let RestoredWrites { node, vector } = &origin.writes;
+            let mut others = origins.vectors.iter().filter(|(other, _)| *other != node).peekable();
+            others.peek()?;
+            let others = union(others.map(|(_, vector)| vector));
+            let by_edition = if is_newest { Ordering::Greater } else { origin.edition.cmp(&origins.edition) };
+            Some(covers(vector, &others).cmp(&covers(&others, vector)).then(by_edition))
+        });
+        Age { is_newest, moment: moment.unwrap_or(Ordering::Equal) }
+    }
+
+    /// A node that starts from a backup of this very cluster brings nothing new.
+    fn foreign_origin<'a>(&self, restore: &'a Restore) -> Option<&'a Origin> {
+        let own = self.cluster().map(|cluster| cluster.id.short());
+        restore.origin.as_ref().filter(|it| it.clusters.first() != own.as_ref())
     }
 
     /// Refuses a backup with writes that the cluster can no longer merge safely.
@@ -281,7 +300,7 @@ fn covers(vector: &Vector, other: &Vector) -> bool {
 }
 
 const START_EMPTY: &str = "stop this node, move its data directory away, and start it empty or from an earlier backup";
-const SEE_CONFLICTS: &str = "leaving a backup out loses the writes that only it has, in every table: to salvage them, \
+pub(super) const SEE_CONFLICTS: &str = "leaving a backup out loses the writes that only it has, in every table: to salvage them, \
     restore it as a separate cluster, as \"A rejected backup\" describes in docs/operate/disaster-recovery.md";
 /// The longest list of clusters that a backup records.
 const CLUSTERS_MAX: usize = 32;

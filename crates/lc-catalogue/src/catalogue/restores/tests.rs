@@ -115,6 +115,7 @@ fn report(node: u16, region: &str, writes: u64, awaited: &[&str], tables: Vec<Re
         awaited: awaited.iter().map(|region| (*region).to_owned()).collect(),
         edition: Edition { generation: 7, version: writes },
         clusters: vec!["0badcafe".to_owned()],
+        table_count: Some(tables.len()),
         ..Origin::default()
     };
     Restore { incarnations: vec![(1, 1)], tables, origin: Some(origin), ..Restore::default() }
@@ -245,6 +246,42 @@ fn the_newest_backup_gives_the_users_and_restrictions_in_either_order() {
         submit(&mut catalogue, backup(2, "kyiv", second.0, second.1, second.2)).expect("no table has a home");
         assert_eq!(["ann", "bob"].map(|name| catalogue.access().directory.user(name).is_some()), [true, false]);
         assert!(!catalogue.tables().may_receive("oslo", b"papers:1"));
+    }
+}
+
+/// Merges a backup of oslo and then one of kyiv. Each has its number of writes, and the dials of `t` if it exists.
+fn merged(oslo: (u64, Option<(&str, &str)>), kyiv: (u64, Option<(&str, &str)>)) -> Result<Catalogue, String> {
+    let backup = |node, region, (writes, dial): (u64, Option<(&str, &str)>)| {
+        let tables = dial.map(|dial| table("t", &[dial])).into_iter().chain([table("other", &[])]);
+        report(node, region, writes, &["kyiv"], tables.collect())
+    };
+    let mut catalogue = founded_by(backup(1, "oslo", oslo));
+    join(&mut catalogue, 2, "kyiv");
+    submit(&mut catalogue, backup(2, "kyiv", kyiv)).map(|()| catalogue).map_err(|why| why.to_string())
+}
+
+#[test]
+fn the_later_backup_gives_the_dials_in_either_order() {
+    for dial in [("writers", "home(oslo)"), ("merge", "siblings"), ("ack", "all")] {
+        let (earlier, later) = ((10, Some(("writers", "any"))), (12, Some(dial)));
+        for catalogue in [merged(earlier, later), merged(later, earlier)] {
+            let tables = catalogue.expect("both store the table").tables();
+            assert_eq!(tables.named("t").expect("declared").policy, table("t", &[dial]).policy);
+        }
+    }
+}
+
+#[test]
+fn no_region_gains_a_table_without_its_records_or_loses_the_latest_ones() {
+    let [oslo, kyiv, everywhere] = ["oslo", "kyiv", "everywhere"].map(|regions| Some(("placement", regions)));
+    assert!(merged((10, oslo), (12, everywhere)).expect("both have it").tables().may_hold("kyiv", b"t:1"));
+    for (first, second, why) in [
+        ((12, everywhere), (10, oslo), "it is placed in kyiv"),
+        ((10, kyiv), (12, everywhere), "oslo has started without it"),
+        ((10, oslo), (12, None), "an earlier backup excludes kyiv"),
+        ((12, None), (10, kyiv), "oslo has a later backup"),
+    ] {
+        assert!(merged(first, second).is_err_and(|refused| refused.contains(why)), "{why}");
     }
 }
 

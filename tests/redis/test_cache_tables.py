@@ -141,6 +141,24 @@ def test_expired_keys_make_room_for_live_ones_while_a_region_is_down(cluster: Cl
     assert (len(client.keys("pages:*")), client.info("stats")["evicted_keys"]) == (120, 0)
 
 
+def test_hashes_whose_fields_have_all_expired_make_room_too(cluster: Cluster):
+    cluster.create_table("pages", "--cache", "lru(200KB)")
+    cluster.fault("kill", "ap-northeast")
+    client = cluster.redis("us-east")
+    fill(client, range(100))
+    client.hset("pages:partly", mapping={"brief": 1, "lasting": 2})
+    client.hpexpire("pages:partly", 100, "brief")
+    client.hexpire("pages:partly", 3600, "lasting")
+    for batch in range(6):
+        with client.pipeline() as pipeline:
+            for key in (f"pages:brief:{batch}:{number}" for number in range(40)):
+                pipeline.hset(key, "body", "x" * VALUE_BYTES).hpexpire(key, 100, "body")
+            pipeline.execute()
+        wait_until(lambda: size(client).get("keys") == 101, "only the live keys count")
+    wait_until(lambda: client.info("stats")["expired_keys"] >= 150, "the expired keys above the limit are removed")
+    assert (len(client.keys("pages:*")), client.info("stats")["evicted_keys"]) == (101, 0)
+
+
 # For each key, the command that creates it and one that changes a part of it.
 PARTIAL_WRITES = {
     "pages:hash": ("HSET a 1 b 2", "HSET c 3"),

@@ -69,12 +69,21 @@ impl View<'_> {
         if head.has_due_fields(self.now_ms) { self.lacks_live_field(key, head) } else { Ok(false) }
     }
 
+    /// When a key that has only fields with an expiry loses the last one, Unix ms. After concurrent changes of a field
+    /// this is an estimate.
+    pub fn last_field_expiry(&self, key: &[u8], head: &Head) -> Result<Option<u64>, Error> {
+        let Some((from_ms, _)) = head.field_timer().filter(|_| !has_lasting_part(head)) else { return Ok(None) };
+        let (from, to, mut last) = (index_name(from_ms, b""), index_name(u64::MAX, b""), None);
+        self.each_cell((key, Kind::FieldExpiry), &from[..]..&to[..], true, &mut |name, _| {
+            last = parse_index_name(name).map(|(at_ms, _)| at_ms);
+            false
+        })?;
+        Ok(last)
+    }
+
     #[cold]
     fn lacks_live_field(&self, key: &[u8], head: &Head) -> Result<bool, Error> {
-        let of_hash = head.length(Kind::Hash) + head.length(Kind::FieldExpiry);
-        // A field with an expiry has two cells of that kind.
-        let some_never_expire = 2 * head.length(Kind::Hash) > head.length(Kind::FieldExpiry);
-        if some_never_expire || !head.string.is_empty() || head.lengths.iter().sum::<u64>() > of_hash {
+        if has_lasting_part(head) {
             return Ok(false);
         }
         let (prefix, mut expired) = (element_prefix(key, Kind::Hash), Ok(true));
@@ -84,4 +93,12 @@ impl View<'_> {
         })?;
         expired
     }
+}
+
+/// Whether a key certainly has something other than fields with an expiry.
+fn has_lasting_part(head: &Head) -> bool {
+    let of_hash = head.length(Kind::Hash) + head.length(Kind::FieldExpiry);
+    // A field with an expiry has two cells of that kind.
+    let some_never_expire = 2 * head.length(Kind::Hash) > head.length(Kind::FieldExpiry);
+    some_never_expire || !head.string.is_empty() || head.lengths.iter().sum::<u64>() > of_hash
 }

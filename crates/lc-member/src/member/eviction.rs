@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use lc_core::NodeId;
 use lc_crdt::{Cell, Head, Kind, RowError, Rows, element_prefix, head_of, head_row, head_span};
-use lc_db::{Error, Reply, Txn};
+use lc_db::{Error, Reply, Txn, View};
 use lc_policy::{Cache, Table, Writers};
 use lc_repl::Time;
 
@@ -234,10 +234,11 @@ impl Records {
     }
 
     /// The bytes of a key's rows. A large collection is estimated from its first elements.
-    fn measure(&self, key: &[u8], now_ms: u64, rows: &mut usize) -> Result<Option<Measurement>, RowError> {
+    fn measure(&self, key: &[u8], now_ms: u64, rows: &mut usize) -> Result<Option<Measurement>, Error> {
         let Some(stored) = self.get(&head_row(key))? else { return Ok(None) };
         let written_ms = |cell: &Cell| cell.winner().map_or(0, |sibling| sibling.hlc.ms());
-        let (mut bytes, head) = ((key.len() + stored.len()) as u64 + KEY_OVERHEAD_BYTES, Head::decode(stored)?);
+        let (mut bytes, head) =
+            ((key.len() + stored.len()) as u64 + KEY_OVERHEAD_BYTES, Head::decode(stored).map_err(RowError::from)?);
         // The destination of an unfinished copy may not be deleted, so as a victim it would fail every eviction.
         if head.is_hidden() && head.expired(now_ms) {
             return Ok(None);
@@ -255,7 +256,9 @@ impl Records {
             *rows += count as usize + 4;
             bytes += sum.saturating_mul(head.length(kind)) / count.max(1);
         }
-        Ok(head.exists().then_some(Measurement { bytes, written_ms: latest_ms, expires_ms: head.expires_ms() }))
+        let emptied_ms = View::new(self, 0, 0).last_field_expiry(key, &head)?;
+        let expires_ms = head.expires_ms().into_iter().chain(emptied_ms).min();
+        Ok(head.exists().then_some(Measurement { bytes, written_ms: latest_ms, expires_ms }))
     }
 }
 

@@ -489,6 +489,25 @@ def test_only_an_unfinished_import_needs_its_node(start_redis: Start, start_clus
     assert transfer(*command, "--ignore-nodes", 2)["counts"]["verified"] == client(here).dbsize() == 1
 
 
+def test_busy_keys_are_verified_together(start_redis: Start, cluster: Cluster, stack: ExitStack):
+    """With a home in the cluster, each step of the stream waits for another region."""
+    cluster.create_table("unrelated", "--home", "us-east")
+    source, done = start_redis(), threading.Event()
+    writer, script = client(source), "for i = 1, 1000 do redis.call('incr', i) end"
+
+    def write() -> None:
+        while not done.wait(0.2):
+            writer.eval(script, 0)
+
+    writer.eval(script, 0)
+    with ThreadPoolExecutor() as pool, ExitStack() as writing:
+        pool.submit(write)
+        writing.callback(done.set)
+        Following(stack, source, cluster.resp_port("us-east")).wait_ready()
+    # One request for each key would take a thousand reads of the socket.
+    assert writer.info("stats")["total_reads_processed"] - writer.info("commandstats")["cmdstat_eval"]["calls"] < 500
+
+
 def test_an_import_warns_if_its_record_would_need_a_primary(start_redis: Start, cluster: Cluster):
     cluster.cli("table", "alter", "default", "--home", "eu-west")
     source = start_redis()

@@ -1,7 +1,7 @@
 //! Compares Lightcone with a source that keeps taking writes. The follower stops at the offset at which a key was read,
 //! so both sides must be equal.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::connection::Scan;
@@ -67,48 +67,59 @@ impl Follower<'_> {
     async fn verify_page(&mut self, keys: Vec<Key>) -> io::Result<()> {
         let originals = self.source.read(&keys).await?;
         let written = self.written_until_now().await?;
-        let copies = self.target.read(&keys).await?;
+        let (copies, mut open) = (self.target.read(&keys).await?, Vec::new());
         for ((key, original), copy) in keys.into_iter().zip(originals).zip(copies) {
             let is_same =
                 difference(original, copy, self.source.has_exact_expiry, self.import.target.now_ms()).is_none();
             if is_same && !written.contains(&key) {
                 self.import.report.counts().verified += 1;
             } else {
-                self.verify_key(key).await?;
+                open.push(key);
+            }
+        }
+        let mut repaired = BTreeSet::new();
+        for _ in 0..ATTEMPTS_MAX {
+            if !open.is_empty() {
+                open = self.verify_at_offsets(open, &mut repaired).await?;
             }
         }
         Ok(())
     }
 
-    /// Compares one key at one offset, and repairs it once.
-    async fn verify_key(&mut self, key: Key) -> io::Result<()> {
-        let (keys, report, mut is_repaired) = ([key.clone()], &self.import.report, false);
-        for _ in 0..ATTEMPTS_MAX {
-            let Some((original, offset)) = self.source.read_with_offsets(&keys).await?.pop() else { break };
+    /// Compares each key at one offset, and repairs it once. Returns the keys that need another comparison.
+    ///
+    /// Reaching an offset can take a round trip to another region. The keys of one pipeline have few different offsets.
+    async fn verify_at_offsets(&mut self, keys: Vec<Key>, repaired: &mut BTreeSet<Key>) -> io::Result<Vec<Key>> {
+        let (report, mut open) = (&self.import.report, Vec::new());
+        let mut by_offset = BTreeMap::<u64, (Vec<Key>, Vec<Lookup>)>::new();
+        for ((original, offset), key) in self.source.read_with_offsets(&keys).await?.into_iter().zip(keys) {
+            by_offset.entry(offset).or_default().extend([(key, original)]);
+        }
+        for (offset, (keys, originals)) in by_offset {
             self.advance_to(offset).await?;
-            if report.has_failed(&key) {
-                break;
-            }
-            // A copy from a later offset cannot be compared.
-            if self.diverged.has_from(&key, offset + 1) {
-                continue;
-            }
-            let copy = self.target.read(&keys).await?.pop().unwrap_or(Ok(None));
-            match difference(original, copy, self.source.has_exact_expiry, self.import.target.now_ms()) {
-                None => {
-                    let mut counts = report.counts();
-                    counts.verified += 1;
-                    counts.repaired += u64::from(is_repaired);
-                    break;
+            let copies = self.target.read(&keys).await?;
+            for ((key, original), copy) in keys.into_iter().zip(originals).zip(copies) {
+                match difference(original, copy, self.source.has_exact_expiry, self.import.target.now_ms()) {
+                    _ if report.has_failed(&key) => {}
+                    // A copy from a later offset cannot be compared.
+                    _ if self.diverged.has_from(&key, offset + 1) => open.push(key),
+                    None => {
+                        let mut counts = report.counts();
+                        counts.verified += 1;
+                        counts.repaired += u64::from(repaired.contains(&key));
+                    }
+                    failure if repaired.contains(&key) => report.record(&key, failure)?,
+                    Some(difference) => {
+                        eprintln!("{key}: {difference}; copying it again");
+                        repaired.insert(key.clone());
+                        self.diverged.pending.insert(key.clone());
+                        open.push(key);
+                    }
                 }
-                failure if is_repaired => return report.record(&key, failure),
-                Some(difference) => eprintln!("{key}: {difference}; copying it again"),
             }
-            is_repaired = true;
-            self.diverged.pending.insert(key.clone());
             self.copy_pending().await?;
         }
-        Ok(())
+        Ok(open)
     }
 
     /// Those of Lightcone's keys that the source lacks, unless it has just deleted them.

@@ -247,13 +247,13 @@ impl Catalogue {
 
     /// Whether a table has its dials from a backup, and neither from the operator nor from shard 0.
     fn has_restored_dials(&self, table: &str) -> bool {
-        self.copied().is_none() && self.history(table).is_some_and(|known| known.latest().note == NOTE)
+        self.copied().is_none() && self.history(table).is_some_and(is_from_backup)
     }
 
     /// Whether a backup's dials replace those that another one has declared.
     fn is_replaced(&self, known: &TableHistory, policy: &Policy, age: Age) -> Result<bool, Refused> {
         let name = known.name();
-        let Some(old) = known.policy().filter(|_| known.latest().note == NOTE || self.is_waiting(name)) else {
+        let Some(old) = known.policy().filter(|_| is_from_backup(known) || self.is_waiting(name)) else {
             return Ok(false);
         };
         let old = self.replacements().fold(old.clone(), |policy, (old, new)| renamed(&policy, old, new));
@@ -268,8 +268,8 @@ impl Catalogue {
             );
             return Err(Refused::Policy { table: name.to_owned(), why, not_yet: false });
         }
-        // Only the newest backup can tell that a restriction was lifted, and not made later.
-        let is_later = age.moment.is_gt() && (age.is_newest || !old.restricts_more_than(&new));
+        // A backup may also lack a restriction because that was made after it.
+        let is_later = age.moment.is_gt() && (age.knows_restrictions || !old.restricts_more_than(&new));
         Ok(is_restricted || is_later && new != old && !keeps_primary && self.has_restored_dials(name))
     }
 
@@ -319,7 +319,7 @@ impl Catalogue {
             let (_, placed) = self.declared_table(&name)?;
             if names_region(&placed.policy, old) {
                 let placed = Placed { policy: self.confined(&name, &renamed(&placed.policy, old, new)), ..placed };
-                self.record(command, &name, Some(placed), &format!("{new} was restored in place of {old}"))?;
+                self.record(command, &name, Some(placed), &format!("{new}{RENAME_NOTE}{old}"))?;
             }
         }
         Ok(())
@@ -336,6 +336,11 @@ impl Catalogue {
         let tables: Vec<String> = self.declared().filter(is_orphaned).map(|table| table.name().to_owned()).collect();
         tables.iter().for_each(|table| self.primaries.inherit(table, old, new));
     }
+}
+
+fn is_from_backup(table: &TableHistory) -> bool {
+    let note = &table.latest().note;
+    note == NOTE || note.contains(RENAME_NOTE)
 }
 
 fn names_region(policy: &Policy, region: &str) -> bool {
@@ -364,7 +369,8 @@ fn renamed(policy: &Policy, old: &str, new: &str) -> Policy {
     policy
 }
 
-/// The note in the history of a table.
+/// The notes in the history of a table.
+const RENAME_NOTE: &str = " was restored in place of ";
 const NOTE: &str = "restored from a backup";
 
 #[cfg(test)]

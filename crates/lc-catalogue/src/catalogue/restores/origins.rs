@@ -193,12 +193,12 @@ impl Catalogue {
         if !restore.tables.is_empty() {
             origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
             origins.vectors.insert(*node, vector.clone());
+            origins.discarded.extend(&origin.discarded);
+            if !origin.uncommitted.is_empty() {
+                origins.uncommitted.insert((origin.region.clone(), origin.uncommitted.clone()));
+            }
+            origins.unlisted.extend(origin.placement_version.map(|at| (origin.region.clone(), at, vector.clone())));
         }
-        origins.discarded.extend(&origin.discarded);
-        if !origin.uncommitted.is_empty() {
-            origins.uncommitted.insert((origin.region.clone(), origin.uncommitted.clone()));
-        }
-        origins.unlisted.extend(origin.placement_version.map(|at| (origin.region.clone(), at, vector.clone())));
         if *edition > origins.edition {
             (origins.edition, origins.newest) = (*edition, *node);
         }
@@ -219,7 +219,15 @@ impl Catalogue {
             let by_edition = if is_newest { Ordering::Greater } else { origin.edition.cmp(&origins.edition) };
             Some(covers(vector, &others).cmp(&covers(&others, vector)).then(by_edition))
         });
-        Age { is_newest, moment: moment.unwrap_or(Ordering::Equal) }
+        // Backups of release 7458f05 have no edition.
+        let edition = self.foreign_origin(restore).map(|origin| origin.edition).filter(|it| *it != Edition::default());
+        let knows_restrictions = edition == Some(self.restored_edition());
+        Age { is_newest, knows_restrictions, moment: moment.unwrap_or(Ordering::Equal) }
+    }
+
+    /// Whether a node has records: a restored one reports its backup before it registers.
+    pub(super) fn has_records(&self, node: &Node) -> bool {
+        node.has_started() || self.origins().is_some_and(|origins| origins.vectors.contains_key(&node.id.0))
     }
 
     /// A node that starts from a backup of this very cluster brings nothing new.

@@ -15,8 +15,10 @@ use crate::{Catalogue, Origin, Refused};
 /// A backup's place among those that the cluster has accepted.
 #[derive(Clone, Copy)]
 pub(super) struct Age {
-    /// Whether it knows the latest users and restrictions, which can be from after its records.
+    /// Whether it was the first to bring the latest users and restrictions, which can be from after its records.
     pub is_newest: bool,
+    /// Whether it has all restrictions that any other backup has.
+    pub knows_restrictions: bool,
     /// Whether its records are from an earlier or a later moment.
     pub moment: Ordering,
 }
@@ -47,7 +49,7 @@ impl Catalogue {
         let (old, new, own) = (Placements::of(self), Placements::of(after), origin.region.as_str());
         let has_all_tables = Some(tables.len()) == origin.table_count;
         let names: BTreeSet<&str> = backup.0.keys().chain(new.0.keys().filter(|_| has_all_tables)).copied().collect();
-        let others = self.active_nodes().filter(|node| node.has_started() && node.id.0 != origin.writes.node);
+        let others = self.active_nodes().filter(|node| self.has_records(node) && node.id.0 != origin.writes.node);
         let regions: BTreeSet<&str> = others.map(|node| node.region.as_str()).collect();
         for name in names {
             let only_in = |one: &Placements<'_>, other: &Placements<'_>| {

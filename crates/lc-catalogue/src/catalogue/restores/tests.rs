@@ -286,6 +286,22 @@ fn no_region_gains_a_table_without_its_records_or_loses_the_latest_ones() {
 }
 
 #[test]
+fn a_widening_is_taken_from_the_same_archive_and_after_a_rename() {
+    let backup = |node, region, writes, placement| {
+        let mut restore = report(node, region, writes, &[], vec![table("t", &[("placement", placement)])]);
+        restore.origin.as_mut().expect("set").edition.version = 20;
+        restore
+    };
+    let mut catalogue = founded_by(backup(1, "oslo", 10, "kyiv,oslo"));
+    join(&mut catalogue, 2, "lviv");
+    let replaces = Some(("kyiv".to_owned(), "lviv".to_owned()));
+    submit(&mut catalogue, Restore { replaces, ..backup(2, "lviv", 10, "lviv,oslo") }).expect("the same moment");
+    join(&mut catalogue, 3, "rome");
+    submit(&mut catalogue, backup(3, "rome", 12, "everywhere")).expect("all three have the table");
+    assert!(catalogue.tables().may_hold("rome", b"t:1"));
+}
+
+#[test]
 fn a_backup_of_a_restored_cluster_is_newer_although_its_clock_is_behind() {
     let provenance = founded_by(report(1, "oslo", 10, &[], bank())).provenance().expect("level 14");
     assert_eq!(provenance.edition.generation, 8);

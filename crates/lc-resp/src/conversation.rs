@@ -279,10 +279,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.client.begins(&mut self.session);
             loop {
                 push_invalidations(&self.invalidations, &self.session, &mut self.output);
-                let mut next = Next::Read;
-                match self.input.len() > LONG_INPUT_BYTES {
-                    true => C::run_blocking(|| next = self.execute_batch()),
-                    false => next = self.execute_batch(),
+                let mut next = self.take_turn();
+                if !self.held.is_empty() {
+                    next = self.extend_batch(next).await;
                 }
                 self.answer().await?;
                 self.client.answered(&mut self.session);
@@ -307,6 +306,33 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             }
         }
         Ok(())
+    }
+
+    fn take_turn(&mut self) -> Next {
+        let mut next = Next::Read;
+        match self.input.len() > LONG_INPUT_BYTES {
+            true => C::run_blocking(|| next = self.execute_batch()),
+            false => next = self.execute_batch(),
+        }
+        next
+    }
+
+    /// Executes more of a pipeline whose replies wait for other regions, so that its turns share one round trip.
+    async fn extend_batch(&mut self, mut next: Next) -> Next {
+        for _ in 1..TURNS_PER_ROUND_TRIP {
+            let (unread, waits) = (self.input.len(), self.held.last().is_some_and(|held| held.hold.is_some()));
+            let is_pipeline = self.replies > 1 || unread > 0;
+            if !waits || !is_pipeline || next == Next::Settle || self.session.closing || self.batch_is_full(0) {
+                break;
+            }
+            tokio::task::yield_now().await;
+            self.read_ahead();
+            if self.client.killed() || next == Next::Read && self.input.len() == unread {
+                break;
+            }
+            next = self.take_turn();
+        }
+        next
     }
 
     /// Waits until the first request of the input can be executed again. False: it waits for an element, and its client has hung up, so that nothing must be
@@ -891,3 +917,5 @@ const READ_BYTES_MIN: usize = 8 * 1024;
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// A pipeline of writes that another node decides is read so far before the first one is answered.
 const AHEAD_BYTES_MAX: usize = 256 * 1024;
+/// The first write of a batch is synced only after the last turn, so more turns would delay its acknowledgement.
+const TURNS_PER_ROUND_TRIP: usize = 8;

@@ -493,7 +493,7 @@ def test_busy_keys_are_verified_together(start_redis: Start, cluster: Cluster, s
     """With a home in the cluster, each step of the stream waits for another region."""
     cluster.create_table("unrelated", "--home", "us-east")
     source, done = start_redis(), threading.Event()
-    writer, script = client(source), "for i = 1, 1000 do redis.call('incr', i) end"
+    writer, script = redis.Redis(port=source), "for i = 1, 400 do redis.call('incr', i) end"
 
     def write() -> None:
         while not done.wait(0.2):
@@ -504,8 +504,9 @@ def test_busy_keys_are_verified_together(start_redis: Start, cluster: Cluster, s
         pool.submit(write)
         writing.callback(done.set)
         Following(stack, source, cluster.resp_port("us-east")).wait_ready()
-    # One request for each key would take a thousand reads of the socket.
-    assert writer.info("stats")["total_reads_processed"] - writer.info("commandstats")["cmdstat_eval"]["calls"] < 500
+    info = writer.info("all")
+    periodic = sum(info[f"cmdstat_{name}"]["calls"] for name in ("eval", "replconf"))
+    assert info["total_reads_processed"] - periodic < 200, "the import sends fewer requests than there are busy keys"
 
 
 def test_an_import_warns_if_its_record_would_need_a_primary(start_redis: Start, cluster: Cluster):

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import redis
 from harness import wait_until
 from restoring import Node, Nodes, running_nodes, wait_agreeing
 
@@ -63,6 +64,8 @@ def test_a_later_backup_brings_its_dials_and_records(nodes: Nodes, backups: Path
 def test_a_backup_that_lacks_a_table_of_its_region_is_rejected(nodes: Nodes, backups: Path) -> None:
     eu, us = restore_both(nodes, backups, "later-eu", "earlier-us")
     wait_until(lambda: "start it empty" in str(us.get("/v1/alarms")), "the catalogue rejects the backup")
+    with pytest.raises(redis.RedisError, match="UNAVAILABLE"):
+        us.redis.get("bank:ann")
     us.stop(is_crash=True)
     shutil.rmtree(us.data)
     assert_has_later_state(eu, us.start())

@@ -178,6 +178,32 @@ def test_clients_of_a_replaced_shard_learn_of_its_lost_writes(nodes: Nodes, tmp_
     assert "{bar}later" in str(feed(lower, "--shard", "0", "--cursor", cursors[0])[0])
 
 
+@pytest.mark.parametrize(("lost", "slots", "key"), [(0, LOWER, "bar"), (1, UPPER, "foo")])
+def test_a_restored_shard_opens_only_with_all_erasures(nodes: Nodes, tmp_path: Path, lost: int, slots: str, key: str) -> None:
+    first = nodes.init("us-east").start()
+    shards = [first, nodes.join(first, "us-east").start()]
+    first.redis.mset({key: "private", f"{{{key}}}kept": 1})
+    split(first)
+    eventually(first, "backup", "--region", "us-east", "--to", tmp_path / "backup")
+    first.cli("erase", key, "--now")
+    shards[lost].stop(is_crash=True)
+    survivor = shards[1 - lost]
+
+    def restored(*options: object) -> Node:
+        node = nodes.init("us-east", "--shard-of", str(first.directory)).as_shard(lost, slots, survivor)
+        node.restore("--from", tmp_path / "backup" / f"shard-{lost}", *options)
+        return node.start()
+
+    unaware = restored()
+    wait_until(lambda: "--erasures FILE" in str(lightcone("shard", "list", "--at", unaware.url)), "the shard says why")
+    with pytest.raises(redis.RedisError, match="shard list"):
+        unaware.redis.get(key)
+    unaware.stop(is_crash=True)
+    (tmp_path / "erasures").write_text(survivor.cli("erase", "export"))
+    restored("--erasures", tmp_path / "erasures")
+    assert wait_until(lambda: survivor.redis.mget(key, f"{{{key}}}kept"), "the shard opens") == [None, "1"]
+
+
 def test_a_restored_cluster_can_be_split(nodes: Nodes, tmp_path: Path) -> None:
     old = nodes.init("us-east").start()
     old.redis.mset({"foo": 1, "bar": 2})

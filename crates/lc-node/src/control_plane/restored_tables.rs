@@ -120,7 +120,10 @@ pub(super) async fn declare(node: &Node) -> bool {
         Err(refusal) => {
             if refusal.is_final() && restored.rejection.lock().replace(refusal.text.clone()).is_none() {
                 tracing::error!(%refusal, "the catalogue rejected this node's backup");
-                node.member.write().wait_with_writes(Some(restored.why_pending()));
+                // Its records and users may be ones that the cluster has erased or revoked.
+                let mut member = node.member.write();
+                member.wait_with_writes(Some(restored.why_pending()));
+                member.wait_with_reads();
             }
             return false;
         }

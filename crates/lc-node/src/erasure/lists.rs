@@ -41,6 +41,20 @@ impl Node {
         self.read_lists(lists).await
     }
 
+    /// The erasures in this node's lists, and those that its restore has applied. Safe to cancel.
+    pub(crate) async fn erasure_ids(&self) -> Result<BTreeSet<u64>, String> {
+        // The file comes first, because it is removed once the lists have its content.
+        let restored = self.restored_erasures().transpose()?.unwrap_or_default();
+        let listed = imported(&self.erased_keys(&self.config.region).await.map_err(|refusal| refusal.text)?)?;
+        Ok(restored.iter().chain(&listed).map(|keys| keys.id).collect())
+    }
+
+    /// The content of [`RESTORED_ERASURES`], if that file exists.
+    fn restored_erasures(&self) -> Option<Result<Vec<ErasedKeys>, String>> {
+        let bytes = std::fs::read(self.config.data_dir.join(RESTORED_ERASURES)).ok()?;
+        Some(serde_json::from_slice(&bytes).map_err(|error| error.to_string()).and_then(|list| imported(&list)))
+    }
+
     fn own_lists(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, u64)>, Refusal> {
         let catalogue = self.control_plane.catalogue();
         let mut lists = self
@@ -111,9 +125,8 @@ pub(crate) fn imported(list: &ErasureList) -> Result<Vec<ErasedKeys>, String> {
 /// a key that is written again survives the next restore.
 pub(super) async fn import_restored(node: Arc<Node>) {
     let path = node.config.data_dir.join(RESTORED_ERASURES);
-    let Ok(bytes) = std::fs::read(&path) else { return };
-    let list = serde_json::from_slice(&bytes).map_err(|error| error.to_string());
-    let mut lists = match list.and_then(|list| imported(&list)) {
+    let Some(lists) = node.restored_erasures() else { return };
+    let mut lists = match lists {
         Ok(lists) => lists,
         Err(error) => return tracing::error!(error, file = RESTORED_ERASURES, "cannot read the restored erasures"),
     };

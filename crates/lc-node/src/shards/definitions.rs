@@ -89,6 +89,10 @@ impl Node {
         if edition < own {
             return self.shards.copier.trouble().map_or(Ok(catalogue.version()), |why| Err(Refusal::unavailable(why)));
         }
+        if let Err(why) = self.check_has_erasures(source).await {
+            *self.shards.copier.trouble.lock() = Some(why.clone());
+            return Err(Refusal::unavailable(why));
+        }
         *latest = edition;
         let changes = source.changes_for(&catalogue, homes);
         let (has_changes, mut failure) = (!changes.is_empty(), self.copy_changes(changes).await.err());
@@ -104,6 +108,23 @@ impl Node {
         }
         self.shards.copier.trouble.lock().clone_from(&failure);
         failure.map_or(Ok(self.control_plane.catalogue().version()), |why| Err(Refusal::unavailable(why)))
+    }
+
+    /// Keeps a restored shard closed if its restore has not applied an erasure that another shard knows.
+    async fn check_has_erasures(&self, other: &Definitions) -> Result<(), String> {
+        let (region, tables) = (&self.config.region, self.tables());
+        let mut needed = other.erasures_in(region);
+        needed.retain(|(_, table)| tables.may_hold(region, &lc_policy::erasure_list_key(table)));
+        if needed.is_empty() || !self.control_plane.catalogue().awaits_definitions() {
+            return Ok(());
+        }
+        let known = self.erasure_ids().await?;
+        needed.iter().find(|(id, _)| !known.contains(id)).map_or(Ok(()), |(id, _)| {
+            Err(format!(
+                "its restore did not know erasure {id:016x}; run `lightcone erase export > FILE` at another shard's node \
+                 in {region}, then create this shard again, and restore each node with --erasures FILE"
+            ))
+        })
     }
 
     /// Until a restored shard has declared the tables of its backup, a comparison would take them for dropped.

@@ -69,7 +69,7 @@ impl Catalogue {
             };
             return Err(Refused::Policy {
                 table: name.to_owned(),
-                why: format!("{why}; {SEE_CONFLICTS}"),
+                why: format!("{why}; the table starts empty unless an accepted backup has it; {SEE_CONFLICTS}"),
                 not_yet: false,
             });
         }

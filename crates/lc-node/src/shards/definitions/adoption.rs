@@ -30,6 +30,9 @@ pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
         return Ok(());
     }
     let copies = collect(node).await?;
+    for copy in &copies {
+        node.check_has_erasures(copy).await?;
+    }
     let catalogue = node.control_plane.catalogue();
     let Some(own) = Definitions::of(&catalogue) else { return Ok(()) };
     // The copies of this shard's own generation come from here.

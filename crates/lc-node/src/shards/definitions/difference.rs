@@ -1,8 +1,10 @@
 //! The definitions that shard 0 gives out, and the changes that make another shard's catalogue agree with them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use lc_catalogue::{Access, Alteration, Catalogue, Change, Edition, SessionKeys, ShardChange, Traffic, TrafficChange};
+use lc_catalogue::{
+    Access, Alteration, Catalogue, Change, Edition, ErasureStage, SessionKeys, ShardChange, Traffic, TrafficChange,
+};
 use lc_policy::{DEFAULT_TABLE, Dial, Home, Policy, PolicyChange, Writers, parent_of};
 use serde::{Deserialize, Serialize};
 
@@ -20,13 +22,18 @@ pub(in crate::shards) struct Definitions {
     /// Without canaries, which run in shard 0, and without latencies, which each shard collects.
     traffic: Traffic,
     session_keys: SessionKeys,
+    /// The ids and tables of the erasures in the sender's catalogue. They are not copied: a restored shard must have them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    erasures: Vec<(u64, BTreeSet<String>)>,
 }
 
 impl Definitions {
     pub(super) fn of(catalogue: &Catalogue) -> Option<Definitions> {
         let (cluster, Edition { generation, version }) = (catalogue.cluster()?, catalogue.edition());
         let Traffic { services, weights, drains, records, .. } = catalogue.traffic().clone();
+        let erasures = catalogue.erasures().iter().filter(|it| it.keys > 0 && it.stage != ErasureStage::Failed);
         Some(Definitions {
+            erasures: erasures.map(|it| (it.id, it.tables.clone())).collect(),
             generation,
             version,
             is_reconciled: catalogue.copied().is_some(),
@@ -39,6 +46,12 @@ impl Definitions {
 
     pub(super) fn edition(&self) -> Edition {
         Edition { generation: self.generation, version: self.version }
+    }
+
+    /// Each erasure's id with each of its tables whose placement does not exclude a region.
+    pub(super) fn erasures_in(&self, region: &str) -> Vec<(u64, &str)> {
+        let all = self.erasures.iter().flat_map(|(id, tables)| tables.iter().map(|table| (*id, table.as_str())));
+        all.filter(|(_, table)| self.tables.get(*table).is_none_or(|policy| policy.placement.holds(region))).collect()
     }
 
     /// The same definitions with the users of `other`.

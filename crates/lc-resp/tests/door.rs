@@ -475,19 +475,16 @@ const PATIENCE: Duration = Duration::from_secs(10);
 #[tokio::test(flavor = "multi_thread")]
 async fn the_turns_of_a_pipeline_share_one_wait_for_other_regions() {
     let (address, world) = open(settings()).await;
-    let (mut stream, mut observer) = (connect(address).await, connect(address).await);
-    let pipeline = "SET held:a 1\r\n".repeat(1000) + "SET last 1\r\n";
-    stream.write_all(pipeline.as_bytes()).await.expect("the listener reads");
+    let mut stream = connect(address).await;
+    stream.write_all("SET held:a 1\r\n".repeat(1000).as_bytes()).await.expect("the listener reads");
     let is_executed = async {
-        let mut reply = [0; 4];
-        while reply != *b":1\r\n" {
-            observer.write_all(b"EXISTS last\r\n").await.expect("the listener reads");
-            observer.read_exact(&mut reply).await.expect("a reply");
+        while world.commands.load(Ordering::SeqCst) < 1000 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     tokio::time::timeout(PATIENCE, is_executed).await.expect("the last write does not wait for the first");
     world.others.send_replace(Others::Answering);
-    talk(&mut stream, b"", &"+OK\r\n".repeat(1001)).await;
+    talk(&mut stream, b"", &"+OK\r\n".repeat(1000)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -164,10 +164,11 @@ fn a_table_opens_once_every_node_has_the_writes_of_every_backup() {
 #[test]
 fn a_table_waits_neither_for_removed_regions_nor_for_those_outside_its_placement() {
     let local = table("local", &[("writers", "home(oslo)"), ("placement", "oslo")]);
-    let mut catalogue = founded_by(report(1, "oslo", 10, &["kyiv", "paris"], [bank(), vec![local]].concat()));
+    let tables = [bank(), vec![local]].concat();
+    let mut catalogue = founded_by(report(1, "oslo", 10, &["kyiv", "paris"], tables.clone()));
     assert_eq!(primary(&catalogue, "local:1"), Some(1));
     join(&mut catalogue, 2, "kyiv");
-    submit(&mut catalogue, report(2, "kyiv", 12, &[], bank())).expect("it does not store the open table");
+    submit(&mut catalogue, report(2, "kyiv", 12, &[], tables)).expect("it does not store the open table");
     for region in ["paris", "kyiv"] {
         assert_eq!(primary(&catalogue, "bank:ann"), None);
         apply(&mut catalogue, 30, Change::RemoveRegion { region: region.to_owned() }).expect("awaited or present");

@@ -496,8 +496,11 @@ def test_busy_keys_are_verified_together(start_redis: Start, cluster: Cluster, s
     writer, script = redis.Redis(port=source), "for i = 1, 400 do redis.call('incr', i) end"
 
     def write() -> None:
+        """The backlog is bounded, so that the test does not depend on the machine's speed."""
         while not done.wait(0.2):
-            writer.eval(script, 0)
+            info = writer.info("replication")
+            if info["master_repl_offset"] - info.get("slave0", {}).get("offset", 0) < 50_000:
+                writer.eval(script, 0)
 
     writer.eval(script, 0)
     with ThreadPoolExecutor() as pool, ExitStack() as writing:
@@ -505,7 +508,7 @@ def test_busy_keys_are_verified_together(start_redis: Start, cluster: Cluster, s
         writing.callback(done.set)
         Following(stack, source, cluster.resp_port("us-east")).wait_ready()
     info = writer.info("all")
-    periodic = sum(info[f"cmdstat_{name}"]["calls"] for name in ("eval", "replconf"))
+    periodic = sum(info[f"cmdstat_{name}"]["calls"] for name in ("eval", "info", "replconf"))
     assert info["total_reads_processed"] - periodic < 200, "the import sends fewer requests than there are busy keys"
 
 

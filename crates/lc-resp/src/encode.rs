@@ -22,6 +22,12 @@ impl Protocol {
 
 /// Appends a reply to `out`.
 pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Vec<u8>) {
+    // A buffer that grows step by step leaves its earlier blocks resident for a while, which no limit counts.
+    out.reserve(reply.bytes() + NUMBER_BYTES_MAX + 2);
+    push_reply(reply, protocol, out);
+}
+
+fn push_reply(reply: &Reply, protocol: Protocol, out: &mut Vec<u8>) {
     let resp3 = protocol == Protocol::Resp3;
     match reply {
         Reply::Word(word) => push_line(b'+', word.as_bytes(), out),
@@ -40,7 +46,7 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Vec<u8>) {
         Reply::Named(pairs) if !resp3 => push_nested(pairs, protocol, out),
         Reply::Map(pairs) | Reply::Named(pairs) | Reply::Pairs(pairs) => push_map(pairs, protocol, out),
         Reply::Push(items) => push_list(if resp3 { b'>' } else { b'*' }, items, protocol, out),
-        Reply::Several(replies) => replies.iter().for_each(|reply| encode(reply, protocol, out)),
+        Reply::Several(replies) => replies.iter().for_each(|reply| push_reply(reply, protocol, out)),
         Reply::Text(text) if resp3 => push_verbatim(text, out),
         Reply::Text(text) => push_bulk(text.as_bytes(), out),
         Reply::Error(error) => errors::push_refusal(error, out),
@@ -49,7 +55,6 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Vec<u8>) {
 
 fn push_bulk(bytes: &[u8], out: &mut Vec<u8>) {
     push_number(b'$', bytes.len() as i64, out);
-    out.reserve(bytes.len() + 2);
     out.extend_from_slice(bytes);
     out.extend_from_slice(b"\r\n");
 }
@@ -57,7 +62,7 @@ fn push_bulk(bytes: &[u8], out: &mut Vec<u8>) {
 fn push_list(kind: u8, items: &[Reply], protocol: Protocol, out: &mut Vec<u8>) {
     push_number(kind, items.len() as i64, out);
     for item in items {
-        encode(item, protocol, out);
+        push_reply(item, protocol, out);
     }
 }
 
@@ -66,8 +71,8 @@ fn push_nested(pairs: &[(Reply, Reply)], protocol: Protocol, out: &mut Vec<u8>) 
     push_number(b'*', pairs.len() as i64, out);
     for (first, second) in pairs {
         out.extend_from_slice(b"*2\r\n");
-        encode(first, protocol, out);
-        encode(second, protocol, out);
+        push_reply(first, protocol, out);
+        push_reply(second, protocol, out);
     }
 }
 
@@ -78,8 +83,8 @@ fn push_map(pairs: &[(Reply, Reply)], protocol: Protocol, out: &mut Vec<u8>) {
         Protocol::Resp2 => push_number(b'*', pairs.len() as i64 * 2, out),
     }
     for (key, value) in pairs {
-        encode(key, protocol, out);
-        encode(value, protocol, out);
+        push_reply(key, protocol, out);
+        push_reply(value, protocol, out);
     }
 }
 

@@ -67,3 +67,10 @@ fn replies_nest() {
         r"*1\r\n*2\r\n_\r\n-ERR syntax error\r\n",
     );
 }
+
+#[test]
+fn a_large_reply_takes_little_more_memory_than_its_size() {
+    let mut out = Vec::new();
+    encode(&Reply::Array(vec![Reply::bulk([0; 100_000]); 9]), Protocol::Resp2, &mut out);
+    assert!(out.capacity() < out.len() + 1000, "{} for {} bytes", out.capacity(), out.len());
+}

@@ -12,7 +12,7 @@ use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, obstacle};
 use crate::reply_scope::{reply_key, unlisted};
-use crate::request_id::{RequestId, run_once, run_queue_once};
+use crate::request_id::{RequestId, earlier_reply, run_once, run_queue_once};
 use crate::session::{FORWARDED, Queued};
 use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
 
@@ -143,6 +143,15 @@ impl ForwardedWrite {
             txn.note_answer(mark, &reply)?;
         }
         Ok(reply)
+    }
+
+    /// Answers a write that its tables do not allow. They may have changed since an earlier attempt with the same id
+    /// was executed, and `refusal` would tell its client that nothing was written.
+    pub(crate) fn earlier_reply_or(&self, engine: &mut dyn crate::Engine, refusal: Error) -> Result<Reply, Error> {
+        let Some(id) = self.id.as_deref().filter(|_| !self.is_read()) else { return Err(refusal) };
+        let id = RequestId { id, is_limited: self.is_limited };
+        let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
+        engine.write(&mut |txn| earlier_reply(txn, id, &queue, self.is_transaction)?.ok_or_else(|| refusal.clone()))
     }
 
     /// Runs the write.

@@ -64,7 +64,11 @@ pub(crate) fn run_once(
         txn.reply_scope.unlisted = unlisted(tables, keys);
     }
     let Some(id) = id else { return run(txn) };
-    if let Some(reply) = stored_reply(txn, id, commands, keys)? {
+    if let Some(StoredReply { reply, mark, stored }) = stored_reply(txn, id, commands, keys)? {
+        // The client's reply waits for this node's last write. A reply that another node has stored may be here alone.
+        if !txn.has_written(&mark)? {
+            txn.set_string(&mark, &stored, Expiry::Keep)?;
+        }
         return Ok(reply);
     }
     let before = txn.op_count();
@@ -102,21 +106,49 @@ pub(crate) fn run_queue_once(
     if id.is_none() || !queue.iter().any(|queued| queued.command.run.writes()) {
         return run_queue(txn, queue, room, lookups);
     }
+    let run =
+        |txn: &mut Txn<'_>| Ok(Reply::Array(run_queue(txn, queue, room, lookups)?.into_iter().flatten().collect()));
+    let replies =
+        with_commands(queue, |commands, keys| one_for_each(commands, run_once(txn, id, commands, keys, run)?));
+    let mut replies = replies?.into_iter();
+    Ok(queue.iter().map(|queued| if is_of_records(queued) { replies.next() } else { None }).collect())
+}
+
+/// The stored reply to these commands, if an earlier attempt has executed them. Writes nothing.
+pub(crate) fn earlier_reply(
+    txn: &mut Txn<'_>,
+    id: RequestId<'_>,
+    queue: &[Queued],
+    is_transaction: bool,
+) -> Result<Option<Reply>, Error> {
+    with_commands(queue, |commands, keys| match stored_reply(txn, id, commands, keys)? {
+        Some(found) if is_transaction => Ok(Some(Reply::Array(one_for_each(commands, found.reply)?))),
+        found => Ok(found.map(|found| found.reply)),
+    })
+}
+
+/// Calls `run` with the queued commands that use records, and with their keys.
+fn with_commands<T>(queue: &[Queued], run: impl FnOnce(Commands<'_>, &[&[u8]]) -> T) -> T {
     let of_records = || queue.iter().filter(|queued| is_of_records(queued));
     let args: Vec<Vec<&[u8]>> = of_records().map(|queued| queued.args.iter().map(AsRef::as_ref).collect()).collect();
     let commands: Vec<(&Command, Args<'_>)> =
         of_records().zip(&args).map(|(queued, args)| (queued.command, args.as_slice())).collect();
     let keys: Vec<&[u8]> = commands.iter().flat_map(|(command, args)| commands::keys_of(command, args)).collect();
-    let reply = run_once(txn, id, &commands, &keys, |txn| {
-        Ok(Reply::Array(run_queue(txn, queue, room, lookups)?.into_iter().flatten().collect()))
-    })?;
+    run(&commands, &keys)
+}
+
+fn one_for_each(commands: Commands<'_>, reply: Reply) -> Result<Vec<Reply>, Error> {
     match reply {
-        Reply::Array(replies) if replies.len() == commands.len() => {
-            let mut replies = replies.into_iter();
-            Ok(queue.iter().map(|queued| if is_of_records(queued) { replies.next() } else { None }).collect())
-        }
+        Reply::Array(replies) if replies.len() == commands.len() => Ok(replies),
         _ => Err(Error::caller(OTHER_COMMANDS)),
     }
+}
+
+/// A reply, with the key and the value of its record.
+struct StoredReply {
+    reply: Reply,
+    mark: Vec<u8>,
+    stored: Bytes,
 }
 
 /// The reply that an earlier attempt with this id stored.
@@ -125,9 +157,9 @@ fn stored_reply(
     id: RequestId<'_>,
     commands: Commands<'_>,
     keys: &[&[u8]],
-) -> Result<Option<Reply>, Error> {
+) -> Result<Option<StoredReply>, Error> {
     // Placements may have changed since that attempt, and with them the most restricted key.
-    for key in possible_reply_keys(if txn.has_placements { keys } else { &keys[..1] }) {
+    for key in possible_reply_keys(keys).take(if txn.has_placements { usize::MAX } else { 1 }) {
         let mark = mark_of(key, id.id);
         let Some(stored) = txn.view().string(&mark)? else {
             let tombstone = tombstone_key(txn.catalogue, &mark);
@@ -143,17 +175,13 @@ fn stored_reply(
         let reply = Reply::decode(&mut reader).map_err(|malformed| Error::Rows(malformed.into()))?;
         let is_readable = || match reader.rest().split_first_chunk() {
             Some((of_request, sources)) => *of_request == fingerprint(txn, commands, &Sources::decode(sources)),
-            // An earlier release has stored it, for an unknown request.
-            None => txn.level() < Level::LIFECYCLE || !has_text(&reply),
+            // It was stored below level 14, for an unknown request.
+            None => !has_text(&reply),
         };
         if id.is_limited && !is_readable() {
             return Err(Error::NoPerm(WITHHELD.to_owned()));
         }
-        // The client's reply waits for this node's last write. A reply that another node has stored may be here alone.
-        if !txn.has_written(&mark)? {
-            txn.set_string(&mark, &stored, Expiry::Keep)?;
-        }
-        return Ok(Some(reply));
+        return Ok(Some(StoredReply { reply, mark, stored }));
     }
     Ok(None)
 }
@@ -265,8 +293,9 @@ const REMEMBERED_MS: u64 = 3_600_000;
 const NO_PLACE_FOR_REPLY: &str = "the reply to a request with an ID must be stored, but the placements of these keys \
     do not allow that; the write was not applied: put a key first whose regions also store all the other keys, or \
     write one table at a time";
-const WITHHELD: &str = "a write with this ID was applied already, with other commands or permissions, and its reply may \
-    show keys that this user or region may not read; this request was not executed, use a new ID for each write";
+const WITHHELD: &str = "a write with this ID was applied already, with other commands or permissions or before an \
+    upgrade was complete, and its reply may show keys that this user or region may not read; this request was not \
+    executed, do not retry it, and give each write its own ID";
 const ERASED: &str = "a write with this ID was applied already, and an erasure has removed its reply; this request was \
     not executed, do not retry it";
 const OTHER_COMMANDS: &str = "a write with this ID was applied already, with other commands; this transaction was not \

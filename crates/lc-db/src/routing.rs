@@ -111,9 +111,12 @@ impl Routing {
     ) -> Result<Reply, Error> {
         let tables = engine.tables();
         // The outcome of a forwarded write is taken first: this node may be the primary by now, or the write may have timed out.
-        if (self.is_resumed() || self.earlier.is_none() && goes_elsewhere(&tables, engine.node(), keys)?)
-            && let Some(reply) = self.forward(engine, forwardable()?, seen)?
-        {
+        let is_forwarded = match goes_elsewhere(&tables, engine.node(), keys) {
+            _ if self.may_have_run() => self.is_resumed(),
+            Err(refusal) if !refusal.is_temporary() => return forwardable()?.write.earlier_reply_or(engine, refusal),
+            is_elsewhere => is_elsewhere?,
+        };
+        if is_forwarded && let Some(reply) = self.forward(engine, forwardable()?, seen)? {
             return Ok(reply);
         }
         let is_primary = if tables.has_primaries() { engine.check_primary(keys) } else { Ok(()) };
@@ -198,6 +201,22 @@ mod tests {
         let table = Table { name: "jobs".to_owned(), version: 1, policy, placement_version: 0, target: None };
         let homes = Homes { nodes: BTreeMap::from([("oslo".to_owned(), NodeId(2))]), ..Homes::default() };
         Arc::new(Tables::new(1, vec![table]).decided_by(homes))
+    }
+
+    #[test]
+    fn a_retry_gets_its_reply_although_its_tables_no_longer_allow_the_write() {
+        let transaction = ["WITH ID r MULTI", "INCR n", "PING", "INCR jobs:n", "EXEC"];
+        for (lines, reply) in [(&["WITH ID r MSETNX jobs:n 1 n 1"][..], "1"), (&transaction, "[1 PONG 1]")] {
+            let run = |node: &mut Replica, id| {
+                lines.iter().fold(String::new(), |_, line| node.run(&line.replace("ID r", id)))
+            };
+            let mut paris = Replica::new(1);
+            assert_eq!(run(&mut paris, "ID r"), reply);
+            paris.tables = with_home_in_oslo();
+            assert_eq!(run(&mut paris, "ID r"), reply);
+            assert!(run(&mut paris, "ID other").starts_with("CROSSHOME"));
+            assert_eq!(paris.journal.len(), 1);
+        }
     }
 
     #[test]

@@ -163,7 +163,9 @@ fn a_limited_client_gets_no_text_that_an_earlier_release_has_stored() {
     paris.run("SET secret 4111");
     paris.run(&format!("WITH ID r EVAL \"{SCRIPT}\" 1 n"));
     paris.run("WITH ID r INCR m");
-    let mut paris = paris.at_level(Level::LIFECYCLE);
-    assert!(forward(&mut paris, &["INCR n"]).starts_with("NOPERM"));
-    assert_eq!(forward(&mut paris, &["INCR m"]), "1");
+    for level in [Level::CONSENSUS, Level::LIFECYCLE] {
+        paris = paris.at_level(level);
+        assert!(forward(&mut paris, &["INCR n"]).starts_with("NOPERM"));
+        assert_eq!(forward(&mut paris, &["INCR m"]), "1");
+    }
 }

@@ -171,10 +171,15 @@ impl Session {
             watched = self.watched.iter().map(|(key, _)| key.as_ref()).collect();
         }
         let Some(watching) = self.watching(engine, &watched)? else { return Ok(Some(Elsewhere::Changed)) };
-        let queue = queue.iter().filter(|queued| is_of_records(queued));
+        Ok(Some(Elsewhere::Write(Box::new(self.queued_write(engine, watching)))))
+    }
+
+    /// Adds the queued commands and their id to `watching`.
+    pub(super) fn queued_write(&self, engine: &dyn Engine, watching: ForwardedWrite) -> ForwardedWrite {
+        let queue = self.queue.iter().flatten().filter(|queued| is_of_records(queued));
         let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
         let (id, is_limited) = (self.request_id.clone(), self.has_limited_id(engine));
-        Ok(Some(Elsewhere::Write(Box::new(ForwardedWrite { commands: commands.into(), id, is_limited, ..watching }))))
+        ForwardedWrite { commands: commands.into(), is_transaction: true, id, is_limited, ..watching }
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.

@@ -255,10 +255,14 @@ impl Session {
         if !self.confirm_watched(engine, isolation == Isolation::Weak)? {
             return Ok(Prepared::Done(Reply::NilArray));
         }
-        let reply = match self.transaction_elsewhere(engine, &keys, was_refused)? {
-            None => None,
-            Some(Elsewhere::Changed) => Some(Reply::NilArray),
-            Some(Elsewhere::Write(write)) => {
+        let reply = match self.transaction_elsewhere(engine, &keys, was_refused) {
+            Err(refusal @ (Error::CrossHome(_) | Error::Caller(_))) => {
+                Some(self.queued_write(engine, ForwardedWrite::default()).earlier_reply_or(engine, refusal)?)
+            }
+            Err(error) => return Err(error),
+            Ok(None) => None,
+            Ok(Some(Elsewhere::Changed)) => Some(Reply::NilArray),
+            Ok(Some(Elsewhere::Write(write))) => {
                 let reply = match self.routing.earlier() {
                     None => self.forward(engine, (*write).clone(), dials.ack_timeout_ms)?,
                     Some(_) => None,

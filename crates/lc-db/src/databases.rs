@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use lc_policy::{FUNCTIONS_KEY, Primary, client_key};
+use lc_policy::{FUNCTIONS_KEY, KeyClass, Primary, client_key};
 
 use crate::arguments::{Args, database, is};
 use crate::channel_scope::literal_prefix;
@@ -281,7 +281,7 @@ fn delete_keys(txn: &mut Txn<'_>, of_database: Option<u8>) -> Result<Reply, Erro
     let (room, length_max) = (txn.bounds().copy_entry_bytes, txn.part_length_max());
     txn.view().each_key(from, &mut |hash, key, _| {
         // No entry begins at another database's key. An empty last entry would not wait for acknowledgements.
-        if of_database.is_some_and(|number| number_of(key) != number) || key == FUNCTIONS_KEY {
+        if of_database.is_some_and(|number| number_of(key) != number) || !KeyClass::of(key).is_flushed() {
             return true;
         }
         // The next entry begins with a hash, so keys with equal ones stay together.

@@ -13,8 +13,7 @@ use bytes::Bytes;
 use lc_core::{Level, NodeId};
 use lc_crdt::{Address, ElementReset, Entry, Kind, Number, Op, Reset};
 use lc_policy::{
-    DEFAULT_TABLE, ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, Tables, erasure_list_key, has_stranded_writes, id_of_mark,
-    is_mark, record_key,
+    DEFAULT_TABLE, ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, KeyClass, Quotes, Tables, erasure_list_key, record_key,
 };
 use sha2::{Digest, Sha256};
 
@@ -136,7 +135,7 @@ impl KeyHashes {
         let mut entry = stranded.ops.iter().any(is_erased).then(|| stranded.clone())?;
         entry.ops.retain(|op| !is_erased(op));
         // The reply may quote the erased record. Its key stays, so that a replay and a retry count once.
-        let is_internal = |op: &Op| op.key().is_some_and(|key| is_mark(key));
+        let is_internal = |op: &Op| op.key().is_some_and(|key| !KeyClass::of(key).is_client_data());
         let has_records = !entry.ops.iter().all(is_internal);
         entry.ops.retain_mut(|op| !is_internal(op) || has_records && empty_reply(op));
         Some(entry)
@@ -150,7 +149,7 @@ impl KeyHashes {
         let (mut deleted, mut has_changed) = (BTreeMap::<Bytes, Vec<ElementReset>>::new(), false);
         entry.ops.retain_mut(|op| {
             if let Op::Put { at, value, .. } = op
-                && has_stranded_writes(&at.key)
+                && KeyClass::of(&at.key).quotes() == Quotes::Entries
                 && let Ok(stranded) = Entry::decode(value.clone())
                 && let Some(redacted) = self.redact(&stranded)
             {
@@ -179,7 +178,9 @@ impl KeyHashes {
 fn empty_reply(op: &mut Op) -> bool {
     match op {
         Op::Answered { reply, .. } => reply.clear(),
-        Op::Put { at, value, .. } | Op::Collapse { at, value, .. } if id_of_mark(&at.key).is_some() => value.clear(),
+        Op::Put { at, value, .. } | Op::Collapse { at, value, .. } if KeyClass::of(&at.key) == KeyClass::RequestId => {
+            value.clear()
+        }
         _ => return false,
     }
     true

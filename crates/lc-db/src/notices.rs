@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Op};
-use lc_policy::{FUNCTIONS_KEY, client_key, is_mark};
+use lc_policy::{KeyClass, client_key};
 
 use crate::databases::{number_of, prefix};
 use crate::{End, Message, pushed_at};
@@ -129,7 +129,7 @@ impl Notices {
     }
 
     fn add(self, key: &Bytes, (letter, event): Name, messages: &mut Vec<Message>) {
-        if !self.has(letter) || is_mark(key) || key == FUNCTIONS_KEY {
+        if !self.has(letter) || !KeyClass::of(key).is_notified() {
             return;
         }
         let number = number_of(key);

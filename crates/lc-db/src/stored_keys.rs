@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use lc_core::wire::Reader;
 use lc_crdt::Kind;
-use lc_policy::{id_of_mark, is_locks, is_stranded, stored_key};
+use lc_policy::{KeyClass, stored_key};
 
 use crate::arguments::Args;
 use crate::commands::key_positions;
@@ -49,7 +49,7 @@ pub(crate) fn unescaped_keys(
 }
 
 fn has_unescaped_record(engine: &mut dyn Engine, key: &[u8]) -> Result<bool, Error> {
-    if id_of_mark(key).is_none() || is_locks(key) || is_stranded(key) {
+    if KeyClass::of(key) != KeyClass::RequestId {
         return Ok(false);
     }
     match engine.read(&[key], &mut |view| is_record_of_client(view, key).map(Reply::Bool)) {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
+use lc_policy::KeyClass;
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 
@@ -173,7 +174,7 @@ impl Tracker {
             state.bytes -= bytes_of(key, readers.len());
             readers.iter().for_each(|reader| state.notify(reader.client, name_in(reader.database, key)));
         }
-        if state.prefixes.is_empty() || lc_policy::is_mark(key) {
+        if state.prefixes.is_empty() || !KeyClass::of(key).is_client_data() {
             return;
         }
         let key: &[u8] = &lc_policy::client_key(key);

@@ -10,7 +10,7 @@ use lc_crdt::{
     head_row, head_span, score_bytes, score_of, score_prefix, score_row,
 };
 
-use lc_policy::{Tables, client_key, is_mark};
+use lc_policy::{KeyClass, Tables, client_key};
 
 use crate::coordination::Isolation;
 use crate::quotas::QuotaContext;
@@ -546,28 +546,20 @@ impl<'a> View<'a> {
     /// Visits keys that exist and have not expired, in the order of their hashes, from `cursor` (0: all), until `visit`
     /// returns false. Passes (hash, key, head).
     pub fn each_key(&self, cursor: u32, visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool) -> Result<(), Error> {
-        self.each_key_except(is_mark, cursor, visit)
+        self.each_key_of(KeyClass::is_listed, cursor, visit)
     }
 
-    /// Like [`View::each_key`], and also visits the hidden keys that store clients' request ids.
-    pub(crate) fn each_key_or_id(
+    /// Like [`View::each_key`], for the classes of keys that `includes` accepts.
+    pub(crate) fn each_key_of(
         &self,
-        cursor: u32,
-        visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
-    ) -> Result<(), Error> {
-        self.each_key_except(|key| is_mark(key) && lc_policy::id_of_mark(key).is_none(), cursor, visit)
-    }
-
-    fn each_key_except(
-        &self,
-        is_hidden: impl Fn(&[u8]) -> bool,
+        includes: impl Fn(KeyClass) -> bool,
         cursor: u32,
         visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
     ) -> Result<(), Error> {
         let (from, to) = head_span(cursor);
         // After a split, the other half's keys are stored here until they have been removed.
         let shard = self.tables.filter(|tables| tables.splits().last_version > 0).and_then(Tables::shard);
-        let is_hidden = |key: &[u8]| is_hidden(key) || shard.is_some_and(|shard| !shard.owns(key));
+        let is_hidden = |key: &[u8]| !includes(KeyClass::of(key)) || shard.is_some_and(|shard| !shard.owns(key));
         let mut bad = None;
         self.rows.scan(&from, &to, &mut |row, bytes| match Head::decode(bytes.clone()) {
             Ok(head) if matches!(self.has_only_expired_fields(head_of(row), &head), Ok(true)) => true,

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use lc_core::ReplicaId;
 use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_crdt::{Entry, Op};
-use lc_policy::{Tables, is_global_copy, owner_key};
+use lc_policy::{KeyClass, Tables, owner_key};
 use parking_lot::Mutex;
 
 use crate::placement::entry_for;
@@ -196,7 +196,9 @@ impl Layout {
     fn of(encoded: &Bytes, tables: &Tables, copies_samples: bool) -> Result<Layout, Malformed> {
         let (mut layout, mut groups) = (Layout::default(), Vec::new());
         Entry::visit_ops(encoded.clone(), |op, range| {
-            let group = op.key().map(|key| (Arc::as_ptr(tables.of_key(owner_key(key))), is_global_copy(key)));
+            let group = op
+                .key()
+                .map(|key| (Arc::as_ptr(tables.of_key(owner_key(key))), KeyClass::test(key, KeyClass::is_global)));
             let known = group.and_then(|_| groups.iter().position(|other| *other == group));
             let index = match known {
                 Some(index) => index as u32,

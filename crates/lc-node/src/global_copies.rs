@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use lc_db::{Error, Reply, Txn, View};
-use lc_policy::{Table, Tables, is_copy_status, is_global_copy, is_mark, owner_key};
+use lc_policy::{KeyClass, Table, Tables, owner_key};
 
 use crate::Node;
 
@@ -70,9 +70,8 @@ async fn reconcile(node: &Node, tables: &Tables) -> Result<u64, Error> {
     loop {
         let mut keys = BTreeSet::new();
         let step = node.census_step(false, from.as_deref(), &mut |key, _, is_record| {
-            // Hidden keys that every region needs are global too, but are no copies of records.
             let owner = owner_key(key);
-            let is_copy = is_global_copy(key) && !is_copy_status(key) && !is_mark(owner);
+            let is_copy = KeyClass::of(key) == KeyClass::GlobalCopy;
             let table = tables.of_key(owner);
             if table.is_held_in(&node.config.region) && (is_copy || is_record && table.has_global_copy(key)) {
                 keys.insert(owner.to_vec());

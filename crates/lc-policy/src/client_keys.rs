@@ -59,7 +59,7 @@ mod tests {
     use lc_core::Slot;
 
     use super::{client_key, stored_key};
-    use crate::{global_copy_key, is_copy_status, is_global_copy, is_mark, mark_of, record_key, slot_of, table_of};
+    use crate::{KeyClass, global_copy_key, mark_of, record_key, slot_of, table_of};
 
     /// Every key of up to five of these parts.
     fn keys() -> Vec<Vec<u8>> {
@@ -77,12 +77,12 @@ mod tests {
     fn no_key_of_a_client_is_taken_for_an_internal_key() {
         for key in keys() {
             let (stored, shown) = (stored_key(&key), key.escape_ascii());
-            assert!(!is_mark(&stored), "{shown}");
+            assert_eq!(KeyClass::of(&stored), KeyClass::Record, "{shown}");
             assert_eq!((&*client_key(&stored), &*stored_key(&stored)), (&*key, &*stored), "{shown}");
             assert_eq!(slot_of(&stored), Some(Slot::of(&key).number()), "{shown}");
             assert_eq!(table_of(&stored) == b"t", table_of(&key) == b"t", "{shown}");
             let copy = global_copy_key(&stored);
-            assert!(is_global_copy(&copy) && !is_copy_status(&copy), "{shown}");
+            assert_eq!(KeyClass::of(&copy), KeyClass::GlobalCopy, "{shown}");
             assert_eq!([record_key(&copy), record_key(&mark_of(&stored, b"7"))], [&*stored; 2], "{shown}");
         }
     }

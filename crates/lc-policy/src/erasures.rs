@@ -18,7 +18,7 @@ pub fn erasure_list_key(table: &str) -> Vec<u8> {
     }
     let suffix = stranded_key(crate::DEFAULT_TABLE);
     let stranded = stranded_key(table);
-    [&stranded[..stranded.len() - suffix.len()], b"\0erased", &suffix].concat()
+    [&stranded[..stranded.len() - suffix.len()], ERASED, &suffix].concat()
 }
 
 /// Whether a key is that of a table's stranded writes, and not of its list of erased keys.
@@ -31,16 +31,19 @@ pub fn record_key(key: &[u8]) -> &[u8] {
     without_mark(owner_key(key))
 }
 
+pub(crate) const ERASED: &[u8] = b"\0erased";
+
 #[cfg(test)]
 mod tests {
     use super::{ERASURE_INDEX_KEY, erasure_list_key, record_key};
-    use crate::{is_global_copy, is_mark, mark_of, table_of};
+    use crate::{KeyClass, mark_of, table_of};
 
     #[test]
     fn the_list_is_hidden_in_its_table_and_a_stored_reply_belongs_to_its_record() {
         assert_eq!(erasure_list_key("users"), b"users:\0erased\0stranded\0");
-        assert!(is_mark(&erasure_list_key("users")) && table_of(&erasure_list_key("default")).is_empty());
-        assert!(is_global_copy(ERASURE_INDEX_KEY) && crate::slot_of(ERASURE_INDEX_KEY).is_none());
+        assert!(!KeyClass::of(&erasure_list_key("users")).is_client_data());
+        assert!(table_of(&erasure_list_key("default")).is_empty());
+        assert!(KeyClass::of(ERASURE_INDEX_KEY).is_global() && crate::slot_of(ERASURE_INDEX_KEY).is_none());
         assert_eq!(record_key(&mark_of(b"users:7", b"request")), b"users:7");
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::partitions::table_prefix;
 use crate::tables::without_mark;
-use crate::{Table, is_mark, parent_of, table_of};
+use crate::{KeyClass, Table, parent_of, table_of};
 
 /// The name of the built-in table of all global copies. No declared table can have it.
 pub(crate) const GLOBAL_COPIES_TABLE: &str = "#global";
@@ -36,7 +36,9 @@ impl Table {
     /// id unless the table allows any.
     pub fn has_global_copy(&self, key: &[u8]) -> bool {
         let residency = &self.policy.residency;
-        !residency.global_fields.is_empty() && !is_mark(key) && (residency.allows_any_keys || self.has_opaque_id(key))
+        !residency.global_fields.is_empty()
+            && KeyClass::of(key).is_client_data()
+            && (residency.allows_any_keys || self.has_opaque_id(key))
     }
 
     /// Whether the part of a key after the table's name is made of numbers, UUIDs or hexadecimal ids.

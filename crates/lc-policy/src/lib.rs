@@ -24,6 +24,7 @@ mod global_copies;
 mod hash_tags;
 mod home;
 mod homes;
+mod key_class;
 pub mod merge_text;
 mod partitions;
 mod placement;
@@ -61,6 +62,7 @@ pub use global_copies::{global_copy_key, is_copy_status, is_global_copy, owner_k
 pub use hash_tags::tagged_table_of;
 pub use home::Home;
 pub use homes::{DiscardedRange, Homes, Round};
+pub use key_class::{KeyClass, Quotes};
 pub use lc_crdt::Merge;
 pub use partitions::{key_in_partition, names_table, parent_of, partition_of, table_prefix};
 pub use placement::Placement;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use lc_core::{Dot, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{DEFAULT_TABLE, Table, Tables, Writers, is_stranded, owner_key, parent_of};
+use crate::{DEFAULT_TABLE, KeyClass, Table, Tables, Writers, owner_key, parent_of};
 
 /// The nodes of remote regions. Each such region has one node, which stores the tables that are placed everywhere.
 pub type Remotes = BTreeMap<NodeId, RemoteNode>;
@@ -39,7 +39,7 @@ impl Tables {
     /// The table of a key, or of the record that a global copy belongs to, if only a primary may write the key.
     pub fn home_table_of(&self, key: &[u8]) -> Option<&Table> {
         let table: &Table = self.of_key(owner_key(key));
-        (table.policy.writers != Writers::Any && !is_stranded(owner_key(key))).then_some(table)
+        (table.policy.writers != Writers::Any && !KeyClass::test(key, KeyClass::survives_failover)).then_some(table)
     }
 
     /// Whether a table has a home, and got it before any other region had this write of a remote node.

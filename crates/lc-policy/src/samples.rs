@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::{Primary, Tables, Writers, is_mark, is_stranded, owner_key};
+use crate::{KeyClass, Primary, Tables, Writers, owner_key};
 
 impl Tables {
     /// A filter that passes the first key of each table, home and primary, in this shard and outside it.
     pub fn sample_filter<'k>(&'k self) -> impl FnMut(&'k [u8]) -> bool {
         let (mut seen, mut last) = (BTreeSet::new(), None);
         move |key| {
-            let table = self.of_key(key);
+            let (table, class) = (self.of_key(key), KeyClass::of(key));
             let home = if let Writers::Home(home) = &table.policy.writers { home.of_key(key) } else { None };
             let (is_own, has_braces) = (self.shard().is_none_or(|shard| shard.owns(key)), key.starts_with(b"{"));
             // These determine the class of a client's key while no table is changing. Finding a primary is much slower.
             let traits = Some((Arc::as_ptr(table), home, is_own, has_braces));
-            let traits = traits.filter(|_| self.preparing().is_none() && !is_mark(key));
+            let traits = traits.filter(|_| self.preparing().is_none() && class.is_client_data());
             if std::mem::replace(&mut last, traits) == traits && traits.is_some() {
                 return false;
             }
@@ -24,9 +24,9 @@ impl Tables {
                 other => Err(other.ok().map(|primary| primary == Primary::Changing)),
             };
             // A failover discards a global copy with its record, and may exempt keys in braces and stranded writes.
-            let owner = if is_mark(key) { self.of_key(owner_key(key)) } else { table };
-            let discard = (Arc::as_ptr(owner), has_braces, is_stranded(key));
-            seen.insert((Arc::as_ptr(table), home, primary, is_mark(key), is_own, discard))
+            let owner = if class.is_global() { self.of_key(owner_key(key)) } else { table };
+            let discard = (Arc::as_ptr(owner), has_braces, class.survives_failover());
+            seen.insert((Arc::as_ptr(table), home, primary, class.is_client_data(), is_own, discard))
         }
     }
 }

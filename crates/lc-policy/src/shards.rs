@@ -6,7 +6,7 @@ use std::str::FromStr;
 use lc_core::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::{client_key, is_copy_status, is_locks, is_stranded, record_key};
+use crate::{KeyClass, client_key, record_key};
 
 /// The hidden key of the function libraries. Every shard has its own copy.
 pub const FUNCTIONS_KEY: &[u8] = b"lightcone:functions";
@@ -41,16 +41,14 @@ impl Shard {
     }
 }
 
-/// The slot of a stored key. A stored reply and a global copy have the slot of their record. `None` for the hidden keys
-/// that exist in every shard: locks, stranded writes, lists of erased keys, the copy status and the functions.
+/// The slot of a stored key; `None` if every shard has [its own](KeyClass::has_slot).
 #[inline]
 pub fn slot_of(key: &[u8]) -> Option<u16> {
     if !key.contains(&0) {
-        return (key != FUNCTIONS_KEY).then(|| Slot::of(key).number());
+        return KeyClass::of_text(key).has_slot().then(|| Slot::of(key).number());
     }
     let record = record_key(key);
-    let is_hidden = key.last() == Some(&0) && (is_stranded(record) || is_locks(record) || is_copy_status(key));
-    (!is_hidden && record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
+    (KeyClass::of(key).has_slot() && record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
 }
 
 impl SlotRange {

@@ -10,7 +10,7 @@ use lc_crdt::Merge;
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
-use crate::{Ack, Home, Homes, Placement, Policy, Read, Remotes, Shard, Splits, Writers};
+use crate::{Ack, Home, Homes, KeyClass, Placement, Policy, Read, Remotes, Shard, Splits, Writers};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -256,11 +256,13 @@ impl Tables {
     /// The key has no home.
     pub fn primary(&self, key: &[u8]) -> Result<Primary<'_>, NoHome> {
         let (table, key) = (self.of_key(key), without_mark(key));
-        if self.splits.pause.is_some() || !is_global_copy(key) && self.is_changing(key, &table.name) {
+        if self.splits.pause.is_some()
+            || !KeyClass::test(key, KeyClass::is_global) && self.is_changing(key, &table.name)
+        {
             return Ok(Primary::Changing);
         }
         let Writers::Home(home) = &table.policy.writers else { return Ok(Primary::Anybody) };
-        if is_stranded(key) || is_locks(key) {
+        if KeyClass::test(key, KeyClass::is_table_state) {
             return Ok(Primary::Anybody);
         }
         let named = home.of_key(key).map(|name| String::from_utf8_lossy(name).into_owned());
@@ -286,7 +288,8 @@ impl Tables {
         let Writers::Home(home) = &table.policy.writers else { return None };
         // A hash over one region is that region.
         let declared = self.homes.declared.get(&table.name).map(|names| Home::Hash(names.clone()));
-        declared.as_ref().unwrap_or(home).of_key(key).filter(|_| !is_stranded(key)).map(<[u8]>::to_vec)
+        let has_home = !KeyClass::test(key, KeyClass::survives_failover);
+        declared.as_ref().unwrap_or(home).of_key(key).filter(|_| has_home).map(<[u8]>::to_vec)
     }
 
     /// Whether the primary of this key's table is changing. The table may not be declared yet.
@@ -310,7 +313,7 @@ impl Tables {
 
     /// The rule by which concurrent values of this key merge.
     pub fn merge_of(&self, key: &[u8]) -> &Merge {
-        if is_stranded(owner_key(key)) || is_locks(key) { &Merge::Typed } else { &self.of_key(key).policy.merge }
+        if KeyClass::test(key, KeyClass::follows_merge_dial) { &self.of_key(key).policy.merge } else { &Merge::Typed }
     }
 
     /// The nodes that decide for home regions.
@@ -384,7 +387,7 @@ impl Tables {
         if self.declared.is_empty() {
             return &self.default;
         }
-        if is_global_copy(key) {
+        if KeyClass::test(key, KeyClass::is_global) {
             return &self.global_copies;
         }
         let table = self.of_prefix(table_of(key));

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::Op;
-use lc_policy::is_mark;
+use lc_policy::KeyClass;
 
 use super::{DEL, Event, Name, events_of_ops};
 use crate::Command;
@@ -17,7 +17,9 @@ pub(crate) fn events_of_command(
     (ops, hlc): (&[Op], Hlc),
     exists: &dyn Fn(&[u8]) -> bool,
 ) -> Vec<Event> {
-    let Some(key) = ops.iter().filter_map(Op::key).find(|key| !is_mark(key)) else { return Vec::new() };
+    let Some(key) = ops.iter().filter_map(Op::key).find(|key| KeyClass::of(key).is_client_data()) else {
+        return Vec::new();
+    };
     let event = |key: &[u8], name: Name| Some(Event { key: Bytes::copy_from_slice(key), name });
     let emptied = |key: &[u8]| event(key, DEL).filter(|_| !exists(key));
     let of_end = |at: usize, left, right| if args.get(at).is_some_and(|end| is(end, "left")) { left } else { right };

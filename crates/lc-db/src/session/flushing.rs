@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_policy::{FUNCTIONS_KEY, Primary, Shard, Table, Tables};
+use lc_policy::{KeyClass, Primary, Shard, Table, Tables};
 
 use super::{Engine, Session, refs};
 use crate::arguments::{Args, database, int, is};
@@ -181,7 +181,7 @@ fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
             return false;
         }
         (last, examined) = (hash, examined + 1);
-        let is_flushed = database.is_none_or(|database| number_of(key) == database) && key != FUNCTIONS_KEY;
+        let is_flushed = database.is_none_or(|database| number_of(key) == database);
         if is_flushed && shares.contains(&tables.share_of(key)) {
             bytes += key.len();
             keys.push(Bytes::copy_from_slice(key));
@@ -189,7 +189,7 @@ fn delete_next(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         true
     };
     // A key that is created meanwhile may stay, as between two steps. So the scan locks nothing in a long write.
-    txn.in_scope(0, |txn| txn.view().each_key_or_id(from, &mut collect))?;
+    txn.in_scope(0, |txn| txn.view().each_key_of(KeyClass::is_flushed, from, &mut collect))?;
     for key in keys {
         txn.delete(&key)?;
     }

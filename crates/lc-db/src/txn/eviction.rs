@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_core::Level;
 use lc_crdt::{EvictionMarker, Head, Kind, Op, StoredHead, apply_op};
-use lc_policy::{Cache, FUNCTIONS_KEY, Writers, is_mark};
+use lc_policy::{Cache, KeyClass, Writers};
 
 use super::Txn;
 use crate::Error;
@@ -70,8 +70,7 @@ impl Txn<'_> {
         let tables = self.catalogue.filter(|tables| tables.has_caches() && self.level >= Level::LIFECYCLE);
         let policy = tables.map(|tables| &tables.of_key(key).policy);
         policy.is_some_and(|policy| policy.cache != Cache::Off && policy.writers == Writers::Any)
-            && !is_mark(key)
-            && key != FUNCTIONS_KEY
+            && KeyClass::of(key).is_evicted()
     }
 }
 

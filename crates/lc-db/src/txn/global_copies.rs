@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use lc_crdt::{Address, EvictionMarker, FieldTimer, Kind, Number, Op};
-use lc_policy::{Table, global_copy_key, is_mark, owner_key, parent_of};
+use lc_policy::{KeyClass, Table, global_copy_key, owner_key, parent_of};
 
 use super::{Txn, address};
 use crate::Error;
@@ -27,7 +27,7 @@ impl Txn<'_> {
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Add { at, .. } => Some(at),
             _ => None,
         };
-        if written.is_some() && table.policy.residency.is_partitioned && !is_mark(key) {
+        if written.is_some() && table.policy.residency.is_partitioned && KeyClass::of(key).is_client_data() {
             let partitions = tables.iter().filter(|other| parent_of(&other.name) == Some(&table.name));
             return Err(outside_partitions(table, partitions.map(|it| it.name.as_str()).collect()));
         }

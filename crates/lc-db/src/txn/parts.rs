@@ -14,7 +14,7 @@
 use bytes::Bytes;
 use lc_core::Level;
 use lc_crdt::{Address, HIDDEN_FOR_MS, Head, Kind, Op, Stamp};
-use lc_policy::Writers;
+use lc_policy::{KeyClass, Writers};
 
 use super::{Txn, address};
 use crate::Error;
@@ -152,7 +152,7 @@ impl Txn<'_> {
     /// When another node began a copy to this key that it may yet complete.
     fn arriving_since_ms(&self, key: &[u8], head: &Head) -> Option<u64> {
         // A concurrent SET makes a hidden key visible. A global copy only follows its record.
-        if !head.is_hidden() || !head.expired(self.now_ms) || lc_policy::is_mark(key) {
+        if !head.is_hidden() || !head.expired(self.now_ms) || !KeyClass::of(key).is_client_data() {
             return None;
         }
         // A running copy locks its keys on its own node and at their primary, so a write there meets only interrupted ones.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use lc_crdt::{Head, RowKind, key_of_row};
+use lc_policy::KeyClass;
 
 use super::Member;
 use crate::Error;
@@ -20,7 +21,7 @@ impl Member {
     ) -> Result<Option<Vec<u8>>, Error> {
         let now_ms = self.right_ms(wall_ms);
         let is_record = |key: &[u8], value: &Bytes| {
-            !lc_policy::is_mark(key)
+            KeyClass::of(key).is_client_data()
                 && Head::decode(value.clone()).is_ok_and(|head| head.exists() && !head.expired(now_ms))
         };
         let first: &[u8] = if with_elements { b"e" } else { b"h" };

@@ -21,7 +21,7 @@ mod retention;
 
 use lc_core::{ReplicaId, VersionVector};
 use lc_journal::Position;
-use lc_policy::{DEFAULT_TABLE, FUNCTIONS_KEY, Shard, Table, Tables, is_mark, parent_of};
+use lc_policy::{DEFAULT_TABLE, KeyClass, Shard, Table, Tables, parent_of};
 
 use super::Member;
 use crate::log::begins_after;
@@ -382,7 +382,7 @@ fn shard_of(tables: &Tables) -> Shard {
 /// Whether a stored key is a client's key of this table and shard.
 fn is_in_feed(tables: &Tables, table: &str, key: &[u8]) -> bool {
     let is_owned = || tables.shard().is_none_or(|shard| shard.owns(key));
-    tables.of_key(key).name == table && !is_mark(key) && key != FUNCTIONS_KEY && is_owned()
+    tables.of_key(key).name == table && KeyClass::of(key).is_in_feeds() && is_owned()
 }
 
 /// Whether a failover could still discard the ops of a slice. No failover discards a flush.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use lc_crdt::{Cell, Head, Kind, StoredHead, head_of, head_span};
 use lc_db::{Expiry, Reply};
 use lc_journal::Position;
+use lc_policy::KeyClass;
 
 use super::Member;
 use super::storage::records::{Lost, Records};
@@ -130,7 +131,7 @@ impl Member {
     /// Whether a key belongs to a table, or would by its prefix if the table were declared.
     pub(super) fn belongs(&self, key: &[u8], table: &str) -> bool {
         let present = &self.tables.of_key(key).name;
-        let is_in_partition = lc_policy::parent_of(present).is_some() || lc_policy::is_global_copy(key);
+        let is_in_partition = lc_policy::parent_of(present).is_some() || KeyClass::of(key).is_global();
         present == table || !is_in_partition && lc_policy::names_table(key, table, false)
     }
 

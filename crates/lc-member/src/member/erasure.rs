@@ -7,7 +7,7 @@ use lc_crdt::{Entry, EvictionMarker, Kind, Op};
 use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, keep_request_id, list_names, may_show_erased, oldest_write_ms};
 use lc_db::{Bounds, Error, Expiry, Reply, View};
 use lc_journal::Position;
-use lc_policy::{Tables, erasure_list_key, is_stranded};
+use lc_policy::{KeyClass, Tables, erasure_list_key};
 
 use super::Member;
 use super::forwarding::primary_lookup::Executor;
@@ -182,7 +182,8 @@ impl Member {
     /// Removes the conflicts of erased keys from the ledger. Several nodes may have listed the same stranded write,
     /// which is a conflict with that write as its value, so those conflicts go too.
     pub fn forget_erased_conflicts(&mut self, erased: &KeyHashes) -> Result<(), crate::Error> {
-        self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || erased.covers(key)).map(drop)
+        let is_list = |key: &[u8]| matches!(KeyClass::of(key), KeyClass::StrandedWrites | KeyClass::ErasureList);
+        self.ledger.forget_keys(&mut self.records.table, &|key| is_list(key) || erased.covers(key)).map(drop)
     }
 
     /// Stops keeping the journal before `end` for change feeds, and for these absent nodes if they can get records instead.

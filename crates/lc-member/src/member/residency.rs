@@ -4,6 +4,7 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{Entry, Op, forget_row};
 use lc_db::{KeyList, ReadRequirement, Work, held_here};
+use lc_policy::KeyClass;
 use lc_repl::Digests;
 
 use super::Member;
@@ -28,7 +29,8 @@ impl Member {
         let Some(shard) = self.tables.shard() else { return Ok(()) };
         // The prefix of a database stands for all its keys, and a flush stores its reply beside a key that stands for a table.
         let is_exempt = |key: &[u8]| {
-            lc_policy::is_mark(lc_policy::owner_key(key)) || (1..16).any(|it| lc_db::database_prefix(it) == Some(key))
+            !KeyClass::of(lc_policy::owner_key(key)).is_client_data()
+                || (1..16).any(|it| lc_db::database_prefix(it) == Some(key))
         };
         let foreign = keys.filter(|key| !shard.owns(key) && !is_exempt(key)).find_map(lc_policy::slot_of);
         foreign.map_or(Ok(()), |slot| Err(lc_db::Error::Moved(slot)))

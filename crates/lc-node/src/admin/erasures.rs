@@ -11,7 +11,7 @@ use lc_catalogue::{Catalogue, Erasure, ErasureChange, ErasureStage};
 use lc_core::{Level, limits};
 use lc_db::erasure::{ErasedKeys, hash_of};
 use lc_env::{Random, RealRandom};
-use lc_policy::{GLOBAL_ERASURE_LIST, Table};
+use lc_policy::{GLOBAL_ERASURE_LIST, KeyClass, Table};
 
 use super::{Refusal, RefusalKind};
 use crate::erasure::Delays;
@@ -145,7 +145,7 @@ impl Node {
     fn check_escaped(&self, stored: &[u8]) -> Result<(), Refusal> {
         let key = lc_policy::client_key(stored);
         let exists = || matches!(self.read_records(|member| member.oldest_write_ms(self.wall_ms(), &key)), Ok(Some(_)));
-        if lc_policy::id_of_mark(&key).is_some() && exists() {
+        if KeyClass::of(&key) == KeyClass::RequestId && exists() {
             return Err(Refusal::new(RefusalKind::Conflict, UNESCAPED));
         }
         Ok(())

@@ -8,7 +8,7 @@ use lc_catalogue::Catalogue;
 use lc_core::NodeId;
 use lc_member::bundles;
 use lc_member::{Frame, Label, Outgoing, Outline, Outlines, wire};
-use lc_policy::{Placement, Table, Tables, is_global_copy, owner_key};
+use lc_policy::{KeyClass, Placement, Table, Tables, owner_key};
 
 use crate::Node;
 
@@ -89,7 +89,8 @@ type Part<'a> = (&'a str, bool);
 
 fn part_of<'a>(tables: &'a Tables, key: &[u8]) -> Part<'a> {
     let table = tables.of_key(owner_key(key));
-    if table.policy.placement == Placement::Everywhere { ("", false) } else { (&table.name, is_global_copy(key)) }
+    let is_restricted = table.policy.placement != Placement::Everywhere;
+    if is_restricted { (&table.name, KeyClass::test(key, KeyClass::is_global)) } else { ("", false) }
 }
 
 /// The bytes of a frame's entries by table. An entry with several tables counts for each.

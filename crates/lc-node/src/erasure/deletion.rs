@@ -8,7 +8,7 @@ use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
 use lc_core::ReplicaId;
 use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes};
 use lc_member::Redaction;
-use lc_policy::{has_stranded_writes, is_global_copy, record_key};
+use lc_policy::{KeyClass, Quotes};
 
 use super::hashes_of;
 use crate::Node;
@@ -154,9 +154,11 @@ async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<F
         let step = node.census_step(false, from.as_deref(), &mut |key, _, _| match erased.covers(key) {
             true if keys.erased.len() < FOUND_MAX => keys.erased.push(key.to_vec()),
             true => keys.left += 1,
-            false if has_stranded_writes(key) => keys.stranded.push(key.to_vec()),
-            false if record_key(key) != key && !is_global_copy(key) => replies.push(key.to_vec()),
-            false => {}
+            false => match KeyClass::of(key).quotes() {
+                Quotes::Entries => keys.stranded.push(key.to_vec()),
+                Quotes::Reply => replies.push(key.to_vec()),
+                Quotes::Nothing => {}
+            },
         });
         from = step.map_err(|error| error.to_string())?;
         for key in &replies {

@@ -8,7 +8,7 @@ use lc_crdt::{Entry, Kind, Op, Visible};
 use lc_db::{Error, View};
 use lc_member::Member;
 use lc_member::changes::Value;
-use lc_policy::{Ack, FUNCTIONS_KEY, Tables, is_mark};
+use lc_policy::{Ack, KeyClass, Tables};
 
 use super::{Consumer, Copied};
 use crate::cluster::Machine;
@@ -30,7 +30,7 @@ pub(super) fn all(consumer: &Consumer, machine: &Machine, executed: &BTreeMap<Do
 }
 
 fn is_of_table(consumer: &Consumer, tables: &Tables, key: &[u8]) -> bool {
-    tables.of_key(key).name == consumer.table && !is_mark(key) && key != FUNCTIONS_KEY
+    tables.of_key(key).name == consumer.table && KeyClass::of(key) == KeyClass::Record
 }
 
 /// Every op that counts has been delivered.

@@ -7,6 +7,7 @@ use lc_core::wire::put_varint;
 use lc_core::{Dot, NodeId, ReplicaId, Span, VersionVector};
 use lc_crdt::{Entry, Known, Op, Room, SpanWriter};
 use lc_journal::Position;
+use lc_policy::{KeyClass, Quotes};
 use lc_repl::Message;
 
 use super::{BundleError, ENTRIES, Manifest, RECORDS};
@@ -132,7 +133,7 @@ impl Member {
             return Ok(false);
         }
         let entry = Entry::decode_outline(bytes.clone()).map_err(failed)?;
-        let may_be_redacted = |key: &Bytes| self.erasing.covers(key) || lc_policy::has_stranded_writes(key);
+        let may_be_redacted = |key: &Bytes| self.erasing.covers(key) || KeyClass::of(key).quotes() == Quotes::Entries;
         let is_redacted = !self.erasing.is_empty() && entry.ops.iter().filter_map(Op::key).any(may_be_redacted);
         Ok(!is_redacted && !placement::lacks_for(&entry, &self.tables, &export.region))
     }

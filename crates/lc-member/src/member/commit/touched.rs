@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_crdt::{RangeCounts, RowError, RowKind, Rows, head_of};
-use lc_policy::{Table, Tables, Writers, is_locks, is_stranded};
+use lc_policy::{KeyClass, Table, Tables, Writers};
 
 use crate::member::storage::records::Records;
 use crate::unsynced::key_hash;
@@ -45,7 +45,7 @@ impl Touched {
         }
         let hash = Some(key_hash(key));
         // Commands look for locks, but no reply shows them.
-        if self.keys.last().is_none_or(|(_, last)| *last != hash) && !is_stranded(key) && !is_locks(key) {
+        if self.keys.last().is_none_or(|(_, last)| *last != hash) && !KeyClass::test(key, KeyClass::is_table_state) {
             self.keys.push((table.clone(), hash));
             self.is_all = self.keys.len() > KEYS_MAX;
         }

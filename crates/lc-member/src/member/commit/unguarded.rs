@@ -14,7 +14,7 @@ use lc_core::{Dot, Level, NodeId};
 use lc_crdt::{Address, Entry, Kind, Op};
 use lc_db::{Error, KeyUses};
 use lc_journal::Position;
-use lc_policy::{Writers, is_global_copy};
+use lc_policy::{KeyClass, Writers};
 
 use super::touched::Touched;
 use super::uncommitted::Uncommitted;
@@ -79,7 +79,7 @@ impl Member {
         for ops in entry.ops.chunk_by(|one, other| one.key() == other.key()) {
             let Some(key) = ops[0].key().filter(|_| !matches!(ops, [Op::Answered { .. }])) else { continue };
             let table = self.tables.of_key(key);
-            if table.policy.writers != Writers::Any || is_global_copy(key) {
+            if table.policy.writers != Writers::Any || KeyClass::of(key).is_global() {
                 continue;
             }
             let name: Arc<str> = table.name.as_str().into();

@@ -12,7 +12,7 @@ use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, Level, NodeId, ReplicaId, Span, VersionVector, limits};
 use lc_crdt::{Entry, Kind, Op, key_span};
 use lc_db::{Bounds, CopyMarker, Reply};
-use lc_policy::{DiscardedRange, is_mark, stranded_key};
+use lc_policy::{DiscardedRange, KeyClass, stranded_key};
 use lc_repl::PeerView;
 
 use crate::log::begins_after;
@@ -191,7 +191,7 @@ impl Member {
             let mut ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
             spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
             // A replay of the record's ops updates its global copy again.
-            ops.retain(|op| !op.key().is_some_and(|key| lc_policy::is_global_copy(key)));
+            ops.retain(|op| !op.key().is_some_and(|key| KeyClass::of(key).is_global()));
             if is_listed(&entry, &ops) && self.tables.lists_as_stranded(table, dot) {
                 let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
                 notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
@@ -283,7 +283,8 @@ impl Member {
 /// Whether the ops of a discarded entry on one table are listed as a stranded write.
 pub(crate) fn is_listed(entry: &Entry, ops: &[Op]) -> bool {
     // An entry that only stores a reply again is not a write of its own.
-    let is_write = ops.iter().any(|op| op.key().map_or(matches!(op, Op::Clear { .. }), |key| !is_mark(key)));
+    let is_write =
+        ops.iter().any(|op| op.key().map_or(matches!(op, Op::Clear { .. }), |key| KeyClass::of(key).is_client_data()));
     // A copy of several entries is listed once, in the table of its destination, if it was completed.
     let marker_in = |ops: &[Op]| ops.iter().find_map(CopyMarker::of);
     let is_part = marker_in(&entry.ops).is_some() && marker_in(ops) != Some(CopyMarker::Last);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Hlc, NodeId};
 use lc_crdt::{Entry, Op};
-use lc_policy::{Table, Tables, is_mark};
+use lc_policy::{KeyClass, Table, Tables};
 use lc_repl::Time;
 
 use crate::Label;
@@ -101,7 +101,7 @@ fn count_entry(entry: &Entry, tables: &Tables, searches: &mut [Search]) {
         }
         search.unheld.writes = search.unheld.writes.map(|writes| writes + 1);
         search.unheld.oldest.get_or_insert(entry.hlc);
-        let of_clients = keys.into_iter().flatten().filter(|key| !is_mark(key));
+        let of_clients = keys.into_iter().flatten().filter(|key| KeyClass::of(key).is_client_data());
         search.keys.extend(of_clients.take(KEYS_COUNTED.saturating_sub(search.keys.len())).map(|key| (*key).clone()));
     }
 }

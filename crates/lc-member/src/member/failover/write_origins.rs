@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use lc_core::NodeId;
 use lc_crdt::Op;
-use lc_policy::{Rehome, Table, WriteCounts, Writers, is_mark};
+use lc_policy::{KeyClass, Rehome, Table, WriteCounts, Writers};
 
 use crate::Label;
 use crate::member::Member;
@@ -41,7 +41,7 @@ impl Member {
 
     fn count_write<'a>(&mut self, origin: Option<NodeId>, keys: impl Iterator<Item = &'a [u8]>) {
         let mut tables: Vec<&Table> = Vec::new();
-        for table in keys.filter(|key| !is_mark(key)).map(|key| self.tables.of_key(key)) {
+        for table in keys.filter(|key| KeyClass::of(key).is_client_data()).map(|key| self.tables.of_key(key)) {
             if table.policy.writers != Writers::Any && tables.iter().all(|other| other.name != table.name) {
                 tables.push(table);
             }

@@ -9,7 +9,7 @@ use lc_core::{Dot, ReplicaId};
 use lc_crdt::{Entry, Op};
 use lc_db::{Again, View, possible_reply_keys, reply_key};
 use lc_journal::{Journal, Position};
-use lc_policy::{Tables, mark_of_question};
+use lc_policy::{KeyClass, Tables, mark_of_question};
 use lc_repl::Time;
 
 use crate::member::Member;
@@ -123,7 +123,7 @@ impl Member {
     /// Whether another write with a stranded write's request id has been applied.
     pub fn was_retried_by_client(&self, stranded: &Entry) -> Result<bool, lc_db::Error> {
         let view = View::new(&self.records, NEVER_ENDED, 0);
-        for key in stranded.ops.iter().filter_map(Op::key).filter(|key| lc_policy::id_of_mark(key).is_some()) {
+        for key in stranded.ops.iter().filter_map(Op::key).filter(|key| KeyClass::of(key) == KeyClass::RequestId) {
             let mut replies = view.stored_head(key)?.into_iter().flat_map(|head| head.string.siblings);
             if replies.any(|reply| reply.dot != stranded.dot && !self.tables.is_discarded(key, reply.dot)) {
                 return Ok(true);

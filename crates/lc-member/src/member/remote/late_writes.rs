@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use lc_core::{Dot, Level};
 use lc_crdt::{Entry, Kind, Op, Rows, element_row};
 use lc_db::{View, retries_of};
-use lc_policy::{DEFAULT_TABLE, Primary, Tables, id_of_mark, is_global_copy, stranded_key};
+use lc_policy::{DEFAULT_TABLE, KeyClass, Primary, Tables, stranded_key};
 
 use crate::member::Member;
 use crate::member::commit::CommitState;
@@ -48,7 +48,7 @@ impl Member {
             match late_table(&tables, entry.dot, op) {
                 None => kept.push(op.clone()),
                 // A replay of the record's ops updates its global copy again.
-                Some(_) if op.key().is_some_and(|key| is_global_copy(key) || self.erasing.covers(key)) => {}
+                Some(_) if op.key().is_some_and(|key| KeyClass::of(key).is_global() || self.erasing.covers(key)) => {}
                 // The resets name keys of other tables.
                 Some(table) if op.key().is_none() => {
                     late.entry(table).or_default().push(Op::Clear { resets: Vec::new() })
@@ -106,7 +106,7 @@ impl Member {
 ///
 /// The ops on a table without a home cannot be stranded too: the node's next increment would include a stranded one.
 fn place_request_id(tables: &Tables, kept: &mut Vec<Op>, late: &mut BTreeMap<&str, Vec<Op>>) {
-    let is_id = |op: &Op| op.key().is_some_and(|key| id_of_mark(key).is_some());
+    let is_id = |op: &Op| op.key().is_some_and(|key| KeyClass::of(key) == KeyClass::RequestId);
     let Some(owner) = late.iter().find(|(_, ops)| ops.iter().any(is_id)).map(|(table, _)| *table) else { return };
     let rules = |name: &str| tables.named(name).map(|table| (&table.policy.writers, &table.policy.placement));
     if kept.iter().all(|op| op.key().is_none()) && late.keys().all(|table| rules(table) == rules(owner)) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, ReplicaId, Span, VersionVector, limits};
 use lc_crdt::{Op, key_span};
-use lc_policy::{DiscardedRange, RemoteCutoff, Writers, is_stranded, owner_key};
+use lc_policy::{DiscardedRange, KeyClass, RemoteCutoff, Writers, owner_key};
 
 use crate::Error;
 use crate::member::Member;
@@ -115,9 +115,8 @@ impl Member {
     fn mark_late_writes(&mut self, cutoff: &RemoteCutoff, upto: u64) {
         let (tables, is_offline) = (self.tables.clone(), self.is_offline());
         let is_late = |key: &&Bytes| {
-            let owner = owner_key(key);
-            (tables.home_table_of(key).is_some() || self.belongs(owner, &cutoff.table) && !is_stranded(owner))
-                && tables.may_receive(&self.settings.region, key)
+            let is_of_table = self.belongs(owner_key(key), &cutoff.table) && !KeyClass::of(key).survives_failover();
+            (tables.home_table_of(key).is_some() || is_of_table) && tables.may_receive(&self.settings.region, key)
         };
         let (mut names, mut spans, mut last_seq, mut has_cleared) = (BTreeSet::new(), BTreeSet::new(), 0, false);
         let range = DiscardedRange { replica: self.me, after: cutoff.seq, upto };

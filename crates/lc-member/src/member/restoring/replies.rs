@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_crdt::{Head, RowError, Rows, expiry_row, head_of, head_row, head_span};
 use lc_db::erasure::{ErasedKeys, KeyHashes, may_show_erased, tombstone_key};
 use lc_db::reply_key;
-use lc_policy::{Tables, erasure_list_key, id_of_mark, is_global_copy, record_key};
+use lc_policy::{KeyClass, Quotes, Tables, erasure_list_key};
 
 use super::{Restoring, flush_if_large};
 use crate::Error;
@@ -33,10 +33,10 @@ impl Restoring {
         self.records.scan(&from, &to, &mut |row, value| {
             let key = head_of(row);
             let is_affected = |head: Head| match erased.covers(key) {
-                true => id_of_mark(key).is_some(),
+                true => KeyClass::of(key) == KeyClass::RequestId,
                 false => head.string.siblings.iter().any(|reply| shows_erased(key, &reply.value)),
             };
-            if record_key(key) != key && !is_global_copy(key) && Head::decode(value.clone()).is_ok_and(is_affected) {
+            if KeyClass::of(key).quotes() == Quotes::Reply && Head::decode(value.clone()).is_ok_and(is_affected) {
                 replies.insert(key.to_vec());
             }
             true

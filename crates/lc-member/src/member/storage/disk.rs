@@ -4,6 +4,7 @@
 
 use lc_crdt::Op;
 use lc_db::Part;
+use lc_policy::KeyClass;
 use lc_repl::Time;
 
 use crate::Error;
@@ -174,7 +175,7 @@ impl Member {
 
 /// True if a write removes data, and adds nothing but a stream's totals and its own stored reply, which expires by itself.
 fn only_remove(ops: &[Op]) -> bool {
-    let is_reply = |op: &Op| op.key().is_some_and(|key| lc_policy::is_mark(key) && !lc_policy::is_stranded(key));
+    let is_reply = |op: &Op| op.key().is_some_and(|key| KeyClass::of(key).may_accompany_deletion());
     let is_note = |op: &Op| is_reply(op) || lc_db::is_stream_total(op);
     ops.iter().all(removes) || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)
 }

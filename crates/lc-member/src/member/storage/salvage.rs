@@ -10,6 +10,7 @@ use lc_core::Span;
 use lc_crdt::{Digest, Head, RowKind};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
+use lc_policy::KeyClass;
 use lc_store::{EncryptedStore, Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
 use super::missing::{Missing, clipped};
@@ -213,9 +214,8 @@ impl Sums {
         if matches!(kind, RowKind::Head | RowKind::Element) {
             self.digest.replace(row, None, Some(value));
         }
-        self.keys += u64::from(
-            kind == RowKind::Head && Head::row_exists(value) && !lc_policy::is_global_copy(lc_crdt::head_of(row)),
-        );
+        let exists = kind == RowKind::Head && Head::row_exists(value);
+        self.keys += u64::from(exists && KeyClass::of(lc_crdt::head_of(row)).is_counted());
     }
 }
 

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use lc_crdt::{Digest, Head, RowKind, RowRange};
+use lc_policy::KeyClass;
 use lc_store::RangeId;
 
 /// The digest of the rows before a cursor, and how many of them are existing keys.
@@ -65,7 +66,7 @@ impl ScrubPass {
         }
         let (digest, keys) = &mut self.sums;
         digest.replace(row, old.map(AsRef::as_ref), new.map(AsRef::as_ref));
-        if kind == RowKind::Head && !lc_policy::is_global_copy(lc_crdt::head_of(row)) {
+        if kind == RowKind::Head && KeyClass::test(lc_crdt::head_of(row), KeyClass::is_counted) {
             *keys += u64::from(new.is_some_and(Head::row_exists));
             *keys = keys.saturating_sub(u64::from(old.is_some_and(Head::row_exists)));
         }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
 use lc_db::{ConsistencyOverride, CopyMarker, End, Reply, pushed_at};
-use lc_policy::{Ack, Read, stranded_key};
+use lc_policy::{Ack, KeyClass, Read, stranded_key};
 use serde_json::{Value, json};
 
 use super::removed_region::line;
@@ -64,7 +64,7 @@ impl Node {
             // The script's first key finds the client's id, whatever the order of the commands. It reaches no internal key.
             ([_, ..], Some((client_id, key))) => {
                 let of_client: Vec<_> =
-                    commands.iter().filter(|words| !lc_policy::is_mark(&words[1])).cloned().collect();
+                    commands.iter().filter(|words| KeyClass::of(&words[1]).is_client_data()).cloned().collect();
                 Some((client_id, as_script(key, &of_client)))
             }
             _ => None,

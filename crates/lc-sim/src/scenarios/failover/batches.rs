@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use lc_crdt::Entry;
 use lc_db::Reply;
+use lc_policy::KeyClass;
 
 use super::FailoverScenario;
 use super::checkers::Decided;
@@ -103,7 +104,7 @@ impl FailoverScenario {
 }
 
 fn changed_keys(entry: &Entry) -> usize {
-    let keys = entry.ops.iter().filter_map(|op| op.key()).filter(|key| !lc_policy::is_mark(key));
+    let keys = entry.ops.iter().filter_map(|op| op.key()).filter(|key| KeyClass::of(key).is_client_data());
     keys.collect::<BTreeSet<_>>().len()
 }
 

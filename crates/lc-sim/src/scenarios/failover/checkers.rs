@@ -6,7 +6,7 @@ use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::{Entry, Kind, Op, element_row};
 use lc_db::{End, Reply, pushed_at};
-use lc_policy::{id_of_mark, stranded_key};
+use lc_policy::{KeyClass, id_of_mark, stranded_key};
 
 use super::control::{FAR, NEAR, key};
 use super::workload::{About, number_of};
@@ -43,7 +43,7 @@ impl FailoverScenario {
 
     /// The client's write in an entry; `None`: it is a member's own.
     fn read_decided(&self, entry: &Entry) -> Option<Decided> {
-        let of_client = |op: &&Op| op.key().is_some_and(|key| !lc_policy::is_mark(key));
+        let of_client = |op: &&Op| op.key().is_some_and(|key| KeyClass::of(key).is_client_data());
         let op = entry.ops.iter().find(of_client)?;
         let key = op.key()?;
         let id = entry.ops.iter().filter_map(|op| op.key()).find_map(|key| id_of_mark(key));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_crdt::{Digest, KeyUsage};
-use lc_policy::{Cache, FUNCTIONS_KEY, Tables, is_mark};
+use lc_policy::{Cache, KeyClass, Tables};
 use parking_lot::Mutex;
 
 /// Exists only while this node holds a cache table.
@@ -100,7 +100,7 @@ impl CacheIndex {
 
     /// The cache table of a client's key.
     pub(crate) fn cache_of(&self, key: &[u8]) -> Option<&Mutex<CacheTable>> {
-        self.caches.get(&self.tables.of_key(key).name).filter(|_| !is_mark(key) && key != FUNCTIONS_KEY)
+        self.caches.get(&self.tables.of_key(key).name).filter(|_| KeyClass::of(key).is_evicted())
     }
 
     /// A row of this key has changed.

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use lc_core::wire::{self, Malformed, Reader};
 use lc_crdt::{expiry_of, head_of, head_span};
-use lc_policy::{FUNCTIONS_KEY, is_global_copy, is_locks, is_mark, is_stranded};
+use lc_policy::{FUNCTIONS_KEY, KeyClass};
 
 use super::{Records, life_of};
 
@@ -60,9 +60,9 @@ fn index_of(key: &[u8]) -> Option<usize> {
     if !key.starts_with(b"db") {
         return (key == FUNCTIONS_KEY).then_some(0);
     }
-    let number = usize::from(lc_db::Txn::database_of(key));
+    let (number, class) = (usize::from(lc_db::Txn::database_of(key)), KeyClass::of(key));
     // The total already leaves out a table's own hashes.
-    (number > 0 && !is_locks(key) && !is_stranded(key)).then(|| if is_mark(key) { 0 } else { number })
+    (number > 0 && !class.is_table_state()).then(|| if class.is_listed() { number } else { 0 })
 }
 
 impl StoredCounts {
@@ -150,7 +150,7 @@ impl Records {
             }
             left = left.saturating_sub(1 + lc_crdt::size_cost(value) as usize);
             if let Some(counts) = found.of(head_of(row)) {
-                counts.keys += u64::from(life_of(Some(value)).0 && !is_global_copy(head_of(row)));
+                counts.keys += u64::from(life_of(Some(value)).0 && KeyClass::test(head_of(row), KeyClass::is_counted));
             }
             true
         });

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use lc_crdt::{Cell, Head, Rows, expiry_of, expiry_row, expiry_span, head_of, head_row};
+use lc_policy::KeyClass;
 use lc_repl::Settled;
 
 use super::databases::ByDatabase;
@@ -70,7 +71,7 @@ impl Records {
                 return false;
             }
             left -= 1;
-            let expired = u64::from(self.ends_at(key) == Some(end_ms) && !lc_policy::is_global_copy(key));
+            let expired = u64::from(self.ends_at(key) == Some(end_ms) && KeyClass::test(key, KeyClass::is_counted));
             keys += expired;
             found.of(key).into_iter().for_each(|counts| counts.expired += expired);
             true

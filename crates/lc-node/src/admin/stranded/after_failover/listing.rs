@@ -7,7 +7,7 @@ use std::time::Duration;
 use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
 use lc_crdt::{Entry, Op};
 use lc_db::Reply;
-use lc_policy::{Placement, Tables, stranded_key};
+use lc_policy::{KeyClass, Placement, Tables, stranded_key};
 use serde_json::Map;
 
 use super::readable::commands;
@@ -143,7 +143,8 @@ fn scanned(reply: Reply) -> Result<(Vec<u8>, Vec<Stored>), Refusal> {
 }
 
 fn shown(at: &Cursor, entry: &Entry, has_commands: bool) -> StrandedWrite {
-    let ops: Vec<&Op> = entry.ops.iter().filter(|op| op.key().is_none_or(|key| !lc_policy::is_mark(key))).collect();
+    let ops: Vec<&Op> =
+        entry.ops.iter().filter(|op| op.key().is_none_or(|key| KeyClass::of(key).is_client_data())).collect();
     StrandedWrite {
         id: at.id.clone(),
         table: at.table.clone(),

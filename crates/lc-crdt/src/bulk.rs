@@ -170,7 +170,7 @@ fn read_all(rows: &dyn Rows, keys: BTreeSet<Vec<u8>>) -> Result<BTreeMap<Vec<u8>
 /// Writes an element and its index row, and returns its kind.
 fn put_back(rows: &mut dyn Rows, row: Vec<u8>, value: Bytes) -> Result<Kind, RowError> {
     let Some((key, Some(kind))) = element_key_kind(&row) else {
-        return Err(RowError("an element's row key is malformed".to_owned()));
+        return Err(RowError::Corrupt("an element's row key is malformed".to_owned()));
     };
     if kind == Kind::Sorted
         && let Some(score) = Cell::decode(value.clone())?.score()
@@ -254,7 +254,7 @@ impl Counter {
 }
 
 fn lost_bulk() -> RowError {
-    RowError("bulk removal became unavailable during a deletion".to_owned())
+    RowError::Corrupt("bulk removal became unavailable during a deletion".to_owned())
 }
 
 /// The first bytes of elements, heads, arrival notes, and the indexes by expiry and by score.

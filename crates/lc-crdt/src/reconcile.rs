@@ -70,7 +70,7 @@ pub fn merge(rows: &mut dyn Rows, incoming: &Incoming<'_>, covered: &VersionVect
         let mut joined = JoinedKeys::default();
         joined.add(&key, &[(covered, &own), (incoming.vector, &sent)])?;
         doubtful.extend_from_slice(joined.doubtful());
-        let joined = KeyRows::read(&joined, &key, usize::MAX).map_err(|error| RowError(error.to_string()))?;
+        let joined = KeyRows::read(&joined, &key, usize::MAX).map_err(|error| RowError::Corrupt(error.to_string()))?;
         incoming.replace_key(rows, &key, met.own, &joined)
     })?;
     Ok(doubtful)

@@ -16,64 +16,53 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{Address, BulkRows, Kind, RangeCounts, Sibling};
 
-/// Rows could not be read or do not decode. The node must not trust its store any more.
+/// The reason why rows could not be read or changed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("record rows: {0}")]
-pub struct RowError(pub String);
+pub enum RowError {
+    /// The row's key is locked by a long write. The command can be repeated once that write has been applied.
+    #[error("record rows: a long write has locked a key; the command was not executed, retry shortly")]
+    Locked,
+    /// The row is being fetched from a bucket. This counts as locked: the command can be repeated soon.
+    #[error("record rows: the record is being fetched from the bucket; the command was not executed, retry shortly")]
+    Cold,
+    /// The row is in a bucket that has not answered in time.
+    #[error(
+        "record rows: the record is not cached, and the bucket does not respond; the command was not executed, use \
+        another region or retry later"
+    )]
+    Unreachable,
+    /// The command has used up its work budget. It can be repeated on a snapshot.
+    #[error("record rows: the command continues on a snapshot")]
+    OverBudget,
+    /// A failover has discarded a write of the row's key, and the node is fetching the key from another node.
+    #[error(
+        "record rows: a failover discarded a write, and this node is fetching the current record; use another \
+        region, or retry shortly"
+    )]
+    RolledBack,
+    /// The rows are unreadable or do not decode; with the reason. The node must not trust its store any more.
+    #[error("record rows: {0}")]
+    Corrupt(String),
+}
 
 impl RowError {
-    /// The row's key is locked by a long write. The command can be repeated once that write has been applied.
-    pub fn locked() -> RowError {
-        RowError(LOCKED.to_owned())
-    }
-
-    /// The row is being fetched from a bucket. This counts as locked: the command can be repeated soon.
-    pub fn cold() -> RowError {
-        RowError(COLD.to_owned())
-    }
-
-    /// The row is in a bucket that has not answered in time.
-    pub fn unreachable() -> RowError {
-        RowError(UNREACHABLE.to_owned())
-    }
-
-    /// The command has used up its work budget. It can be repeated on a snapshot.
-    pub fn over_budget() -> RowError {
-        RowError(OVER_BUDGET.to_owned())
-    }
-
-    /// A failover has discarded a write of the row's key, and the node is fetching the key from another node.
-    pub fn rolled_back() -> RowError {
-        RowError(ROLLED_BACK.to_owned())
-    }
-
     /// Whether the row is intact, and can be read again soon.
     pub fn is_temporary(&self) -> bool {
-        self.is_locked() || self.0 == ROLLED_BACK || self.0 == UNREACHABLE
+        match self {
+            RowError::Locked | RowError::Cold | RowError::Unreachable | RowError::RolledBack => true,
+            RowError::OverBudget | RowError::Corrupt(_) => false,
+        }
     }
 
-    /// Whether this is [`RowError::locked`] or [`RowError::cold`].
+    /// Whether this is [`RowError::Locked`] or [`RowError::Cold`].
     pub fn is_locked(&self) -> bool {
-        self.0 == LOCKED || self.0 == COLD
-    }
-
-    /// Whether this is [`RowError::over_budget`].
-    pub fn is_over_budget(&self) -> bool {
-        self.0 == OVER_BUDGET
+        matches!(self, RowError::Locked | RowError::Cold)
     }
 }
 
-const LOCKED: &str = "a long write has locked a key; the command was not executed, retry shortly";
-const ROLLED_BACK: &str = "a failover discarded a write, and this node is fetching the current record; use another \
-    region, or retry shortly";
-const COLD: &str = "the record is being fetched from the bucket; the command was not executed, retry shortly";
-const UNREACHABLE: &str = "the record is not cached, and the bucket does not respond; the command was not executed, use \
-    another region or retry later";
-const OVER_BUDGET: &str = "the command continues on a snapshot";
-
 impl From<lc_core::wire::Malformed> for RowError {
     fn from(malformed: lc_core::wire::Malformed) -> RowError {
-        RowError(malformed.to_string())
+        RowError::Corrupt(malformed.to_string())
     }
 }
 
@@ -147,7 +136,7 @@ pub trait Rows {
         None
     }
 
-    /// Whether a long command is stopped with [`RowError::over_budget`], and repeated on a snapshot.
+    /// Whether a long command is stopped with [`RowError::OverBudget`], and repeated on a snapshot.
     fn has_budget(&self) -> bool {
         false
     }

@@ -61,7 +61,7 @@ impl SlicedDeletion {
         let (key, resets) = match slice.op {
             Op::Delete { key, resets } => (key, resets.as_slice()),
             Op::RemoveSpan { key, .. } => (key, [].as_slice()),
-            _ => return Err(RowError("only a deletion can be applied in slices".to_owned())),
+            _ => return Err(RowError::Corrupt("only a deletion can be applied in slices".to_owned())),
         };
         if self.resets.extend(resets, slice.rows_max.saturating_mul(RESETS_PER_ROW) as usize) > 0 {
             return Ok(false);

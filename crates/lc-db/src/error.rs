@@ -193,7 +193,7 @@ impl Error {
 
     /// Whether the command was stopped because it is long. It can be executed again on a snapshot.
     pub fn is_over_budget(&self) -> bool {
-        matches!(self, Error::Rows(error) if error.is_over_budget())
+        matches!(self, Error::Rows(RowError::OverBudget))
     }
 
     /// The error code before the text in RESP.

@@ -172,7 +172,7 @@ impl Request {
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> ControlFlow<Result<Reply, Error>, LongRead> {
         if member.snapshots_wait_for_flush() {
-            return ControlFlow::Break(Err(lc_crdt::RowError::locked().into()));
+            return ControlFlow::Break(Err(lc_crdt::RowError::Locked.into()));
         }
         self.wait_for_unsampled(member, sampled);
         let keys = &*sampled.to_check(member);
@@ -502,7 +502,7 @@ impl Request {
 /// Runs a long read that holds the member, and so must not wait for a bucket.
 fn from_memory(view: &View<'_>, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
     let (outcome, fetches) = lc_store::without_waiting(|| run(view));
-    if fetches.is_empty() { outcome } else { Err(lc_crdt::RowError::unreachable().into()) }
+    if fetches.is_empty() { outcome } else { Err(lc_crdt::RowError::Unreachable.into()) }
 }
 
 impl Step {

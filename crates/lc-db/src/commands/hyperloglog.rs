@@ -50,7 +50,7 @@ fn merge(txn: &mut Txn<'_>, keys: Args<'_>) -> Result<Reply, Error> {
 
 fn union(view: &View<'_>, keys: Args<'_>) -> Result<Registers, Error> {
     if keys.len() > BUDGETED_KEYS_MAX && view.has_budget() {
-        return Err(RowError::over_budget().into());
+        return Err(RowError::OverBudget.into());
     }
     let mut all = Registers::default();
     for key in keys {

@@ -26,7 +26,7 @@ pub(super) fn several(view: &View<'_>, key: &[u8], kind: Kind, count: i64) -> Re
         return by_seeking(view, (key, kind), wanted, count < 0);
     }
     if view.has_budget() && (if count < 0 { wanted } else { wanted.min(length) }) > BUDGETED_PICKS_MAX {
-        return Err(RowError::over_budget().into());
+        return Err(RowError::OverBudget.into());
     }
     let positions = positions(view, length, count);
     let found = collect(view, key, kind, positions.iter().copied().collect(), count < 0)?;

@@ -121,7 +121,7 @@ fn a_word_of_a_newer_node_reads_the_same_as_bytes() {
 
 #[test]
 fn broken_rows_elsewhere_are_no_reason_to_stop_here() {
-    let broken = Error::Rows(RowError("bytes end inside value".to_owned()));
+    let broken = Error::Rows(RowError::Corrupt("bytes end inside value".to_owned()));
     let Ok(Reply::Error(read)) = Reply::decode(&mut Reader::new(bytes_of(&Reply::Error(broken.clone())))) else {
         panic!("an error stays an error");
     };

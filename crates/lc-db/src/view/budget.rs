@@ -20,7 +20,7 @@ impl View<'_> {
     /// Counts work other than on rows against the budget, before it is done.
     pub(crate) fn charge(&self, lookups: usize) -> Result<(), RowError> {
         let is_covered = lookups == 0 || self.rows.charge(u32::try_from(lookups).unwrap_or(u32::MAX));
-        if is_covered { Ok(()) } else { Err(RowError::over_budget()) }
+        if is_covered { Ok(()) } else { Err(RowError::OverBudget) }
     }
 
     /// Whether a key or a field matches a client's pattern. The cost grows with the product of both lengths.
@@ -54,7 +54,7 @@ impl Budgeted<'_> {
     }
 
     fn check(&self, cost: u32) -> Result<(), RowError> {
-        if self.spend(cost) { Ok(()) } else { Err(RowError::over_budget()) }
+        if self.spend(cost) { Ok(()) } else { Err(RowError::OverBudget) }
     }
 
     fn visit(

@@ -168,7 +168,7 @@ impl<'a> Bitmap<'a> {
         }
         let (first, past) = (range.start / BLOCK_BYTES, range.end.div_ceil(BLOCK_BYTES));
         if view.has_budget() && self.patch_count.min((past - first) as u64) > BUDGETED_BLOCKS_MAX {
-            return Err(RowError::over_budget().into());
+            return Err(RowError::OverBudget.into());
         }
         let mut blocks: Vec<bits::Mask> = (first..past).map(|block| self.base_block(block as u32)).collect();
         if self.patch_count > 0 {

@@ -84,7 +84,7 @@ fn cluster_errors() -> Vec<RespError> {
             "Use another node, or retry once there is free space.",
         ),
         row(
-            Error::Rows(RowError(text())),
+            Error::Rows(RowError::Corrupt(text())),
             "The record cannot be read: it is corrupt, or the node is fetching it after a disk repair.",
             "no",
             "Retry shortly, or use another region. If no other region has the record, restore a backup.",

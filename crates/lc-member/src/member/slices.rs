@@ -138,7 +138,7 @@ impl Member {
     pub(super) fn check_write_locks(&self, own: Option<u64>, changes: Changes<'_>) -> Result<(), lc_db::Error> {
         match self.slices.locking == 0 || self.slices.locks.admit(own, changes) {
             true => Ok(()),
-            false => Err(lc_crdt::RowError::locked().into()),
+            false => Err(lc_crdt::RowError::Locked.into()),
         }
     }
 

@@ -92,7 +92,7 @@ impl Member {
     pub(super) fn check_quorum_read(&self, keys: &[&[u8]], is_merged: bool) -> Result<(), lc_db::Error> {
         let has_quorum = |key: &&[u8]| matches!(self.tables.of_key(key).policy.read, Read::Quorum(_));
         let waits = self.is_at_cut() && (is_merged || keys.iter().any(has_quorum));
-        if waits { Err(RowError::locked().into()) } else { Ok(()) }
+        if waits { Err(RowError::Locked.into()) } else { Ok(()) }
     }
 
     /// Call after the tables have changed.

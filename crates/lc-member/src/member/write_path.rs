@@ -126,7 +126,7 @@ impl Member {
                 let reply = run(txn)?;
                 next = txn.next_part();
                 // A budget must not run out after the first entry.
-                if next.is_some() && has_budget { Err(lc_crdt::RowError::over_budget().into()) } else { Ok(reply) }
+                if next.is_some() && has_budget { Err(lc_crdt::RowError::OverBudget.into()) } else { Ok(reply) }
             });
             let part = std::mem::replace(&mut self.write_path.part, next.filter(|_| outcome.is_ok()));
             if self.write_path.part.is_none() {
@@ -169,11 +169,11 @@ impl Member {
             }
             let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));
             if !fetches.is_empty() {
-                (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::cold().into()), fetches);
+                (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::Cold.into()), fetches);
             }
             let (next, events, uses, ops) = (txn.next_part(), txn.take_events(), txn.take_key_uses(), txn.into_ops());
             let is_over_budget = self.records.budget.is_exceeded();
-            let outcome = if is_over_budget { Err(lc_crdt::RowError::over_budget().into()) } else { outcome };
+            let outcome = if is_over_budget { Err(lc_crdt::RowError::OverBudget.into()) } else { outcome };
             // The member's own reads of rows are not part of the command's work.
             self.records.budget.set(None);
             let reply = match outcome {

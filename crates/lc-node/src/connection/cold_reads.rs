@@ -50,13 +50,13 @@ impl ColdReads {
         }
         let ColdReads { attempts, has_timed_out, .. } = std::mem::take(self);
         if has_timed_out {
-            return Next::Fail(RowError::unreachable().into());
+            return Next::Fail(RowError::Unreachable.into());
         }
         if attempts >= ATTEMPTS_MAX {
             return Next::Snapshot;
         }
         *self = ColdReads { fetches, part, attempts: attempts + 1, has_timed_out };
-        Next::Fail(RowError::cold().into())
+        Next::Fail(RowError::Cold.into())
     }
 
     pub(super) fn is_waiting(&self) -> bool {

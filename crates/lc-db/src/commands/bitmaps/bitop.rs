@@ -36,7 +36,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         let length = others.len().max(value.len());
         work += length;
         if work > BUDGETED_BYTES_MAX && txn.view().has_budget() {
-            return Err(RowError::over_budget().into());
+            return Err(RowError::OverBudget.into());
         }
         others.resize(length, Others { any_lacks: if earlier > 0 { 0xff } else { 0 }, ..Others::default() });
         for (others, byte) in others.iter_mut().zip(padded(&value)) {

@@ -99,11 +99,11 @@ fn options(mut words: Args<'_>) -> Result<(bool, bool), Error> {
 fn decoded(txn: &Txn<'_>, payload: &[u8]) -> Result<Value, Error> {
     let has_budget = txn.view().has_budget();
     if has_budget && payload.len() > BRIEF_BYTES_MAX {
-        return Err(RowError::over_budget().into());
+        return Err(RowError::OverBudget.into());
     }
     match lc_rdb::restore(payload, if has_budget { BRIEF_BYTES_MAX } else { DECODED_BYTES_MAX }) {
         Ok(value) if !value.is_void() => Ok(value),
-        Err(lc_rdb::Error::TooLarge(_)) if has_budget => Err(RowError::over_budget().into()),
+        Err(lc_rdb::Error::TooLarge(_)) if has_budget => Err(RowError::OverBudget.into()),
         Err(lc_rdb::Error::TooLarge(_)) => Err(Error::Raised(
             "TOOLARGE the value does not fit in one entry; move it with `lightcone import`".to_owned(),
         )),

@@ -324,7 +324,7 @@ fn run(
     let outcome =
         lc_script::run(&Script { text, keys: &keys, arguments }, limits, &mut |words| value_of(call(words).into()));
     if has_budget && matches!(outcome, Err(Failure::TimeUp)) {
-        return Err(RowError::over_budget().into());
+        return Err(RowError::OverBudget.into());
     }
     if !matches!(outcome, Err(Failure::Compile(_))) {
         library::remember(text);

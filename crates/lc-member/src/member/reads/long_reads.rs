@@ -76,7 +76,7 @@ struct SnapshotRows {
 
 impl SnapshotRows {
     fn check_unlocked(&self, keys: Option<Keys<'_>>) -> Result<(), RowError> {
-        if keys.is_some_and(|keys| self.locked.has_any(keys)) { Err(RowError::locked()) } else { Ok(()) }
+        if keys.is_some_and(|keys| self.locked.has_any(keys)) { Err(RowError::Locked) } else { Ok(()) }
     }
 }
 

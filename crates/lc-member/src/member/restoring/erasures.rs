@@ -36,14 +36,14 @@ impl Restoring {
         has_all_tables: bool,
     ) -> Result<Erased, Error> {
         let listed = list_names(&View::new(&self.records, 0, 0), &self.records.tables)
-            .map_err(|error| RowError(error.to_string()))?;
+            .map_err(|error| RowError::Corrupt(error.to_string()))?;
         let tables: BTreeSet<&String> = listed.iter().chain(known.iter().map(|keys| &keys.table)).collect();
         let mut own = Vec::new();
         for table in &tables {
             let (view, mut found, mut next) = (View::new(&self.records, 0, 0), BTreeMap::new(), Some(0));
             while let Some(cursor) = next {
                 next = ErasedKeys::read_page(&view, table, cursor, &mut found)
-                    .map_err(|error| RowError(error.to_string()))?;
+                    .map_err(|error| RowError::Corrupt(error.to_string()))?;
             }
             own.extend(found.into_values());
         }

@@ -126,7 +126,7 @@ impl LongWrite {
         // A command that changes nothing has read one moment, whatever has happened since.
         let is_outdated = self.rows.is_outdated.get() && outcome.is_ok() && !ops.is_empty();
         self.outcome = match self.rows.must_wait.get() || is_outdated {
-            true => Err(RowError::locked().into()),
+            true => Err(RowError::Locked.into()),
             false => outcome.map(|reply| self.executed(reply, ops, next)),
         };
     }
@@ -227,7 +227,7 @@ impl Member {
             misses: self.records.misses,
             part: None,
             last_entry: None,
-            outcome: Err(RowError::locked().into()),
+            outcome: Err(RowError::Locked.into()),
             conflicts: attempts.conflicts,
         }))
     }
@@ -309,14 +309,14 @@ impl Member {
         // A failover may have discarded writes that the snapshot has, or other nodes may have been the primary
         // meanwhile. Later parts rely on the check of the lease at each part.
         if write.part.is_none() && write.tables.version != self.tables.version || self.records.misses != write.misses {
-            return Err(RowError::locked().into());
+            return Err(RowError::Locked.into());
         }
         // The ops stay in `write` after a refusal, so that they are dropped without the member.
         let executed = write.outcome.as_ref().map_err(Error::clone)?;
         if !executed.ops.is_empty() {
             self.check_may_write()?;
             if write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
-                return Err(RowError::locked().into());
+                return Err(RowError::Locked.into());
             }
             self.check_ops(&self.ops_to_check(executed, write.attempt.is_some()))?;
             self.check_not_erasing(&executed.ops)?;
@@ -328,7 +328,7 @@ impl Member {
             self.check_write_locks(Some(write.id), changes)?;
         }
         let Executed { reply, mut ops, samples, many_keys, keys, encoded, next } =
-            std::mem::replace(&mut write.outcome, Err(RowError::locked().into()))?;
+            std::mem::replace(&mut write.outcome, Err(RowError::Locked.into()))?;
         if ops.is_empty() {
             return Ok((reply, None));
         }
@@ -383,7 +383,7 @@ impl Member {
     /// entry. So it also has to name the counters that were incremented since its snapshot.
     fn reset_later_increments(&self, id: u64, clear: &mut Op) -> Result<(), Error> {
         let Op::Clear { resets } = clear else { return Ok(()) };
-        let incremented = self.slices.locks.take_incremented(id).ok_or_else(RowError::locked)?;
+        let incremented = self.slices.locks.take_incremented(id).ok_or(RowError::Locked)?;
         let (replica, seq) = (self.me, self.write_path.last_seq);
         resets.extend(
             incremented.into_iter().map(|(at, total)| ElementReset { at, reset: Reset { replica, seq, total } }),

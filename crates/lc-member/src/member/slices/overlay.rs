@@ -122,7 +122,7 @@ impl Overlay {
             }
             self.must_wait.set(self.must_wait.get() || is_incomplete);
         }
-        if self.must_wait.get() { Err(RowError::locked()) } else { Ok(()) }
+        if self.must_wait.get() { Err(RowError::Locked) } else { Ok(()) }
     }
 }
 

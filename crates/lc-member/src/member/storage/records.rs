@@ -329,7 +329,7 @@ impl Records {
     }
 
     fn why_missing(&self) -> RowError {
-        if self.rolled_back { RowError::rolled_back() } else { RowError(self.why_unreadable().to_owned()) }
+        if self.rolled_back { RowError::RolledBack } else { RowError::Corrupt(self.why_unreadable().to_owned()) }
     }
 
     /// The missing keys, for the readers of a snapshot.
@@ -342,7 +342,7 @@ impl Records {
     fn admit<'a>(&self, keys: impl FnOnce() -> Option<Keys<'a>>) -> Result<(), RowError> {
         let has_locks = !self.locked.is_empty() && !self.ignores_locks && !self.filling;
         if has_locks && keys().is_some_and(|keys| self.locked.has_any(keys)) {
-            return Err(RowError::locked());
+            return Err(RowError::Locked);
         }
         self.budget.check(Budget::LOOKUP_COST)
     }
@@ -745,7 +745,7 @@ impl Rows for Records {
 /// The error that a client gets for unreadable rows.
 fn unread(error: lc_store::Error, why_missing: &str) -> RowError {
     match error {
-        lc_store::Error::Corrupt { .. } => RowError(format!("{why_missing} ({error})")),
+        lc_store::Error::Corrupt { .. } => RowError::Corrupt(format!("{why_missing} ({error})")),
         error => super::remote_rows::row_error(error),
     }
 }

@@ -191,7 +191,7 @@ impl DryRun<'_> {
     }
 
     fn count(&self) -> Result<(), RowError> {
-        self.rows_left.set(self.rows_left.get().checked_sub(1).ok_or_else(RowError::over_budget)?);
+        self.rows_left.set(self.rows_left.get().checked_sub(1).ok_or(RowError::OverBudget)?);
         Ok(())
     }
 
@@ -226,9 +226,9 @@ impl Rows for DryRun<'_> {
 /// The error that a command gets for an error of the store.
 pub(crate) fn row_error(error: lc_store::Error) -> RowError {
     match error {
-        lc_store::Error::Cold => RowError::cold(),
-        lc_store::Error::Unreachable => RowError::unreachable(),
-        error => RowError(error.to_string()),
+        lc_store::Error::Cold => RowError::Cold,
+        lc_store::Error::Unreachable => RowError::Unreachable,
+        error => RowError::Corrupt(error.to_string()),
     }
 }
 

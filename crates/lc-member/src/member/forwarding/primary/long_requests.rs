@@ -190,7 +190,7 @@ impl Member {
         if is_parked {
             self.exchange.forwarding.primary.forget_state(origin);
         }
-        (!is_parked).then(|| Err(lc_crdt::RowError::locked().into()))
+        (!is_parked).then(|| Err(lc_crdt::RowError::Locked.into()))
     }
 
     /// Like [`Member::write`], for a forwarded write.

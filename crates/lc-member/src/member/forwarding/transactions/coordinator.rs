@@ -306,10 +306,10 @@ impl Member {
         commit: impl FnOnce(&mut Member) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let Some(id) = attempt else { return commit(self) };
-        let (waiter, mut attempt) = self.coordinator().long.remove(&id).ok_or_else(RowError::locked)?;
+        let (waiter, mut attempt) = self.coordinator().long.remove(&id).ok_or(RowError::Locked)?;
         let outcome = match self.may_commit(now, &waiter, &attempt) {
             Next::Execute => self.with_locks_of(&mut attempt, commit),
-            _ => Err(RowError::locked().into()),
+            _ => Err(RowError::Locked.into()),
         };
         self.coordinator().long.insert(id, (waiter, attempt));
         outcome

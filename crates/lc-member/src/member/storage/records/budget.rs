@@ -52,7 +52,7 @@ impl Budget {
 
     #[inline]
     pub(crate) fn check(&self, cost: i64) -> Result<(), RowError> {
-        if self.spend(cost) { Ok(()) } else { Err(RowError::over_budget()) }
+        if self.spend(cost) { Ok(()) } else { Err(RowError::OverBudget) }
     }
 }
 

@@ -10,57 +10,33 @@ use serde_json::Value;
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
-use crate::route::{Route, Verb};
+use crate::route::Route;
 
-/// `None` for routes that only run commands, which are checked one by one. A route that is not listed needs `admin`.
-pub(crate) fn needed(route: &Route) -> Option<Right> {
-    let (path, is_get) = (route.path, route.verb == Verb::Get);
-    let is_below = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
-    match path {
-        _ if is_record_route(route) => None,
-        crate::routes::changes::PATH => None,
-        "/v1/commands" | "/v1/sessions" | "/v1/sessions/wait" | "/v1/openapi.json" => None,
-        "/v1/audit" | "/v1/audit/report" if is_get => Some(Right::Audit),
-        "/v1/audit/search" => Some(Right::Audit),
-        _ if is_below(&["/v1/erasures", "/v1/erased-keys"]) => Some(Right::Erase),
-        _ if is_get && is_below(WITHOUT_DATA) => Some(Right::Monitor),
-        _ if is_for_gateways(route) => Some(Right::Gateway),
-        _ => Some(Right::Admin),
-    }
-}
-
-/// The routes that `right:gateway` allows.
-fn is_for_gateways(route: &Route) -> bool {
-    matches!(
-        (route.verb, route.path),
-        (Verb::Get, "/v1/routes")
-            | (Verb::Post, "/v1/routes/requests" | "/v1/routes/activity" | "/v1/routes/certificate")
-            | (_, crate::routes::dns::CHALLENGE_PATH)
-    )
-}
-
-fn is_record_route(route: &Route) -> bool {
-    route.group.of_records()
-        && (route.path.starts_with("/v1/tables/{table}/records") || route.path == "/v1/transactions")
+/// The right that a signed-in user needs for a route. Tokens are checked before, in `admission.rs`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Needs {
+    /// None: the route only runs commands on records, which are checked one by one.
+    Commands,
+    /// None: the route shows no data, or its handler checks the user's rules.
+    AnyUser,
+    Right(Right),
+    /// One of the two. A refusal names the first.
+    Either(Right, Right),
+    /// `admin`, because the route shows keys or values of any table. The audit log counts it as a listing.
+    AllData,
 }
 
 /// Refuses a user who lacks the route's right.
 pub(crate) fn check(route: &Route, asked: &mut Asked) -> Result<(), Problem> {
     let Some(user) = &asked.exchange.user else { return Ok(()) };
-    // The progress of erasures shows no keys.
-    if route.verb == Verb::Get
-        && route.path.starts_with("/v1/erasures")
-        && asked.exchange.node()?.has_right(user, Right::Monitor)
-    {
-        return Ok(());
-    }
-    if is_for_gateways(route) && asked.exchange.node()?.has_right(user, Right::Gateway) {
-        return Ok(());
-    }
-    let outcome =
-        needed(route).map_or(Ok(()), |right| require(asked, right, &format!("{} {}", route.verb.name(), route.path)));
-    asked.exchange.only_runs_commands = is_record_route(route);
-    outcome
+    asked.exchange.only_runs_commands = route.right == Needs::Commands;
+    let right = match route.right {
+        Needs::Commands | Needs::AnyUser => return Ok(()),
+        Needs::Either(_, other) if asked.exchange.node()?.has_right(user, other) => return Ok(()),
+        Needs::Right(right) | Needs::Either(right, _) => right,
+        Needs::AllData => Right::Admin,
+    };
+    require(asked, right, &format!("{} {}", route.verb.name(), route.path))
 }
 
 /// Refuses a user who lacks a right. `action` must not contain text of the request.
@@ -106,11 +82,11 @@ fn clear_examples(value: &mut Value) {
 
 /// Records a request that has succeeded. The session counts commands on records itself.
 pub(crate) fn record(route: &Route, asked: &Asked, is_change: bool) {
-    if needed(route).is_none() {
+    if matches!(route.right, Needs::Commands | Needs::AnyUser) {
         return;
     }
     let Ok(node) = asked.exchange.node() else { return };
-    if route.verb == Verb::Get && WITH_DATA.iter().any(|prefix| route.path.starts_with(prefix)) {
+    if route.right == Needs::AllData {
         node.audit_listing(asked.exchange.caller());
     } else if is_change || route.path == "/v1/backups" {
         let path = if route.path.contains("{key") { route.path } else { &asked.path };
@@ -121,50 +97,29 @@ pub(crate) fn record(route: &Route, asked: &Asked, is_change: bool) {
     }
 }
 
-/// Paths whose `GET` shows neither keys nor values.
-const WITHOUT_DATA: &[&str] = &[
-    "/status",
-    "/metrics",
-    "/v1/overview",
-    "/v1/alarms",
-    "/v1/availability",
-    "/v1/proxies",
-    "/v1/latest-backups",
-    "/v1/figures",
-    "/v1/cost",
-    "/v1/world",
-    "/v1/tables",
-    "/v1/table-sizes",
-    "/v1/presets",
-    "/v1/regions",
-    "/v1/remote-regions",
-    "/v1/shards",
-    "/v1/routes",
-    "/v1/services",
-    "/v1/dns/records",
-    "/v1/canaries",
-    "/v1/bdbs",
-    "/v1/keys",
-    "/v1/reports",
-];
-
-/// Paths whose `GET` shows keys or values of any table.
-const WITH_DATA: &[&str] = &["/v1/conflicts", "/v1/stranded", "/v1/stamps", "/v1/rpo", "/v1/backups"];
-
 #[cfg(test)]
 mod tests {
     use lc_acl::Right;
 
-    use super::{WITH_DATA, needed};
+    use super::Needs;
     use crate::route::Verb;
+
+    /// Paths whose `GET` shows keys or values of any table.
+    const WITH_DATA: &[&str] = &["/v1/conflicts", "/v1/stranded", "/v1/stamps", "/v1/rpo", "/v1/backups"];
 
     #[test]
     fn only_an_admin_changes_the_cluster_or_lists_data_outside_commands() {
         for route in crate::routes::all() {
             let shows_data = WITH_DATA.iter().any(|prefix| route.path.starts_with(prefix));
             let is_users = route.path.starts_with("/v1/users") || route.path.starts_with("/v1/roles");
-            assert!(!(shows_data || is_users) || needed(route) == Some(Right::Admin), "{}", route.path);
-            assert!(route.verb == Verb::Get || needed(route) != Some(Right::Monitor), "{}", route.path);
+            let is_get = route.verb == Verb::Get;
+            let admin = if shows_data && is_get { Needs::AllData } else { Needs::Right(Right::Admin) };
+            assert!(!(shows_data || is_users) || route.right == admin, "{}", route.path);
+            let allows_monitor = matches!(
+                route.right,
+                Needs::Right(Right::Monitor) | Needs::Either(Right::Monitor, _) | Needs::Either(_, Right::Monitor)
+            );
+            assert!(is_get || !allows_monitor, "{}", route.path);
         }
     }
 }

@@ -12,6 +12,8 @@ use crate::access::{CHANGE_NOTHING, Caller};
 use crate::asked::{Asked, Behind};
 use crate::errors::Kind;
 use crate::parameter::Parameter;
+use crate::rights::Needs;
+use crate::shard_scope::Scope;
 use crate::{BoxFuture, Problem};
 
 /// One operation of the door. Router, description and page are generated from these definitions, so they cannot diverge.
@@ -20,6 +22,8 @@ pub(crate) struct Route {
     /// The path, with named segments such as `{table}`.
     pub path: &'static str,
     pub group: Group,
+    pub right: Needs,
+    pub scope: Scope,
     /// The operation's effect, as a sentence.
     pub summary: &'static str,
     pub query: &'static [Parameter],

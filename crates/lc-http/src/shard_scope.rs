@@ -13,8 +13,8 @@ use lc_node::{AdminRequest, AdminResponse, Node};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use self::merge::Merge;
-use self::scope::Scope;
+pub(crate) use self::merge::Merge;
+pub(crate) use self::scope::Scope;
 use crate::access::{Access, SignedIn};
 use crate::asked::{Asked, Behind};
 use crate::errors::Kind;
@@ -29,7 +29,7 @@ pub(crate) struct Relayed {
 
 /// Answers a request here, or in the shards that it concerns.
 pub(crate) fn answer<'a>(route: &'static Route, asked: &'a mut Asked) -> BoxFuture<'a, Result<Response, Problem>> {
-    if route.group.of_records() {
+    if matches!(route.scope, Scope::Keys) {
         return (route.answer)(asked);
     }
     match asked.behind.database.as_ref().and_then(|database| database.node()) {
@@ -42,12 +42,11 @@ pub(crate) fn answer<'a>(route: &'static Route, asked: &'a mut Asked) -> BoxFutu
 
 async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>) -> Result<Response, Problem> {
     let (own, named) = (node.shard().map_or(0, |shard| shard.number), named_shard(asked)?);
-    let scope = Scope::of(route);
     if !node.has_other_shards() {
         let unknown = || Problem::not_found("there is no such shard; this cluster has only shard 0");
         return if named == Some(0) { (route.answer)(asked).await } else { Err(unknown()) };
     }
-    let (shard, any_region) = match (scope, named) {
+    let (shard, any_region) = match (route.scope, named) {
         (Scope::Refused(why), _) => return Err(Problem::new(Kind::NOT_OFFERED, why)),
         (Scope::Definition, _) if own == 0 => return change_definition(route, asked, &node).await,
         (Scope::Definition, _) if asked.relayed.is_some() && !asked.flag("dry_run")? => {
@@ -58,12 +57,12 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
         (Scope::Direct, Some(shard)) if shard != own => {
             return Err(Problem::invalid(format!("send this request directly to a node of shard {shard}")));
         }
-        (Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
+        (Scope::Keys | Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
         (Scope::Every(merge), _) if named.is_none() || merge.is_indivisible() => {
             return to_every_shard(route, asked, &node, merge).await;
         }
-        (_, Some(shard)) => (shard, false),
-        (_, None) => {
+        (Scope::Node | Scope::Direct | Scope::Every(_) | Scope::Named, Some(shard)) => (shard, false),
+        (Scope::Every(_) | Scope::Named, None) => {
             return Err(Problem::invalid(format!(
                 "each shard has its own answer to this request; name one of the shards {:?} with --shard N, the header \
                  Lightcone-Shard, or the console's shard menu",

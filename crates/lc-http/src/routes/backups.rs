@@ -3,19 +3,24 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
+use lc_acl::Right;
 use serde_json::Value;
 
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Post,
         path: "/v1/backups",
         group: Group::Backups,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Starts a backup of this region. Only one backup runs at a time. `lightcone backup` uses all of these routes.",
         query: &[],
         headers: &[],
@@ -28,6 +33,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/backups/{backup}/rows",
         group: Group::Backups,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Returns the next rows of a full backup, about 4 MiB.",
         query: &[AFTER_ROW],
         headers: &[],
@@ -40,6 +47,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/backups/{backup}/end",
         group: Group::Backups,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Returns the end point of the backup: the state of the records at the first call of this route.",
         query: &[],
         headers: &[],
@@ -56,6 +65,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/backups/{backup}/entries",
         group: Group::Backups,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Returns the next journal entries up to the end point, about 4 MiB.",
         query: &[AFTER_ENTRY],
         headers: &[],
@@ -68,6 +79,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/backups/{backup}",
         group: Group::Backups,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Releases the resources that the node holds for a backup. The node also releases them after two minutes without a request.",
         query: &[],
         headers: &[],

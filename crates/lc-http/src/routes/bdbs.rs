@@ -2,19 +2,24 @@
 
 use axum::http::{StatusCode, header};
 use axum::response::Response;
+use lc_acl::Right;
 use serde_json::json;
 
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/bdbs",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists this region as one database, for the lag-aware health check of Redis clients. Also accepts the token as the password of basic authentication.",
         query: &[],
         headers: &[],
@@ -27,6 +32,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/bdbs/{uid}/availability",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Reports whether clients should use this node, like `/health?for=traffic`. Also accepts the token as the password of basic authentication.",
         query: &[EXTEND_CHECK, AVAILABILITY_LAG_TOLERANCE_MS],
         headers: &[],

@@ -2,19 +2,24 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/remote-regions",
         group: Group::Regions,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists the remote regions and their confirmations. A remote node lists all other nodes.",
         query: &[],
         headers: &[],
@@ -27,6 +32,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/bundles/exports",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Starts a bundle. `lightcone bundle export` uses this route and the next two.",
         query: &[],
         headers: &[],
@@ -39,6 +46,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/bundles/exports/{export}",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Returns the next piece of the file.",
         query: &[OFFSET],
         headers: &[],
@@ -51,6 +60,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/bundles/exports/{export}/end",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Confirms that the file is stored, so that `since_last` continues after it.",
         query: &[],
         headers: &[],
@@ -63,6 +74,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/bundles/imports",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Verifies the envelope of a bundle. `lightcone bundle import` uses this route and the next two.",
         query: &[ACCEPT_FUTURE],
         headers: &[],
@@ -75,6 +88,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/bundles/imports/{import}",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Applies the next chunk.",
         query: &[],
         headers: &[],
@@ -87,6 +102,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/bundles/imports/{import}/end",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Waits until the bundle is durable, and takes its confirmations.",
         query: &[],
         headers: &[],
@@ -99,6 +116,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/bundles/accept-clock",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Tells a remote node that its machine's clock is correct.",
         query: &[],
         headers: &[],

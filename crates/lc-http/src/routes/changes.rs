@@ -19,16 +19,18 @@ use crate::admission::Readmission;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::room::{Room, Share};
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
-
-/// The route's path. The feed checks a user's permissions itself, and no other shard relays it.
-pub(crate) const PATH: &str = "/v1/tables/{table}/changes";
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[Route {
     verb: Verb::Get,
-    path: PATH,
+    path: "/v1/tables/{table}/changes",
     group: Group::Tables,
+    // The feed checks a user's permissions itself.
+    right: Needs::AnyUser,
+    scope: Scope::Direct,
     summary: "Streams the table's changes in causal order. The id of each event is a cursor, which is valid in every region that holds the table.",
     query: &[
         Parameter { name: "cursor", kind: ParameterKind::Text, meaning: "Resume after the event with this id." },

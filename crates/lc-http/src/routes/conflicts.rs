@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use super::parameters::{LIMIT_DEFAULT, LIMIT_MAX};
@@ -9,13 +10,17 @@ use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/conflicts",
         group: Group::Conflicts,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Lists writes that lost to concurrent writes, oldest first.",
         query: &[TABLE, AFTER, LIMIT],
         headers: &[],
@@ -28,6 +33,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/conflicts/{id}/restore",
         group: Group::Conflicts,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Restores the value that lost a conflict, as a new write in this region.",
         query: &[],
         headers: &[],

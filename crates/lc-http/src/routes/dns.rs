@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use lc_route::{Record, RecordKind};
 
 use super::actions::{change, look};
@@ -9,15 +10,19 @@ use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
-pub(crate) const CHALLENGE_PATH: &str = "/v1/dns/challenges/{name}/{value}";
+const CHALLENGE_PATH: &str = "/v1/dns/challenges/{name}/{value}";
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/dns/records",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists the operator's DNS records and the current challenges.",
         query: &[],
         headers: &[],
@@ -30,6 +35,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/dns/records",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Adds a value to a name, or changes the TTL of that value.",
         query: &[],
         headers: &[],
@@ -42,6 +49,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/dns/records",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Removes one value of a name and type, or all of them.",
         query: &[NAME, TYPE, VALUE],
         headers: &[],
@@ -54,6 +63,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: CHALLENGE_PATH,
         group: Group::Routing,
+        right: Needs::Right(Right::Gateway),
+        scope: Scope::Definition,
         summary: "Publishes a TXT value at `_acme-challenge.NAME` for an hour, beside the name's other values.",
         query: &[],
         headers: &[],
@@ -70,6 +81,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: CHALLENGE_PATH,
         group: Group::Routing,
+        right: Needs::Right(Right::Gateway),
+        scope: Scope::Every(Merge::Challenges),
         summary: "Says whether the name servers serve a challenge.",
         query: &[],
         headers: &[],
@@ -86,6 +99,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: CHALLENGE_PATH,
         group: Group::Routing,
+        right: Needs::Right(Right::Gateway),
+        scope: Scope::Definition,
         summary: "Removes a challenge, if it exists.",
         query: &[],
         headers: &[],

@@ -2,19 +2,24 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Post,
         path: "/v1/erasures",
         group: Group::Erasures,
+        right: Needs::Right(Right::Erase),
+        scope: Scope::Every(Merge::Erasures),
         summary: "Erases keys from the records, journal, conflict ledger and stranded writes of every node.",
         query: &[],
         headers: &[],
@@ -27,6 +32,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/erasures",
         group: Group::Erasures,
+        right: Needs::Either(Right::Erase, Right::Monitor),
+        scope: Scope::Every(Merge::Erasures),
         summary: "Lists the unfinished erasures and the latest finished ones.",
         query: &[],
         headers: &[],
@@ -39,6 +46,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/erasures/{erasure}",
         group: Group::Erasures,
+        right: Needs::Either(Right::Erase, Right::Monitor),
+        scope: Scope::Every(Merge::Erasures),
         summary: "Reports each node's progress in an erasure.",
         query: &[],
         headers: &[],
@@ -51,6 +60,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/erasures/purge",
         group: Group::Erasures,
+        right: Needs::Right(Right::Erase),
+        scope: Scope::Every(Merge::Erasures),
         summary: "Makes the nodes purge their files now, for every unfinished erasure and narrowed placement.",
         query: &[],
         headers: &[],
@@ -63,6 +74,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/erased-keys",
         group: Group::Erasures,
+        right: Needs::Right(Right::Erase),
+        scope: Scope::Node,
         summary: "Lists the hashes of the erased keys in this region's tables. A restore needs them.",
         query: &[Parameter {
             name: "for",

@@ -16,13 +16,17 @@ use crate::errors::Kind;
 use crate::json_bytes::{self, Sent};
 use crate::record_key::full_key;
 use crate::reply_shape;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/fields",
         group: Group::Fields,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Lists fields with their values, a page at a time. A missing record has no fields.",
         query: PAGE,
         headers: READS,
@@ -35,6 +39,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Patch,
         path: "/v1/tables/{table}/records/{key}/fields",
         group: Group::Fields,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Sets several fields atomically: every region sees all of them or none. Other fields are unchanged.",
         query: &[],
         headers: WRITES,
@@ -47,6 +53,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/fields/{field}",
         group: Group::Fields,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Reads a field.",
         query: &[RAW],
         headers: READS_VALUE,
@@ -59,6 +67,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}/fields/{field}",
         group: Group::Fields,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Sets a field.",
         query: &[],
         headers: WRITES,
@@ -71,6 +81,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}/records/{key}/fields/{field}",
         group: Group::Fields,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Removes a field. A concurrent write in another region survives.",
         query: &[],
         headers: WRITES,
@@ -83,6 +95,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/fields/{field}/increment",
         group: Group::Fields,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Adds to a field. Increments of all regions add up.",
         query: &[],
         headers: WRITES,

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use serde_json::Value;
 
 use super::actions::{change, look};
@@ -9,13 +10,17 @@ use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Post,
         path: "/v1/tables/{table}/take-over",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::Changes),
         summary: "Fails a table over manually: another region executes its writes instead of the failed home region.",
         query: &[],
         headers: &[],
@@ -32,6 +37,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/stranded-writes",
         group: Group::Regions,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Lists stranded writes: writes that a primary acknowledged and a failover then discarded.",
         query: &[TABLE, LIMIT, AFTER],
         headers: &[],
@@ -48,6 +55,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/stranded-writes/{table}/{id}/replay",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Executes a stranded write again, unless it would replace a later value.",
         query: &[],
         headers: &[],
@@ -64,6 +73,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/stranded-writes/{table}/{id}",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Removes a stranded write from the list permanently.",
         query: &[],
         headers: &[],
@@ -76,6 +87,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/rpo",
         group: Group::Regions,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Reports the writes that would be lost if a region failed now, because no other region holds them.",
         query: &[REGION, KEYS],
         headers: &[],
@@ -92,6 +105,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/drill",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Refused(WHY_NOT_SHARDED),
         summary: "Starts a failover drill: simulates the failure of a region for some time and measures how the other regions react. Send the request to a node in another region.",
         query: &[],
         headers: &[],
@@ -108,6 +123,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/drill",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Shows the drill that this node is running, or the last one that it ran.",
         query: &[],
         headers: &[],
@@ -120,6 +137,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/drill",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Ends a running drill early and brings its region back.",
         query: &[],
         headers: &[],
@@ -181,3 +200,6 @@ async fn rpo(asked: &mut Asked) -> Result<Response, Problem> {
     let (region, keys) = (asked.parameter(REGION.name).map(str::to_owned), asked.flag(KEYS.name)?);
     look(asked, async move |node| node.rpo(region.as_deref(), keys).await).await
 }
+
+const WHY_NOT_SHARDED: &str = "drills are not supported with several shards, because a drill would isolate the region \
+    in one shard only; stop the region's nodes instead";

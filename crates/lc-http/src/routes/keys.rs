@@ -2,10 +2,13 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 use crate::{KeysRequest, Problem};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -13,6 +16,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/keys",
         group: Group::Backups,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Shows whether this node's files are encrypted, and how many bytes each data key protects.",
         query: &[],
         headers: &[],
@@ -25,6 +30,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/keys/rotate",
         group: Group::Backups,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Protects this node's data keys with the region key that its configuration file names now. With `data`, the node also creates a data key, and encrypts its files again in the background.",
         query: &[],
         headers: &[],
@@ -37,6 +44,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/keys/backup",
         group: Group::Backups,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Creates a key for one backup, and wraps it with the region key. A node without encryption answers 404.",
         query: &[],
         headers: &[],

@@ -12,13 +12,17 @@ use crate::errors::Kind;
 use crate::json_bytes;
 use crate::record_key::full_key;
 use crate::reply_shape;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/members",
         group: Group::Members,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Lists members, a page at a time. A missing record has no members.",
         query: PAGE,
         headers: READS,
@@ -31,6 +35,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/members/{member}",
         group: Group::Members,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Checks whether the set contains a member.",
         query: &[],
         headers: READS,
@@ -43,6 +49,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}/members/{member}",
         group: Group::Members,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Adds a member. It wins over a concurrent removal.",
         query: &[],
         headers: WRITES,
@@ -55,6 +63,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}/records/{key}/members/{member}",
         group: Group::Members,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Removes a member. A concurrent addition in another region survives.",
         query: &[],
         headers: WRITES,

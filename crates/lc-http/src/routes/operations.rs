@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use lc_acl::Right;
 use serde_json::json;
 
 use super::routing::SERVICE;
@@ -9,7 +10,9 @@ use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::inside::Emulation;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 use crate::{Problem, prometheus};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -17,6 +20,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/health",
         group: Group::Operations,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Direct,
         summary: "Health check: reports whether the node accepts reads and writes, or the kind of request that `for` names. Needs no token.",
         query: &[FOR, SERVICE, IF_ISOLATED],
         headers: &[],
@@ -29,6 +34,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/status",
         group: Group::Operations,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Returns the full status of the node.",
         query: &[],
         headers: &[],
@@ -41,6 +48,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/metrics",
         group: Group::Operations,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Returns all metrics in the Prometheus text format.",
         query: &[],
         headers: &[],
@@ -53,6 +62,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/emulation",
         group: Group::Operations,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Direct,
         summary: "Adds latency, packet loss or partitions to links. Available only in a dev cluster.",
         query: &[],
         headers: &[],
@@ -65,6 +76,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/openapi.json",
         group: Group::Operations,
+        right: Needs::AnyUser,
+        scope: Scope::Node,
         summary: "Returns this API description as OpenAPI 3.1.",
         query: &[],
         headers: &[],

@@ -11,7 +11,9 @@ use super::parameters::{READS, WRITES};
 use crate::asked::{Asked, said, word};
 use crate::errors::Kind;
 use crate::record_key::full_key;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 use crate::{Problem, reply_shape};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -19,6 +21,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}/quota",
         group: Group::Quotas,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Creates a bounded counter, with an equal share for each node. An existing counter is unchanged.",
         query: &[],
         headers: WRITES,
@@ -31,6 +35,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/quota",
         group: Group::Quotas,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Shows a bounded counter as this node knows it.",
         query: &[],
         headers: READS,
@@ -43,6 +49,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/quota/reserve",
         group: Group::Quotas,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Takes units, by default 1, from this node's share.",
         query: &[],
         headers: WRITES,
@@ -55,6 +63,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/quota/add",
         group: Group::Quotas,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Adds units, for new stock or a cancelled reservation.",
         query: &[],
         headers: WRITES,
@@ -67,6 +77,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/quota/write-off",
         group: Group::Quotas,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Removes frozen shares from the stock: those of a region's unreachable nodes, or of retired nodes.",
         query: &[],
         headers: WRITES,
@@ -79,6 +91,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/rate-limit",
         group: Group::Quotas,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Takes units from a limit that all regions share in each fixed window.",
         query: &[],
         headers: WRITES,

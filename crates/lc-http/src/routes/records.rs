@@ -23,7 +23,9 @@ use crate::json_bytes::{self, Sent};
 use crate::parameter::{Parameter, ParameterKind};
 use crate::record_key::{self, full_key};
 use crate::reply_shape;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 use crate::siblings::{Siblings, StringRecord};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -31,6 +33,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Lists a table's keys, a page at a time. A key that exists during the whole scan is returned once.",
         query: &[CURSOR, KEY_MATCH, KEY_LIMIT, TYPE],
         headers: READS,
@@ -43,6 +47,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Reads a record of any type. For a string, also returns its context and its concurrent values.",
         query: &[RAW, ELEMENT_LIMIT, CURSOR],
         headers: READS_RECORD,
@@ -62,6 +68,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Sets a record to a string, whatever its previous type, unless a precondition fails.",
         query: &[TTL],
         headers: &[SESSION, ACK, IDEMPOTENCY_KEY, IF_MATCH, IF_NONE_MATCH],
@@ -81,6 +89,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}/records/{key}",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Removes a record. A concurrent write in another region survives.",
         query: &[],
         headers: &[SESSION, ACK, IDEMPOTENCY_KEY, IF_MATCH],
@@ -93,6 +103,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/increment",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Adds to a counter. Increments of all regions add up.",
         query: &[],
         headers: WRITES,
@@ -105,6 +117,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/resolve",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Replaces the concurrent values that a context names with one value. Other concurrent values remain.",
         query: &[],
         headers: WRITES,
@@ -117,6 +131,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}/expiry",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Sets the expiry of a record of any type. Among concurrent expiries, the latest expiry time wins.",
         query: &[],
         headers: WRITES,
@@ -129,6 +145,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}/records/{key}/expiry",
         group: Group::Records,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Removes the expiry of a record.",
         query: &[],
         headers: WRITES,

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use serde_json::Value;
 
 use super::actions::{change, look};
@@ -9,7 +10,9 @@ use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 const ANEW_IN: Parameter = Parameter {
     name: "anew_in",
@@ -28,6 +31,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/regions",
         group: Group::Regions,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists regions with their nodes.",
         query: &[],
         headers: &[],
@@ -40,6 +45,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/regions/{region}",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::WhereFound),
         summary: "Removes a region from the cluster.",
         query: &[ANEW_IN],
         headers: &[],
@@ -52,6 +59,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/regions/{region}/loss",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Recovers from quorum loss: removes a region that failed together with a majority of the cluster's nodes, and reinitializes the control plane from this node's copy of the catalogue. Without the cluster's name, the request changes nothing and reports what may be lost.",
         query: &[],
         headers: &[],
@@ -68,6 +77,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/stranded",
         group: Group::Regions,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Lists the writes that this region has made or received and that no other region is known to have, in order of arrival.",
         query: &[STRANDED_AFTER],
         headers: &[],
@@ -84,6 +95,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/nodes/{node}",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Removes a node from the cluster permanently. Removing a region's last node removes the region.",
         query: &[],
         headers: &[],
@@ -100,6 +113,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/nodes/{node}/renewals",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Reinitializes a node: the next data directory that registers under the node's id becomes its new incarnation.",
         query: &[],
         headers: &[],
@@ -112,6 +127,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/nodes/{node}/certificates",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Signs a new certificate for a node of the cluster. `lightcone certificate renew` uses this route.",
         query: &[],
         headers: &[],
@@ -128,6 +145,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/invitations",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Lists open invitations, and the used, expired or revoked invitations that are still on record. Tokens are never shown again.",
         query: &[],
         headers: &[],
@@ -144,6 +163,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/invitations/{invitation}",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Revokes an unused invitation, so that its token can no longer be used to join.",
         query: &[],
         headers: &[],
@@ -160,6 +181,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/invitations",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Direct,
         summary: "Creates a one-time token with which one node of a new region can join.",
         query: &[],
         headers: &[],
@@ -176,6 +199,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/join",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Direct,
         summary: "Admits a node that presents an invitation token. `lightcone join` uses this route. Needs no other token. The body is limited to 16 KiB.",
         query: &[],
         headers: &[],

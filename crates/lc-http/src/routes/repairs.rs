@@ -2,19 +2,24 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use serde::Deserialize;
 
 use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/repairs",
         group: Group::Repairs,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Reports the regions whose records differ from this node's, the progress of a running repair, and the result of the last repair.",
         query: &[],
         headers: &[],
@@ -31,6 +36,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/repairs",
         group: Group::Repairs,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Compares all records of this node with those of another region, and replaces the differing records with that region's. Both sides continue to accept writes.",
         query: &[],
         headers: &[],

@@ -2,18 +2,23 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/reports",
         group: Group::Reports,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists the aggregate reports with their latest results.",
         query: &[],
         headers: &[],
@@ -26,6 +31,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/reports/{report}",
         group: Group::Reports,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Refused(WHY_NOT_SHARDED),
         summary: "Declares a report. Each table is counted in a region that holds it, and small groups stay there.",
         query: &[],
         headers: &[],
@@ -38,6 +45,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/reports/{report}",
         group: Group::Reports,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Returns a report's latest results, without asking another region.",
         query: &[],
         headers: &[],
@@ -50,6 +59,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/reports/{report}",
         group: Group::Reports,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Refused(WHY_NOT_SHARDED),
         summary: "Removes a report.",
         query: &[],
         headers: &[],
@@ -62,6 +73,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/reports/{report}/refresh",
         group: Group::Reports,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Refused(WHY_NOT_SHARDED),
         summary: "Starts a new computation of a report.",
         query: &[],
         headers: &[],
@@ -91,3 +104,6 @@ async fn refresh(asked: &mut Asked) -> Result<Response, Problem> {
     let name = asked.place_text("report")?;
     change(asked, StatusCode::OK, async move |node| node.refresh_report(&name).await).await
 }
+
+const WHY_NOT_SHARDED: &str = "aggregate reports are not supported with several shards, because each shard would \
+    round and suppress its part of a group by itself";

@@ -2,18 +2,23 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::change;
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Put,
         path: "/v1/regions/{region}/jurisdictions",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::Changes),
         summary: "Replaces a region's jurisdictions. Refused if the region stores a table whose `within` it would break.",
         query: &[],
         headers: &[],
@@ -26,6 +31,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/record-moves",
         group: Group::Tables,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Refused(WHY_NOT_SHARDED),
         summary: "Moves a record to another partition of its table. Send it to a region that stores the record.",
         query: &[],
         headers: &[],
@@ -45,3 +52,6 @@ async fn move_record(asked: &mut Asked) -> Result<Response, Problem> {
     let request = asked.order_json().await?;
     change(asked, StatusCode::OK, async move |node| node.move_record(request).await).await
 }
+
+const WHY_NOT_SHARDED: &str = "record moves are not supported with several shards, because the record's new key may \
+    belong to another shard; copy the record in the application, and erase the old key";

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use axum::http::header::USER_AGENT;
 use axum::response::{IntoResponse, Response};
+use lc_acl::Right;
 use lc_api::proxies::Introduction;
 use lc_api::to_json;
 use lc_node::admin::Declaration;
@@ -15,13 +16,17 @@ use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/routes",
         group: Group::Routing,
+        right: Needs::Either(Right::Monitor, Right::Gateway),
+        scope: Scope::Node,
         summary: "Returns the route map: the health of regions, services, placements and primaries.",
         query: &[AFTER, WAIT_MS],
         headers: &[],
@@ -34,6 +39,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/routes/explain",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Ranks the regions for a client, with the reason for each.",
         query: &[SERVICE, FROM, LOCATION, COUNTRY, KEY, WRITE, AFFINITY, DOWN],
         headers: &[],
@@ -50,6 +57,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/routes/latencies",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Reports the round trips that a client has measured, for the `latency` policy.",
         query: &[],
         headers: &[],
@@ -62,6 +71,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/routes/latencies",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::Changes),
         summary: "Imports median round trips of client networks. Other networks keep theirs.",
         query: &[],
         headers: &[],
@@ -74,6 +85,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/routes/latencies",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::Changes),
         summary: "Removes all stored round trips.",
         query: &[],
         headers: &[],
@@ -86,6 +99,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/routes/requests",
         group: Group::Routing,
+        right: Needs::Right(Right::Gateway),
+        scope: Scope::Node,
         summary: "Reports how many of an application's requests succeeded and failed in this region, for canaries.",
         query: &[],
         headers: &[],
@@ -98,6 +113,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/routes/activity",
         group: Group::Routing,
+        right: Needs::Right(Right::Gateway),
+        scope: Scope::Node,
         summary: "Reports that requests are running in this region, so that its drain does not complete in the next 2 s.",
         query: &[],
         headers: &[],
@@ -110,6 +127,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/routes/certificate",
         group: Group::Routing,
+        right: Needs::Right(Right::Gateway),
+        scope: Scope::Node,
         summary: "Reports that a gateway cannot obtain its certificate. This node raises an alarm for 20 s.",
         query: &[],
         headers: &[],
@@ -122,6 +141,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/services",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists the services.",
         query: &[],
         headers: &[],
@@ -134,6 +155,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/services/{service}",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Returns the declaration of a service.",
         query: &[],
         headers: &[],
@@ -146,6 +169,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/services/{service}",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Declares a service, or replaces its declaration. Settings that are left out get their defaults.",
         query: &[CREATE],
         headers: &[],
@@ -158,6 +183,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Patch,
         path: "/v1/services/{service}",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Replaces the given settings of a service, and keeps the others.",
         query: &[],
         headers: &[],
@@ -170,6 +197,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/services/{service}",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Removes a service.",
         query: &[],
         headers: &[],

@@ -17,13 +17,17 @@ use crate::json_bytes::{self, Sent};
 use crate::parameter::{Parameter, ParameterKind};
 use crate::record_key::full_key;
 use crate::reply_shape;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/scores",
         group: Group::Scores,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Lists members with their scores, ordered by score. A missing record has no members.",
         query: &[FROM, TO, DESCENDING, OFFSET, LIMIT],
         headers: READS,
@@ -36,6 +40,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/records/{key}/scores/{member}",
         group: Group::Scores,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Reads a member's score.",
         query: &[],
         headers: READS,
@@ -48,6 +54,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}/scores/{member}",
         group: Group::Scores,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Sets a member's score.",
         query: &[],
         headers: WRITES,
@@ -60,6 +68,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}/records/{key}/scores/{member}",
         group: Group::Scores,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Removes a member. A concurrent write in another region survives.",
         query: &[],
         headers: WRITES,
@@ -72,6 +82,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables/{table}/records/{key}/scores/{member}/increment",
         group: Group::Scores,
+        right: Needs::Commands,
+        scope: Scope::Keys,
         summary: "Adds to a member's score. Increments of all regions add up.",
         query: &[],
         headers: WRITES,

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use lc_api::sessions::SessionWait;
 
 use super::actions::{carry_out, change};
@@ -9,13 +10,17 @@ use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Post,
         path: "/v1/sessions",
         group: Group::Sessions,
+        right: Needs::AnyUser,
+        scope: Scope::Every(Merge::Tokens),
         summary: "Starts a session. Every reply about records carries a token as well, so this is seldom needed.",
         query: &[SCOPE],
         headers: &[],
@@ -32,6 +37,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/sessions/wait",
         group: Group::Sessions,
+        right: Needs::AnyUser,
+        scope: Scope::Every(Merge::Waits),
         summary: "Waits until every node of this region has the writes of a session token. Afterwards, reads in the region see those writes without the token.",
         query: &[],
         headers: &[],
@@ -48,6 +55,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/session-keys",
         group: Group::Sessions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Creates a new signing key for session tokens. Tokens signed with the previous key stay valid until the next key is created. Older tokens become invalid.",
         query: &[],
         headers: &[],

@@ -1,16 +1,21 @@
 //! The shards of the cluster.
 
 use axum::http::StatusCode;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/shards",
         group: Group::Regions,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Cluster,
         summary: "Lists the shards with their slots and nodes, as this node sees them. The header `Lightcone-Shard: N` \
             sends another admin request to shard N.",
         query: &[],
@@ -28,6 +33,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/shards",
         group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Cluster,
         summary: "Enables shards: the cluster becomes shard 0 with all slots. From then on the keys of a transaction, a \
             script or an atomic command must be in one slot. This cannot be undone.",
         query: &[],

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
+use lc_acl::Right;
 use serde::Deserialize;
 
 use super::actions::{change, look};
@@ -12,13 +13,17 @@ use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::json_bytes::Sent;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/stamps",
         group: Group::Conflicts,
+        right: Needs::AllData,
+        scope: Scope::Named,
         summary: "Lists values with a timestamp in the future, which a node with a fast clock wrote.",
         query: &[AHEAD, TABLE, AFTER, LIMIT],
         headers: &[],
@@ -35,6 +40,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/stamps/rewrite",
         group: Group::Conflicts,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
         summary: "Rewrites the future-dated values of the given keys with timestamps from this node's clock, so that later writes in other regions win again.",
         query: &[],
         headers: &[],

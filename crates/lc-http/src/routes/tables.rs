@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use serde_json::Value;
 
 use super::actions::{change, look};
@@ -9,13 +10,17 @@ use super::parameters::DRY_RUN;
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/tables",
         group: Group::Tables,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists tables with their policies.",
         query: &[],
         headers: &[],
@@ -28,6 +33,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/tables",
         group: Group::Tables,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Declares a table from a preset, from dials, or from a preset with some dials overridden.",
         query: &[DRY_RUN],
         headers: &[],
@@ -47,6 +54,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}",
         group: Group::Tables,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Shows a table's policy, its guarantees, costs and restrictions, and measurements.",
         query: &[],
         headers: &[],
@@ -59,6 +68,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Patch,
         path: "/v1/tables/{table}",
         group: Group::Tables,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Changes a table's dials. Writes in flight finish under the policy they started with. Regions added to the placement are listed as `arriving` until they have the records.",
         query: &[DRY_RUN],
         headers: &[],
@@ -75,6 +86,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/tables/{table}",
         group: Group::Tables,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Removes a table's declaration. Its records remain and then belong to `default`, which must have the same placement.",
         query: &[],
         headers: &[],
@@ -87,6 +100,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/tables/{table}/history",
         group: Group::Tables,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::First,
         summary: "Lists the versions of a table's policy.",
         query: &[],
         headers: &[],
@@ -99,6 +114,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/table-sizes",
         group: Group::Tables,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Every(Merge::Sizes),
         summary: "Shows the records and bytes of each table that this region stores. If the last count is old, starts a new one in the background and waits up to 2 s for it.",
         query: &[],
         headers: &[],
@@ -111,6 +128,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/presets",
         group: Group::Tables,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Lists presets, each with its dials.",
         query: &[],
         headers: &[],

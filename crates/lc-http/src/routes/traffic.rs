@@ -2,18 +2,23 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/regions/{region}/drain",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Every(Merge::Drains),
         summary: "Reports the progress of a region's drain.",
         query: &[],
         headers: &[],
@@ -26,6 +31,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/regions/{region}/drain",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Drains a region: its traffic and its primaries move to other regions. Replication and voting continue.",
         query: &[],
         headers: &[],
@@ -38,6 +45,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/regions/{region}/drain",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Ends a region's drain: its traffic and its primaries return.",
         query: &[],
         headers: &[],
@@ -50,6 +59,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/regions/{region}/weight",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Sets the share of its clients that a region takes, and aborts its canary.",
         query: &[],
         headers: &[],
@@ -62,6 +73,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/regions/{region}/canary",
         group: Group::Routing,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Starts a canary: raises a region's weight in steps, and sets it to 0 if the region does worse than the others.",
         query: &[],
         headers: &[],
@@ -74,6 +87,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/canaries",
         group: Group::Routing,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::First,
         summary: "Lists the running or last canary of each region.",
         query: &[],
         headers: &[],

@@ -11,13 +11,17 @@ use super::parameters::WRITES;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::json_bytes::{self, Sent};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 use crate::{Problem, reply_shape};
 
 pub(super) static ROUTES: &[Route] = &[Route {
     verb: Verb::Post,
     path: "/v1/transactions",
     group: Group::Records,
+    right: Needs::Commands,
+    scope: Scope::Keys,
     summary: "Runs the commands of `then` if all comparisons hold, and those of `else` otherwise, as one atomic write. \
         An error in any command undoes all of them.",
     query: &[],

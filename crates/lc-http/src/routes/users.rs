@@ -2,19 +2,24 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 
 use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::Scope;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/users",
         group: Group::Users,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Lists users and roles, as this node knows them.",
         query: &[],
         headers: &[],
@@ -27,6 +32,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/users/{user}",
         group: Group::Users,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Creates a user, or applies rules to it, as `ACL SETUSER` does.",
         query: &[],
         headers: &[],
@@ -39,6 +46,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/users/{user}",
         group: Group::Users,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Deletes a user, and closes its connections.",
         query: &[],
         headers: &[],
@@ -51,6 +60,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/roles/{role}",
         group: Group::Users,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Creates a role, or replaces its rules.",
         query: &[],
         headers: &[],
@@ -63,6 +74,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/roles/{role}",
         group: Group::Users,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Deletes a role that no user has.",
         query: &[],
         headers: &[],
@@ -75,6 +88,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/audit",
         group: Group::Users,
+        right: Needs::Right(Right::Audit),
+        scope: Scope::Named,
         summary: "Shows the audit log's settings.",
         query: &[],
         headers: &[],
@@ -87,6 +102,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Put,
         path: "/v1/audit",
         group: Group::Users,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Definition,
         summary: "Enables or disables the audit log in all regions.",
         query: &[],
         headers: &[],
@@ -99,6 +116,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/audit/report",
         group: Group::Users,
+        right: Needs::Right(Right::Audit),
+        scope: Scope::Named,
         summary: "Verifies the audit logs of all nodes, and sums up a period. Every node reads its whole log.",
         query: &[FROM, TO],
         headers: &[],
@@ -111,6 +130,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/audit/search",
         group: Group::Users,
+        right: Needs::Right(Right::Audit),
+        scope: Scope::Named,
         summary: "Lists records of this node's audit log, oldest first.",
         query: &[],
         headers: &[],

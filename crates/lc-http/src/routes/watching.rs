@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_acl::Right;
 use lc_api::alarms::Silence;
 use lc_api::backups::BackupReport;
 use serde::Deserialize;
@@ -10,7 +11,9 @@ use crate::asked::Asked;
 use crate::errors::Kind;
 use crate::json_bytes::Sent;
 use crate::parameter::{Parameter, ParameterKind};
+use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
+use crate::shard_scope::{Merge, Scope};
 use crate::{Call, Problem, WatchRequest};
 
 pub(super) static ROUTES: &[Route] = &[
@@ -18,6 +21,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/overview",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Shows an overview of the cluster: regions, nodes, links as measured from each end, rates and alarms. It is cheap enough to poll every half second.",
         query: &[],
         headers: &[],
@@ -30,6 +35,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/alarms",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Every(Merge::Alarms),
         summary: "Lists active alarms, the most severe first.",
         query: &[],
         headers: &[],
@@ -42,6 +49,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/alarms/{alarm}/silence",
         group: Group::Watching,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::WhereFound),
         summary: "Silences an alarm's notifications for an hour, or for the duration given in the body. The alarm is still listed.",
         query: &[],
         headers: &[],
@@ -54,6 +63,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Delete,
         path: "/v1/alarms/{alarm}/silence",
         group: Group::Watching,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Every(Merge::WhereFound),
         summary: "Resumes notifications for a silenced alarm.",
         query: &[],
         headers: &[],
@@ -66,6 +77,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/webhooks/test",
         group: Group::Watching,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Sends a test alarm to each webhook of this node, and reports whether the webhook accepted it.",
         query: &[],
         headers: &[],
@@ -78,6 +91,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/availability",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Every(Merge::Availability),
         summary: "Counts each table's successful and failed commands on all nodes. Client errors are not counted.",
         query: &[WINDOW],
         headers: &[],
@@ -94,6 +109,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/proxies",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Every(Merge::Lists),
         summary: "Lists the gateways and edges of the whole cluster.",
         query: &[],
         headers: &[],
@@ -106,6 +123,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/latest-backups",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Every(Merge::Lists),
         summary: "Shows the newest backup of each region, even if the region is down, and the archive of each node.",
         query: &[],
         headers: &[],
@@ -118,6 +137,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/latest-backups",
         group: Group::Watching,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Node,
         summary: "Records that a backup of this region has been stored. `lightcone backup` sends this request last.",
         query: &[],
         headers: &[],
@@ -130,6 +151,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/figures",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Shows the last 24 hours of each metric, with one value per minute. Unknown values are null.",
         query: &[],
         headers: &[],
@@ -142,6 +165,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/cost",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Node,
         summary: "Shows the traffic that this node sent to other regions: per link since the node started, and per table in this calendar month. Bytes per table are estimates, before compression.",
         query: &[],
         headers: &[],
@@ -154,6 +179,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/commands",
         group: Group::Watching,
+        right: Needs::AnyUser,
+        scope: Scope::Cluster,
         summary: "Runs a command in a region through this node, and returns its reply and receipt. It is meant for interactive use: applications should connect to the region directly.",
         query: &[],
         headers: &[],
@@ -166,6 +193,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/plan",
         group: Group::Watching,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Cluster,
         summary: "Evaluates a plan, as `lightcone plan` does: dials for each table, latencies, capacity, outages and prices. It changes nothing.",
         query: &[],
         headers: &[],
@@ -182,6 +211,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Get,
         path: "/v1/world",
         group: Group::Watching,
+        right: Needs::Right(Right::Monitor),
+        scope: Scope::Cluster,
         summary: "Shows the processes and links of a dev cluster. Available only in a dev cluster.",
         query: &[],
         headers: &[],
@@ -194,6 +225,8 @@ pub(super) static ROUTES: &[Route] = &[
         verb: Verb::Post,
         path: "/v1/world/orders",
         group: Group::Watching,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Cluster,
         summary: "Partitions or slows links, kills nodes or heals faults, as `lightcone fault` does. Available only in a dev cluster.",
         query: &[],
         headers: &[],
@@ -270,7 +303,7 @@ async fn run(asked: &mut Asked) -> Result<Response, Problem> {
     let (words, options) = Call { words, session, ack, read, parent, user, has_same_key: false }.parse()?;
     if let Some(region) = region.as_ref().filter(|region| **region != node.config().region) {
         // The other region runs the command as an operator's.
-        crate::rights::require(asked, lc_acl::Right::Admin, "a command for another region")?;
+        crate::rights::require(asked, Right::Admin, "a command for another region")?;
         let name = lc_db::find(&words[0]).map_or("an unknown command", |command| command.name);
         let region: String = region.chars().take(40).collect();
         node.audit(

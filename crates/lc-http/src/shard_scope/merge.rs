@@ -8,7 +8,7 @@ use crate::errors::Kind;
 
 /// How the bodies are merged. Fields that a rule does not name come from the first shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Merge {
+pub(crate) enum Merge {
     /// Every shard must make the change.
     Changes,
     /// Like `Changes`, but a shard may lack the object, so that the request can be repeated.

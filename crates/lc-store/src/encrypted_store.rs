@@ -21,6 +21,7 @@ use lc_env::Disk;
 use lc_env::encryption::Keys;
 use parking_lot::{Condvar, Mutex, RwLock};
 
+use crate::store::key_after;
 use crate::{Aside, ChangeIter, Error, Frozen, Row, RowChange, RowIter, Sink, Store};
 use cache::BlockCache;
 use compaction::Schedule;
@@ -329,7 +330,7 @@ impl Frozen for View {
 
     fn scan(&self, after: &[u8], visit: &mut dyn FnMut(Bytes, Bytes) -> bool) -> Result<(), Error> {
         // A backup reads every block once, which would only empty the cache.
-        for row in visible(Scan::new(&self.runs, &[after, &[0]].concat(), None, false, None)) {
+        for row in visible(Scan::new(&self.runs, &key_after(after), None, false, None)) {
             let (key, value) = row.map_err(|error| counted(&self.corrupt_reads, error))?;
             if !visit(key, value) {
                 break;

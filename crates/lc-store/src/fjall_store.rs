@@ -27,7 +27,7 @@ use fjall::config::PartitioningPolicy;
 use fjall::{Database, Guard, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use crate::store::{KeyCheck, UNSYNCED_BYTES_MAX, is_span};
+use crate::store::{KeyCheck, UNSYNCED_BYTES_MAX, is_span, key_after};
 use crate::{Aside, ChangeIter, Error, Frozen, Row, RowChange, RowIter, Sink, Store};
 use frozen::FrozenRows;
 use table_list::TableList;
@@ -452,7 +452,7 @@ impl Scan<'_> {
     fn next(&mut self, again: bool) -> Result<Option<RowChange>, Error> {
         if again {
             match (self.last.is_empty(), self.down) {
-                (false, false) => self.span.0 = [&self.last, &[0][..]].concat(),
+                (false, false) => self.span.0 = key_after(&self.last).into(),
                 (false, true) => self.span.1 = Some(self.last.clone()),
                 (true, _) => {}
             }

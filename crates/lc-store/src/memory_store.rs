@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::frozen::FrozenMap;
-use crate::store::{KeyCheck, is_span};
+use crate::store::{KeyCheck, is_span, key_after};
 use crate::{Error, Frozen, Row, RowChange, RowIter, Store};
 
 /// Clones are the same store, so one that is kept outside a simulated node survives its crash.
@@ -128,7 +128,7 @@ impl Span {
         let (key, value) = self.rows.range((self.from.clone(), self.to.clone())).next()?;
         let row = (key.clone(), value.clone());
         // The next row is above this key. Both bounds excluding it would be refused, so the end closes the span instead.
-        self.from = Bound::Included(after(key));
+        self.from = Bound::Included(key_after(key));
         Some(row)
     }
 
@@ -138,12 +138,4 @@ impl Span {
         self.to = Bound::Excluded(key.clone());
         Some(row)
     }
-}
-
-/// The smallest key above `key`; it is never above an end that `key` was below.
-fn after(key: &[u8]) -> Bytes {
-    let mut next = Vec::with_capacity(key.len() + 1);
-    next.extend_from_slice(key);
-    next.push(0);
-    Bytes::from(next)
 }

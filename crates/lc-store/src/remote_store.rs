@@ -16,10 +16,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::fetch::{self, Fetch, Mode};
-use crate::store::{KeyCheck, is_span};
+use crate::store::{KeyCheck, is_span, key_after};
 use crate::{ChangeIter, Error, Frozen, ROW_KEY_BYTES_MAX, Row, RowChange, RowIter, Store};
 pub use delayed::DelayedBackend;
-use pages::{Page, Pages, behind, cost};
+use pages::{Page, Pages, cost};
 
 /// The engine beneath a [`RemoteStore`]. Its methods of [`Store`] may wait for the network.
 pub trait RemoteBackend: Store {
@@ -127,11 +127,11 @@ impl Load {
     fn take_page(&mut self) -> Page {
         let (mut rows, next) = (std::mem::take(&mut self.rows), self.next.take());
         match self.start.clone() {
-            Start::Row(key) => Page { end: Some(behind(&key)), start: key, rows },
+            Start::Row(key) => Page { end: Some(key_after(&key)), start: key, rows },
             Start::From(start) => Page { start, end: next, rows },
             Start::Below(end) => {
                 rows.reverse();
-                Page { start: next.map(|next| behind(&next)).unwrap_or_default(), end, rows }
+                Page { start: next.map(|next| key_after(&next)).unwrap_or_default(), end, rows }
             }
         }
     }

@@ -21,6 +21,11 @@ pub type Sink<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), Error> + 'a;
 /// Longest row key, in bytes; what fjall can hold. The shortest is 1.
 pub const ROW_KEY_BYTES_MAX: usize = 65_535;
 
+/// The smallest key above this one.
+pub(crate) fn key_after(key: &[u8]) -> Bytes {
+    [key, &[0]].concat().into()
+}
+
 /// A durable ordered map from bytes to bytes.
 ///
 /// Reads may run beside each other and beside one commit, and see all of a commit or nothing of it.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::store::key_after;
 use crate::{Error, Store};
 
 /// A range of row keys in which something cannot be read: from `from` on and before `to`. Rows just before and behind it can be read; of rows
@@ -84,7 +85,7 @@ fn readable_up(store: &dyn Store, from: &[u8], to: Option<&[u8]>) -> Result<Opti
         match row {
             Ok((key, _)) => last = Some(key),
             Err(Error::Corrupt { .. }) => {
-                return Ok(Some(last.map_or_else(|| Bytes::copy_from_slice(from), |last| after(&last))));
+                return Ok(Some(last.map_or_else(|| Bytes::copy_from_slice(from), |last| key_after(&last))));
             }
             Err(error) => return Err(error),
         }
@@ -103,11 +104,6 @@ fn readable_down(store: &dyn Store, from: &[u8], to: Option<&[u8]>) -> Result<Op
         }
     }
     Ok(Some(Bytes::copy_from_slice(from)))
-}
-
-/// The smallest key above this one.
-fn after(key: &[u8]) -> Bytes {
-    [key, &[0]].concat().into()
 }
 
 /// A key about half-way between two that differ; `None`: they are too near.

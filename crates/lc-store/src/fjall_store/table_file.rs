@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::is_unreadable;
 use crate::Gap;
+use crate::store::key_after;
 
 /// Whether the engine can open a table, and read all parts that it may read only later.
 pub(super) fn is_well(path: &Path, checksum: u128) -> bool {
@@ -163,10 +164,9 @@ impl Found {
         if let Some(from) = self.lost_after.take() {
             self.gaps.push((from, None));
         }
-        let after = |key: &Bytes| Bytes::from([key.as_ref(), &[0]].concat());
         let gap = |(from, to): (Option<Bytes>, Option<Bytes>)| Gap {
-            from: from.as_ref().map(after).or_else(|| bounds.first.clone()).unwrap_or_default(),
-            to: to.as_ref().or(bounds.last.as_ref()).map(after),
+            from: from.as_deref().map(key_after).or_else(|| bounds.first.clone()).unwrap_or_default(),
+            to: to.as_deref().or(bounds.last.as_deref()).map(key_after),
         };
         let all = self.gaps.into_iter().map(gap);
         all.filter(|gap| gap.to.as_ref().is_none_or(|to| gap.from < *to)).collect()
@@ -320,6 +320,7 @@ mod tests {
 
     use super::{is_well, write_anew};
     use crate::Gap;
+    use crate::store::key_after;
 
     type Items = BTreeMap<Bytes, (Bytes, bool)>;
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Load, RemoteBackend, Start, behind};
+use super::{Load, RemoteBackend, Start};
+use crate::store::key_after;
 use crate::{Error, Frozen, MemoryStore, RowChange, RowIter, Store};
 
 /// Rows in memory that pretend to be across a network. Clones share their state.
@@ -36,7 +37,7 @@ impl RemoteBackend for DelayedBackend {
 
     fn start(&self, mut load: Load) {
         let rows = match load.start() {
-            Start::Row(key) => self.rows.scan(key, Some(&behind(key))),
+            Start::Row(key) => self.rows.scan(key, Some(&key_after(key))),
             Start::From(from) => self.rows.scan(from, None),
             Start::Below(to) => self.rows.scan_back(&[], to.as_deref()),
         };

@@ -155,11 +155,6 @@ impl Pages {
     }
 }
 
-/// The first key after this one.
-pub(super) fn behind(key: &[u8]) -> Bytes {
-    [key, &[0]].concat().into()
-}
-
 /// The memory that a row takes.
 pub(super) fn cost((key, value): &Row) -> usize {
     key.len() + value.len() + 2 * size_of::<Row>()
@@ -169,7 +164,8 @@ const PAGE_COST_BYTES: usize = 320;
 
 #[cfg(test)]
 mod tests {
-    use super::{Bytes, Page, Pages, behind};
+    use super::{Bytes, Page, Pages};
+    use crate::store::key_after;
 
     #[test]
     fn the_cache_keeps_its_limit_and_the_newest_page() {
@@ -178,7 +174,7 @@ mod tests {
             let key = Bytes::copy_from_slice(&number.wrapping_mul(0x9e37_79b1).to_be_bytes());
             pages.insert(Page {
                 start: key.clone(),
-                end: Some(behind(&key)),
+                end: Some(key_after(&key)),
                 rows: vec![(key.clone(), vec![0; 500].into())],
             });
             assert!(pages.bytes <= 100_000 && pages.containing(&key).is_some());

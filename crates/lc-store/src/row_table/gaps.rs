@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::layer::Layer;
 use super::merge::Bounds;
+use crate::store::key_after;
 
 /// Ranges that neither touch nor overlap, by their first key.
 #[derive(Default)]
@@ -118,13 +119,13 @@ impl Gaps {
         if keys.len() <= most {
             for pair in keys.windows(2) {
                 let gap = Gap { end: Bytes::copy_from_slice(pair[1]), dead_rows: dead_rows / keys.len() as u64 };
-                self.insert(behind(pair[0]), gap);
+                self.insert(key_after(pair[0]), gap);
             }
         }
         // In a queue, all removed rows lie at one end.
         if let Some((first, last)) = keys.first().zip(rows(true).next()) {
             self.insert(start.clone(), Gap { end: Bytes::copy_from_slice(first), dead_rows: dead_rows / 2 });
-            self.insert(behind(last), Gap { end: end.clone(), dead_rows: dead_rows / 2 });
+            self.insert(key_after(last), Gap { end: end.clone(), dead_rows: dead_rows / 2 });
         }
     }
 
@@ -157,11 +158,6 @@ impl Gaps {
         self.bytes -= start.len() + gap.end.len() + COST_BYTES;
         gap
     }
-}
-
-/// The first key after this one.
-pub(super) fn behind(key: &[u8]) -> Bytes {
-    [key, &[0]].concat().into()
 }
 
 /// Stepping over this many removed rows costs about as much as a seek.

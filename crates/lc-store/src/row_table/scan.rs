@@ -8,12 +8,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::gaps::{DEAD_ROWS_MIN, Gaps, behind};
+use super::gaps::{DEAD_ROWS_MIN, Gaps};
 use super::layer::{Layer, Range};
 use super::merge::{Base, Bounds, Found, Merge};
 use super::slots::Slot;
 use super::small_ranges::{Collected, Lookup, Rows, SmallRanges};
 use crate::Error;
+use crate::store::key_after;
 
 /// The parts of a table that a scan reads.
 #[derive(Clone, Copy)]
@@ -188,7 +189,7 @@ impl<'a> Below<'a> {
     }
 
     fn edge_past(&self, key: &[u8]) -> Bytes {
-        if self.down { Bytes::copy_from_slice(key) } else { behind(key) }
+        if self.down { Bytes::copy_from_slice(key) } else { key_after(key) }
     }
 
     /// Ends the scan within a gap, and leaves the rest of its range to [`super::RowTable::extend_gaps`].
@@ -207,7 +208,7 @@ impl<'a> Below<'a> {
     fn record(&self, next: Option<&[u8]>, dead_rows: u64) {
         match (next, self.down) {
             (Some(next), false) => self.record_to(next, dead_rows),
-            (Some(next), true) => self.record_to(&behind(next), dead_rows),
+            (Some(next), true) => self.record_to(&key_after(next), dead_rows),
             (None, false) => self.bounds.to.iter().for_each(|to| self.record_to(to, dead_rows)),
             (None, true) => self.record_to(&self.bounds.from, dead_rows),
         }
@@ -217,7 +218,7 @@ impl<'a> Below<'a> {
         let mut gaps = self.stack.gaps.lock();
         match (self.last.is_empty(), self.down) {
             (true, false) => gaps.record(&self.bounds.from, edge, dead_rows),
-            (false, false) => gaps.record(&behind(&self.last), edge, dead_rows),
+            (false, false) => gaps.record(&key_after(&self.last), edge, dead_rows),
             (true, true) => self.bounds.to.iter().for_each(|to| gaps.record(edge, to, dead_rows)),
             (false, true) => gaps.record(edge, &self.last, dead_rows),
         }

@@ -126,10 +126,11 @@ impl Engine {
         let bounded = self.lua.set_memory_limit(limits.memory_bytes);
         let function = self.compile(script.text, limits)?;
         USED_BYTES_MAX.set(self.lua.used_memory().saturating_add(limits.growth_bytes));
-        if script.lua_bytes() > limits.growth_bytes {
+        let input_bytes = script.lua_bytes();
+        if input_bytes > limits.growth_bytes {
             return Err(Failure::TimeUp);
         }
-        let outcome = bounded.and_then(|_| self.call(&function, script, call));
+        let outcome = bounded.and_then(|_| self.call(&function, script, input_bytes, call));
         let is_full = matches!(&outcome, Err(error) if is_memory(error));
         if self.lua.used_memory() > GARBAGE_BYTES_KEPT && !is_full {
             // Garbage of one script must not count against the next one.
@@ -165,6 +166,7 @@ impl Engine {
         &self,
         function: &Function,
         script: &Script<'_>,
+        input_bytes: usize,
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> Result<std::result::Result<Value, Failure>> {
         self.lua.scope(|scope| {
@@ -183,7 +185,7 @@ impl Engine {
                     value => Ok((allocate(lua, value.lua_bytes(), || value.into_lua(lua))?, false)),
                 }
             };
-            let (command, keys, arguments) = allocate(&self.lua, script.lua_bytes(), || {
+            let (command, keys, arguments) = allocate(&self.lua, input_bytes, || {
                 Ok((scope.create_function_mut(command)?, self.list(script.keys)?, self.list(script.arguments)?))
             })?;
             let (is_well, value): (bool, Lu) = self.attempt.call((function, command, keys, arguments))?;

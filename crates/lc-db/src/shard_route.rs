@@ -6,6 +6,7 @@ use lc_policy::{SlotRange, slot_of};
 
 use crate::arguments::{Args, is};
 use crate::commands::consistency::with::command_of;
+use crate::commands::scripts::function;
 use crate::{Command, Error, Reply, databases, find};
 
 /// A command's name and arguments.
@@ -109,7 +110,7 @@ pub(crate) fn combine_of(command: &Command, args: Args<'_>) -> Option<Combine> {
         "randomkey" => Some(Combine::Any),
         "flushall" | "flushdb" => Some(Combine::Same),
         "script" if is_one_of(&["load", "flush"]) => Some(Combine::Same),
-        "function" if is_one_of(&["load", "delete", "flush", "restore", "import"]) => Some(Combine::Same),
+        "function" if args.first().is_some_and(|sub| function::writes(sub)) => Some(Combine::Same),
         "info" if args.len() == 1 && is_one_of(&["peers"]) => Some(Combine::Text),
         _ => None,
     }

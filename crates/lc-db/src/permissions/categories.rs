@@ -1,6 +1,7 @@
 //! The categories of commands in rules such as `+@read`, as Redis assigns them.
 
 use crate::arguments::{Args, is};
+use crate::commands::scripts::function;
 use crate::commands::{NOT_OFFERED, find, subcommands_of};
 use crate::{Command, Group, Run};
 
@@ -49,7 +50,7 @@ pub(super) fn forbids(category: &str, command: &Command, sub: &[u8]) -> bool {
             matches!(command.run, Run::Read(_)) && group != Group::Scripts && !is_any(&["help"])
                 || matches!(name, "dbsize" | "lolwut")
         }
-        "write" if name == "function" => is_any(&["load", "delete", "flush", "restore", "import"]),
+        "write" if name == "function" => function::writes(sub),
         "write" => command.run.writes() && group != Group::Scripts && !is_any(&["help"]),
         "keyspace" => group == Group::Keys,
         "string" => matches!(group, Group::Strings | Group::Counters),

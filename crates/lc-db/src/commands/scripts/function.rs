@@ -63,9 +63,14 @@ struct Function {
     description: String,
 }
 
-/// Whether a command writes the hash of the libraries, which its arguments do not name.
+/// Whether a subcommand writes the hash of the libraries.
+pub(crate) fn writes(subcommand: &[u8]) -> bool {
+    ["load", "delete", "flush", "restore", "import"].iter().any(|name| is(subcommand, name))
+}
+
+/// Whether a command runs under the dials of that hash, which its arguments do not name. `IMPORT` is never forwarded.
 pub(crate) fn changes_libraries(command: &Command, args: Args<'_>) -> bool {
-    let is_change = |word: &&[u8]| ["load", "delete", "flush", "restore"].iter().any(|name| is(word, name));
+    let is_change = |word: &&[u8]| writes(word) && !is(word, "import");
     command.name == COMMAND.name && args.first().is_some_and(is_change)
 }
 

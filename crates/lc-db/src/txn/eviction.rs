@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{EvictionMarker, Head, Kind, Op, StoredHead, apply_op};
+use lc_crdt::{Address, EvictionMarker, Head, Kind, Op, StoredHead, apply_op};
 use lc_policy::{Cache, KeyClass, Writers};
 
 use super::Txn;
@@ -37,9 +37,15 @@ impl Txn<'_> {
     pub(super) fn may_need_marker(&self, op: &Op) -> bool {
         match op {
             Op::Put { at, .. } if matches!(at.kind, Kind::String | Kind::FieldExpiry) => false,
-            Op::Put { at, .. } | Op::Add { at, .. } => self.uses_eviction_markers(&at.key),
+            Op::Put { at, .. } | Op::Add { at, .. } => self.uses_eviction_markers(&at.key) && !self.continues_run(at),
             _ => false,
         }
+    }
+
+    /// Whether the previous op has put an element into the same collection, which then has any marker that it needs.
+    fn continues_run(&self, next: &Address) -> bool {
+        matches!(next.kind, Kind::Hash | Kind::Set | Kind::Sorted | Kind::List)
+            && matches!(self.ops.last(), Some(Op::Put { at, .. }) if at.kind == next.kind && at.key == next.key)
     }
 
     /// Emits such an op, and a marker if it is the entry's first on the value.

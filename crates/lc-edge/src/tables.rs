@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_policy::{DEFAULT_TABLE, partition_of, table_of, tagged_table_of};
+use lc_policy::{Policy, Table, table_prefix};
 
 /// What the edge may do with the keys of one table. The default allows nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -11,21 +11,20 @@ pub(crate) struct Rule {
     pub may_write_behind: bool,
     /// Whether the table's placement names regions.
     pub is_restricted: bool,
-    hash_tags: bool,
 }
 
 /// The rules of all tables.
 #[derive(Default)]
 pub(crate) struct Tables {
-    default: Rule,
-    declared: BTreeMap<Vec<u8>, Rule>,
-    has_partitions: bool,
+    /// Only maps keys to names: the tables have no dial but `hash_tags`.
+    names: lc_policy::Tables,
+    rules: BTreeMap<String, Rule>,
 }
 
 impl Tables {
     /// `counts_as` is the region whose restricted tables the edge may hold. `node_region` is that of its node.
     pub(crate) fn parse(info: &str, counts_as: Option<&str>, node_region: &str) -> Tables {
-        let mut tables = Tables::default();
+        let (mut tables, mut rules) = (Vec::new(), BTreeMap::new());
         for (_, fields) in info.lines().filter_map(|line| line.split_once(':')).filter(|(_, rest)| rest.contains('=')) {
             let field = |name: &str| {
                 fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
@@ -41,22 +40,18 @@ impl Tables {
                 // Any other table promises more for an acknowledged write than one disk at an edge can keep.
                 may_write_behind: may_cache && field("primary") == "0" && field("ack") == "local",
                 is_restricted,
-                hash_tags: field("hash_tags") == "1",
             };
-            tables.has_partitions |= field("name").contains(':');
-            match field("name") {
-                DEFAULT_TABLE => tables.default = rule,
-                name => drop(tables.declared.insert(name.as_bytes().to_vec(), rule)),
-            }
+            let name = field("name").to_owned();
+            let policy = Policy { hash_tags: field("hash_tags") == "1", ..Policy::default() };
+            rules.insert(name.clone(), rule);
+            tables.push(Table { name, version: 0, policy, placement_version: 0, target: None });
         }
-        tables
+        Tables { names: lc_policy::Tables::new(0, tables), rules }
     }
 
     pub(crate) fn of_key(&self, key: &[u8]) -> Rule {
-        let tagged = || self.declared.get(tagged_table_of(key)?).filter(|rule| rule.hash_tags);
-        let partition =
-            if self.has_partitions { partition_of(key).and_then(|name| self.declared.get(&name)) } else { None };
-        *partition.or_else(|| self.declared.get(table_of(key))).or_else(tagged).unwrap_or(&self.default)
+        // The end of a client's key may look like that of an internal key.
+        self.rules.get(&self.names.of_key(table_prefix(key)).name).copied().unwrap_or_default()
     }
 }
 
@@ -73,7 +68,7 @@ mod tests {
     #[test]
     fn a_restricted_table_needs_one_of_its_regions() {
         for (counts_as, allowed) in [(None, false), (Some("eu"), false), (Some("eu-west"), true)] {
-            for key in ["eu:1", "{eu}:1", "{eu:1}:cart"] {
+            for key in ["eu:1", "{eu}:1", "{eu:1}:cart", "eu:1\0global\0"] {
                 let rule = Tables::parse(INFO, counts_as, "eu-north").of_key(key.as_bytes());
                 assert_eq!((rule.may_cache, rule.may_write_behind), (allowed, allowed), "{key} {counts_as:?}");
             }

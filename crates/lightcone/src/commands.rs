@@ -33,6 +33,7 @@ pub(crate) mod report;
 pub(crate) mod restore;
 pub(crate) mod route;
 pub(crate) mod rpo;
+pub(crate) mod serving_options;
 pub(crate) mod session;
 pub(crate) mod shard;
 pub(crate) mod shell_help;

@@ -5,7 +5,7 @@ use std::path::Path;
 use lc_docs::{Access, Listener, Nodes, Secret, Settings, Ticket};
 use lc_edge::Address;
 use lc_env::{Clock, RealClock};
-use lc_net::{DoorTls, VisitorTls};
+use lc_net::VisitorTls;
 use serde_json::{Map, Value, json};
 
 use super::edge::read_password;
@@ -43,16 +43,15 @@ pub async fn run(mut options: DocsOptions) -> Result<(), Error> {
 }
 
 async fn serve(options: DocsOptions) -> Result<(), Error> {
-    let stop = stop_signal::of_node(options.exit_with_stdin)?;
-    if !options.listen.ip().is_loopback() && (options.key_file.is_none() || options.secret_file.is_none()) {
+    let stop = stop_signal::of_node(options.serving.exit_with_stdin)?;
+    if !options.listen.ip().is_loopback() && (options.serving.key_file.is_none() || options.secret_file.is_none()) {
         let why = "a non-loopback --listen address requires --certificate-file, --key-file and --secret-file";
         return Err(Error::Usage(why.to_owned()));
     }
     let table = options.table.filter(|table| !table.is_empty());
-    let certificate = options.certificate_file.zip(options.key_file);
     let settings = Settings {
         listen: options.listen,
-        tls: certificate.map(|(certificate, key)| DoorTls::load(&certificate, &key, None)).transpose()?,
+        tls: options.serving.tls()?,
         nodes: nodes(&options.nodes)?,
         table: table.ok_or_else(|| Error::Usage("--table needs the name of a table".to_owned()))?,
         secret: options.secret_file.as_deref().map(secret).transpose()?,

@@ -8,7 +8,7 @@ use lc_edge::{Address, Listener, Settings, WriteBehindSettings};
 use lc_env::encryption::Keys;
 use lc_env::{Clock, Disk, RealClock, RealDisk};
 use lc_keys::{Context, DirectoryKeys, KEYS_FILE};
-use lc_net::{DoorTls, VisitorTls};
+use lc_net::VisitorTls;
 
 use crate::Error;
 use crate::server::{config, logging, stop_signal};
@@ -19,7 +19,7 @@ use options::EdgeOptions;
 
 /// Dropping the future loses no acknowledged write.
 pub async fn run(options: EdgeOptions) -> Result<(), Error> {
-    let stop = stop_signal::of_node(options.exit_with_stdin)?;
+    let stop = stop_signal::of_node(options.serving.exit_with_stdin)?;
     let key_config = options.key_config.clone();
     let mut settings = settings(options)?;
     if let Some(queue) = &mut settings.write_behind {
@@ -52,16 +52,15 @@ fn settings(options: EdgeOptions) -> Result<Settings, Error> {
     if options.user.as_deref() == Some("default") {
         return usage("--user must not be default; leave the option out to sign in as the default user");
     }
-    if !options.listen.ip().is_loopback() && (options.key_file.is_none() || options.password_file.is_none()) {
+    if !options.listen.ip().is_loopback() && (options.serving.key_file.is_none() || options.password_file.is_none()) {
         return usage("a non-loopback --listen address requires --certificate-file, --key-file and --password-file");
     }
     let authority = options.authority.as_deref().map(VisitorTls::load).transpose()?;
     let parse =
         |url: &String| Address::parse(url, authority.as_ref()).map_err(|why| Error::Usage(format!("--of: {why}")));
-    let certificate = options.certificate_file.zip(options.key_file);
     Ok(Settings {
         listen: options.listen,
-        tls: certificate.map(|(certificate, key)| DoorTls::load(&certificate, &key, None)).transpose()?,
+        tls: options.serving.tls()?,
         nodes: options.of.iter().map(parse).collect::<Result<_, _>>()?,
         password: options.password_file.as_deref().map(read_password).transpose()?,
         user: options.user,

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
+use crate::commands::serving_options::ServingOptions;
+
 /// `lightcone documents`. Without a subcommand, it serves documents.
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
@@ -29,15 +31,9 @@ pub struct DocsOptions {
     /// Let every program and web page on this machine edit every document. For development only.
     #[arg(long, conflicts_with = "secret_file")]
     pub no_tickets: bool,
-    /// The server's TLS certificate chain (PEM).
-    #[arg(long, value_name = "FILE", requires = "key_file")]
-    pub certificate_file: Option<PathBuf>,
-    /// The private key of that certificate (PEM).
-    #[arg(long, value_name = "FILE", requires = "certificate_file")]
-    pub key_file: Option<PathBuf>,
-    /// Shut down when standard input is closed. For supervisors that hold the other end of the pipe.
-    #[arg(long)]
-    pub exit_with_stdin: bool,
+    /// TLS and shutdown.
+    #[command(flatten)]
+    pub serving: ServingOptions,
 }
 
 /// The subcommands of `lightcone documents`.

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, value_parser};
 use lc_core::duration_ms;
 
+use crate::commands::serving_options::ServingOptions;
+
 /// `lightcone edge`.
 #[derive(Args, Debug)]
 pub struct EdgeOptions {
@@ -63,13 +65,7 @@ pub struct EdgeOptions {
     /// For rediss://: the CA certificate (PEM) that signed the nodes' certificates.
     #[arg(long, value_name = "FILE")]
     pub authority: Option<PathBuf>,
-    /// The edge's TLS certificate chain (PEM).
-    #[arg(long, value_name = "FILE", requires = "key_file")]
-    pub certificate_file: Option<PathBuf>,
-    /// The private key of that certificate (PEM).
-    #[arg(long, value_name = "FILE", requires = "certificate_file")]
-    pub key_file: Option<PathBuf>,
-    /// Shut down when standard input is closed. For supervisors that hold the other end of the pipe.
-    #[arg(long)]
-    pub exit_with_stdin: bool,
+    /// TLS and shutdown.
+    #[command(flatten)]
+    pub serving: ServingOptions,
 }

@@ -35,8 +35,26 @@ pub(crate) const ERASED: &[u8] = b"\0erased";
 
 #[cfg(test)]
 mod tests {
-    use super::{ERASURE_INDEX_KEY, erasure_list_key, record_key};
-    use crate::{KeyClass, mark_of, table_of};
+    use lc_core::{Dot, Level, ReplicaId};
+
+    use super::{ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, erasure_list_key, record_key};
+    use crate::{DiscardedRange, Homes, KeyClass, Policy, Primary, Table, Tables, mark_of, table_of};
+
+    #[test]
+    fn the_global_lists_do_not_depend_on_the_primary_of_the_default_table() {
+        let policy = Policy::from_words([("writers", "home(oslo)")]).unwrap();
+        let table = Table { name: "default".to_owned(), version: 1, policy, placement_version: 0, target: None };
+        let range = DiscardedRange { replica: ReplicaId(1), after: 4, upto: 9 };
+        let homes = Homes { discards: [(table.name.clone(), vec![range])].into(), ..Homes::default() };
+        let at = |level| Tables::new(1, vec![table.clone()]).decided_by(homes.clone()).at_level(level);
+        let (tables, late) = (at(Level::LIFECYCLE), Dot::new(ReplicaId(1), 5));
+        assert!(tables.is_discarded(b"record", late));
+        for key in [erasure_list_key("default"), erasure_list_key(GLOBAL_ERASURE_LIST), ERASURE_INDEX_KEY.to_vec()] {
+            assert!(!tables.is_discarded(&key, late), "{}", key.escape_ascii());
+            assert_eq!(tables.primary(&key), Ok(Primary::Anybody), "{}", key.escape_ascii());
+        }
+        assert!(at(Level::CONSENSUS).is_discarded(&erasure_list_key(GLOBAL_ERASURE_LIST), late));
+    }
 
     #[test]
     fn the_list_is_hidden_in_its_table_and_a_stored_reply_belongs_to_its_record() {

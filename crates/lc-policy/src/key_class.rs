@@ -195,8 +195,8 @@ impl KeyClass {
     #[inline]
     pub fn is_table_state(self) -> bool {
         match self {
-            StrandedWrites | ErasureList | Locks => true,
-            Record | Functions | RequestId | ForwardedReply | GlobalCopy | CopyStatus | GlobalErasureList => false,
+            StrandedWrites | ErasureList | Locks | GlobalErasureList => true,
+            Record | Functions | RequestId | ForwardedReply | GlobalCopy | CopyStatus => false,
         }
     }
 

@@ -323,7 +323,13 @@ impl Tables {
 
     /// Whether a write of this key does not count, because another node had taken the place of the one that decided it.
     pub fn is_discarded(&self, key: &[u8], dot: Dot) -> bool {
-        if self.homes.discards.is_empty() || is_stranded(key) {
+        if self.homes.discards.is_empty() {
+            return false;
+        }
+        // Release 7458f05 discards writes of the global erasure list, and all nodes must agree.
+        let is_exempt =
+            |class: KeyClass| class.survives_failover() && (!class.is_global() || self.level >= Level::LIFECYCLE);
+        if KeyClass::test(key, is_exempt) {
             return false;
         }
         // A global copy is written in the same entry as its record.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use lc_core::wire::Reader;
 use lc_core::{Dot, Level};
 use lc_crdt::{Entry, Op};
-use lc_policy::{DEFAULT_TABLE, Tables, erasure_list_key, id_of_mark, is_locks, is_stranded, mark_of};
+use lc_policy::{DEFAULT_TABLE, KeyClass, Tables, erasure_list_key, id_of_mark, mark_of};
 use sha2::{Digest, Sha256};
 
 use crate::arguments::Args;
@@ -41,7 +41,7 @@ pub(crate) fn check_id(id: &[u8]) -> Result<(), Error> {
         return Err(Error::caller(format!("an ID must be 1 to {ID_BYTES_MAX} bytes long")));
     }
     let mark = mark_of(b"key", id);
-    if id_of_mark(&mark) != Some(id) || is_locks(&mark) || is_stranded(&mark) {
+    if id_of_mark(&mark) != Some(id) || KeyClass::of(&mark) != KeyClass::RequestId {
         return Err(Error::caller("this binary ID is reserved; the command was not executed, send the ID as text"));
     }
     Ok(())
@@ -192,7 +192,7 @@ pub fn retries_of(view: &View<'_>, entry: &Entry) -> Result<Vec<Dot>, Error> {
     let mut retries = Vec::new();
     for op in &entry.ops {
         if let Op::Put { at, value, expires_ms: Some(expires_ms), .. } = op
-            && id_of_mark(&at.key).is_some()
+            && KeyClass::of(&at.key) == KeyClass::RequestId
             && let Some(request) = stored_fingerprint(value)
             && let Some(head) = view.stored_head(&at.key)?
         {
@@ -216,7 +216,7 @@ fn stored_fingerprint(stored: &Bytes) -> Option<[u8; FINGERPRINT_BYTES]> {
 /// Prepares the erasure of a key. A stored reply is named after its record, so it cannot stay; a tombstone with the hash
 /// of that name then keeps a retry from being executed again.
 pub fn keep_request_id(txn: &mut Txn<'_>, key: &[u8]) -> Result<(), Error> {
-    if id_of_mark(key).is_none() || txn.level() < Level::LIFECYCLE {
+    if KeyClass::of(key) != KeyClass::RequestId || txn.level() < Level::LIFECYCLE {
         return Ok(());
     }
     // The node's limits are for clients' keys.

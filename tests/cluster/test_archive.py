@@ -3,7 +3,6 @@
 import socket
 import threading
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.request import urlopen
@@ -11,13 +10,7 @@ from urllib.request import urlopen
 import pytest
 import redis
 from harness import wait_until
-from restoring import Node, Nodes, lightcone, moment, running_nodes, utc, wait_agreeing
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
+from restoring import Node, Nodes, lightcone, moment, utc, wait_agreeing
 
 
 @pytest.fixture

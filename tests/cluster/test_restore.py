@@ -3,7 +3,7 @@
 import json
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -22,12 +22,6 @@ from restoring import (
 )
 
 SECRET_KEY = "papers:zq7-nowhere-else"
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
 
 
 @pytest.fixture(scope="module")

@@ -1,19 +1,12 @@
 """Restoring regions whose backups are from before and after a change of a table."""
 
 import shutil
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import redis
 from harness import wait_until
 from restoring import Node, Nodes, running_nodes, wait_agreeing
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
 
 
 @pytest.fixture(scope="module")

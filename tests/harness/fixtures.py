@@ -6,6 +6,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from restoring import Nodes, running_nodes
 
 from . import Cluster, Node, running_cluster
 from .ports import port_block
@@ -43,3 +44,10 @@ def new_node(tmp_path: Path) -> Iterator[Callable[..., Node]]:
 def node(new_node: Callable[..., Node]) -> Node:
     """The only node of a cluster, not started yet."""
     return new_node()
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[Nodes]:
+    """Creates nodes that a test can restore before their first start."""
+    with running_nodes(tmp_path) as nodes:
+        yield nodes

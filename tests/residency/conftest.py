@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 from canaries import REGIONS, Scene
 from harness import Cluster
-from harness.fixtures import cluster, new_node, node, start_cluster  # noqa: F401
+from harness.fixtures import cluster, new_node, node, nodes, start_cluster  # noqa: F401
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@
 import json
 import secrets
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
@@ -13,15 +13,9 @@ import pytest
 import redis
 from canaries import files_with_canaries
 from harness import Cluster, wait_until
-from restoring import Nodes, lightcone, moment, running_nodes, utc, wait_agreeing
+from restoring import Nodes, lightcone, moment, utc, wait_agreeing
 
 FAST = ("--rtt-scale", "0.1")
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
 
 
 def unique() -> str:

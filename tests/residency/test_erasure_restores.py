@@ -1,23 +1,16 @@
 """Restores from before an erasure: stored replies, and merges with backups from after it."""
 
 import secrets
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import redis
 from canaries import files_with_canaries
 from harness import wait_until
-from restoring import Node, Nodes, moment, running_nodes, utc, wait_agreeing
+from restoring import Node, Nodes, moment, utc, wait_agreeing
 
 COUNT_AND_READ = "redis.call('incr', KEYS[1]) return redis.call('get', KEYS[2] or ARGV[1])"
 TRANSFER = "redis.call('append', KEYS[1], '') return redis.call('incr', KEYS[2])"
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
 
 
 class Person:

@@ -1,19 +1,12 @@
 """Backups and archives bring back the users and the audit log's settings. Users and restrictions stay the latest."""
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import redis
 from encryption import KeyFile
 from harness import wait_until
-from restoring import Node, Nodes, holds, lightcone, moment, running_nodes, utc
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
+from restoring import Node, Nodes, holds, lightcone, moment, utc
 
 
 def signed_in(node: Node, name: str) -> redis.Redis:

@@ -3,7 +3,6 @@
 import json
 import shutil
 import socket
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -12,15 +11,9 @@ from urllib.parse import urlsplit
 import pytest
 import redis
 from harness import wait_until
-from restoring import Node, Nodes, lightcone, moment, running_nodes, utc
+from restoring import Node, Nodes, lightcone, moment, utc
 
 LOWER, UPPER = "0-8191", "8192-16383"
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    with running_nodes(tmp_path) as nodes:
-        yield nodes
 
 
 @pytest.fixture

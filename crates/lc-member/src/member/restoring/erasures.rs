@@ -15,6 +15,8 @@ use crate::placement::encoded;
 /// What a restore must do for earlier erasures.
 #[derive(Debug, Default)]
 pub struct Erased {
+    /// All erasures that are known or listed in the records, the latest first.
+    pub ids: Vec<u64>,
     /// The erasures that the restored records do not list as finished. The restored node adds them to its lists.
     pub unfinished: Vec<ErasedKeys>,
     /// The keys that must be left out.
@@ -49,22 +51,25 @@ impl Restoring {
         }
         let mut unfinished = unfinished(known, &own, self.standing.hlc.ms());
         let all: KeyHashes = known.iter().chain(&own).flat_map(|keys| keys.hashes.iter().copied()).collect();
-        if all.is_empty() {
-            return Ok(Erased::default());
-        }
-        self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || all.covers(key))?;
         self.copies_ledger = has_all_tables;
         let keys: KeyHashes = unfinished.iter().flat_map(|keys| keys.hashes.iter().copied()).collect();
-        self.redact_replies(&unfinished, &keys, declared)?;
+        let has_redacted = self.redact_replies(&unfinished, &keys, declared)?;
+        if all.is_empty() {
+            return Ok(Erased { needs_copy: has_redacted, ..Erased::default() });
+        }
+        self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || all.covers(key))?;
+        let with_keys = known.iter().chain(&own).filter(|keys| !keys.hashes.is_empty());
+        let by_time: BTreeSet<(u64, u64)> = with_keys.map(|keys| (keys.requested_ms, keys.id)).collect();
+        let ids = by_time.into_iter().rev().map(|(_, id)| id).collect();
         // Rows that the replayed entries have deleted are still in the store's files.
-        let needs_copy = !keys.is_empty() || own.iter().any(|keys| keys.may_be_in(None, self.rows_ms));
+        let needs_copy = has_redacted || !keys.is_empty() || own.iter().any(|keys| keys.may_be_in(None, self.rows_ms));
         // The restored cluster's backups must carry every known erasure, also one whose keys these records never had.
         let finished = own.iter().filter(|keys| keys.deleted_ms.is_some() && listed.contains(&keys.table));
         let finished: BTreeSet<(u64, &String)> = finished.map(|keys| (keys.id, &keys.table)).collect();
         let is_known: BTreeSet<(u64, &str)> = known.iter().map(|keys| (keys.id, keys.table.as_str())).collect();
         unfinished.retain(|keys| !is_known.contains(&(keys.id, keys.table.as_str())));
         unfinished.extend(known.iter().filter(|keys| !finished.contains(&(keys.id, &keys.table))).cloned());
-        let mut erased = Erased { unfinished, keys, records: 0, needs_copy };
+        let mut erased = Erased { ids, unfinished, keys, records: 0, needs_copy };
         if erased.keys.is_empty() {
             return Ok(erased);
         }

@@ -72,6 +72,29 @@ def test_a_running_region_gains_no_table_from_a_later_backup(nodes: Nodes, backu
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("order", [("earlier-eu", "later-us"), ("later-us", "earlier-eu")])
+def test_a_table_that_was_dropped_between_the_backups_stays_dropped(nodes: Nodes, tmp_path: Path, order: tuple[str, str]) -> None:
+    us = nodes.init("us").start()
+    eu = nodes.join(us, "eu").start()
+    eu.cli("table", "create", "papers", "--placement", "eu")
+    wait_until(lambda: eu.redis.mset({"papers:old": 1, "papers:private": 1}), "eu takes writes")
+    eu.cli("backup", "--region", "eu", "--to", tmp_path / "earlier-eu")
+    eu.redis.delete("papers:private")
+    us.cli("table", "alter", "papers", "--placement", "everywhere")
+    wait_until(lambda: us.get("/v1/tables/papers")["policy"]["placement"] == "everywhere", "us stores the table")
+    us.cli("table", "drop", "papers")
+    wait_until(lambda: us.redis.set("papers:new", 2), "us takes writes")
+    wait_agreeing(us, eu)
+    us.cli("backup", "--region", "us", "--to", tmp_path / "later-us")
+
+    restored = restore_both(nodes, tmp_path, *order)
+    wait_agreeing(*restored)
+    for node in restored:
+        assert node.redis.mget("papers:old", "papers:new", "papers:private") == ["1", "2", None]
+        assert [table["name"] for table in node.get("/v1/tables")["tables"]] == ["default"]
+
+
+@pytest.mark.long
 def test_a_table_that_has_moved_since_is_left_out_only_on_request(nodes: Nodes, tmp_path: Path) -> None:
     eu = nodes.init("eu").start()
     nodes.join(eu, "us").start()

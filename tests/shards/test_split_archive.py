@@ -193,8 +193,20 @@ def test_a_restored_shard_opens_only_with_all_erasures(nodes: Nodes, tmp_path: P
         unaware.redis.get(key)
     unaware.stop(is_crash=True)
     (tmp_path / "erasures").write_text(survivor.cli("erase", "export"))
-    restored("--erasures", tmp_path / "erasures")
+    aware = restored("--erasures", tmp_path / "erasures")
     assert wait_until(lambda: survivor.redis.mget(key, f"{{{key}}}kept"), "the shard opens") == [None, "1"]
+
+    second = nodes.join(aware, "us-east").as_shard(lost, slots, survivor)
+    second.restore("--from", tmp_path / "backup" / f"shard-{lost}")
+    second.spawn()
+    wait_until(lambda: "--erasures FILE" in second.log.read_text(), "the shard rejects the second node")
+    with pytest.raises(redis.RedisError, match="UNAVAILABLE|shard list"):
+        second.redis.get(key)
+    second.stop(is_crash=True)
+    shutil.rmtree(second.data)
+    second.restore("--from", tmp_path / "backup" / f"shard-{lost}", "--erasures", tmp_path / "erasures")
+    for node in (second.start(), aware):
+        assert wait_until(lambda it=node: it.redis.mget(key, f"{{{key}}}kept"), "the node serves") == [None, "1"]
 
 
 def test_a_restored_cluster_can_be_split(nodes: Nodes, tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::Level;
+use lc_policy::Placement;
 use serde::{Deserialize, Serialize};
 
 /// One request to erase keys, or without keys the purge of narrowed placements.
@@ -99,19 +100,40 @@ pub enum ErasureChange {
         /// Its id.
         id: u64,
     },
+    /// Makes a restored shard accept only backups that obey another shard's erasures. Refused if an accepted one does not.
+    Require(RequiredErasures),
+}
+
+/// The erasures that another shard knows in one table.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RequiredErasures {
+    /// The table.
+    pub table: String,
+    /// Its placement in that shard. Other regions do not know these erasures.
+    pub placement: Placement,
+    /// The erasures.
+    pub ids: BTreeSet<u64>,
 }
 
 impl ErasureChange {
     /// The level of a cluster whose members can all read the change.
     pub(crate) fn level(&self) -> Level {
         match self {
-            ErasureChange::Excuse { .. } | ErasureChange::PurgeNarrowed { .. } => Level::LIFECYCLE,
+            ErasureChange::Excuse { .. } | ErasureChange::PurgeNarrowed { .. } | ErasureChange::Require(_) => {
+                Level::LIFECYCLE
+            }
             _ => Level::CONSENSUS,
         }
     }
 }
 
 impl Erasure {
+    /// Whether the lists of its tables have keys for it, which a restore must leave out.
+    pub fn is_listed(&self) -> bool {
+        self.keys > 0 && self.stage != ErasureStage::Failed
+    }
+
     /// Whether writes to its keys are refused.
     pub fn is_fenced(&self) -> bool {
         matches!(self.stage, ErasureStage::Fencing | ErasureStage::Deleting)

@@ -71,9 +71,38 @@ pub struct Origin {
     /// failover raises.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement_version: Option<u64>,
-    /// The number of tables in all parts of the report.
+    /// This part of the report has all of the backup's tables with these names, and the tables that enclose them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub table_count: Option<usize>,
+    pub table_names: Option<NameRange>,
+    /// The ids of the latest erasures that the restored records obey, at most [`Origin::ERASURES_MAX`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub erasures: BTreeSet<u64>,
+}
+
+impl Origin {
+    /// Twice as many as a catalogue remembers. They take 21 KiB of a command.
+    pub const ERASURES_MAX: usize = 1024;
+
+    /// Whether this part of the report would list a table if the backup had it.
+    pub(crate) fn covers(&self, table: &str) -> bool {
+        let range = self.table_names.as_ref();
+        range.is_some_and(|it| it.from.as_str() <= table && it.until.as_deref().is_none_or(|until| table < until))
+    }
+
+    /// The first table of the report's next part.
+    pub(crate) fn next_table(&self) -> Option<&str> {
+        self.table_names.as_ref()?.until.as_deref()
+    }
+}
+
+/// A range of table names. The default has all names.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NameRange {
+    /// The first name in the range.
+    pub from: String,
+    /// The first name after the range.
+    pub until: Option<String>,
 }
 
 /// The writes of the old cluster that a node has.

@@ -279,7 +279,7 @@ impl Draft {
             let kept = create_store(&draft.join("kept"), keys.as_ref())?;
             restoring.finish(disk.as_ref(), cluster, node, Some((kept, &keep)))?
         };
-        let restore = serde_json::to_vec(&declaration(&moment.vector, uncommitted, target)?);
+        let restore = serde_json::to_vec(&declaration(&moment.vector, uncommitted, &erased.ids, target)?);
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
         disk.write_atomic(RESTORED_ERASURES, lc_api::to_json(&list).to_string().as_bytes())?;
@@ -311,7 +311,12 @@ fn awaited_by_homes(tables: &Tables, target: &Target<'_>) -> Vec<String> {
 }
 
 /// What the restored node tells the catalogue at its first start.
-fn declaration(vector: &VersionVector, mut uncommitted: Vector, target: &Target<'_>) -> Result<Restore, Error> {
+fn declaration(
+    vector: &VersionVector,
+    mut uncommitted: Vector,
+    erasures: &[u64],
+    target: &Target<'_>,
+) -> Result<Restore, Error> {
     let mut used: BTreeMap<u16, u16> = target.provenance.incarnations.clone();
     for (replica, _) in vector.iter() {
         let highest = used.entry(replica.node().0).or_default();
@@ -330,7 +335,8 @@ fn declaration(vector: &VersionVector, mut uncommitted: Vector, target: &Target<
         uncommitted,
         discarded,
         placement_version: target.placement_version.filter(|_| has_homes),
-        table_count: Some(tables.len()),
+        table_names: None,
+        erasures: erasures.iter().copied().take(Origin::ERASURES_MAX).collect(),
         region: target.region.to_owned(),
         awaited: target.awaited.clone(),
         edition: target.provenance.edition,

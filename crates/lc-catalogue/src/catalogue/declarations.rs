@@ -151,7 +151,10 @@ impl Catalogue {
         names::check_text("note", note, limits::NOTE_BYTES_MAX)?;
         let catalogue_version = self.version + 1;
         let before = self.history(name);
-        let placement_version = placement_version(before, placed.as_ref(), catalogue_version);
+        // Only a restore drops a table that is not placed like its enclosing table yet.
+        let enclosing =
+            (placed.is_none() && matches!(command.change, Change::Restore(_))).then(|| self.enclosing(name).1);
+        let placement_version = placement_version(before, placed.as_ref().or(enclosing.as_ref()), catalogue_version);
         let has_tags = |policy: Option<&Policy>| policy.is_some_and(|policy| policy.hash_tags);
         let gains_tags =
             has_tags(placed.as_ref().map(|placed| &placed.policy)) && !has_tags(before.and_then(TableHistory::policy));

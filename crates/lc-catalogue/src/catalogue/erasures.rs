@@ -92,6 +92,7 @@ impl Catalogue {
                 }
             }
             ErasureChange::PurgeNow => make_due(&mut after, at_ms),
+            ErasureChange::Require(required) => return self.require_erasures(required),
         }
         let before = std::mem::replace(&mut self.erasures, after);
         self.withdraw_results_of_deleted(&before);

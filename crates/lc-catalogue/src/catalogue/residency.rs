@@ -143,7 +143,7 @@ impl Catalogue {
         Err(refused(table, why))
     }
 
-    fn partitions_of<'a>(&'a self, table: &'a str) -> impl Iterator<Item = (&'a str, Placed)> {
+    pub(super) fn partitions_of<'a>(&'a self, table: &'a str) -> impl Iterator<Item = (&'a str, Placed)> {
         let partitions = self.declared().filter(move |other| parent_of(other.name()) == Some(table));
         partitions.filter_map(|partition| Some((partition.name(), partition.placed()?)))
     }

@@ -5,6 +5,8 @@
 //! declared even if they name regions that have not joined yet. Such a table *waits*: it has no primary until the
 //! cluster can keep its dials, and until its nodes have merged their backups (`origins`).
 
+mod drops;
+mod erasures;
 mod origins;
 mod placements;
 mod setup;
@@ -12,7 +14,7 @@ mod setup;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{NodeId, Numbering};
-use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Topology, Writers};
+use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Table, Tables, Topology, Writers};
 use serde::{Deserialize, Serialize};
 
 use self::origins::Origins;
@@ -78,6 +80,18 @@ pub struct RestoredTable {
 }
 
 impl RestoredTable {
+    /// The tables as they apply to keys, without versions.
+    pub fn tables(tables: &[RestoredTable]) -> Tables {
+        let table = |RestoredTable { name, policy, .. }: &RestoredTable| Table {
+            name: name.clone(),
+            version: 0,
+            policy: policy.clone(),
+            placement_version: 0,
+            target: None,
+        };
+        Tables::new(0, tables.iter().map(table).collect())
+    }
+
     /// The same table with `new` wherever it names the region `old`.
     #[must_use]
     pub fn renamed(mut self, old: &str, new: &str) -> RestoredTable {
@@ -160,12 +174,18 @@ impl Catalogue {
             |table| after.replacements().fold(table, |table: RestoredTable, (old, new)| table.renamed(old, new));
         let tables: Vec<RestoredTable> = restore.tables.iter().cloned().map(rename).collect();
         let age = after.age_of(restore, is_newest);
-        tables.iter().try_for_each(|table| after.declare_restored(command, table, age))?;
+        let (origin, backup) = (restore.origin.as_ref().map(|origin| (origin, age)), RestoredTable::tables(&tables));
+        for table in &tables {
+            if !origin.is_some_and(|origin| after.was_dropped_since(table, origin, &backup)) {
+                after.declare_restored(command, table, age)?;
+            }
+        }
+        origin.map_or(Ok(()), |origin| after.drop_missing(command, origin, &backup))?;
         if let Some((old, new)) = &restore.replaces {
             after.replace_region(command, old, new)?;
             after.inherit_keys(old, new);
         }
-        restore.origin.iter().try_for_each(|origin| self.check_placements(&after, (origin, age), &tables))?;
+        origin.map_or(Ok(()), |origin| self.check_placements(&after, origin, &backup))?;
         after.end_waits();
         let changed = after != *self;
         *self = after;
@@ -247,16 +267,24 @@ impl Catalogue {
 
     /// Whether a table has its dials from a backup, and neither from the operator nor from shard 0.
     fn has_restored_dials(&self, table: &str) -> bool {
-        self.copied().is_none() && self.history(table).is_some_and(is_from_backup)
+        self.copied().is_none() && self.history(table).is_some_and(|table| self.is_from_backup(table))
+    }
+
+    fn is_from_backup(&self, table: &TableHistory) -> bool {
+        self.origins().is_some_and(|origins| origins.table_versions.get(table.name()) == Some(&table.version()))
+    }
+
+    fn with_replacements(&self, policy: &Policy) -> Policy {
+        self.replacements().fold(policy.clone(), |policy, (old, new)| renamed(&policy, old, new))
     }
 
     /// Whether a backup's dials replace those that another one has declared.
     fn is_replaced(&self, known: &TableHistory, policy: &Policy, age: Age) -> Result<bool, Refused> {
         let name = known.name();
-        let Some(old) = known.policy().filter(|_| is_from_backup(known) || self.is_waiting(name)) else {
+        let Some(old) = known.policy().filter(|_| self.is_from_backup(known) || self.is_waiting(name)) else {
             return Ok(false);
         };
-        let old = self.replacements().fold(old.clone(), |policy, (old, new)| renamed(&policy, old, new));
+        let old = self.with_replacements(old);
         let new = self.confined(name, policy);
         let is_restricted = age.is_newest && new.restricts_more_than(&old);
         // A primary that is executing writes changes only through a preparation.
@@ -275,7 +303,8 @@ impl Catalogue {
 
     fn declare_restored(&mut self, command: &Command, table: &RestoredTable, age: Age) -> Result<(), Refused> {
         let RestoredTable { name, policy, heirs } = table;
-        match self.history(name) {
+        // A table that one backup has dropped may have been created again.
+        match self.history(name).filter(|known| known.policy().is_some() || !self.has_restored_dials(name)) {
             Some(known) if self.is_replaced(known, policy, age)? => {
                 // The table keeps its floor and its temporary primaries, unless its writers change.
                 if known.policy().is_some_and(|old| old.writers == policy.writers) {
@@ -304,8 +333,27 @@ impl Catalogue {
 
     fn record_restored(&mut self, command: &Command, name: &str, policy: &Policy) -> Result<(), Refused> {
         dials::check_encoding(policy)?;
-        self.record(command, name, Some(Placed { policy: self.confined(name, policy), target: None }), NOTE)?;
+        self.record_from_backup(
+            command,
+            name,
+            Some(Placed { policy: self.confined(name, policy), target: None }),
+            NOTE,
+        )?;
         self.restored.get_or_insert_default().waiting.insert(name.to_owned());
+        Ok(())
+    }
+
+    fn record_from_backup(
+        &mut self,
+        command: &Command,
+        name: &str,
+        placed: Option<Placed>,
+        note: &str,
+    ) -> Result<(), Refused> {
+        self.record(command, name, placed, note)?;
+        if let Some((version, origins)) = self.history(name).map(TableHistory::version).zip(self.origins_mut()) {
+            origins.table_versions.insert(name.to_owned(), version);
+        }
         Ok(())
     }
 
@@ -319,7 +367,12 @@ impl Catalogue {
             let (_, placed) = self.declared_table(&name)?;
             if names_region(&placed.policy, old) {
                 let placed = Placed { policy: self.confined(&name, &renamed(&placed.policy, old, new)), ..placed };
-                self.record(command, &name, Some(placed), &format!("{new}{RENAME_NOTE}{old}"))?;
+                self.record_from_backup(
+                    command,
+                    &name,
+                    Some(placed),
+                    &format!("{new} was restored in place of {old}"),
+                )?;
             }
         }
         Ok(())
@@ -336,11 +389,6 @@ impl Catalogue {
         let tables: Vec<String> = self.declared().filter(is_orphaned).map(|table| table.name().to_owned()).collect();
         tables.iter().for_each(|table| self.primaries.inherit(table, old, new));
     }
-}
-
-fn is_from_backup(table: &TableHistory) -> bool {
-    let note = &table.latest().note;
-    note == NOTE || note.contains(RENAME_NOTE)
 }
 
 fn names_region(policy: &Policy, region: &str) -> bool {
@@ -369,8 +417,7 @@ fn renamed(policy: &Policy, old: &str, new: &str) -> Policy {
     policy
 }
 
-/// The notes in the history of a table.
-const RENAME_NOTE: &str = " was restored in place of ";
+/// The note in the history of a table.
 const NOTE: &str = "restored from a backup";
 
 #[cfg(test)]

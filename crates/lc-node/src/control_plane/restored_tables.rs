@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use lc_catalogue::{Access, Catalogue, Change, Restore, RestoredTable, limits};
+use lc_catalogue::{Access, Catalogue, Change, NameRange, Origin, Restore, RestoredTable, limits};
 use lc_core::NodeId;
 use lc_env::Disk;
-use lc_policy::{Homes, Table, Tables, Writers};
+use lc_policy::{DEFAULT_TABLE, Homes, Tables, Writers};
 use parking_lot::Mutex;
 
 use crate::admin::Refusal;
@@ -47,15 +47,8 @@ impl RestoredTables {
             Error::Restore(format!("the file {RESTORED_TABLES} is corrupt ({error}); restore this node again"))
         })?;
         restore.numbering().adopt();
-        let table = |RestoredTable { name, policy, .. }: &RestoredTable| Table {
-            name: name.clone(),
-            version: 0,
-            policy: policy.clone(),
-            placement_version: 0,
-            target: None,
-        };
         let waiting = restore.tables.iter().map(|table| (table.name.clone(), ACCEPTED.to_owned())).collect();
-        let tables = Tables::new(0, restore.tables.iter().map(table).collect());
+        let tables = RestoredTable::tables(&restore.tables);
         let tables = Arc::new(tables.decided_by(Homes { waiting, ..Homes::default() }));
         Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX), rejection: Mutex::default() })
     }
@@ -183,23 +176,33 @@ fn parts(restore: &Restore) -> Vec<Restore> {
     let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
     let users = users.map(|directory| Restore { access: Access { directory, audit: None }, ..of_all.clone() });
     let audit = Access { audit: access.audit.clone(), ..Access::default() };
-    let tables = batches(tables).into_iter().map(|tables| Restore { tables, access: audit.clone(), ..common.clone() });
+    let tables = batches(tables).into_iter().map(|(names, tables)| {
+        let origin = origin.clone().map(|origin| Origin { table_names: Some(names), ..origin });
+        Restore { tables, origin, access: audit.clone(), ..common.clone() }
+    });
     let setup = setup.parts().into_iter().map(|setup| Restore { setup, ..of_all.clone() });
     users.chain(tables).chain(setup).collect()
 }
 
-/// Splits the tables into at least one batch, each of which fits into a command.
-fn batches(tables: &[RestoredTable]) -> Vec<Vec<RestoredTable>> {
-    let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for table in tables {
+/// Splits the tables into at least one batch, each of which fits into a command. A batch has the tables in its range of
+/// names, and repeats those that may enclose one of these names.
+fn batches(tables: &[RestoredTable]) -> Vec<(NameRange, Vec<RestoredTable>)> {
+    let size = |table: &RestoredTable| serde_json::to_vec(table).map_or(0, |json| json.len());
+    let (default, mut named): (Vec<_>, Vec<_>) = tables.iter().cloned().partition(|table| table.name == DEFAULT_TABLE);
+    named.sort_by(|a, b| a.name.cmp(&b.name));
+    let (mut batches, mut from, mut batch) = (Vec::new(), String::new(), default);
+    let mut bytes: usize = batch.iter().map(size).sum();
+    for table in named {
         if bytes > limits::COMMAND_BYTES_MAX / 2 {
-            batches.push(std::mem::take(&mut batch));
-            bytes = 0;
+            batches.push((NameRange { from, until: Some(table.name.clone()) }, batch.clone()));
+            from = table.name.clone();
+            batch.retain(|earlier| earlier.name == DEFAULT_TABLE || from.starts_with(&earlier.name));
+            bytes = batch.iter().map(size).sum();
         }
-        bytes += serde_json::to_vec(table).map_or(0, |json| json.len());
-        batch.push(table.clone());
+        bytes += size(&table);
+        batch.push(table);
     }
-    batches.push(batch);
+    batches.push((NameRange { from, until: None }, batch));
     batches
 }
 
@@ -210,21 +213,27 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
-    use lc_catalogue::{Change, Command, Restore, RestoredTable, decode_command, encode_command, limits};
+    use lc_catalogue::{Change, Command, Origin, Restore, RestoredTable, decode_command, encode_command, limits};
 
-    use super::batches;
+    use super::{batches, parts};
 
     #[test]
     fn the_most_tables_that_a_cluster_can_have_fit_into_commands() {
-        let table = |number| RestoredTable {
-            name: format!("{number:064}"),
-            policy: Default::default(),
-            heirs: Default::default(),
-        };
-        let tables: Vec<RestoredTable> = (0..limits::TABLES_MAX).map(table).collect();
-        assert_eq!(batches(&tables).concat(), tables);
-        for tables in batches(&tables) {
-            let change = Change::Restore(Restore { tables, ..Restore::default() });
+        let table = |name| RestoredTable { name, policy: Default::default(), heirs: Default::default() };
+        let enclosing = ["default", "users"].map(|name| table(name.to_owned()));
+        let partitions: Vec<_> = (2..limits::TABLES_MAX).map(|number| table(format!("users:{number:058}"))).collect();
+        let tables = [&partitions[..], &enclosing[..]].concat();
+        let (mut next, mut sent) = (Some(String::new()), Vec::new());
+        for (names, batch) in batches(&tables) {
+            assert!(sent.is_empty() || batch[2].name == names.from);
+            assert_eq!((Some(names.from), &batch[..2]), (next, &enclosing[..]));
+            sent.extend_from_slice(&batch[2..]);
+            next = names.until;
+        }
+        assert_eq!((next, sent), (None, partitions));
+        let origin = Origin { erasures: (0..u64::MAX).rev().take(Origin::ERASURES_MAX).collect(), ..Origin::default() };
+        for part in parts(&Restore { tables, origin: Some(origin), ..Restore::default() }) {
+            let change = Change::Restore(part);
             assert!(decode_command(&encode_command(&Command { at_ms: 1, actor: "a".to_owned(), change })).is_ok());
         }
         assert_eq!(batches(&[]).len(), 1);

@@ -41,14 +41,6 @@ impl Node {
         self.read_lists(lists).await
     }
 
-    /// The erasures in this node's lists, and those that its restore has applied. Safe to cancel.
-    pub(crate) async fn erasure_ids(&self) -> Result<BTreeSet<u64>, String> {
-        // The file comes first, because it is removed once the lists have its content.
-        let restored = self.restored_erasures().transpose()?.unwrap_or_default();
-        let listed = imported(&self.erased_keys(&self.config.region).await.map_err(|refusal| refusal.text)?)?;
-        Ok(restored.iter().chain(&listed).map(|keys| keys.id).collect())
-    }
-
     /// The content of [`RESTORED_ERASURES`], if that file exists.
     fn restored_erasures(&self) -> Option<Result<Vec<ErasedKeys>, String>> {
         let bytes = std::fs::read(self.config.data_dir.join(RESTORED_ERASURES)).ok()?;

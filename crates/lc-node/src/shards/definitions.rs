@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_catalogue::{Change, Copied, Edition, ShardChange};
+use lc_catalogue::{Change, Copied, Edition, ErasureChange, ShardChange};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -89,7 +89,7 @@ impl Node {
         if edition < own {
             return self.shards.copier.trouble().map_or(Ok(catalogue.version()), |why| Err(Refusal::unavailable(why)));
         }
-        if let Err(why) = self.check_has_erasures(source).await {
+        if let Err(why) = self.require_erasures(source).await {
             *self.shards.copier.trouble.lock() = Some(why.clone());
             return Err(Refusal::unavailable(why));
         }
@@ -110,21 +110,15 @@ impl Node {
         failure.map_or(Ok(self.control_plane.catalogue().version()), |why| Err(Refusal::unavailable(why)))
     }
 
-    /// Keeps a restored shard closed if its restore has not applied an erasure that another shard knows.
-    async fn check_has_erasures(&self, other: &Definitions) -> Result<(), String> {
-        let (region, tables) = (&self.config.region, self.tables());
-        let mut needed = other.erasures_in(region);
-        needed.retain(|(_, table)| tables.may_hold(region, &lc_policy::erasure_list_key(table)));
-        if needed.is_empty() || !self.control_plane.catalogue().awaits_definitions() {
-            return Ok(());
+    /// Makes a restored shard require the erasures that another shard knows. It stays closed if a node's restore lacks one.
+    async fn require_erasures(&self, other: &Definitions) -> Result<(), String> {
+        let catalogue = self.control_plane.catalogue();
+        for required in other.required_erasures() {
+            if catalogue.awaits_definitions() && catalogue.must_require(&required).map_err(|why| why.to_string())? {
+                self.copy_change(Change::Erasure(ErasureChange::Require(required))).await.map_err(|it| it.text)?;
+            }
         }
-        let known = self.erasure_ids().await?;
-        needed.iter().find(|(id, _)| !known.contains(id)).map_or(Ok(()), |(id, _)| {
-            Err(format!(
-                "its restore did not know erasure {id:016x}; run `lightcone erase export > FILE` at another shard's node \
-                 in {region}, then create this shard again, and restore each node with --erasures FILE"
-            ))
-        })
+        Ok(())
     }
 
     /// Until a restored shard has declared the tables of its backup, a comparison would take them for dropped.

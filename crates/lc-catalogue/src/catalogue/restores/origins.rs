@@ -14,6 +14,7 @@ use lc_core::{Level, NodeId, ReplicaId, VersionVector};
 use lc_policy::{Policy, Writers};
 use serde::{Deserialize, Serialize};
 
+use super::erasures::ShardErasures;
 use super::{Age, Restore};
 use crate::{Catalogue, DiscardedEntries, Edition, Node, Origin, Provenance, Refused, RestoredWrites, names};
 
@@ -48,6 +49,12 @@ pub(in crate::catalogue) struct Origins {
     /// Whether the backups are from different moments.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     are_different: bool,
+    /// Each table's latest version that comes from a backup.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub table_versions: BTreeMap<String, u64>,
+    /// Present in a shard, once it has accepted a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) erasures: Option<ShardErasures>,
 }
 
 impl Origins {
@@ -148,7 +155,7 @@ impl Catalogue {
         self.restored.as_ref()?.origins.as_ref()
     }
 
-    fn origins_mut(&mut self) -> Option<&mut Origins> {
+    pub(super) fn origins_mut(&mut self) -> Option<&mut Origins> {
         self.restored.as_mut()?.origins.as_mut()
     }
 
@@ -180,6 +187,7 @@ impl Catalogue {
         awaited.iter().try_for_each(|region| names::check_place("region", region))?;
         self.origins().map_or(Ok(()), |origins| origins.check_same_failovers(origin))?;
         self.check_not_too_late(origin)?;
+        self.check_erasures(origin)?;
         let replaces = restore.replaces.clone().filter(|(old, _)| !self.regions.contains_key(old));
         let first = || Origins {
             awaited: awaited.clone(),
@@ -189,8 +197,11 @@ impl Catalogue {
             ..Origins::default()
         };
         let origins = self.restored.get_or_insert_default().origins.get_or_insert_with(first);
-        // The users come in earlier parts of a report, and the backup can still be rejected for its tables.
-        if !restore.tables.is_empty() {
+        // The backup can be rejected until the last of its tables is reported.
+        if !restore.tables.is_empty() && origin.next_table().is_none() {
+            if origins.is_shard {
+                origins.erasures.get_or_insert_default().add_backup(origin);
+            }
             origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
             origins.vectors.insert(*node, vector.clone());
             origins.discarded.extend(&origin.discarded);
@@ -222,7 +233,8 @@ impl Catalogue {
         // Backups of release 7458f05 have no edition.
         let edition = self.foreign_origin(restore).map(|origin| origin.edition).filter(|it| *it != Edition::default());
         let knows_restrictions = edition == Some(self.restored_edition());
-        Age { is_newest, knows_restrictions, moment: moment.unwrap_or(Ordering::Equal) }
+        let others_know_restrictions = !is_newest && self.restored_edition() != Edition::default();
+        Age { is_newest, knows_restrictions, others_know_restrictions, moment: moment.unwrap_or(Ordering::Equal) }
     }
 
     /// Whether a node has records: a restored one reports its backup before it registers.

@@ -4,11 +4,10 @@
 //! restore, because it would never fetch those writes. Nor may it lose a table of which it has the latest records.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use lc_policy::{DEFAULT_TABLE, Policy, parent_of};
+use lc_policy::Tables;
 
-use super::RestoredTable;
 use super::origins::SEE_CONFLICTS;
 use crate::{Catalogue, Origin, Refused};
 
@@ -19,43 +18,30 @@ pub(super) struct Age {
     pub is_newest: bool,
     /// Whether it has all restrictions that any other backup has.
     pub knows_restrictions: bool,
+    /// Whether another backup has all restrictions that it has.
+    pub others_know_restrictions: bool,
     /// Whether its records are from an earlier or a later moment.
     pub moment: Ordering,
 }
 
-struct Placements<'a>(BTreeMap<&'a str, &'a Policy>);
-
-impl<'a> Placements<'a> {
-    fn of(catalogue: &'a Catalogue) -> Placements<'a> {
-        Placements(catalogue.declared().filter_map(|table| Some((table.name(), table.policy()?))).collect())
-    }
-
-    /// The keys of a table that is not declared belong to the enclosing table.
-    fn holds(&self, table: &str, region: &str) -> bool {
-        let mut names = [Some(table), parent_of(table), Some(DEFAULT_TABLE)].into_iter().flatten();
-        names.find_map(|name| self.0.get(name)).is_none_or(|policy| policy.placement.holds(region))
-    }
-}
-
 impl Catalogue {
-    /// `after` is this catalogue with the backup's `tables`.
+    /// `after` is this catalogue with the tables of the `backup`.
     pub(super) fn check_placements(
         &self,
         after: &Catalogue,
         (origin, age): (&Origin, Age),
-        tables: &[RestoredTable],
+        backup: &Tables,
     ) -> Result<(), Refused> {
-        let backup = Placements(tables.iter().map(|table| (table.name.as_str(), &table.policy)).collect());
-        let (old, new, own) = (Placements::of(self), Placements::of(after), origin.region.as_str());
-        let has_all_tables = Some(tables.len()) == origin.table_count;
-        let names: BTreeSet<&str> = backup.0.keys().chain(new.0.keys().filter(|_| has_all_tables)).copied().collect();
+        let (old, new, own) = (self.tables(), after.tables(), origin.region.as_str());
+        let listed = backup.iter().filter(|_| origin.table_names.is_some());
+        let tables = listed.chain(old.iter().filter(|table| origin.covers(&table.name)));
+        let names: BTreeSet<&str> = tables.map(|table| table.name.as_str()).collect();
         let others = self.active_nodes().filter(|node| self.has_records(node) && node.id.0 != origin.writes.node);
         let regions: BTreeSet<&str> = others.map(|node| node.region.as_str()).collect();
         for name in names {
-            let only_in = |one: &Placements<'_>, other: &Placements<'_>| {
-                regions.iter().find(|region| one.holds(name, region) && !other.holds(name, region))
-            };
-            let (has, should_have) = (backup.holds(name, own), new.holds(name, own));
+            let holds = |tables: &Tables, region: &str| tables.named_or_enclosing(name).is_held_in(region);
+            let only_in = |one, other| regions.iter().find(|region| holds(one, region) && !holds(other, region));
+            let (has, should_have) = (holds(backup, own), holds(&new, own));
             let why = if should_have && !has {
                 format!("it is placed in {own}, but was not at the time of this node's backup; {START_EMPTY}")
             } else if let Some(region) = only_in(&old, &new).filter(|_| age.moment.is_lt() && !age.is_newest) {

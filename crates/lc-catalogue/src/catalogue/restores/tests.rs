@@ -2,11 +2,14 @@ use std::collections::BTreeMap;
 
 use lc_acl::{Directory, UserChange};
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_policy::Primary;
+use lc_policy::{Placement, Primary};
 
 use super::{Restore, RestoredTable};
 use crate::catalogue::testing::{apply, claim, create, genesis};
-use crate::{Catalogue, Change, ClusterId, Edition, FencedAt, NodeClaim, Origin, Refused, RestoredWrites, Secret};
+use crate::{
+    Catalogue, Change, ClusterId, Edition, ErasureChange, FencedAt, NameRange, NodeClaim, Origin, Refused,
+    RequiredErasures, RestoredWrites, Secret,
+};
 
 fn table(name: &str, dials: &[(&str, &str)]) -> RestoredTable {
     let Change::CreateTable { name, policy, .. } = create(name, dials) else { panic!("a declaration") };
@@ -115,7 +118,7 @@ fn report(node: u16, region: &str, writes: u64, awaited: &[&str], tables: Vec<Re
         awaited: awaited.iter().map(|region| (*region).to_owned()).collect(),
         edition: Edition { generation: 7, version: writes },
         clusters: vec!["0badcafe".to_owned()],
-        table_count: Some(tables.len()),
+        table_names: (!tables.is_empty()).then(NameRange::default),
         ..Origin::default()
     };
     Restore { incarnations: vec![(1, 1)], tables, origin: Some(origin), ..Restore::default() }
@@ -279,11 +282,96 @@ fn no_region_gains_a_table_without_its_records_or_loses_the_latest_ones() {
     for (first, second, why) in [
         ((12, everywhere), (10, oslo), "it is placed in kyiv"),
         ((10, kyiv), (12, everywhere), "oslo has started without it"),
-        ((10, oslo), (12, None), "an earlier backup excludes kyiv"),
-        ((12, None), (10, kyiv), "oslo has a later backup"),
+        ((12, None), (10, oslo), "it is placed in kyiv"),
+        ((10, kyiv), (12, None), "oslo has started without it"),
     ] {
         assert!(merged(first, second).is_err_and(|refused| refused.contains(why)), "{why}");
     }
+}
+
+#[test]
+fn a_table_that_was_dropped_between_the_backups_stays_dropped_in_either_order() {
+    for dial in [("writers", "any"), ("writers", "home(oslo)"), ("placement", "kyiv,oslo")] {
+        let (earlier, later) = ((10, Some(dial)), (12, None));
+        for catalogue in [merged(earlier, later), merged(later, earlier)] {
+            let mut catalogue = catalogue.expect("both have the keys");
+            assert!(catalogue.tables().named("t").is_none(), "{dial:?}");
+            submit(&mut catalogue, report(3, "kyiv", 14, &[], vec![table("t", &[])])).expect("created again");
+            assert!(catalogue.tables().named("t").is_some(), "{dial:?}");
+        }
+    }
+}
+
+/// The report of a backup whose `edition` does not follow from its writes. It has `t` if that has a placement.
+fn with_edition((node, region): (u16, &str), (writes, edition, placement): (u64, Edition, Option<&str>)) -> Restore {
+    let tables =
+        placement.map(|regions| table("t", &[("placement", regions)])).into_iter().chain([table("other", &[])]);
+    let mut restore = report(node, region, writes, &[], tables.collect());
+    restore.origin.as_mut().expect("set").edition = edition;
+    restore
+}
+
+#[test]
+fn a_backup_that_may_not_know_a_restriction_does_not_drop_its_table() {
+    let merged = |oslo, kyiv| {
+        let mut catalogue = founded_by(with_edition((1, "oslo"), oslo));
+        join(&mut catalogue, 2, "kyiv");
+        submit(&mut catalogue, with_edition((2, "kyiv"), kyiv)).map(|()| catalogue).map_err(|why| why.to_string())
+    };
+    let ([old, new], unknown) = ([12, 20].map(|version| Edition { generation: 7, version }), Edition::default());
+    let (earlier, later) = ((10, new, Some("kyiv,oslo")), (12, old, None));
+    for catalogue in [merged(earlier, later), merged(later, earlier)] {
+        assert!(!catalogue.expect("both have the keys").tables().may_receive("rome", b"t:1"));
+    }
+    assert!(merged((10, new, Some("oslo")), later).is_err_and(|why| why.contains("an earlier backup excludes kyiv")));
+    assert!(
+        merged((12, unknown, None), (10, unknown, Some("kyiv"))).is_err_and(|why| why.contains("oslo has a later"))
+    );
+}
+
+#[test]
+fn a_part_of_a_report_concerns_only_the_names_in_its_range() {
+    let part = |name, from: &str, until: Option<&str>| {
+        let mut restore = report(2, "kyiv", 12, &[], vec![table(name, &[])]);
+        let names = NameRange { from: from.to_owned(), until: until.map(str::to_owned) };
+        restore.origin.as_mut().expect("set").table_names = Some(names);
+        restore
+    };
+    let tables = vec![table("a", &[]), table("b", &[]), table("m", &[]), table("t", &[("placement", "kyiv")])];
+    let mut catalogue = founded_by(report(1, "oslo", 10, &[], tables));
+    apply(&mut catalogue, 5, create("c", &[])).expect("the operator's own table");
+    join(&mut catalogue, 2, "kyiv");
+    submit(&mut catalogue, part("a", "", Some("m"))).expect("no placement changes");
+    assert_eq!(["b", "c", "m"].map(|name| catalogue.tables().named(name).is_some()), [false, true, true]);
+    let refused = submit(&mut catalogue, part("m", "m", None)).expect_err("oslo lacks the keys of t");
+    assert!(refused.to_string().contains("oslo has started without it"), "{refused}");
+}
+
+#[test]
+fn every_backup_of_a_shard_must_obey_the_erasures_in_its_tables() {
+    let backup = |node, region, erasures: &[u64]| {
+        let mut restore = report(node, region, 10, &[], vec![table("t", &[("placement", "kyiv")])]);
+        let origin = restore.origin.as_mut().expect("set");
+        (origin.is_shard, origin.erasures) = (true, erasures.iter().copied().collect());
+        restore
+    };
+    let required = RequiredErasures { table: "t".to_owned(), placement: Placement::Everywhere, ids: [7].into() };
+    let require = Change::Erasure(ErasureChange::Require(required));
+    let mut closed = founded_by(backup(1, "oslo", &[]));
+    let mut open = closed.clone();
+    submit(&mut closed, backup(2, "kyiv", &[])).expect("nothing is required yet");
+    submit(&mut closed, backup(3, "kyiv", &[7])).expect("nothing is required yet");
+    assert!(
+        apply(&mut closed, 30, require.clone()).is_err_and(|why| why.to_string().contains("create this shard again"))
+    );
+
+    apply(&mut open, 30, require).expect("oslo does not store the table");
+    assert!(submit(&mut open, backup(2, "kyiv", &[])).is_err_and(|why| why.to_string().contains("stop this node")));
+    submit(&mut open, backup(2, "kyiv", &[7])).expect("restored again");
+    let begin =
+        ErasureChange::Begin { id: 8, tables: ["t".to_owned()].into(), keys: 1, listed: (2, 1), purge_now: true };
+    apply(&mut open, 40, Change::Erasure(begin)).expect("a later erasure");
+    assert!(submit(&mut open, backup(3, "kyiv", &[7])).is_err_and(|why| why.to_string().contains("0000000000000008")));
 }
 
 #[test]

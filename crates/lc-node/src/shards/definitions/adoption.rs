@@ -31,7 +31,7 @@ pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
     }
     let copies = collect(node).await?;
     for copy in &copies {
-        node.check_has_erasures(copy).await?;
+        node.require_erasures(copy).await?;
     }
     let catalogue = node.control_plane.catalogue();
     let Some(own) = Definitions::of(&catalogue) else { return Ok(()) };

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_catalogue::{
-    Access, Alteration, Catalogue, Change, Edition, ErasureStage, SessionKeys, ShardChange, Traffic, TrafficChange,
+    Access, Alteration, Catalogue, Change, Edition, RequiredErasures, SessionKeys, ShardChange, Traffic, TrafficChange,
 };
-use lc_policy::{DEFAULT_TABLE, Dial, Home, Policy, PolicyChange, Writers, parent_of};
+use lc_policy::{DEFAULT_TABLE, Dial, Home, Placement, Policy, PolicyChange, Writers, parent_of};
 use serde::{Deserialize, Serialize};
 
 /// What all shards have in common. It contains secrets, and goes only to nodes of the cluster.
@@ -31,7 +31,7 @@ impl Definitions {
     pub(super) fn of(catalogue: &Catalogue) -> Option<Definitions> {
         let (cluster, Edition { generation, version }) = (catalogue.cluster()?, catalogue.edition());
         let Traffic { services, weights, drains, records, .. } = catalogue.traffic().clone();
-        let erasures = catalogue.erasures().iter().filter(|it| it.keys > 0 && it.stage != ErasureStage::Failed);
+        let erasures = catalogue.erasures().iter().filter(|it| it.is_listed());
         Some(Definitions {
             erasures: erasures.map(|it| (it.id, it.tables.clone())).collect(),
             generation,
@@ -48,10 +48,15 @@ impl Definitions {
         Edition { generation: self.generation, version: self.version }
     }
 
-    /// Each erasure's id with each of its tables whose placement does not exclude a region.
-    pub(super) fn erasures_in(&self, region: &str) -> Vec<(u64, &str)> {
-        let all = self.erasures.iter().flat_map(|(id, tables)| tables.iter().map(|table| (*id, table.as_str())));
-        all.filter(|(_, table)| self.tables.get(*table).is_none_or(|policy| policy.placement.holds(region))).collect()
+    /// The erasures of each table.
+    pub(super) fn required_erasures(&self) -> Vec<RequiredErasures> {
+        let required = |table: &String| RequiredErasures {
+            table: table.clone(),
+            placement: self.tables.get(table).map_or(Placement::Everywhere, |policy| policy.placement.clone()),
+            ids: self.erasures.iter().filter(|(_, tables)| tables.contains(table)).map(|(id, _)| *id).collect(),
+        };
+        let tables: BTreeSet<&String> = self.erasures.iter().flat_map(|(_, tables)| tables).collect();
+        tables.into_iter().map(required).collect()
     }
 
     /// The same definitions with the users of `other`.

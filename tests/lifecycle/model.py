@@ -85,6 +85,8 @@ class RestorePoint:
     # A time that the archives cover, or else the backup of each region and shard.
     time_ms: int | None = None
     backups: dict[tuple[str, int], Path] = field(default_factory=dict)
+    # The tables in the backups of all regions but the anchor, if those are from before a change of a table.
+    earlier_tables: dict[str, Table] = field(default_factory=dict)
 
 
 @dataclass

@@ -1,15 +1,22 @@
 """Losing all nodes, or one shard's nodes, and restoring them as docs/operate/disaster-recovery.md describes."""
 
+import copy
+import shutil
 from pathlib import Path
 
+import invariants
 from context import Run
 from data import users
 from model import ANCHOR, REGIONS, RestorePoint, Table
 from restoring import utc
 from server import Server
-from workload import background_load
+from tables import placement_of
+from workload import background_load, write_round
 
-from .registry import step
+from .backups import back_up_others, back_up_region
+from .registry import STEPS, step
+
+TABLE_CHANGES = ("narrow", "widen", "drop_table", "create_table")
 
 
 def backups(run: Run) -> list[RestorePoint]:
@@ -41,12 +48,38 @@ def restore_backup(run: Run) -> None:
             users.set_user(run, user, is_enabled)
 
 
+@step(when=lambda run: len(run.cluster.regions) > 1 and run.cluster.shards == 1, weight=2, under_load=False)
+def restore_across_table_changes(run: Run) -> None:
+    """Only the anchor region's backup is from after the changes. It gives the tables, whichever region starts first."""
+    earlier_tables, earlier_backups = copy.deepcopy(run.model.tables), {}
+    invariants.nodes_converge(run)
+    for region in (region for region in run.cluster.regions if region != ANCHOR):
+        earlier_backups |= back_up_region(run, region)
+    for _ in range(run.random.randint(1, 3)):
+        run.random.choice([STEPS[name] for name in TABLE_CHANGES if STEPS[name].is_possible(run)]).action(run)
+        run.model.note_holders(node.region for node in run.cluster.with_remote)
+        invariants.nodes_converge(run)
+    write_round(run)
+    back_up_others(run, earlier_backups)
+    point = backups(run)[-1]
+    point.earlier_tables = earlier_tables
+    restore_cluster(run, point, point.tables)
+    expected = {name: table.placement for name, table in point.tables.items() if not table.is_dropped}
+
+    def differences() -> list[str]:
+        shown = {node: {name: placement_of(it) for name, it in node.tables().items()} for node in run.cluster.nodes}
+        pairs = [(node, name) for node in shown for name in point.tables]
+        return [f"{name} at {node}" for node, name in pairs if shown[node].get(name, "dropped") != expected.get(name, "dropped")]
+
+    run.until("every node has the tables of the later backup", differences)
+
+
 @step(when=points_of_present_shards, weight=4, under_load=False)
 def restore_shard(run: Run) -> None:
     """The other shard keeps running, so all tables and users stay as they are."""
     point, shard = run.random.choice(points_of_present_shards(run)), run.random.randrange(run.cluster.shards)
     survivor, restorable = run.cluster.signer(run.cluster.select(shard=1 - shard)), restorable_regions(run, point)
-    restorable = [region for region in restorable if not has_gained(region, point, run.model.tables)]
+    restorable = [region for region in restorable if not has_gained(region, point.tables, run.model.tables)]
     run.cluster.destroy(run.cluster.select(shard=shard))
     run.model.rewind(point, lambda key: run.cluster.shard_of(key) == shard)
     with background_load(run):
@@ -76,24 +109,38 @@ def restorable_regions(run: Run, point: RestorePoint) -> list[str]:
     """The regions whose own backups know the latest restrictions, and have every table that those place there."""
     newest = backups(run)[-1] if point.backups else None
     regions, tables = (newest.regions, newest.tables) if newest else (run.cluster.regions, run.model.tables)
-    return [region for region in point.regions if region in regions and not has_gained(region, point, tables)]
+    return [region for region in point.regions if region in regions and not has_gained(region, point.tables, tables)]
 
 
-def has_gained(region: str, point: RestorePoint, tables: dict[str, Table]) -> bool:
-    """The cluster rejects such a region's backup: see tests/cluster/test_restore_changed_tables.py."""
-    return any(tables[name].allows(region) and not table.allows(region) for name, table in point.tables.items())
+def has_gained(region: str, earlier: dict[str, Table], later: dict[str, Table]) -> bool:
+    return any(later[name].allows(region) and not table.allows(region) for name, table in earlier.items())
 
 
 def rebuild_shard(run: Run, point: RestorePoint, shard: int, beside: Server | None, storage: Path, restorable: list[str]) -> None:
     """Any region comes first. The anchor region follows, because a region that joins empty needs a node with all its tables."""
-    first = run.random.choice(restorable)
+    outdated = [region for region in restorable if has_gained(region, point.earlier_tables, point.tables)]
+    first = run.random.choice([region for region in restorable if region not in outdated])
     others = [region for region in run.random.sample(point.regions, len(point.regions)) if region != first]
     for region in (first, *sorted(others, key=lambda region: region != ANCHOR)):
         node = run.cluster.found(region, shard, beside) if region == first else run.cluster.join(region, shard)
-        if region in (first, ANCHOR) or (region in restorable and run.random.random() < 0.5):
+        if region in (first, ANCHOR, *outdated) or (region in restorable and run.random.random() < 0.5):
             run.cluster.configure_shard(node, beside)
             node.local_cli("restore", *restore_options(point, node, storage))
         node.start()
+        if region in outdated:
+            start_empty_once_rejected(run, node)
+        elif region == ANCHOR and point.earlier_tables:
+            # The later backup would be rejected if a region that gains a table had started before it.
+            run.until(f"the cluster accepts the backup of {node}", lambda it=node: not it.get("/status")["takes_writes"])
+
+
+def start_empty_once_rejected(run: Run, node: Server) -> None:
+    """The node's region has gained a table since its backup."""
+    run.until(f"the cluster rejects the backup of {node}", lambda: "start it empty" not in str(node.get("/v1/alarms")))
+    node.kill()
+    run.shell.note(f"rm -r {node.directory}/data")
+    shutil.rmtree(node.directory / "data")
+    node.start()
 
 
 def restore_options(point: RestorePoint, node: Server, storage: Path) -> list[object]:

@@ -39,14 +39,14 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
             change_head(rows, &at.key, |head| put_string(head, stamp, value, *expires_ms, resets))
         }
         Op::Put { at, value, resets, .. } => {
-            change_element(rows, at, |cell| cell.put(stamp, value.clone(), None, resets))
+            change_element(rows, at, None, |cell| cell.put(stamp, value.clone(), None, resets))
         }
         Op::PutOver { at, value, expires_ms, over } => {
             StoredHead::read(rows, &at.key)?.put_over(rows, stamp, at, value, *expires_ms, over);
             Ok(())
         }
         Op::Add { at, added } => add(rows, stamp, at, added),
-        Op::Remove { at, resets } => change_element(rows, at, |cell| cell.remove(stamp, resets)),
+        Op::Remove { at, resets } => change_element(rows, at, None, |cell| cell.remove(stamp, resets)),
         Op::RemoveSpan { key, kind, from, to } => remove_span(rows, stamp, (key, *kind), from..to, &|_, _| true),
         Op::Delete { key, resets } => delete(rows, stamp, key, &Resets::new(resets), &|_, _| true),
         Op::Expire { key, at_ms } => change_head(rows, key, |head| {
@@ -88,8 +88,7 @@ impl StoredHead {
         self.bytes.is_some()
     }
 
-    /// Applies an op on the string of this key, without reading the row again. The row must not have changed since it
-    /// was read.
+    /// Applies an op on this key, without reading the head row again. The row must not have changed since it was read.
     pub fn apply(self, rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), RowError> {
         match op {
             Op::Put { at, value, expires_ms, resets } if at.kind == Kind::String => {
@@ -114,6 +113,14 @@ impl StoredHead {
                     Vec::new()
                 });
                 Ok(())
+            }
+            Op::Put { at, value, resets, .. } => {
+                rows.touched(Some(&at.key));
+                change_element(rows, at, Some(self), |cell| cell.put(stamp, value.clone(), None, resets))
+            }
+            Op::Remove { at, resets } => {
+                rows.touched(Some(&at.key));
+                change_element(rows, at, Some(self), |cell| cell.remove(stamp, resets))
             }
             other => apply_op(rows, stamp, other),
         }
@@ -196,7 +203,7 @@ fn add(rows: &mut dyn Rows, stamp: &Stamp<'_>, at: &Address, added: &Added) -> R
             head.string.add(stamp, added);
             Vec::new()
         }),
-        _ => change_element(rows, at, |cell| {
+        _ => change_element(rows, at, None, |cell| {
             cell.add(stamp, added);
             Vec::new()
         }),
@@ -224,9 +231,11 @@ fn move_due(rows: &mut dyn Rows, key: &[u8], before: Option<u64>, after: Option<
     }
 }
 
+/// `stored` is the key's head, if the caller has read it already.
 fn change_element(
     rows: &mut dyn Rows,
     at: &Address,
+    stored: Option<StoredHead>,
     change: impl FnOnce(&mut Cell) -> Vec<Sibling>,
 ) -> Result<(), RowError> {
     let row = element_row(&at.key, at.kind, &at.field);
@@ -238,10 +247,15 @@ fn change_element(
     if before == after {
         return Ok(());
     }
-    change_head(rows, &at.key, |head| {
+    let stored = match stored {
+        Some(stored) => stored,
+        None => StoredHead::read(rows, &at.key)?,
+    };
+    stored.change(rows, &at.key, |head| {
         head.count(at.kind, before, after);
         Vec::new()
-    })
+    });
+    Ok(())
 }
 
 /// Changes an element whose row was just read, but not the head that counts it. Returns whether the element existed

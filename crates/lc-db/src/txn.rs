@@ -702,7 +702,7 @@ impl<'a> Txn<'a> {
         })
     }
 
-    /// Like [`Txn::emit`] for an op on a string whose head was just read.
+    /// Like [`Txn::emit`] for an op on a key whose head was just read.
     fn emit_on(&mut self, stored: StoredHead, op: Op) -> Result<(), Error> {
         if self.may_need_marker(&op) {
             return self.emit_with_marker(op);

@@ -269,12 +269,15 @@ impl<'a> View<'a> {
 
     /// The head of a key that exists and has not expired.
     pub fn head(&self, key: &[u8]) -> Result<Option<Head>, Error> {
-        let head = match self.stored_head(key)?.filter(|head| head.exists() && !head.expired(self.now_ms)) {
-            Some(head) if self.has_only_expired_fields(key, &head)? => None,
-            head => head,
-        };
-        self.note_lookup(key, head.is_some());
-        Ok(head)
+        let head = self.stored_head(key)?.unwrap_or_default();
+        Ok(self.is_live(key, &head)?.then_some(head))
+    }
+
+    /// Whether the key with this stored head exists and has not expired. Counts as a lookup.
+    pub(crate) fn is_live(&self, key: &[u8], head: &Head) -> Result<bool, Error> {
+        let is_live = head.exists() && !head.expired(self.now_ms) && !self.has_only_expired_fields(key, head)?;
+        self.note_lookup(key, is_live);
+        Ok(is_live)
     }
 
     /// The [`key_state`] of a key. It reads all the key's elements.
@@ -303,10 +306,8 @@ impl<'a> View<'a> {
     /// The head of a key of this kind; `None` if the key does not exist, `WRONGTYPE` if it has another kind.
     pub fn head_of_kind(&self, key: &[u8], kind: Kind) -> Result<Option<Head>, Error> {
         let head = self.head(key)?;
-        match head.as_ref().and_then(Head::kind) {
-            Some(other) if !other.is_shown_as(kind) => Err(Error::WrongType),
-            _ => Ok(head),
-        }
+        head.iter().try_for_each(|head| check_kind(head, kind))?;
+        Ok(head)
     }
 
     /// The value of a string key; a counter as text.
@@ -579,6 +580,11 @@ impl<'a> View<'a> {
 
 /// More keys than nearly all commands read at a time.
 const KEYS_REMEMBERED: usize = 4;
+
+/// `WRONGTYPE` if a key has a value of another kind.
+pub(crate) fn check_kind(head: &Head, kind: Kind) -> Result<(), Error> {
+    if head.kind().is_none_or(|other| other.is_shown_as(kind)) { Ok(()) } else { Err(Error::WrongType) }
+}
 
 /// Adapts a visitor of (score, member) to the rows of a sorted set's index.
 fn each_score_row(key: &[u8], visit: &mut dyn FnMut(f64, &[u8]) -> bool) -> impl FnMut(&[u8], &Bytes) -> bool {

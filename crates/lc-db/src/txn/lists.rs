@@ -2,11 +2,15 @@
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_crdt::{Address, Kind, Op};
+use lc_crdt::{Address, Kind, Op, StoredHead};
 
 use super::Txn;
 use crate::Error;
 use crate::lists::{BEHIND_ALL, End, at_end, between};
+use crate::view::{check_kind, text_of};
+
+/// Most pops take one element.
+type Places = smallvec::SmallVec<[Bytes; 1]>;
 
 impl Txn<'_> {
     /// Pushes an element at one end of a list. The caller has checked key and value with [`Txn::check_elements`].
@@ -23,18 +27,43 @@ impl Txn<'_> {
         self.put_element(key, Kind::List, &place, value).map(drop)
     }
 
-    /// Removes neighbouring elements of a list, whose places the caller has just read, from either end.
-    pub(crate) fn remove_listed(&mut self, key: &[u8], places: Vec<Bytes>) -> Result<(), Error> {
-        let Some((one, other)) = places.first().zip(places.last()) else { return Ok(()) };
-        if places.len() > REMOVED_SINGLY_MAX {
+    /// Removes up to `count` elements from one end of a list; returns them in the order in which they leave.
+    pub(crate) fn pop(&mut self, key: &[u8], end: End, count: usize) -> Result<Vec<Bytes>, Error> {
+        let (stored, view) = (StoredHead::read(self.rows, key)?, self.view());
+        let (mut values, mut places, mut full) = (Vec::new(), Places::new(), Ok(()));
+        if !view.is_live(key, &stored.head)? {
+            return Ok(values);
+        }
+        check_kind(&stored.head, Kind::List)?;
+        if count > 0 {
+            view.each_cell((key, Kind::List), b"".as_slice()..BEHIND_ALL, end == End::Right, &mut |place, cell| {
+                let value = cell.visible().map(text_of).unwrap_or_default();
+                full = view.take(value.len());
+                values.push(value);
+                places.push(Bytes::copy_from_slice(place));
+                full.is_ok() && values.len() < count
+            })?;
+        }
+        full?;
+        self.remove_listed(key, stored, places)?;
+        Ok(values)
+    }
+
+    /// Removes neighbouring elements from either end of a list. The caller has just read the head and the places.
+    fn remove_listed(&mut self, key: &[u8], stored: StoredHead, places: Places) -> Result<(), Error> {
+        if let [one, .., other] = places.as_slice()
+            && places.len() > REMOVED_SINGLY_MAX
+        {
             return self.remove_places(key, one.min(other).clone(), [one.max(other).as_ref(), &[0]].concat().into());
         }
-        for field in places {
-            // Elements of lists have no increments to reset.
-            let at = Address { key: Bytes::copy_from_slice(key), kind: Kind::List, field };
-            self.emit(Op::Remove { at, resets: Vec::new() })?;
-        }
-        self.end_empty(key)
+        let removes_all = places.len() as u64 >= stored.head.length(Kind::List);
+        let at = |field| Address { key: Bytes::copy_from_slice(key), kind: Kind::List, field };
+        // Elements of lists have no increments to reset.
+        let mut ops = places.into_iter().map(|place| Op::Remove { at: at(place), resets: Vec::new() });
+        let Some(first) = ops.next() else { return Ok(()) };
+        self.emit_on(stored, first)?;
+        ops.try_for_each(|op| self.emit(op))?;
+        if removes_all { self.end_empty(key) } else { Ok(()) }
     }
 
     /// Removes all elements of a list but those from one place to another, both included.

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 
 use crate::arguments::{Args, float, int};
-use crate::commands::lists::lpop::take;
 use crate::commands::lists::{lmove, lmpop};
 use crate::commands::quotas::{before_wait, wait_ms};
 use crate::commands::sorted_sets::{zmpop, zpopmin};
@@ -100,7 +99,7 @@ pub(crate) static BZMPOP: Command = Command {
 fn pop(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
     timeout_ms(args[args.len() - 1])?;
     for key in &args[..args.len() - 1] {
-        if let Some(value) = take(txn, key, end, 1)?.pop() {
+        if let Some(value) = txn.pop(key, end, 1)?.pop() {
             return Ok(Reply::Array(vec![Reply::bulk(key), Reply::Bulk(value)]));
         }
     }

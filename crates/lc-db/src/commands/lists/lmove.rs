@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use lc_crdt::Kind;
 
-use super::lpop::take;
 use crate::arguments::{Args, is};
 use crate::lists::End;
 use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
@@ -57,9 +56,9 @@ pub(crate) fn shift(
         // Popping first would delete the key, and its expiry with it.
         let Some((place, value)) = txn.view().listed(source, 0)? else { return Ok(None) };
         txn.push(source, to, &value)?;
-        return txn.remove_listed(source, vec![place]).map(|()| Some(value));
+        return txn.remove_element(source, Kind::List, &place).map(|_| Some(value));
     }
-    let Some(value) = take(txn, source, from, 1)?.pop() else { return Ok(None) };
+    let Some(value) = txn.pop(source, from, 1)?.pop() else { return Ok(None) };
     txn.push(destination, to, &value)?;
     Ok(Some(value))
 }

@@ -3,7 +3,6 @@
 use lc_crdt::Kind;
 
 use super::lmove::end;
-use super::lpop;
 use crate::arguments::Args;
 use crate::commands::counted_keys;
 use crate::lists::End;
@@ -26,7 +25,7 @@ pub(crate) fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (end, count) = parse(words)?;
     for key in keys {
         if txn.view().length(key, Kind::List)? > 0 {
-            let taken = lpop::take(txn, key, end, count)?.into_iter().map(Reply::Bulk);
+            let taken = txn.pop(key, end, count)?.into_iter().map(Reply::Bulk);
             return Ok(Reply::Array(vec![Reply::bulk(key), Reply::Array(taken.collect())]));
         }
     }

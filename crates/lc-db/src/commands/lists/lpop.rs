@@ -1,6 +1,5 @@
 //! `LPOP`, `RPOP`: elements from an end of a list.
 
-use bytes::Bytes;
 use lc_crdt::Kind;
 
 use crate::arguments::{Args, int};
@@ -28,32 +27,14 @@ pub(crate) static RPOP: Command = Command {
 
 fn pop(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
     let Some(count) = args.get(1) else {
-        return Ok(Reply::bulk_or_nil(take(txn, args[0], end, 1)?.pop()));
+        return Ok(Reply::bulk_or_nil(txn.pop(args[0], end, 1)?.pop()));
     };
     let count = int(count).ok().and_then(|count| usize::try_from(count).ok());
     let count = count.ok_or(Error::caller("value is out of range, must be positive"))?;
     if txn.view().length(args[0], Kind::List)? == 0 {
         return Ok(Reply::NilArray);
     }
-    Ok(Reply::Array(take(txn, args[0], end, count)?.into_iter().map(Reply::Bulk).collect()))
-}
-
-/// Removes up to `count` elements from one end; returns them in the order in which they leave.
-pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], end: End, count: usize) -> Result<Vec<Bytes>, Error> {
-    let (mut values, mut places, mut full) = (Vec::new(), Vec::new(), Ok(()));
-    if count == 0 {
-        return txn.view().length(key, Kind::List).map(|_| values);
-    }
-    let view = txn.view();
-    view.each_listed(key, end, 0, &mut |place, value| {
-        full = view.take(value.len());
-        values.push(value);
-        places.push(Bytes::copy_from_slice(place));
-        full.is_ok() && values.len() < count
-    })?;
-    full?;
-    txn.remove_listed(key, places)?;
-    Ok(values)
+    Ok(Reply::Array(txn.pop(args[0], end, count)?.into_iter().map(Reply::Bulk).collect()))
 }
 
 #[cfg(test)]

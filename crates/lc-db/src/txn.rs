@@ -420,6 +420,17 @@ impl<'a> Txn<'a> {
         kind: Kind,
         elements: impl IntoIterator<Item = (&'b [u8], &'b [u8])>,
     ) -> Result<(), Error> {
+        self.check_storable(key, kind, elements)?;
+        self.view().head_of_kind(key, kind).map(drop)
+    }
+
+    /// The part of [`Txn::check_elements`] that reads no row.
+    fn check_storable<'b>(
+        &self,
+        key: &[u8],
+        kind: Kind,
+        elements: impl IntoIterator<Item = (&'b [u8], &'b [u8])>,
+    ) -> Result<(), Error> {
         self.check_key(key)?;
         self.check_keeps_types(key)?;
         self.check_known(kind)?;
@@ -427,7 +438,7 @@ impl<'a> Txn<'a> {
             check("field or member", field.len(), self.bounds.field_bytes_max)?;
             check("value", value.len(), self.bounds.value_bytes_max)?;
         }
-        self.view().head_of_kind(key, kind).map(drop)
+        Ok(())
     }
 
     /// Sets a hash field, adds a set member (empty value) or sets a score (8 bytes, see [`Txn::set_score`]). Returns

@@ -240,7 +240,7 @@ impl<'a> View<'a> {
         self.rows.key_usage()?.of_key(key, self.now_ms)
     }
 
-    fn note_lookup(&self, key: &[u8], found: bool) {
+    pub(crate) fn note_lookup(&self, key: &[u8], found: bool) {
         let (place, mut looked_up) = (key.as_ptr() as usize, self.looked_up.get());
         if looked_up.contains(&place) {
             return;

@@ -13,10 +13,27 @@ use crate::view::{check_kind, text_of};
 type Places = smallvec::SmallVec<[Bytes; 1]>;
 
 impl Txn<'_> {
-    /// Pushes an element at one end of a list. The caller has checked key and value with [`Txn::check_elements`].
+    /// Pushes an element at one end of a list.
     pub fn push(&mut self, key: &[u8], end: End, value: &[u8]) -> Result<(), Error> {
-        let place = at_end(end, self.stamp.hlc, self.stamp.dot, self.ops.len());
-        self.put_element(key, Kind::List, &place, value).map(drop)
+        self.push_all(key, end, &[value]).map(drop)
+    }
+
+    /// Pushes at least one element at one end of a list, and returns its length. If one is refused, none is pushed.
+    pub(crate) fn push_all(&mut self, key: &[u8], end: End, values: &[&[u8]]) -> Result<u64, Error> {
+        self.check_storable(key, Kind::List, values.iter().map(|&value| (b"".as_slice(), value)))?;
+        let mut length = 0;
+        for value in values {
+            self.charge_value(value)?;
+            let field = at_end(end, self.stamp.hlc, self.stamp.dot, self.ops.len()).into();
+            let stored = self.prepare(key)?;
+            check_kind(&stored.head, Kind::List)?;
+            // The place is new, so there is no element to replace.
+            length = stored.head.length(Kind::List) + 1;
+            let at = Address { key: Bytes::copy_from_slice(key), kind: Kind::List, field };
+            let value = Bytes::copy_from_slice(value);
+            self.emit_on(stored, Op::Put { at, value, expires_ms: None, resets: Vec::new() })?;
+        }
+        Ok(length)
     }
 
     /// Inserts an element between two neighbours, given by their places.

@@ -44,10 +44,10 @@ fn push_if_there(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, E
 }
 
 fn push(txn: &mut Txn<'_>, args: Args<'_>, end: End) -> Result<Reply, Error> {
-    let (key, values) = (args[0], &args[1..]);
-    txn.check_elements(key, Kind::List, values.iter().map(|&value| (b"".as_slice(), value)))?;
-    values.iter().try_for_each(|value| txn.push(key, end, value))?;
-    Ok(Reply::count(txn.view().length(key, Kind::List)? as usize))
+    let length = txn.push_all(args[0], end, &args[1..])?;
+    // A cache table counts this as a use of the key.
+    txn.view().note_lookup(args[0], true);
+    Ok(Reply::count(length as usize))
 }
 
 #[cfg(test)]
@@ -65,6 +65,18 @@ mod tests {
         assert_eq!((paris.run("TYPE jobs"), paris.run("OBJECT ENCODING jobs")), ("list".into(), "quicklist".into()));
         paris.run("SET text x");
         assert!(paris.run("RPUSH text x").starts_with("WRONGTYPE") && paris.run("GET jobs").starts_with("WRONGTYPE"));
+    }
+
+    #[test]
+    fn an_expired_value_is_neither_popped_nor_counted_nor_of_the_wrong_type() {
+        for first in ["RPUSH jobs a b c", "SET jobs text"] {
+            let mut paris = Replica::new(1);
+            paris.run(first);
+            paris.run("PEXPIRE jobs 10");
+            paris.now_ms += 20;
+            assert_eq!((paris.run("RPOP jobs"), paris.run("RPUSH jobs d e")), ("nil".into(), "2".into()));
+            assert_eq!((paris.run("LRANGE jobs 0 -1"), paris.run("TTL jobs")), ("[d e]".into(), "-1".into()));
+        }
     }
 
     #[test]

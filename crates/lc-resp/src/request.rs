@@ -256,7 +256,20 @@ fn push_escaped<'a>(after: &'a [u8], word: &mut Vec<u8>) -> Result<&'a [u8], Mal
 struct NotNumber;
 
 /// The decimal number at `at`, which ends with CRLF, and the position after it; `None` while the end has not arrived.
+#[inline]
 fn number(bytes: &[u8], at: usize) -> Result<Option<(i64, usize)>, NotNumber> {
+    let digit = |byte: u8| i64::from(byte - b'0');
+    // Most counts and lengths have one or two digits.
+    match *bytes.get(at..).unwrap_or_default() {
+        [ones @ b'0'..=b'9', b'\r', b'\n', ..] => Ok(Some((digit(ones), at + 3))),
+        [tens @ b'0'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..] => {
+            Ok(Some((digit(tens) * 10 + digit(ones), at + 4)))
+        }
+        _ => any_number(bytes, at),
+    }
+}
+
+fn any_number(bytes: &[u8], at: usize) -> Result<Option<(i64, usize)>, NotNumber> {
     let negative = bytes.get(at) == Some(&b'-');
     let digits = at + usize::from(negative);
     let mut value = 0i64;

@@ -11,6 +11,11 @@ def status(cluster: Cluster, node: str) -> Any:
     return cluster.http("GET", "/status", node=node)[1]
 
 
+def fences(cluster: Cluster) -> list[str]:
+    """The fences that the nodes have written. A node writes one before any failover."""
+    return [file.read_text() for file in sorted(cluster.data.glob("*/data/seals"))]
+
+
 def temporary(cluster: Cluster, table: str, node: str) -> list[tuple[str, int]]:
     """The regions and ids of a table's temporary primaries, as `node` knows them."""
     shown = cluster.http("GET", f"/v1/tables/{table}", node=node)[1]

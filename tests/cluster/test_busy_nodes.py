@@ -9,15 +9,10 @@ from pathlib import Path
 import pytest
 import redis
 from harness import Cluster, wait_until
-from primaries import Counting, create, temporary
+from primaries import Counting, create, fences, temporary
 
 SLOW = "local n = redis.call('INCR', KEYS[1]) for i = 1, tonumber(ARGV[1]) do end return n"
 ENDLESS = "redis.call('INCR', KEYS[1]) while true do end"
-
-
-def fences(cluster: Cluster) -> list[str]:
-    """The fences that the nodes have written. A node writes one before any failover."""
-    return [file.read_text() for file in sorted(cluster.data.glob("*/data/seals"))]
 
 
 def cpu_time(cluster: Cluster) -> float:

@@ -6,12 +6,11 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from filling import REGIONS, write
-from harness import Cluster, running_cluster, wait_until
+from harness import Cluster, running_cluster
 from harness.pipeline import Command, Pipeline, encoded
 
 REFERENCE_MEMBERS = 100_000
@@ -100,36 +99,3 @@ def sender(cluster: Cluster, commands: list[Command]) -> Callable[[], None]:
                 received = received[-4:] + more
 
     return send
-
-
-def wait_while_a_response_is_overtaken(
-    cluster: Cluster, table: str, command: Command, measure: Callable[..., float] = longest_wait
-) -> float:
-    """The longest wait in us-east, if it executes a command between a request for records and the response."""
-
-    def transfer() -> dict | None:
-        return cluster.http("GET", "/status", node="us-east")[1]["filling"]
-
-    cluster.create_table(table, "--placement", "eu-west")
-    assert cluster.redis("eu-west").set(f"{table}:key", 1) and cluster.redis("us-east").set("other", 1)
-    cluster.fault("slow", *REGIONS, "--rtt-ms", "300")
-    request = encoded(command)
-
-    def run() -> None:
-        with Pipeline(cluster.resp_port("us-east")) as client:
-            wait_until(transfer, "the transfer begins")
-            cluster.fault("slow", *REGIONS, "--rtt-ms", "2000")
-            wait_until(lambda: transfer()["share_left"] is not None, "records are requested")
-            client.socket.sendall(request)
-            client.read()
-        cluster.fault("slow", *REGIONS, "--rtt-ms", "80")
-        wait_until(lambda: transfer() is None, "the transfer ends", 120)
-
-    with ThreadPoolExecutor() as pool:
-        altered = pool.submit(cluster.cli, "table", "alter", table, "--placement", "us-east,eu-west")
-        wait = measure(cluster, run, REGIONS[:1], is_restricted=True)
-        altered.result()
-    # The region refuses commands until the catalogue has recorded its arrival, which follows the transfer.
-    wait_until(lambda: not cluster.json("table", "show", table, node="us-east")["arriving"], "us-east has arrived")
-    assert cluster.redis("us-east").get(f"{table}:key") == "1"
-    return wait

@@ -5,21 +5,19 @@ machine:
 """
 
 import json
+import os
 import random
 from collections.abc import Callable
 
 from delays import longest_wait, sender
-from filling import REGIONS
+from filling import REGIONS, keys, write
 from harness import Cluster
-from harness.pipeline import Command
+from harness.pipeline import Command, Pipeline
 from primaries import create
 
+ROUND_TRIP_MS = 84
 VALUE = random.Random(1).randbytes((8 << 20) - 1000)
 DOCUMENT = json.dumps({f"field{number}": [number] for number in range(150_000)})
-
-
-def keys(prefix: str, count: int) -> list[str]:
-    return [f"{prefix}{number}" for number in range(count)]
 
 
 def report(cluster: Cluster, name: str, commands: Callable[[int], list[Command]]) -> None:
@@ -45,11 +43,27 @@ def test_many_words(start_cluster: Callable[..., Cluster]) -> None:
     create(cluster, "t", "eu-west")
     report(cluster, "forwarded RPUSH", lambda run: [["RPUSH", f"t:list{run}", *range(300_000)]])
     report(cluster, "forwarded EVAL", lambda _: [["EVAL", "return #ARGV", 1, "t:key", *range(500_000)]])
-    report(cluster, "tracked MGET", lambda _: [["CLIENT", "TRACKING", "ON"], ["MGET", *range(500_000)]])
-    # A forwarded request has at most 12.8 MiB, which is about 900,000 of these keys.
     for level in ("strong", "quorum(2)", "bounded(20ms)"):
-        for name, count in (("MGET", 200_000), ("EXISTS", 800_000)):
-            command: Command = ["WITH", "READ", level, name, *keys("t:", count)]
-            report(cluster, f"{level} {name} of {count}", lambda _, command=command: [command])
-    report(cluster, "forwarded BLPOP on 800,000", lambda _: [["BLPOP", *keys("t:", 800_000), 0.2]])
-    report(cluster, "local BLPOP on 1,000,000", lambda _: [["BLPOP", *keys("", 1_000_000), 0.2]])
+        report(cluster, f"{level} MGET of 10,000", lambda _, level=level: [["WITH", "READ", level, "MGET", *keys("t:")]])
+
+
+def test_a_forwarded_write_behind_a_large_entry(start_cluster: Callable[..., Cluster]) -> None:
+    """Reports the wait beyond the usual round trip."""
+    cluster = start_cluster(regions=["us-east", "eu-west"])
+    create(cluster, "t", "us-east")
+    write(cluster, "hash", 200_000, "big")
+    write(cluster, "set", 1_000_000, "huge")
+    cluster.wait_converged()
+    commands: dict[str, Command] = {
+        "SET of 1 MiB": ["SET", "value", os.urandom(1 << 19).hex()],
+        "SET of 8 MiB": ["SET", "value", os.urandom(4 << 20).hex()],
+        "COPY of 200,000 fields": ["COPY", "big", "copy", "REPLACE"],
+        "COPY of 1,000,000 members": ["COPY", "huge", "copy", "REPLACE"],
+    }
+    with Pipeline(cluster.resp_port("us-east")) as client:
+        for name, command in commands.items():
+            waits = sorted(
+                longest_wait(cluster, lambda words=command: client.run([words]), ["eu-west"], key="t:absent") for _ in range(3)
+            )
+            median, longest = (1000 * wait - ROUND_TRIP_MS for wait in waits[1:])
+            print(f"\nbehind {name}: {median:.0f}, {longest:.0f} ms", end="")

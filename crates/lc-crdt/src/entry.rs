@@ -93,7 +93,7 @@ impl Entry {
     /// Like [`Entry::decode`], without the ops that have the same key as the op before. For callers that need only the
     /// keys: the ops of a long write take tens of megabytes.
     pub fn decode_outline(bytes: Bytes) -> Result<Entry, Malformed> {
-        Entry::decode_keeping(bytes, 64, |kept, op| op.key().is_none() || kept.last().and_then(Op::key) != op.key())
+        Entry::decode_keeping(bytes, 64, |kept, op| !kept.last().is_some_and(|last| last.has_key_of(op)))
     }
 
     /// Like [`Entry::decode`], without the ops on keys that are not wanted.

@@ -58,7 +58,7 @@ pub use json_rules::JsonRules;
 pub use late::{LAST_ID, Late, last_id, last_late, late_behind, place_of_late};
 pub use merge::{FunctionFailures, Merge, MergeFunction, Merged};
 pub use number::Number;
-pub use op::{Added, Address, ElementReset, Kind, Op, Reset};
+pub use op::{Added, Address, ElementReset, Kind, Op, Reset, key_runs};
 pub use outside::{apply_op_outside, apply_outside};
 pub use place::{PLACE_BYTES_MAX, address_of, cell_span, hash_span, key_of_span, key_span, place_at, place_of};
 pub use plain_string::PlainString;

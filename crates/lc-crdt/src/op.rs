@@ -292,7 +292,17 @@ pub enum Op {
     },
 }
 
+/// The runs of consecutive ops on one key. An op without a key is a run of its own.
+pub fn key_runs(ops: &[Op]) -> impl Iterator<Item = &[Op]> {
+    ops.chunk_by(Op::has_key_of)
+}
+
 impl Op {
+    #[inline]
+    pub(crate) fn has_key_of(&self, other: &Op) -> bool {
+        self.key().is_some_and(|key| Some(key) == other.key())
+    }
+
     /// The key that the op is about; `None`: all keys, or none.
     #[inline]
     pub fn key(&self) -> Option<&Bytes> {

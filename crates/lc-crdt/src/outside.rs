@@ -41,8 +41,7 @@ pub(crate) fn apply_within(
     let within = Within { stamp: entry.stamp(), span, open };
     // A long write has many ops on one key, which most ranges do not contain.
     let may_meet = |ops: &&[Op]| ops.len() == 1 || ops[0].key().is_none_or(|key| key_span(key).meet(span).is_some());
-    let runs = entry.ops.chunk_by(|one, next| one.key() == next.key());
-    runs.filter(may_meet).flatten().try_for_each(|op| within.apply(rows, op))
+    crate::key_runs(&entry.ops).filter(may_meet).flatten().try_for_each(|op| within.apply(rows, op))
 }
 
 /// Removes from the cells of a range the values of other replicas that a write of this replica had replaced. Own values

@@ -10,7 +10,7 @@ use lc_core::{Dot, Span, VersionVector};
 
 use crate::place::{hash_span, hash32_of, key_of_place, key_span, place_at, place_of};
 use crate::row::hash32;
-use crate::{Entry, Kind, Op};
+use crate::{Entry, Kind, Op, key_runs};
 
 /// Entries in the order in which they were applied, bounded in bytes. A receiver takes a mark before it requests
 /// records; every entry after the mark is applied once more over the records that arrive.
@@ -102,7 +102,7 @@ impl Tail {
         let skip = mark.checked_sub(self.first)? as usize;
         for kept in self.entries.iter().skip(skip).filter(|kept| counts(kept.entry.dot)) {
             match kept.index().map(|index| index.starts_in(spans)) {
-                None => runs(&kept.entry.ops).for_each(|ops| touched.add_run(ops)),
+                None => key_runs(&kept.entry.ops).for_each(|ops| touched.add_run(ops)),
                 Some(starts) if starts.len() > TOUCHED_KEYS_MAX => touched.all = true,
                 Some(starts) => runs_at(&kept.entry.ops, &starts).for_each(|ops| touched.add_run(ops)),
             }
@@ -159,9 +159,9 @@ impl Kept {
 
 impl KeyIndex {
     fn of(ops: &[Op]) -> Option<KeyIndex> {
-        runs(ops).nth(INDEXED_KEYS_MIN)?;
+        key_runs(ops).nth(INDEXED_KEYS_MIN)?;
         let (mut index, mut start) = (KeyIndex::default(), 0);
-        for run in runs(ops) {
+        for run in key_runs(ops) {
             match run[0].key() {
                 Some(key) => index.runs.push(u64::from(u32::from_be_bytes(hash32(key))) << 32 | u64::from(start)),
                 None => index.keyless.push(start),
@@ -189,13 +189,8 @@ impl KeyIndex {
     }
 }
 
-/// The runs of consecutive ops on one key.
-fn runs(ops: &[Op]) -> impl Iterator<Item = &[Op]> {
-    ops.chunk_by(|one, next| one.key() == next.key())
-}
-
 fn runs_at<'a>(ops: &'a [Op], starts: &'a [u32]) -> impl Iterator<Item = &'a [Op]> {
-    starts.iter().filter_map(|start| runs(&ops[*start as usize..]).next())
+    starts.iter().filter_map(|start| key_runs(&ops[*start as usize..]).next())
 }
 
 /// The first and the last key hash that a range may have.

@@ -110,14 +110,6 @@ impl ReadRequirement {
         let command = ForwardedCommands::from(vec![[name].into_iter().chain(in_one_buffer(args)).collect()]);
         ReadRequirement { keys: command.key_list(), work: Some(Work::Command(command)), ..self }
     }
-
-    /// Picks the samples of many keys now, so that the member need not do so under its lock.
-    pub fn prepare(&self, tables: impl Fn() -> Arc<Tables>) {
-        let of_work = self.work.as_ref().and_then(|work| work.commands().shared_keys());
-        for keys in of_work.into_iter().chain([&self.keys]).filter(|keys| keys.is_sampled()) {
-            keys.samples(&tables());
-        }
-    }
 }
 
 /// The copies that a write must have before its reply is sent.

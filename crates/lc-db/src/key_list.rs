@@ -1,5 +1,5 @@
-//! The keys of a request that waits for another node. They can be a million, and a node checks them many times while it
-//! holds its lock. Most checks depend only on a key's table and primary, so they need only a sample of each.
+//! The keys of a request that waits for another node. A node checks them at every tick while it holds its lock. Most
+//! checks depend only on a key's table and primary, so they need only a sample of each.
 
 use std::fmt;
 use std::ops::Deref;
@@ -31,7 +31,7 @@ impl KeyList {
     }
 
     /// The first key of each table, home and primary, or all keys if they are few. Only the first call for a version
-    /// of the tables reads every key, so a node makes that call before it takes its lock.
+    /// of the tables reads every key.
     pub fn samples(&self, tables: &Tables) -> Vec<&[u8]> {
         let Some(shared) = self.0.as_ref().filter(|_| self.is_sampled()) else { return self.slices().collect() };
         let mut samples = shared.samples.lock();

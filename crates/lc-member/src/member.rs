@@ -45,7 +45,6 @@ mod expiry;
 pub(crate) mod failover;
 pub(crate) mod forwarding;
 mod incarnation;
-pub(crate) mod many_keys;
 mod notices;
 mod opening;
 mod quotas;
@@ -681,12 +680,9 @@ impl Member {
         // Replication counts it as applied from here on, so a failure must stop this member for good.
         let applied = self.apply_at_once(now, entry).map_err(|error| error.to_string());
         if self.tables.has_primaries() {
-            self.overtake_long_writes(&entry.ops, samples);
-            let keys = first_of_each_key(&entry.ops).filter_map(lc_crdt::Op::key);
-            match self.has_many_keys(&entry.ops) {
-                true => self.exchange.recently.changed_all(entry.dot),
-                false => keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot)),
-            }
+            self.overtake_long_writes(samples);
+            let keys = first_of_each_key(samples).filter_map(lc_crdt::Op::key);
+            keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot));
             let now = self.last_time();
             self.exchange.answered.applied(now, entry);
         }

@@ -20,7 +20,7 @@ use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
 
-use crate::{CommitState, Delivered, Dependency, LongRead, Member, Outgoing, SampledKeys, Settled, Ticket};
+use crate::{CommitState, Delivered, Dependency, LongRead, Member, Outgoing, Settled, Ticket};
 
 mod read_keys;
 
@@ -168,14 +168,12 @@ impl Request {
         &mut self,
         member: &mut Member,
         moment: (u64, u64),
-        sampled: &SampledKeys<'_>,
+        keys: &[&[u8]],
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> ControlFlow<Result<Reply, Error>, LongRead> {
         if member.snapshots_wait_for_flush() {
             return ControlFlow::Break(Err(lc_crdt::RowError::Locked.into()));
         }
-        self.wait_for_unsampled(member, sampled);
-        let keys = &*sampled.to_check(member);
         let long_read = member.long_read(moment, keys);
         let mut run_unless_deferred =
             |view: &View<'_>| if long_read.is_some() { Ok(Reply::Nil) } else { from_memory(view, run) };
@@ -412,14 +410,6 @@ impl Request {
         self.last.delivered = Some(Box::new((Source::Local, delivered)));
         self.last.wrote = !self.holds_read;
         outcome
-    }
-
-    /// Makes the reply wait for all writes so far, if a read was given only samples of its keys.
-    #[inline]
-    pub fn wait_for_unsampled(&mut self, member: &Member, keys: &SampledKeys<'_>) {
-        if keys.is_sampled() {
-            self.must_wait(member.last_unsynced());
-        }
     }
 
     /// The reply must not leave before this position of the journal is durable.

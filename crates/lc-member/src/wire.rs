@@ -17,11 +17,10 @@ mod unheld_wire;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use lc_core::wire::{Malformed, Reader, put_bytes};
+use lc_core::wire::{Malformed, Reader};
 use lc_core::{Hlc, ReplicaId, VersionVector, limits};
 use lc_crdt::KeyRows;
 use lc_db::{ForwardedWrite, KeyList, Reply, Work};
-use lc_policy::Tables;
 use lc_repl::ranges::RangeMessage;
 use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
 use prost::Message as _;
@@ -121,19 +120,6 @@ pub enum Ask {
 }
 
 impl Ask {
-    /// Picks the samples of many keys now, so that the member need not do so under its lock.
-    pub fn prepare(&self, tables: impl FnOnce() -> Arc<Tables>) {
-        let keys = match self {
-            Ask::Rows { keys } => Some(keys),
-            Ask::Read { work, .. } => work.commands().shared_keys(),
-            Ask::Write(request) => request.write.commands.shared_keys(),
-            Ask::Unheld { .. } => None,
-        };
-        if let Some(keys) = keys.filter(|keys| keys.is_sampled()) {
-            keys.samples(&tables());
-        }
-    }
-
     /// The data that this request names, and that its answer may carry.
     pub(crate) fn label(&self) -> Label {
         match self {
@@ -296,11 +282,10 @@ pub fn encode(message: &Message) -> Bytes {
 /// The bytes of a question.
 pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
     let ask = match ask {
-        Ask::Rows { keys } => return encode_read(id, (KEYS_FIELD, keys), &AskMessage::default()),
+        Ask::Rows { keys } => AskMessage { id, keys: keys.to_vec(), ..AskMessage::default() },
         Ask::Read { work, covers, fresh_ms, placement } => {
-            let rest =
-                AskMessage { covers: pairs(covers), fresh_ms: *fresh_ms, placement: *placement, ..Default::default() };
-            return encode_read(id, (WORDS_FIELD, work.read_words()), &rest);
+            let (words, covers) = (work.read_words().to_vec(), pairs(covers));
+            AskMessage { id, words, covers, fresh_ms: *fresh_ms, placement: *placement, ..AskMessage::default() }
         }
         Ask::Write(decide) => {
             AskMessage { id, kind: DECIDE, decide: Some(decide_wire::of(decide)), ..AskMessage::default() }
@@ -311,32 +296,6 @@ pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
     };
     Control { ask: Some(ask), ..Control::default() }.frame()
 }
-
-/// The frame of an [`AskMessage`] that has these words in one field, and the later fields of `rest`.
-fn encode_read(id: u64, (field, words): (u8, &[Bytes]), rest: &AskMessage) -> Bytes {
-    let mut ask = AskMessage { id, ..AskMessage::default() }.encode_to_vec();
-    let rest = rest.encode_to_vec();
-    put_repeated(&mut ask, field, words);
-    let mut frame = vec![CONTROL, ASK_FIELD << 3 | HAS_LENGTH];
-    prost::encoding::encode_varint((ask.len() + rest.len()) as u64, &mut frame);
-    [frame, ask, rest].concat().into()
-}
-
-/// Appends a repeated field of bytes. Cloning the words into a message first would take several times as long.
-fn put_repeated(out: &mut Vec<u8>, field: u8, words: &[Bytes]) {
-    out.reserve(words.iter().map(|word| word.len() + 5).sum());
-    for word in words {
-        out.push(field << 3 | HAS_LENGTH);
-        put_bytes(out, word);
-    }
-}
-
-/// Protobuf's wire type of bytes and messages.
-const HAS_LENGTH: u8 = 2;
-/// The numbers of `Control::ask`, `AskMessage::keys` and `AskMessage::words`.
-const ASK_FIELD: u8 = 4;
-const KEYS_FIELD: u8 = 2;
-const WORDS_FIELD: u8 = 3;
 
 /// The bytes of an answer.
 pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {

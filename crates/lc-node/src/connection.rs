@@ -11,7 +11,7 @@ use lc_core::{Dot, NodeId, VersionVector};
 use lc_db::{
     AckRequirement, Again, Engine, Error, Host, ReadRequirement, Receipt, Reply, Session, Turn, Txn, View, WatchStamp,
 };
-use lc_member::{LongRead, Member, Request, SampledKeys};
+use lc_member::{LongRead, Member, Request};
 use lc_policy::Tables;
 use tokio::sync::watch;
 
@@ -249,15 +249,14 @@ impl Connection {
         if self.request.reads_merged() {
             return self.request.read(&self.node.member.read(), moment, keys, run);
         }
-        let (mut is_long, sampled) = (false, SampledKeys::of(keys, || self.node.tables()));
+        let mut is_long = false;
         let (member, cold) = (self.node.member.read(), self.node.config.bucket.is_some().then_some(&mut self.cold));
         let outcome = self.request.read(
             &member,
             moment,
-            &sampled.to_check(&member),
+            keys,
             &mut briefly(run, (self.long.has_many_words(), &mut is_long), cold),
         );
-        self.request.wait_for_unsampled(&member, &sampled);
         if self.cold.is_waiting() {
             member.fetch_heads(keys);
         }
@@ -265,7 +264,7 @@ impl Connection {
         if !is_long {
             return outcome;
         }
-        let again = self.request.read_again(&mut self.node.member.write(), moment, &sampled, run);
+        let again = self.request.read_again(&mut self.node.member.write(), moment, keys, run);
         finish_long_read(again, run)
     }
 
@@ -426,23 +425,22 @@ impl Engine for Connection {
     ) -> Result<Reply, Error> {
         // Dropped before the lock is taken, because giving up a wait takes the lock too.
         self.hold = None;
-        let (moment, sampled) = ((self.node.wall_ms(), self.node.seed()), SampledKeys::of(keys, || self.node.tables()));
+        let moment = (self.node.wall_ms(), self.node.seed());
         let mut member = self.node.member.write();
-        let (now, mut is_long, keys) = (self.node.now(), false, sampled.to_check(&member));
+        let (now, mut is_long) = (self.node.now(), false);
         let outcome = self.request.read_latest(
             &mut member,
             now,
             moment,
-            (&keys, ack_requirement),
+            (keys, ack_requirement),
             &mut briefly(
                 run,
                 (self.long.has_many_words(), &mut is_long),
                 self.node.config.bucket.is_some().then_some(&mut self.cold),
             ),
         );
-        self.request.wait_for_unsampled(&member, &sampled);
         let again = match is_long {
-            true => self.request.read_again(&mut member, moment, &sampled, run),
+            true => self.request.read_again(&mut member, moment, keys, run),
             false => ControlFlow::Break(outcome),
         };
         self.hold = hold_read(&self.node, &mut member, &mut self.request);
@@ -456,10 +454,8 @@ impl Engine for Connection {
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
-        let (now, keys) = (self.node.now(), SampledKeys::of(keys, || self.node.tables()));
-        let mut member = self.node.member.write();
-        let keys = keys.to_route(&member);
-        member.check_is_primary(now, keys)
+        let now = self.node.now();
+        self.node.member.write().check_is_primary(now, keys)
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
@@ -552,7 +548,6 @@ impl Engine for Connection {
             if let Some(fetch) = requirement.fetch {
                 return Some(pending.insert(node.start_fetch(*fetch)).ticket());
             }
-            requirement.prepare(|| node.tables());
             let mut frames = Vec::new();
             let mut member = node.member.write();
             let ticket = member.require(node.now(), requirement, &mut frames)?;
@@ -580,7 +575,6 @@ impl Engine for Connection {
             return false;
         }
         let (node, mut frames) = (&self.node, Vec::new());
-        requirement.prepare(|| node.tables());
         let mut member = node.member.write();
         let ticket = self.request.forward_ahead(&mut member, node.now(), requirement, &mut frames);
         self.ahead.extend(ticket.map(|ticket| node.waiting.enter(node, ticket)));

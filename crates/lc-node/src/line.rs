@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_member::{Ticket, WaitKeys};
+use lc_member::Ticket;
 
 use crate::Node;
 use crate::waiting::Awaited;
@@ -30,9 +30,9 @@ impl Line {
             // Dropped before the lock is taken, because giving up a wait takes the lock too.
             line.awaited = None;
         }
-        let (now, keys) = (node.now(), WaitKeys::of(keys));
+        let now = node.now();
         let mut member = node.member.write();
-        let (ticket, runs_again) = member.join_wait_queue(now, place.as_ref().map(|line| line.ticket), &keys, takes);
+        let (ticket, runs_again) = member.join_wait_queue(now, place.as_ref().map(|line| line.ticket), keys, takes);
         let line = place.get_or_insert_with(|| Line { node: node.clone(), ticket, awaited: None, until: None });
         line.until = left_ms.map(|left_ms| now + Duration::from_millis(left_ms));
         if !runs_again {

@@ -254,12 +254,8 @@ fn on_event(node: &Arc<Node>, event: LinkEvent) {
         LinkEvent::Frame { peer, frame, unread: _unread } => {
             // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
             let decoded = wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
-            match &decoded {
-                Ok((wire::Frame::Ask { id, ask: wire::Ask::Unheld { keys_max } }, _)) => {
-                    return node.respond_with_unheld(NodeId(peer), *id, *keys_max);
-                }
-                Ok((wire::Frame::Ask { ask, .. }, _)) => ask.prepare(|| node.tables()),
-                _ => {}
+            if let Ok((wire::Frame::Ask { id, ask: wire::Ask::Unheld { keys_max } }, _)) = &decoded {
+                return node.respond_with_unheld(NodeId(peer), *id, *keys_max);
             }
             member = node.member.write();
             let moment = (node.now(), node.wall_ms());

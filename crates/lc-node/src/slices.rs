@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lc_core::NodeId;
 use lc_crdt::Entry;
-use lc_member::{EntryBatch, LongJob, LongWrite, Member, SliceSettings};
+use lc_member::{EntryBatch, LongJob, LongWrite, Member};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::watch;
 
@@ -91,10 +91,10 @@ fn run_job(node: &Node, mut job: LongJob) {
 }
 
 impl Node {
-    /// Hands a peer's entries to the member. The work on many keys is done before each batch takes the lock.
+    /// Hands a peer's entries to the member. The work on large entries is done before each batch takes the lock.
     pub(crate) fn receive_entries(&self, peer: NodeId, batches: Vec<EntryBatch>) {
-        for mut batch in batches {
-            batch.summarize(&self.tables(), &self.outlines, SliceSettings::default());
+        for batch in batches {
+            batch.prepare_outlines(&self.tables(), &self.outlines);
             let held = self.with_member(|member, frames| {
                 let began = self.now();
                 member.entries(began, self.wall_ms(), peer, batch, frames);

@@ -220,32 +220,23 @@ impl Member {
         self.shown().iter().map(last).filter(|dot| dot.seq > 0).collect()
     }
 
-    /// Records the keys of guarded tables that an applied entry has changed, by one op for each key, or for each table
-    /// if the keys are many.
+    /// Records the keys of guarded tables that an applied entry has changed. `samples` has an op for each key.
     pub(super) fn note_uncommitted(&mut self, entry: &Entry, samples: &[Op]) {
         if self.commits.guards.is_empty() {
             return;
         }
         self.note_unguarded(entry);
-        let (has_many_keys, commits) = (self.has_many_keys(&entry.ops), &mut self.commits);
-        let (mut previous, mut previous_table) = (None, None);
+        let (commits, mut previous) = (&mut self.commits, None);
         for key in samples.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
             if previous.replace(key) == Some(key) || is_stranded(key) {
                 continue;
             }
             let table = self.tables.of_key(key);
-            if has_many_keys && previous_table.replace(table).is_some_and(|other| std::sync::Arc::ptr_eq(other, table))
-            {
-                continue;
-            }
             let Some((table, guard)) = commits.guards.get_key_value(table.name.as_str()) else { continue };
             // A transaction over several primaries is committed or discarded as a write to its anchor table.
             let anchor = entry.anchor().and_then(|anchor| commits.guards.get_key_value(anchor));
             let tables = (table, anchor.map_or(table, |(anchor, _)| anchor));
-            match has_many_keys {
-                true => commits.uncommitted.changed_all(tables, entry.dot),
-                false => commits.uncommitted.changed(tables, key_hash(key), entry.dot),
-            }
+            commits.uncommitted.changed(tables, key_hash(key), entry.dot);
             if guard.rule.has_leases && entry.dot.replica != self.me {
                 commits.reports.acknowledge_to(entry.dot.replica.node());
             }

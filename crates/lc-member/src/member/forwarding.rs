@@ -161,12 +161,7 @@ impl Member {
         }
         let bytes = frame.len();
         match wire::decode(frame)? {
-            Frame::Ask { id, ask: Ask::Write(mut request) } => {
-                let sender = &self.exchange.forwarding.sender;
-                if from.node != self.settings.node || sender.restore_commands(Ticket(id), &mut request) {
-                    self.on_request((now, wall_ms), from, id, &request, out);
-                }
-            }
+            Frame::Ask { id, ask: Ask::Write(request) } => self.on_request((now, wall_ms), from, id, &request, out),
             Frame::Answer { id, answer: Answer::ForwardOutcome { by, outcome } } => {
                 self.on_outcome(now, (from.node, by), Ticket(id), (outcome, bytes));
             }

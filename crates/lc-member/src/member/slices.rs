@@ -31,7 +31,6 @@ use backlog::Backlog;
 pub(super) use backlog_limits::Delayed;
 use backlog_limits::Delays;
 use jobs::LongJob;
-pub(super) use write_locks::Changes;
 use write_locks::WriteLocks;
 
 /// How much work may be done in one hold of the member.
@@ -57,11 +56,6 @@ impl SliceSettings {
     /// The cells that a slice of a state transfer installs. A tick installs two slices.
     pub(super) fn transfer_cells(&self) -> usize {
         (self.entry_rows_max as usize / 4).max(1)
-    }
-
-    fn has_many_keys(&self, ops: &[Op]) -> bool {
-        let keys_max = self.entry_rows_max as usize * 4;
-        ops.len() > keys_max && key_set::first_of_each_key(ops).nth(keys_max).is_some()
     }
 }
 
@@ -135,8 +129,8 @@ impl Member {
 
     /// Refuses a local write of keys that another long write than `own` has locked. Otherwise the long writes learn
     /// that their snapshots of these keys are outdated.
-    pub(super) fn check_write_locks(&self, own: Option<u64>, changes: Changes<'_>) -> Result<(), lc_db::Error> {
-        match self.slices.locking == 0 || self.slices.locks.admit(own, changes) {
+    pub(super) fn check_write_locks(&self, own: Option<u64>, ops: &[Op]) -> Result<(), lc_db::Error> {
+        match self.slices.locking == 0 || self.slices.locks.admit(own, ops) {
             true => Ok(()),
             false => Err(lc_crdt::RowError::Locked.into()),
         }
@@ -144,7 +138,7 @@ impl Member {
 
     /// Makes long writes repeat if another node's entry changes their keys although this node is the primary, as a
     /// transaction over several primaries does.
-    pub(super) fn overtake_long_writes(&self, ops: &[Op], samples: &[Op]) {
+    pub(super) fn overtake_long_writes(&self, ops: &[Op]) {
         if self.slices.locking == 0 {
             return;
         }
@@ -152,16 +146,8 @@ impl Member {
             !lc_policy::is_mark(key)
                 && matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node)
         };
-        if samples.iter().filter_map(Op::key).any(|key| is_mine(&key)) {
-            let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
-            keys.filter(is_mine).for_each(|key| self.slices.locks.overtake(key));
-        }
-    }
-
-    /// Whether ops change so many keys that recording each of them would take long. They count as a change of every
-    /// key then, wherever that only makes others wait for a sync or check again.
-    pub(super) fn has_many_keys(&self, ops: &[Op]) -> bool {
-        self.settings.slices.is_some_and(|slices| slices.has_many_keys(ops))
+        let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
+        keys.filter(is_mine).for_each(|key| self.slices.locks.overtake(key));
     }
 
     /// Whether a long write has locked this key against local writes.

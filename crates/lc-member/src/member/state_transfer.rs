@@ -289,11 +289,6 @@ impl Member {
         self.records.rolled_back && keys.iter().any(|key| self.records.missing.has(key.as_ref()))
     }
 
-    /// Whether [`Member::beyond`] depends on the keys.
-    pub(super) fn has_uneven_rows(&self) -> bool {
-        self.state_transfer.ranges.is_uneven() || !self.records.missing.is_empty()
-    }
-
     /// How far the rows of these keys are ahead of the applied vector; `None`: they are not.
     pub(super) fn beyond<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<Beyond> {
         if !self.state_transfer.ranges.is_uneven() && !self.are_rolled_back(keys) {

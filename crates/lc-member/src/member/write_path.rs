@@ -8,7 +8,6 @@ use lc_journal::{Journal, Position, SyncDone, SyncJob};
 use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
-use super::slices::Changes;
 use super::slices::key_set::Keys;
 use super::{Member, Outgoing};
 use crate::unsynced::Unsynced;
@@ -195,7 +194,7 @@ impl Member {
             }
             let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops, (part, next)));
             let checked = checked.and_then(|()| uses.map_or(Ok(()), |uses| self.check_sources(&ops, &uses)));
-            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, Changes::Few(&ops))) {
+            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, &ops)) {
                 self.records.undo();
                 return Err(error);
             }
@@ -243,7 +242,7 @@ impl Member {
     }
 
     /// Appends an entry whose bytes are in `scratch`. The caller reports it to a state transfer. `samples` has an op
-    /// for each key, or for each table if the keys are many.
+    /// for each key.
     pub(super) fn append_encoded(&mut self, entry: &Entry, samples: &[lc_crdt::Op]) -> Result<Position, lc_db::Error> {
         let bytes = self.write_path.scratch.len();
         let appended = match bytes > limits::ENTRY_BYTES_MAX {

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use lc_core::limits;
-use lc_core::wire::{Malformed, Reader};
+use lc_core::wire::{Malformed, Reader, put_bytes};
 use lc_db::{ForwardedWrite, LockRequest, Reply};
 use prost::Message;
 
-use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, put_repeated, vector};
+use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
 
 pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
@@ -37,10 +37,15 @@ pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
     }
 }
 
-/// The bytes of a [`CommandMessage`].
+/// The bytes of a [`CommandMessage`]. Cloning a million elements into that message would take several times as long.
 fn encode_command(words: &[Bytes]) -> Bytes {
-    let mut encoded = Vec::new();
-    put_repeated(&mut encoded, 1, words);
+    /// Field 1, with a length.
+    const WORD_TAG: u8 = 1 << 3 | 2;
+    let mut encoded = Vec::with_capacity(words.iter().map(|word| word.len() + 5).sum());
+    for word in words {
+        encoded.push(WORD_TAG);
+        put_bytes(&mut encoded, word);
+    }
     encoded.into()
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Reply};
-use lc_member::{SampledKeys, Settled, Ticket};
+use lc_member::{Settled, Ticket};
 use lc_policy::{DiscardedRange, Homes, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
@@ -331,11 +331,8 @@ fn a_lock_is_found_among_many_keys() {
     let others: Vec<String> = (0..10_000).map(|number| format!("bank:region-1:{number}")).collect();
     for (last, is_locked) in [("bank:region-1:other", false), (BOB, true)] {
         let keys: Vec<&[u8]> = others.iter().map(String::as_bytes).chain([last.as_bytes()]).collect();
-        let tables = Arc::new(tables(2, "region-1", Homes::default()));
         let now = cluster.now(1);
-        let checked = SampledKeys::of(&keys, || tables).to_check(&cluster.members[1]);
-        assert_eq!(checked.len(), 1 + usize::from(is_locked));
-        assert_eq!(cluster.members[1].check_is_primary(now, &checked).is_err(), is_locked);
+        assert_eq!(cluster.members[1].check_is_primary(now, &keys).is_err(), is_locked);
 
         let deleted = reply(&mut cluster, 2, forwarded(&format!("DEL {} {last}", others.join(" "))), 6000);
         match deleted.map(|it| it.0) {

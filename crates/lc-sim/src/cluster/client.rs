@@ -195,7 +195,7 @@ impl Engine for Client<'_> {
 
     fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
         let ticket = self.waits.line.as_ref().map(|line| line.ticket);
-        let (ticket, runs_again) = self.member.join_wait_queue(self.now, ticket, &lc_member::WaitKeys::of(keys), takes);
+        let (ticket, runs_again) = self.member.join_wait_queue(self.now, ticket, keys, takes);
         let until = left_ms.map(|left_ms| self.now + Duration::from_millis(left_ms));
         self.waits.line = Some(Line { ticket, is_blocked: !runs_again, until });
         Ok(if runs_again { Turn::Again } else { Turn::Later })

@@ -4,7 +4,6 @@ use lc_crdt::{Kind, Op, StoredHead};
 use lc_policy::Primary;
 use lc_repl::Time;
 
-use super::waiters::{QUEUED_KEYS_MAX, WaitKeys};
 use crate::member::Member;
 use crate::member::reads::requests::{Delivered, Settled, Ticket};
 use crate::unsynced::key_hash;
@@ -12,7 +11,7 @@ use crate::unsynced::key_hash;
 impl Member {
     /// Whether a command may pop an element of these keys now. `ticket` is the client's entry in the wait queue, if it has one.
     pub fn is_free(&mut self, ticket: Option<Ticket>, keys: &[&[u8]]) -> bool {
-        let from = keys.iter().take(QUEUED_KEYS_MAX).find_map(|key| {
+        let from = keys.iter().find_map(|key| {
             // The command itself reports a row that cannot be read.
             let head = StoredHead::read(&self.records, key).ok()?.head;
             let length = head.length(Kind::List) + head.length(Kind::Sorted);
@@ -47,12 +46,13 @@ impl Member {
         &mut self,
         now: Time,
         ticket: Option<Ticket>,
-        keys: &WaitKeys,
+        keys: &[&[u8]],
         takes: bool,
     ) -> (Ticket, bool) {
         self.records.listen(true);
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
-        let runs_again = self.exchange.waiters.enter(now, ticket, keys, takes);
+        let hashes: Vec<u64> = keys.iter().map(|key| key_hash(key)).collect();
+        let runs_again = self.exchange.waiters.enter(now, ticket, &hashes, takes);
         self.call_waiters();
         (ticket, runs_again)
     }

@@ -8,13 +8,11 @@
 //!
 //! A wakeup is only a hint: the client's command runs again and may find nothing. So keys are identified by their hashes alone.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::Arc;
+use std::collections::{HashMap, VecDeque};
 
 use lc_repl::Time;
 
 use crate::Ticket;
-use crate::unsynced::key_hash;
 
 mod fresh;
 mod wakers;
@@ -28,8 +26,6 @@ pub(crate) struct Waiters {
     lines: HashMap<u64, VecDeque<Ticket>>,
     /// For each key, the clients that pop nothing: readers of streams. All of them are woken.
     readers: HashMap<u64, Vec<Ticket>>,
-    /// The further keys of the clients that name more than [`QUEUED_KEYS_MAX`]. Every change of one wakes its client.
-    unqueued: BTreeMap<Ticket, Arc<[u64]>>,
     waiting: HashMap<Ticket, Waiter>,
     pub(crate) fresh: Fresh,
     pub(crate) wakers: Wakers,
@@ -52,30 +48,10 @@ struct Waiter {
     yields_at: Option<u64>,
 }
 
-/// The hashes of a blocking command's keys. A node computes them before it takes its lock.
-pub struct WaitKeys {
-    queued: Vec<u64>,
-    /// Those after the first [`QUEUED_KEYS_MAX`], sorted.
-    unqueued: Option<Arc<[u64]>>,
-}
-
-impl WaitKeys {
-    /// Hashes the keys.
-    pub fn of(keys: &[&[u8]]) -> WaitKeys {
-        WaitKeys::of_hashes(keys.iter().map(|key| key_hash(key)).collect())
-    }
-
-    fn of_hashes(mut queued: Vec<u64>) -> WaitKeys {
-        let mut unqueued = queued.split_off(queued.len().min(QUEUED_KEYS_MAX));
-        unqueued.sort_unstable();
-        WaitKeys { queued, unqueued: (!unqueued.is_empty()).then(|| unqueued.into()) }
-    }
-}
-
 impl Waiters {
     /// Appends a client to the wait queues of these keys. A client that is already queued has found nothing: it keeps
     /// its position, and passes the turn on. Returns whether the command must run again at once.
-    pub(crate) fn enter(&mut self, now: Time, ticket: Ticket, keys: &WaitKeys, takes: bool) -> bool {
+    pub(crate) fn enter(&mut self, now: Time, ticket: Ticket, keys: &[u64], takes: bool) -> bool {
         self.listens_until = now + LISTENS_FOR;
         if let Some(waiter) = self.waiting.get_mut(&ticket) {
             let has_news = waiter.has_news;
@@ -88,8 +64,6 @@ impl Waiters {
             }
             return has_news;
         }
-        self.unqueued.extend(keys.unqueued.clone().map(|keys| (ticket, keys)));
-        let keys = &keys.queued;
         for &key in keys.iter().filter(|_| !takes) {
             self.readers.entry(key).or_default().push(ticket);
         }
@@ -100,7 +74,7 @@ impl Waiters {
                 line.push_back(ticket);
             }
         }
-        self.waiting.insert(ticket, Waiter { keys: keys.clone(), ..Waiter::default() });
+        self.waiting.insert(ticket, Waiter { keys: keys.to_vec(), ..Waiter::default() });
         true
     }
 
@@ -142,7 +116,6 @@ impl Waiters {
     pub(crate) fn leave(&mut self, ticket: Ticket) {
         let Some(waiter) = self.waiting.remove(&ticket) else { return };
         self.wakers.forget(ticket);
-        self.unqueued.remove(&ticket);
         for key in waiter.keys {
             if let Some(readers) = self.readers.get_mut(&key) {
                 readers.retain(|other| *other != ticket);
@@ -171,15 +144,6 @@ impl Waiters {
             self.call(reader);
         }
         self.call_first(key);
-        // While an element is held back, `tick` wakes them when it is due.
-        if !self.unqueued.is_empty() && self.fresh.count(key) == 0 {
-            self.call_unqueued(key);
-        }
-    }
-
-    fn call_unqueued(&mut self, key: u64) {
-        let named = self.unqueued.iter().filter(|(_, keys)| keys.binary_search(&key).is_ok());
-        named.map(|(ticket, _)| *ticket).collect::<Vec<_>>().into_iter().for_each(|ticket| self.call(ticket));
     }
 
     /// Wakes every client, in order of arrival.
@@ -213,7 +177,6 @@ impl Waiters {
     pub(crate) fn tick(&mut self, now: Time) {
         while let Some(key) = self.fresh.next_due(now) {
             self.changed(key);
-            self.call_unqueued(key);
         }
     }
 
@@ -227,26 +190,19 @@ impl Waiters {
     }
 }
 
-/// A command stands in the wait queues of this many keys, which takes about a microsecond for each. At its further keys
-/// it competes with the clients in the queue.
-pub(crate) const QUEUED_KEYS_MAX: usize = 8192;
 /// Busy workers block again within this time.
 const LISTENS_FOR: Time = Time::from_secs(60);
 
 #[cfg(test)]
 mod tests {
-    use super::{QUEUED_KEYS_MAX, Ticket, Time, WaitKeys, Waiters};
+    use super::{Ticket, Time, Waiters};
 
     const START: Time = Time::from_secs(1);
-
-    fn keys(hashes: &[u64]) -> WaitKeys {
-        WaitKeys::of_hashes(hashes.to_vec())
-    }
 
     fn line(tickets: &[u64]) -> Waiters {
         let mut waiters = Waiters::default();
         for &ticket in tickets {
-            assert!(waiters.enter(START, Ticket(ticket), &keys(&[7, 8]), true), "a newcomer looks once more");
+            assert!(waiters.enter(START, Ticket(ticket), &[7, 8], true), "a newcomer looks once more");
         }
         waiters
     }
@@ -264,37 +220,15 @@ mod tests {
         assert_eq!(waiters.take_called(), [Ticket(2)]);
         // It finds nothing, keeps its position, and is woken again before the third client.
         waiters.begin(Some(Ticket(2)), None);
-        assert!(!waiters.enter(START, Ticket(2), &keys(&[7, 8]), true));
+        assert!(!waiters.enter(START, Ticket(2), &[7, 8], true));
         waiters.changed(8);
         assert_eq!((waiters.take_called(), waiters.count()), (vec![Ticket(2)], 2));
     }
 
     #[test]
-    fn a_client_with_very_many_keys_is_woken_by_each_of_them() {
-        let (mut waiters, last) = (line(&[1]), 3 * QUEUED_KEYS_MAX as u64);
-        let many = keys(&(0..=last).rev().collect::<Vec<_>>());
-        waiters.enter(START, Ticket(2), &many, true);
-        assert_eq!(waiters.lines.len(), QUEUED_KEYS_MAX + 2);
-        for (key, woken) in [(last + 1, vec![]), (last, vec![2]), (0, vec![2]), (7, vec![1, 2])] {
-            waiters.changed(key);
-            assert_eq!(waiters.take_called(), woken.into_iter().map(Ticket).collect::<Vec<_>>(), "{key}");
-            assert!(waiters.begin(Some(Ticket(2)), None) && !waiters.enter(START, Ticket(2), &many, true));
-        }
-        // Elements keep arriving from another region.
-        waiters.fresh.came(START, 0, 1);
-        waiters.fresh.came(START + Time::from_millis(40), 0, 2);
-        waiters.changed(0);
-        assert_eq!(waiters.take_called(), []);
-        waiters.tick(START + Time::from_millis(50));
-        assert_eq!(waiters.take_called(), [Ticket(2)]);
-        waiters.leave(Ticket(2));
-        assert!(waiters.unqueued.is_empty());
-    }
-
-    #[test]
     fn all_readers_are_woken() {
         let mut waiters = line(&[1, 2]);
-        (3..5).for_each(|ticket| assert!(waiters.enter(START, Ticket(ticket), &keys(&[7]), false)));
+        (3..5).for_each(|ticket| assert!(waiters.enter(START, Ticket(ticket), &[7], false)));
         waiters.changed(7);
         assert_eq!(waiters.take_called(), [Ticket(3), Ticket(4), Ticket(1)]);
         waiters.leave(Ticket(3));
@@ -306,9 +240,9 @@ mod tests {
         let mut waiters = line(&[1]);
         waiters.begin(Some(Ticket(1)), None);
         waiters.changed(7);
-        assert!(waiters.enter(START, Ticket(1), &keys(&[7, 8]), true));
+        assert!(waiters.enter(START, Ticket(1), &[7, 8], true));
         waiters.begin(Some(Ticket(1)), None);
-        assert!(!waiters.enter(START, Ticket(1), &keys(&[7, 8]), true) && waiters.begin(None, Some((7, 1))));
+        assert!(!waiters.enter(START, Ticket(1), &[7, 8], true) && waiters.begin(None, Some((7, 1))));
     }
 
     #[test]
@@ -352,12 +286,10 @@ mod tests {
         let mut waiters = line(&[1, 2]);
         waiters.changed(7);
         // Key 9 has had an element all along.
-        waiters.enter(START, Ticket(3), &keys(&[7, 9]), true);
-        assert!(
-            !waiters.begin(Some(Ticket(3)), Some((7, 1))) && !waiters.enter(START, Ticket(3), &keys(&[7, 9]), true)
-        );
+        waiters.enter(START, Ticket(3), &[7, 9], true);
+        assert!(!waiters.begin(Some(Ticket(3)), Some((7, 1))) && !waiters.enter(START, Ticket(3), &[7, 9], true));
         waiters.leave(Ticket(1));
-        assert!(waiters.begin(Some(Ticket(2)), None) && !waiters.enter(START, Ticket(2), &keys(&[7, 8]), true));
+        assert!(waiters.begin(Some(Ticket(2)), None) && !waiters.enter(START, Ticket(2), &[7, 8], true));
         assert_eq!(waiters.take_called(), [Ticket(1), Ticket(2), Ticket(3)]);
     }
 }

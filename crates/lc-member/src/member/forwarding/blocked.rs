@@ -17,7 +17,6 @@ use lc_repl::Time;
 
 use super::primary::{Executed, Origin};
 use crate::Outgoing;
-use crate::member::blocking::waiters::{QUEUED_KEYS_MAX, WaitKeys};
 use crate::member::slices::long_write::Attempts;
 use crate::member::{Member, Ticket};
 use crate::wire::{Forwarding, Intent, WriteRequest};
@@ -80,8 +79,7 @@ impl Member {
         (request, again): (&WriteRequest, Option<Again>),
         wait: Time,
     ) {
-        let keys = WaitKeys::of(&queued_keys(&request.write));
-        let (ticket, _) = self.join_wait_queue(now, None, &keys, request.write.takes());
+        let (ticket, _) = self.join_wait_queue(now, None, &queued_keys(&request.write), request.write.takes());
         // Run the command once more, because an element may have arrived before it was queued.
         let command =
             Command { origin, request: request.clone(), again, ticket, until: now + wait, state: State::Woken };
@@ -97,9 +95,11 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         let is_excluded = self.check_receiver(origin.route.node, &request.write.sample_keys(&self.tables)).is_err();
-        let id = |origin: &Origin| (origin.route.node, origin.asker, origin.id);
         let blocked = &mut self.exchange.forwarding.primary.blocked.0;
-        let Some(command) = blocked.iter_mut().find(|command| id(&command.origin) == id(&origin)) else { return };
+        let Some(command) = blocked.iter_mut().find(|command| command.origin.request_id() == origin.request_id())
+        else {
+            return;
+        };
         command.origin = origin;
         command.state = match (request.intent, command.state) {
             _ if is_excluded => State::Woken,
@@ -142,9 +142,8 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) -> Result<Step, Error> {
         let (request, sender) = (&command.request, command.origin.route.node);
-        let (keys, queued) = (self.write_keys_to_check(&request.write), queued_keys(&request.write));
-        let (takes, polls) = (request.write.takes(), polls(&request.write));
-        self.check_receiver(sender, &keys)?;
+        let (keys, takes) = (queued_keys(&request.write), request.write.takes());
+        self.check_receiver(sender, &request.write.sample_keys(&self.tables))?;
         // A sender of an earlier release cannot confirm, so only its link shows whether it is still connected.
         let can_confirm = request.target.is_some();
         let is_silent = !can_confirm && !self.has_live_link(now, sender);
@@ -154,27 +153,26 @@ impl Member {
         }
         self.check_is_primary(now, &keys)?;
         let is_confirmed = command.state == State::Confirmed;
-        if self.is_free(Some(command.ticket), &queued) || !takes {
+        if self.is_free(Some(command.ticket), &keys) || !takes {
             if is_confirmed || !can_confirm {
-                let (again, attempts) = (command.again.as_ref(), Some(Attempts::locking(&queued)));
+                let (again, attempts) = (command.again.as_ref(), Some(Attempts::locking(&keys)));
                 let outcome =
                     self.execute_or_continue_later((now, wall_ms), &command.origin, (request, again), attempts);
                 let Some(executed) = outcome.transpose()? else { return Ok(Step::ContinuesLong) };
-                if polls || request.write.waits(&executed.reply).is_none() {
+                if request.write.waits(&executed.reply).is_none() {
                     return Ok(Step::Done(executed));
                 }
-            } else if polls || self.would_return(wall_ms, request) {
+            } else if self.would_return(wall_ms, request) {
                 self.offer(now, command, out);
                 return Ok(Step::Stays);
             }
         }
         if now >= command.until {
             // The keys may be empty only because of an uncommitted pop.
-            let dependency = if polls { self.dependency_on_tables(&keys) } else { self.dependency_on(&queued) };
-            nil.ticket = self.wait_for_commit(now, dependency);
+            nil.ticket = self.wait_for_commit(now, self.dependency_on(&keys));
             return Ok(Step::Done(nil));
         }
-        let (_, has_news) = self.join_wait_queue(now, Some(command.ticket), &WaitKeys::of(&queued), takes);
+        let (_, has_news) = self.join_wait_queue(now, Some(command.ticket), &keys, takes);
         command.state = if has_news { State::Woken } else { State::Asleep };
         Ok(Step::Stays)
     }
@@ -204,14 +202,11 @@ impl Member {
 
 /// The keys in whose wait queues a command stands.
 fn queued_keys(write: &ForwardedWrite) -> Vec<&[u8]> {
-    write.commands.shared_keys().map_or_else(|| write.keys(), |keys| keys.slices().take(QUEUED_KEYS_MAX).collect())
+    write.keys().into_iter().take(QUEUED_KEYS_MAX).collect()
 }
 
-/// Whether a command has more keys than that. It is then offered an element without a look at the keys, and its sender
-/// repeats it until it finds one.
-fn polls(write: &ForwardedWrite) -> bool {
-    write.commands.shared_keys().is_some_and(|keys| keys.len() > QUEUED_KEYS_MAX)
-}
+/// A command with more keys exceeds the write budget, so it needs no wakeup: its sender repeats it until it succeeds.
+const QUEUED_KEYS_MAX: usize = 12_000;
 
 /// An element is reserved for two round trips plus this margin.
 const CONFIRMATION_MARGIN: Time = Time::from_millis(200);

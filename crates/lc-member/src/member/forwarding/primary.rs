@@ -120,7 +120,7 @@ fn needs_watch_check(again: Option<&Again>) -> bool {
 struct UnknownOutcome;
 
 impl Origin {
-    fn request_id(&self) -> long_requests::RequestId {
+    pub(super) fn request_id(&self) -> (NodeId, u64, u64) {
         (self.route.node, self.asker, self.id)
     }
 }
@@ -441,7 +441,7 @@ impl Member {
         again: Option<&Again>,
     ) -> Result<Executed, Error> {
         let write = &request.write;
-        let keys = self.write_keys_to_check(write);
+        let keys = write.keys();
         self.note_time(now);
         if write.is_read() {
             self.check_latest(&keys)?;
@@ -462,7 +462,7 @@ impl Member {
         let (outcome, touched) = self.observe(|member| {
             if needs_watch_check(again) && member.has_written_watched(request) {
                 write.watched.iter().for_each(|(key, _)| member.records.note_touched(|it, tables| it.key(tables, key)));
-                return Ok((Reply::NilArray, member.write_path.unsynced.wait_for(&write.keys())));
+                return Ok((Reply::NilArray, member.write_path.unsynced.wait_for(&keys)));
             }
             member.run_forwarded((now, wall_ms), origin, request, again)
         });

@@ -73,11 +73,6 @@ impl Member {
         self.check_keys(keys, LockMode::Shared)
     }
 
-    /// The version of the tables that are in force.
-    pub fn tables_version(&self) -> u64 {
-        self.tables.version
-    }
-
     /// Refuses keys whose replies the placement check would block on the way to a node. A placement can come to exclude
     /// the node's region while its write waits, and a split can give the keys to another shard.
     pub(super) fn check_receiver(&self, node: NodeId, keys: &[&[u8]]) -> Result<(), lc_db::Error> {

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{
-    Error, ForwardedCommands, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, needs_coordinator,
-    primary_of,
-};
+use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, needs_coordinator, primary_of};
 use lc_policy::Primary;
 use lc_repl::Time;
 
@@ -120,13 +117,6 @@ impl Sender {
         self.writes.remove(&ticket);
     }
 
-    /// Puts the commands back into a request that this node has sent to itself. False if the write has ended meanwhile.
-    pub(super) fn restore_commands(&self, ticket: Ticket, request: &mut WriteRequest) -> bool {
-        let is_complete = !request.write.commands.is_empty() || request.write.lock.is_some();
-        let write = self.writes.get(&ticket).filter(|_| !is_complete);
-        write.inspect(|write| request.write.commands = write.write.commands.clone()).is_some() || is_complete
-    }
-
     pub(super) fn set_clock(&mut self, now: Time, wall_ms: u64) {
         self.clock = Some((now, wall_ms));
     }
@@ -189,8 +179,7 @@ impl Member {
             self.exchange.requests.settle(ticket, Settled::Failed(Error::NoHome(why.to_owned())));
             return ticket;
         }
-        let named = write.commands.shared_keys().map_or_else(|| write.commands.keys().len(), |keys| keys.len())
-            + write.other_keys().count();
+        let named = write.keys().len();
         if named > COORDINATED_KEYS_MAX && needs_coordinator(&self.tables, &write.sample_keys(&self.tables)) {
             let why = format!(
                 "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names \
@@ -446,11 +435,8 @@ impl Member {
             true => (write.first_sent, write.is_noted),
             false => (now, self.tables.level() >= Level::ANSWERS),
         };
-        // Decoding a million words would hold the member for too long.
-        let omits_commands = to == self.settings.node && write.write.commands.shared_keys().is_some();
-        let commands = if omits_commands { ForwardedCommands::default() } else { write.write.commands.clone() };
         let request = WriteRequest {
-            write: ForwardedWrite { commands, ..write.write.clone() },
+            write: write.write.clone(),
             asker: self.exchange.requests.begin(),
             settled_below: sender.writes.keys().next().unwrap_or(&ticket).0,
             // No process has the number 0, so the new primary looks for the reply of the previous one.

@@ -220,12 +220,8 @@ impl Member {
     }
 
     /// Takes an entry that has been appended to the journal.
-    pub(in crate::member) fn add_to_backlog(
-        &mut self,
-        Received { entry, bytes, keys, .. }: Received,
-        applied: Applied,
-    ) {
-        let keys = keys.map_or_else(|| EntryKeys::of(&entry.ops), |keys| *keys);
+    pub(in crate::member) fn add_to_backlog(&mut self, Received { entry, bytes, summary }: Received, applied: Applied) {
+        let keys = summary.map_or_else(|| EntryKeys::of(&entry.ops), |summary| summary.keys);
         self.add_to_backlog_with(keys, (entry, bytes.len()), applied);
     }
 
@@ -242,8 +238,10 @@ impl Member {
         let earlier = self.records.locked.entries_before(&keys, overtakes_clears);
         let clears: Vec<Clearing> =
             keys.clears.iter().rev().filter(|index| **index >= next).map(|index| Clearing::of_op(*index)).collect();
+        // The notifications of so many keys would overflow their queue.
+        let has_many_keys = keys.hashes.len() as u64 > 4 * self.settings.slices.unwrap_or_default().entry_rows_max;
         let lock = self.records.locked.entry_added(keys);
-        let is_in_parts = self.notices().tell_anything() && self.has_many_keys(&entry.ops);
+        let is_in_parts = self.notices().tell_anything() && has_many_keys;
         let part = if is_in_parts { self.part_from(&entry.ops, 0) } else { 0..entry.ops.len() };
         let (backlog, number, size) = (&mut self.slices.backlog, lock.number, entry.ops.len() as u64);
         backlog.bytes += bytes;

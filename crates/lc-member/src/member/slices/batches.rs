@@ -6,7 +6,6 @@ use lc_crdt::{Entry, Op};
 use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
-use super::SliceSettings;
 use super::key_set::{EntryKeys, sample_ops};
 use crate::member::Member;
 use crate::{FrameError, Outgoing, Outlines, wire};
@@ -15,40 +14,39 @@ use crate::{FrameError, Outgoing, Outlines, wire};
 pub struct EntryBatch {
     entries: Vec<Received>,
     urgent: bool,
-    is_summarized: bool,
 }
 
 /// Another node's entry.
 pub(crate) struct Received {
     pub entry: Entry,
     pub bytes: Bytes,
-    /// Set if the entry has many keys, and they were examined without the member.
-    pub summary: Option<Box<Summary>>,
-    /// Set if the entry is large, and its keys were collected without the member.
-    pub keys: Option<Box<EntryKeys>>,
+    /// Set if the entry is large.
+    pub(super) summary: Option<Box<Summary>>,
 }
 
-/// What the member needs to know of an entry with many keys, so that it does not go through them.
-pub(crate) struct Summary {
-    /// The entry with one op for each table and primary, by this version of the tables.
-    sample: Entry,
-    tables_version: u64,
+/// The keys of a large entry, which are collected without the member.
+pub(super) struct Summary {
+    samples: Vec<Op>,
+    pub keys: EntryKeys,
 }
 
 impl Received {
     #[inline]
     fn decode(bytes: Bytes) -> Result<Received, FrameError> {
-        Ok(Received { entry: Entry::decode(bytes.clone())?, bytes, summary: None, keys: None })
+        let entry = Entry::decode(bytes.clone())?;
+        let summary = (entry.ops.len() > UNSUMMARIZED_OPS_MAX)
+            .then(|| Box::new(Summary { samples: sample_ops(&entry.ops), keys: EntryKeys::of(&entry.ops) }));
+        Ok(Received { entry, bytes, summary })
     }
 
     /// Replaces the entry by another form of it.
     pub(in crate::member) fn replace(&mut self, (entry, bytes): (Entry, Bytes)) {
-        *self = Received { entry, bytes, summary: None, keys: None };
+        *self = Received { entry, bytes, summary: None };
     }
 
-    /// Ops that include one for each table and primary.
+    /// Ops that include one for each key.
     pub(in crate::member) fn samples(&self) -> &[Op] {
-        &self.summary.as_ref().map_or(&self.entry, |summary| &summary.sample).ops
+        self.summary.as_ref().map_or(&self.entry.ops, |summary| &summary.samples)
     }
 }
 
@@ -61,11 +59,7 @@ impl EntryBatch {
         for bytes in entries {
             let received = Received::decode(bytes).ok()?;
             if batches.is_empty() || ops + received.entry.ops.len() > BATCH_OPS {
-                batches.push(EntryBatch {
-                    entries: Vec::with_capacity(left.min(BATCH_OPS)),
-                    urgent,
-                    is_summarized: false,
-                });
+                batches.push(EntryBatch { entries: Vec::with_capacity(left.min(BATCH_OPS)), urgent });
                 ops = 0;
             }
             (ops, left) = (ops + received.entry.ops.len(), left - 1);
@@ -74,23 +68,11 @@ impl EntryBatch {
         Some(batches)
     }
 
-    /// Does the work on large entries that needs no member. Without this call, [`Member::entries`] does it.
-    pub fn summarize(&mut self, tables: &Tables, outlines: &Outlines, slices: SliceSettings) {
-        if std::mem::replace(&mut self.is_summarized, true) {
-            return;
-        }
-        for Received { entry, bytes, summary, keys } in &mut self.entries {
-            if entry.ops.len() as u64 > slices.entry_rows_max {
-                *keys = Some(Box::new(EntryKeys::of(&entry.ops)));
-            }
-            if slices.has_many_keys(&entry.ops)
-                && let Ok((header, encoded_ops)) = Entry::decode_header(bytes.clone())
-            {
-                // This node may pass the entry on.
-                outlines.prepare(&encoded_ops, tables);
-                let sample = Entry { ops: sample_ops(&entry.ops, tables), ..header };
-                *summary = Some(Box::new(Summary { sample, tables_version: tables.version }));
-            }
+    /// Computes the outlines of large entries without the member, because this node may pass them on.
+    pub fn prepare_outlines(&self, tables: &Tables, outlines: &Outlines) {
+        let large = self.entries.iter().filter(|received| received.summary.is_some());
+        for (_, encoded_ops) in large.flat_map(|received| Entry::decode_header(received.bytes.clone())) {
+            outlines.prepare(&encoded_ops, tables);
         }
     }
 
@@ -99,18 +81,15 @@ impl EntryBatch {
         for bytes in entries {
             decoded.push(Received::decode(bytes)?);
         }
-        Ok(EntryBatch { entries: decoded, urgent, is_summarized: false })
+        Ok(EntryBatch { entries: decoded, urgent })
     }
 }
 
 impl Member {
     /// Like [`Member::frame`], for decoded entries.
-    pub fn entries(&mut self, now: Time, wall_ms: u64, peer: NodeId, mut batch: EntryBatch, out: &mut Vec<Outgoing>) {
+    pub fn entries(&mut self, now: Time, wall_ms: u64, peer: NodeId, batch: EntryBatch, out: &mut Vec<Outgoing>) {
         if self.broken || self.settings.left.contains(&peer) {
             return;
-        }
-        if let Some(slices) = self.settings.slices {
-            batch.summarize(&self.tables, &self.outlines, slices);
         }
         let arrivals = self.arrivals(peer, (now, wall_ms), batch.entries);
         self.replicate(now, Input::Entries { peer, arrivals, urgent: batch.urgent }, out);
@@ -121,16 +100,7 @@ impl Member {
     /// Removes the ops that this region must not have, that belong to another shard, or that a failover has
     /// discarded.
     pub(in crate::member) fn remove_unwanted_ops(&self, received: &mut Received) {
-        let filters = [Member::as_held_here, Member::without_foreign_ops, Member::as_it_counts];
-        let shows_none = |summary: &Summary| {
-            summary.tables_version == self.tables.version
-                && filters.iter().all(|filter| filter(self, &summary.sample).is_none())
-        };
-        if received.summary.as_deref().is_some_and(shows_none) {
-            return;
-        }
-        received.summary = None;
-        for filter in filters {
+        for filter in [Member::as_held_here, Member::without_foreign_ops, Member::as_it_counts] {
             if let Some(filtered) = filter(self, &received.entry) {
                 received.replace(filtered);
             }
@@ -172,3 +142,4 @@ impl Member {
 
 /// Only a batch of one entry has more.
 const BATCH_OPS: usize = 512;
+const UNSUMMARIZED_OPS_MAX: usize = 4096;

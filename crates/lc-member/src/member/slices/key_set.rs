@@ -1,10 +1,8 @@
 //! Sets of keys that can include whole databases.
 
-use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
-use lc_crdt::{Op, RowKind, key_of_row};
-use lc_policy::Tables;
+use lc_crdt::{Op, RowKind, key_of_row, key_runs};
 
 use crate::unsynced::key_hash;
 
@@ -40,16 +38,13 @@ impl<'a> Keys<'a> {
 
 /// The ops without those that have the same key as the op before.
 pub(crate) fn first_of_each_key(ops: &[Op]) -> impl Iterator<Item = &Op> {
-    let mut last: Option<&Bytes> = None;
-    ops.iter().filter(move |op| op.key().is_none() || std::mem::replace(&mut last, op.key()) != op.key())
+    key_runs(ops).map(|run| &run[0])
 }
 
-/// One op for each table and primary, the stored reply, and the ops without a key.
-pub(crate) fn sample_ops(ops: &[Op], tables: &Tables) -> Vec<Op> {
-    let mut is_sample = tables.sample_filter();
-    let samples = first_of_each_key(ops)
-        .filter(|op| matches!(op, Op::Answered { .. }) || op.key().is_none_or(|key| is_sample(key)));
-    samples.cloned().collect()
+/// The first op on each key, and the ops without a key. Checks that depend only on keys need no others.
+pub(crate) fn sample_ops(ops: &[Op]) -> Vec<Op> {
+    let mut seen = HashSet::with_hasher(FixedState::default());
+    first_of_each_key(ops).filter(|op| op.key().is_none_or(|key| seen.insert(key))).cloned().collect()
 }
 
 /// The keys that an entry changes.
@@ -62,15 +57,10 @@ pub(crate) struct EntryKeys {
 
 impl EntryKeys {
     pub(crate) fn of(ops: &[Op]) -> EntryKeys {
-        let (mut hashes, mut clears, mut last) = (Vec::new(), Vec::new(), None);
-        for (index, op) in ops.iter().enumerate() {
-            match op.key() {
-                Some(key) if last.replace(key) != Some(key) => hashes.push(key_hash(key)),
-                None if matches!(op, Op::Clear { .. }) => clears.push(index),
-                _ => {}
-            }
-        }
+        let mut hashes: Vec<u64> = first_of_each_key(ops).filter_map(|op| Some(key_hash(op.key()?))).collect();
         hashes.sort_unstable();
+        hashes.dedup();
+        let clears = (0..ops.len()).filter(|index| matches!(ops[*index], Op::Clear { .. })).collect();
         EntryKeys { hashes, clears }
     }
 }
@@ -110,11 +100,6 @@ impl KeySet {
         }
     }
 
-    /// Whether any of these hashes is included by itself. Whole databases do not count.
-    pub(crate) fn has_any_hash(&self, hashes: &[u64]) -> bool {
-        hashes.iter().any(|hash| self.hashes.contains(hash))
-    }
-
     pub(crate) fn overlaps(&self, other: &KeySet) -> bool {
         self.whole & other.any != 0 || other.whole & self.any != 0 || !self.hashes.is_disjoint(&other.hashes)
     }
@@ -129,6 +114,6 @@ impl KeySet {
     }
 }
 
-pub(super) fn database_bit(key: &[u8]) -> u16 {
+fn database_bit(key: &[u8]) -> u16 {
     1 << lc_db::Txn::database_of(key)
 }

@@ -7,7 +7,6 @@
 //! The entry has the timestamp and the dependencies of the snapshot, so entries that arrive meanwhile are concurrent
 //! with it. Local writes continue, so it gets its sequence number only when it is committed.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -18,12 +17,10 @@ use lc_journal::Position;
 use lc_policy::Tables;
 use lc_repl::Time;
 
-use super::SliceSettings;
 use super::backlog::Applied;
 use super::encoded_ops::EncodedOps;
-use super::key_set::{EntryKeys, KeySet, Keys, first_of_each_key, sample_ops};
+use super::key_set::{EntryKeys, KeySet, Keys, sample_ops};
 use super::overlay::Overlay;
-use super::write_locks::{Changes, ManyKeys};
 use crate::Outlines;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
@@ -36,7 +33,6 @@ pub struct LongWrite {
     rows: Overlay,
     tables: Arc<Tables>,
     outlines: Arc<Outlines>,
-    slices: SliceSettings,
     region: String,
     quotas: Arc<lc_db::quotas::QuotaContext>,
     /// The dot under which it runs. Its ops are renumbered when they are committed.
@@ -64,10 +60,8 @@ pub struct LongWrite {
 struct Executed {
     reply: Reply,
     ops: Vec<Op>,
-    /// One op for each key, for the checks that depend only on keys. If the keys are many, one op for each table and
-    /// primary.
+    /// One op for each key, for the checks that depend only on keys.
     samples: Vec<Op>,
-    many_keys: Option<Arc<ManyKeys>>,
     keys: EntryKeys,
     encoded: EncodedOps,
     next: Option<Part>,
@@ -133,17 +127,12 @@ impl LongWrite {
 
     /// Does the part of the commit's work that needs no member.
     fn executed(&self, reply: Reply, mut ops: Vec<Op>, next: Option<Part>) -> Executed {
-        // The keys of a part stay locked one by one.
-        let has_many_keys = next.is_none() && self.slices.has_many_keys(&ops);
-        let samples =
-            if has_many_keys { sample_ops(&ops, &self.tables) } else { first_of_each_key(&ops).cloned().collect() };
-        let keys = EntryKeys::of(&ops);
-        let many_keys = has_many_keys.then(|| Arc::new(ManyKeys::of(&ops, &keys)));
+        let (samples, keys) = (sample_ops(&ops), EntryKeys::of(&ops));
         let encoded = EncodedOps::of(&mut ops, self.dot);
         if encoded.is_final() {
             self.outlines.prepare(&encoded.bytes, &self.tables);
         }
-        Executed { reply, ops, samples, many_keys, keys, encoded, next }
+        Executed { reply, ops, samples, keys, encoded, next }
     }
 
     /// Whether the part that has run is not the last one. It goes to [`Member::commit_part`] then.
@@ -214,7 +203,6 @@ impl Member {
             rows,
             tables: self.tables.clone(),
             outlines: self.outlines.clone(),
-            slices: self.settings.slices.unwrap_or_default(),
             region: self.settings.region.clone(),
             quotas: self.quotas.context().clone(),
             dot: Dot::new(self.me, self.write_path.next_seq),
@@ -318,16 +306,15 @@ impl Member {
             if write.dot.replica != self.me || self.slices.locks.is_overtaken(write.id) {
                 return Err(RowError::Locked.into());
             }
-            self.check_ops(&self.ops_to_check(executed, write.attempt.is_some()))?;
+            self.check_ops(&executed.samples)?;
             self.check_not_erasing(&executed.ops)?;
             if write.part.is_none() {
                 self.check_sources_among(&executed.ops, &write.rows.observed.borrow(), &Default::default())?;
             }
             self.check_space_for(&executed.ops, (write.part, executed.next))?;
-            let changes = executed.many_keys.as_ref().map_or(Changes::Few(&executed.ops), Changes::Many);
-            self.check_write_locks(Some(write.id), changes)?;
+            self.check_write_locks(Some(write.id), &executed.ops)?;
         }
-        let Executed { reply, mut ops, samples, many_keys, keys, encoded, next } =
+        let Executed { reply, mut ops, samples, keys, encoded, next } =
             std::mem::replace(&mut write.outcome, Err(RowError::Locked.into()))?;
         if ops.is_empty() {
             return Ok((reply, None));
@@ -342,9 +329,6 @@ impl Member {
         self.records.begin();
         Keys::of_ops(&samples)
             .for_each(|keys| self.records.touched(if let Keys::One(key) = keys { Some(key) } else { None }));
-        if many_keys.is_some() {
-            self.records.touched(None);
-        }
         self.write_path.part = write.part;
         let scratch = &mut self.write_path.scratch;
         scratch.clear();
@@ -360,23 +344,6 @@ impl Member {
         let encoded = (entry, self.write_path.scratch.len());
         write.last_entry = Some(self.add_to_backlog_with(keys, encoded, Applied::default()));
         Ok((reply, Some(end)))
-    }
-
-    /// The samples of a write, and its ops on keys that a transaction has locked.
-    fn ops_to_check<'a>(&self, executed: &'a Executed, holds_locks: bool) -> Cow<'a, [Op]> {
-        let Executed { ops, samples, .. } = executed;
-        if executed.many_keys.is_none() || !holds_locks && !self.records.may_have_locks {
-            return samples.into();
-        }
-        let keys: Vec<&[u8]> = samples.iter().filter_map(|op| Some(op.key()?.as_ref())).collect();
-        match self.locked_in_tables_of(&keys).filter(|_| !holds_locks) {
-            None => ops.into(),
-            Some(locked) if locked.is_empty() => samples.into(),
-            Some(locked) => {
-                let on_locked = ops.iter().filter(|op| op.key().is_some_and(|key| locked.contains(key)));
-                samples.iter().chain(on_locked).cloned().collect()
-            }
-        }
     }
 
     /// A `FLUSHALL` locks no key while it looks for increments, and removes all that this node has written before its

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use lc_crdt::{Address, Op};
 use parking_lot::Mutex;
 
-use super::key_set::{EntryKeys, KeySet, Keys, database_bit};
-use crate::unsynced::key_hash;
+use super::key_set::{KeySet, Keys};
 
 /// Clones share their state.
 #[derive(Clone, Default)]
@@ -22,47 +21,11 @@ struct Holder {
     locked: KeySet,
     /// The keys that local writes have changed since its snapshot.
     changed: KeySet,
-    /// The same for each write of many keys.
-    changed_in_bulk: Vec<Arc<ManyKeys>>,
     /// The counters that they have incremented, with their latest totals.
     incremented: BTreeMap<Address, lc_crdt::Number>,
     has_too_many_increments: bool,
     /// Whether another node has changed a locked key whose primary this node is.
     is_overtaken: bool,
-}
-
-/// The changes of a write.
-#[derive(Clone, Copy)]
-pub(in crate::member) enum Changes<'a> {
-    Few(&'a [Op]),
-    Many(&'a Arc<ManyKeys>),
-}
-
-/// A summary of ops on many keys. It is made without the member, because each pass over the ops takes milliseconds.
-pub(in crate::member) struct ManyKeys {
-    /// Sorted.
-    hashes: Vec<u64>,
-    /// One bit for each database of the keys.
-    databases: u16,
-    /// The ops for which the key is not enough: clears, locks of transactions, and increments.
-    special: Vec<Op>,
-    has_too_many_increments: bool,
-}
-
-impl ManyKeys {
-    pub(super) fn of(ops: &[Op], keys: &EntryKeys) -> ManyKeys {
-        let is_increment = |op: &Op| matches!(op, Op::Add { .. });
-        let has_too_many_increments = ops.iter().filter(|op| is_increment(op)).count() > INCREMENTED_MAX;
-        let is_special = |op: &&Op| {
-            matches!(op, Op::Clear { .. }) || locked_by(op).is_some() || is_increment(op) && !has_too_many_increments
-        };
-        ManyKeys {
-            hashes: keys.hashes.clone(),
-            databases: ops.iter().filter_map(Op::key).fold(0, |all, key| all | database_bit(key)),
-            special: ops.iter().filter(is_special).cloned().collect(),
-            has_too_many_increments,
-        }
-    }
 }
 
 /// The outcome of locking keys.
@@ -99,7 +62,7 @@ impl WriteLocks {
         }
         let Some(own) = holders.get_mut(&id) else { return Locked::Taken };
         own.locked.insert(keys);
-        if own.has_changed(keys) { Locked::Outdated } else { Locked::Unchanged }
+        if own.changed.has_any(keys) { Locked::Outdated } else { Locked::Unchanged }
     }
 
     pub(super) fn is_locked(&self, key: &[u8]) -> bool {
@@ -111,14 +74,14 @@ impl WriteLocks {
     }
 
     /// Whether no long write but `own` has locked a key that a write changes. If so, the others record the changes.
-    pub(super) fn admit(&self, own: Option<u64>, changes: Changes<'_>) -> bool {
+    pub(super) fn admit(&self, own: Option<u64>, ops: &[Op]) -> bool {
         let mut holders = self.0.lock();
         let mut others: Vec<&mut Holder> =
             holders.iter_mut().filter(|(id, _)| Some(**id) != own).map(|(_, holder)| holder).collect();
-        if others.iter().any(|holder| holder.has_locked_any(changes)) {
+        if others.iter().any(|holder| written_by(ops).any(|keys| holder.locked.has_any(keys))) {
             return false;
         }
-        others.iter_mut().for_each(|holder| holder.record(changes));
+        others.iter_mut().for_each(|holder| holder.record(ops));
         true
     }
 
@@ -157,47 +120,12 @@ fn locked_by(op: &Op) -> Option<Keys<'_>> {
 }
 
 impl Holder {
-    fn has_locked_any(&self, changes: Changes<'_>) -> bool {
-        match changes {
-            Changes::Few(ops) => written_by(ops).any(|keys| self.locked.has_any(keys)),
-            Changes::Many(many) => {
-                self.locked.whole_databases() & many.databases != 0
-                    || self.locked.has_any_hash(&many.hashes)
-                    || self.has_locked_any(Changes::Few(&many.special))
-            }
-        }
-    }
-
-    fn has_changed(&self, keys: Keys<'_>) -> bool {
-        let is_in = |many: &Arc<ManyKeys>| match keys {
-            Keys::One(key) => many.hashes.binary_search(&key_hash(key)).is_ok(),
-            Keys::Databases(databases) => many.databases & databases != 0,
-        };
-        self.changed.has_any(keys) || self.changed_in_bulk.iter().any(is_in)
-    }
-
     fn record_keys(&mut self, keys: Keys<'_>) {
         self.changed.insert(if self.changed.hashes().len() < CHANGED_MAX { keys } else { Keys::ALL });
     }
 
-    fn record(&mut self, changes: Changes<'_>) {
-        match changes {
-            Changes::Few(ops) => {
-                written_by(ops).for_each(|keys| self.record_keys(keys));
-                self.record_increments(ops);
-            }
-            Changes::Many(many) => {
-                match self.changed_in_bulk.iter().map(|many| many.hashes.len()).sum::<usize>() < CHANGED_MAX {
-                    true => self.changed_in_bulk.push(many.clone()),
-                    false => self.record_keys(Keys::ALL),
-                }
-                self.has_too_many_increments |= many.has_too_many_increments;
-                self.record(Changes::Few(&many.special));
-            }
-        }
-    }
-
-    fn record_increments(&mut self, ops: &[Op]) {
+    fn record(&mut self, ops: &[Op]) {
+        written_by(ops).for_each(|keys| self.record_keys(keys));
         for op in ops {
             let Op::Add { at, added } = op else { continue };
             // An address takes up to 48 KiB, so long ones count as too many.
@@ -210,24 +138,21 @@ impl Holder {
     }
 }
 
-/// Beyond this many keys (4 MiB) of small writes, or of writes of many keys, all keys count as changed.
+/// Beyond this many keys (4 MiB), all keys count as changed.
 const CHANGED_MAX: usize = 400_000;
 const INCREMENTED_MAX: usize = 16_384;
 const ADDRESS_BYTES_MAX: usize = 512;
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use lc_crdt::Op;
 
-    use super::super::key_set::{EntryKeys, KeySet, Keys};
-    use super::{Changes, Locked, ManyKeys, WriteLocks};
+    use super::super::key_set::{KeySet, Keys};
+    use super::{Locked, WriteLocks};
 
     #[test]
-    fn a_write_of_many_keys_respects_the_locks_of_others_and_outdates_their_snapshots() {
+    fn a_write_respects_the_locks_of_others_and_outdates_their_snapshots() {
         let ops = ["a", "b", "c"].map(|key| Op::Delete { key: key.into(), resets: Vec::new() });
-        let many = Arc::new(ManyKeys::of(&ops, &EntryKeys::of(&ops)));
         let cases = [
             (Keys::One(b"b"), false),
             (Keys::Databases(1), false),
@@ -238,7 +163,7 @@ mod tests {
             let locks = WriteLocks::default();
             assert!(locks.begin(1, &KeySet::default()) && locks.begin(2, &KeySet::default()));
             assert!(locks.lock(2, taken) == Locked::Unchanged);
-            assert_eq!(locks.admit(Some(1), Changes::Many(&many)), is_admitted);
+            assert_eq!(locks.admit(Some(1), &ops), is_admitted);
             assert_eq!(locks.lock(2, Keys::One(b"c")) == Locked::Outdated, is_admitted);
             assert!(locks.lock(2, Keys::One(b"y")) == Locked::Unchanged);
             assert_eq!(locks.lock(2, Keys::ALL) == Locked::Outdated, is_admitted);

@@ -1,7 +1,9 @@
 //! The checks that every write and strong read passes: is a key locked, and does the running transaction hold its lock?
 
+use std::collections::BTreeSet;
+
 use lc_core::Level;
-use lc_db::{Error, ForwardedWrite, LockMode, View, anchors, supports_locks};
+use lc_db::{Error, ForwardedWrite, KeyList, LockMode, View, anchors, supports_locks};
 use lc_policy::is_mark;
 
 use crate::member::Member;
@@ -15,6 +17,19 @@ impl Member {
     /// Fails if a transaction, other than the one being executed, has locked one of these keys against this use.
     pub(crate) fn check_unlocked(&self, keys: &[&[u8]], mode: LockMode) -> Result<(), Error> {
         self.lock_view().check_unlocked(keys, mode)
+    }
+
+    /// The samples of a list, and its keys that a transaction has locked. A request that waits is checked at every
+    /// tick, so the few locks are listed instead of looked up for each of its keys.
+    pub(crate) fn keys_to_check<'k>(&self, keys: &'k KeyList) -> Vec<&'k [u8]> {
+        let samples = keys.samples(&self.tables);
+        if !self.records.may_have_locks || !keys.is_sampled() {
+            return samples;
+        }
+        let locks = samples.iter().map(|key| self.lock_view().locks_of(self.tables.of_key(key)));
+        let Ok(locks) = locks.collect::<Result<Vec<_>, _>>() else { return keys.slices().collect() };
+        let locked: BTreeSet<&[u8]> = locks.iter().flatten().map(|(key, _)| key.as_ref()).collect();
+        samples.into_iter().chain(keys.slices().filter(|key| locked.contains(key))).collect()
     }
 
     /// Whether the transaction being executed may use a key in this mode, whichever node is the key's primary.

@@ -32,8 +32,7 @@ impl Member {
             return write.lock_modes();
         }
         let mode = if write.is_read() { LockMode::Shared } else { LockMode::Exclusive };
-        let locked =
-            self.write_keys_to_check(write).into_iter().filter(|key| self.check_unlocked(&[key], mode).is_err());
+        let locked = write.keys().into_iter().filter(|key| self.check_unlocked(&[key], mode).is_err());
         locked.map(|key| (Bytes::copy_from_slice(key), mode)).collect()
     }
 

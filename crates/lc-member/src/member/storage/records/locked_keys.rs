@@ -19,8 +19,6 @@ pub(crate) struct LockedKeys {
     entries: usize,
     /// The last entry that changes each key, by the key's hash. In parts, because a hash table grows all at once.
     last_of_key: [HashMap<u64, u64, FixedState>; PARTS],
-    /// The entries with too many keys for that map, each with its sorted hashes. Sorting is several times faster.
-    large: Vec<(u64, Arc<Vec<u64>>)>,
     /// The last entry that changes all keys.
     last_of_all: Option<u64>,
     /// The keys to which all clears of the backlog have been applied ahead of their turn.
@@ -37,7 +35,6 @@ pub(crate) struct LockedKeys {
 /// The keys that an entry of the backlog has locked.
 pub(crate) struct EntryLock {
     pub number: u64,
-    /// Empty if they are many.
     hashes: Vec<u64>,
 }
 
@@ -74,7 +71,6 @@ impl LockedKeys {
     /// Whether an entry of the backlog has an op on the key with this hash.
     fn is_named(&self, hash: u64) -> bool {
         self.last_of_key[hash as usize % PARTS].contains_key(&hash)
-            || self.large.iter().any(|(_, hashes)| hashes.binary_search(&hash).is_ok())
     }
 
     pub(crate) fn has_clear(&self) -> bool {
@@ -135,46 +131,25 @@ impl LockedKeys {
     }
 
     /// The entries that a new one has to follow: the last one on each of its keys, and the last clear unless it
-    /// overtakes that. `None`: all, because it has a clear itself, or because comparing the keys would take long.
+    /// overtakes that. `None`: all, because it has a clear itself.
     pub(crate) fn entries_before(&self, keys: &EntryKeys, overtakes_clears: bool) -> Option<BTreeSet<u64>> {
-        let (new, named) = (keys.hashes.as_slice(), self.last_of_key.iter().map(HashMap::len).sum::<usize>());
-        let sizes = self.large.iter().map(|(_, hashes)| hashes.len()).chain([named]);
-        if !keys.clears.is_empty() || sizes.map(|size| size.min(new.len())).sum::<usize>() > LOOKUPS_MAX {
-            return None;
-        }
-        let has = |hashes: &[u64], hash: &u64| hashes.binary_search(hash).is_ok();
-        let mut entries: BTreeSet<u64> = match named < new.len() {
-            true => self.last_of_key.iter().flatten().filter(|(hash, _)| has(new, hash)).map(|(_, at)| *at).collect(),
-            false => {
-                new.iter().filter_map(|hash| self.last_of_key[*hash as usize % PARTS].get(hash)).copied().collect()
-            }
-        };
-        for (number, hashes) in &self.large {
-            let (few, many) = if new.len() < hashes.len() { (new, &hashes[..]) } else { (&hashes[..], new) };
-            entries.extend(few.iter().any(|hash| has(many, hash)).then_some(*number));
-        }
-        entries.extend(self.last_of_all.filter(|_| !overtakes_clears));
-        Some(entries)
+        let of_keys = keys.hashes.iter().filter_map(|hash| self.last_of_key[*hash as usize % PARTS].get(hash));
+        keys.clears.is_empty().then(|| of_keys.copied().chain(self.last_of_all.filter(|_| !overtakes_clears)).collect())
     }
 
     /// Locks the keys of an entry that joins the backlog.
-    pub(crate) fn entry_added(&mut self, EntryKeys { mut hashes, clears }: EntryKeys) -> EntryLock {
+    pub(crate) fn entry_added(&mut self, EntryKeys { hashes, clears }: EntryKeys) -> EntryLock {
         (self.added, self.entries) = (self.added + 1, self.entries + 1);
         if !clears.is_empty() {
             (self.last_of_all, self.cleared, self.cleared_bytes) = (Some(self.added), Arc::default(), 0);
         }
-        if hashes.len() < LARGE_KEYS_MIN {
-            hashes.iter().for_each(|&hash| _ = self.last_of_key[hash as usize % PARTS].insert(hash, self.added));
-        } else {
-            self.large.push((self.added, Arc::new(std::mem::take(&mut hashes))));
-        }
+        hashes.iter().for_each(|&hash| _ = self.last_of_key[hash as usize % PARTS].insert(hash, self.added));
         EntryLock { number: self.added, hashes }
     }
 
     /// Unlocks the keys of an entry, unless later entries change them. Those that it follows must be applied.
     pub(crate) fn entry_applied(&mut self, EntryLock { number, hashes }: EntryLock) {
         self.entries -= 1;
-        self.large.retain(|(entry, _)| *entry != number);
         if self.last_of_all == Some(number) {
             (self.last_of_all, self.cleared, self.cleared_bytes, self.clearing, self.wanted) = Default::default();
         }
@@ -206,9 +181,6 @@ impl LockedKeys {
 }
 
 const PARTS: usize = 32;
-const LARGE_KEYS_MIN: usize = 16_384;
-/// About 5 ms.
-const LOOKUPS_MAX: usize = 65_536;
 const CLEARING_ATTEMPTS_MAX: usize = 8;
 const CLEARED_BYTES_MAX: usize = 2 << 20;
 /// At most 4 MiB. Further commands ask again when they are next woken.
@@ -218,7 +190,7 @@ const WANTED_MAX: usize = 256;
 mod tests {
     use lc_crdt::Op;
 
-    use super::{Keys, LARGE_KEYS_MIN, LockedKeys};
+    use super::{Keys, LockedKeys};
     use crate::member::slices::key_set::EntryKeys;
 
     fn keys(numbers: impl IntoIterator<Item = usize>) -> EntryKeys {
@@ -230,7 +202,7 @@ mod tests {
     fn a_key_stays_locked_until_its_last_entry_is_applied() {
         let mut locked = LockedKeys::default();
         let [many, one, other, _last] =
-            [keys(1..=LARGE_KEYS_MIN), keys([2]), keys([0]), keys([2])].map(|keys| locked.entry_added(keys));
+            [keys(1..=100), keys([2]), keys([0]), keys([2])].map(|keys| locked.entry_added(keys));
         let of = |locked: &LockedKeys| [b"0", b"1", b"2"].map(|key| locked.has_any(Keys::One(key)));
         assert_eq!(of(&locked), [true, true, true]);
         locked.entry_applied(other);
@@ -247,7 +219,6 @@ mod tests {
         assert_eq!(before(keys([0])), Some(vec![]));
         assert_eq!(before(keys([2, 10])), Some(vec![1, 4]));
         assert_eq!(before(keys((100_000..120_000).chain([1]))), Some(vec![2]));
-        assert_eq!(before(keys(100_000..200_000)), None, "too many to compare");
         assert_eq!(before(EntryKeys::of(&[Op::Clear { resets: Vec::new() }])), None);
     }
 }

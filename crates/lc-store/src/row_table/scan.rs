@@ -28,7 +28,8 @@ pub(super) struct Stack<'a> {
 
 pub(super) struct Scan<'a> {
     active: Range<'a>,
-    next_active: Option<&'a Slot>,
+    /// `None` until it is needed: many scans end after one row.
+    next_active: Option<Option<&'a Slot>>,
     below: Below<'a>,
     next_below: Option<Found<'a>>,
 }
@@ -36,8 +37,12 @@ pub(super) struct Scan<'a> {
 impl<'a> Scan<'a> {
     /// `from` must be below `to`.
     pub(super) fn new(stack: Stack<'a>, from: &[u8], to: Option<&[u8]>, down: bool) -> Scan<'a> {
-        let mut active = stack.active.range(from, to, down);
-        Scan { next_active: active.next(), active, below: Below::new(stack, from, to, down), next_below: None }
+        Scan {
+            active: stack.active.range(from, to, down),
+            next_active: None,
+            below: Below::new(stack, from, to, down),
+            next_below: None,
+        }
     }
 
     /// Makes the scan end early once it has stepped over this many removed rows.
@@ -51,8 +56,8 @@ impl<'a> Scan<'a> {
     }
 
     /// The edge between the rows that were scanned and the rest, if the limit has ended the scan.
-    pub(super) fn stopped_at(self) -> Option<Bytes> {
-        self.below.stopped_at
+    pub(super) fn stopped_at(&self) -> Option<Bytes> {
+        self.below.stopped_at.clone()
     }
 }
 
@@ -64,12 +69,14 @@ impl<'a> Iterator for Scan<'a> {
             match self.below.next() {
                 Ok(row) => self.next_below = row,
                 Err(error) => {
-                    self.next_active = None;
+                    self.next_active = Some(None);
                     return Some(Err(error));
                 }
             }
         }
-        let Some(active) = self.next_active else { return self.next_below.take().map(Ok) };
+        let Some(active) = *self.next_active.get_or_insert_with(|| self.active.next()) else {
+            return self.next_below.take().map(Ok);
+        };
         if self.below.stopped_at.as_ref().is_some_and(|edge| (active.row.key() < edge.as_ref()) == self.below.down) {
             return None;
         }
@@ -79,7 +86,7 @@ impl<'a> Iterator for Scan<'a> {
             Some(Ordering::Equal) => self.next_below = None,
             _ => {}
         }
-        self.next_active = self.active.next();
+        self.next_active = None;
         Some(Ok(Found::Layer(active)))
     }
 }

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 
 use foldhash::HashMap;
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value as Lu, Variadic, VmState};
+use mlua::{Error, Function, Lua, LuaOptions, MultiValue, Result, StdLib, Table, Value as Lu, VmState};
 
 use crate::budget::{self, Limits};
 use crate::value::{LUA_VALUE_BYTES, Text, Value, set_resp3, words_of};
@@ -170,7 +170,7 @@ impl Engine {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> Result<std::result::Result<Value, Failure>> {
         self.lua.scope(|scope| {
-            let command = |lua: &Lua, words: Variadic<Lu>| {
+            let command = |lua: &Lua, words: MultiValue| {
                 let refusal = |text: &str| Ok((Value::Error(format!("ERR {text}").into_bytes()).into_lua(lua)?, false));
                 let words = match words_of(&words) {
                     Err(error) if !is_memory(&error) => return refusal(&message_of(&error)),

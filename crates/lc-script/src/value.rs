@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use mlua::{Error, IntoLua, Lua, Result, Table, Value as Lu};
+use mlua::{Error, IntoLua, Lua, MultiValue, Result, Table, Value as Lu};
 
 use crate::{budget, number};
 
@@ -171,15 +171,17 @@ impl IntoLua for Text<'_> {
 }
 
 /// The name and the arguments of a command: texts, or numbers with all of their digits.
-pub(crate) fn words_of(values: &[Lu]) -> Result<Vec<Vec<u8>>> {
-    let mut bytes = 0;
-    let word = |value: &Lu| match value {
-        Lu::String(text) => copied(text, &mut bytes),
-        Lu::Integer(number) => Ok(number.to_string().into_bytes()),
-        Lu::Number(number) => Ok(number::general(*number, 17).into_bytes()),
-        _ => Err(Error::runtime("Lua redis lib command arguments must be strings or integers")),
-    };
-    values.iter().map(word).collect()
+pub(crate) fn words_of(values: &MultiValue) -> Result<Vec<Vec<u8>>> {
+    let (mut words, mut bytes) = (Vec::with_capacity(values.len()), 0);
+    for value in values {
+        words.push(match value {
+            Lu::String(text) => copied(text, &mut bytes)?,
+            Lu::Integer(number) => number.to_string().into_bytes(),
+            Lu::Number(number) => number::general(*number, 17).into_bytes(),
+            _ => return Err(Error::runtime("Lua redis lib command arguments must be strings or integers")),
+        });
+    }
+    Ok(words)
 }
 
 /// Copies a string out of the Lua state, and adds its length to `bytes`.

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 
 use foldhash::HashMap;
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, Lua, LuaOptions, MultiValue, Result, StdLib, Table, Value as Lu, VmState};
+use mlua::{Either, Error, Function, Lua, LuaOptions, MultiValue, Result, StdLib, Table, Value as Lu, VmState};
 
 use crate::budget::{self, Limits};
 use crate::value::{LUA_VALUE_BYTES, Text, Value, set_resp3, words_of};
@@ -202,7 +202,9 @@ impl Engine {
     }
 
     fn list(&self, items: &[&[u8]]) -> Result<Table> {
-        self.lua.create_sequence_from(items.iter().map(|item| Text(item)))
+        // mlua pushes a `&str` straight onto the stack, but creates and drops a handle for other bytes.
+        let items = items.iter().map(|item| str::from_utf8(item).map_or(Either::Right(Text(item)), Either::Left));
+        self.lua.create_sequence_from(items)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::VersionVector;
-use lc_policy::{Ack, Copies, Placement, Policy, Read, Tables, Writers};
+use lc_policy::{Ack, Copies, KeyClass, Placement, Policy, Read, Tables, Writers};
 
 use crate::arguments::Args;
 use crate::key_list::in_one_buffer;
@@ -161,7 +161,7 @@ impl Dials {
         dials.read = overrides.read.unwrap_or(dials.read);
         dials.ack = overrides.ack.unwrap_or(dials.ack);
         // Every region may change a list of stranded writes, also that of a consensus table.
-        if overrides.ack == Some(Ack::Local) && matches!(keys, [key] if lc_policy::is_stranded(key)) {
+        if overrides.ack == Some(Ack::Local) && matches!(keys, [key] if KeyClass::of(key).survives_failover()) {
             dials.commit_regions = 0;
         }
         dials

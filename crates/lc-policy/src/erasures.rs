@@ -21,11 +21,6 @@ pub fn erasure_list_key(table: &str) -> Vec<u8> {
     [&stranded[..stranded.len() - suffix.len()], ERASED, &suffix].concat()
 }
 
-/// Whether a key is that of a table's stranded writes, and not of its list of erased keys.
-pub fn has_stranded_writes(key: &[u8]) -> bool {
-    crate::is_stranded(key) && !key.ends_with(b"\0erased\0stranded\0")
-}
-
 /// The client's key that a stored key belongs to: the key itself, or the record of a stored reply or a global copy.
 pub fn record_key(key: &[u8]) -> &[u8] {
     without_mark(owner_key(key))

@@ -17,18 +17,13 @@ pub fn global_copy_key(key: &[u8]) -> Vec<u8> {
 
 /// Whether a key is a [`global_copy_key`] or a [`Table::copy_status_key`].
 #[inline]
-pub fn is_global_copy(key: &[u8]) -> bool {
+pub(crate) fn is_global_copy(key: &[u8]) -> bool {
     key.strip_suffix(GLOBAL).is_some_and(|record| without_mark(record).len() == record.len())
 }
 
 /// The record that a global copy belongs to; any other key as it is.
 pub fn owner_key(key: &[u8]) -> &[u8] {
     if is_global_copy(key) { &key[..key.len() - GLOBAL.len()] } else { key }
-}
-
-/// Whether a key is a [`Table::copy_status_key`].
-pub fn is_copy_status(key: &[u8]) -> bool {
-    key.strip_suffix(GLOBAL).is_some_and(|rest| rest.ends_with(STATUS))
 }
 
 impl Table {

@@ -53,12 +53,12 @@ pub use client_keys::{client_key, stored_key};
 pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;
 pub use drain::Drain;
-pub use erasures::{ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, erasure_list_key, has_stranded_writes, record_key};
+pub use erasures::{ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, erasure_list_key, record_key};
 pub use error::Error;
 pub use explanation::{Exclusion, Explanation, Latency, Measured, explain, explain_towards};
 pub use failback::Failback;
 pub use failover::Failover;
-pub use global_copies::{global_copy_key, is_copy_status, is_global_copy, owner_key};
+pub use global_copies::{global_copy_key, owner_key};
 pub use hash_tags::tagged_table_of;
 pub use home::Home;
 pub use homes::{DiscardedRange, Homes, Round};
@@ -79,8 +79,8 @@ pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, slot_of};
 pub use splits::{SplitPause, Splits};
 pub use suggestion::suggestion;
 pub use tables::{
-    DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, is_locks, is_mark, is_stranded, mark_of,
-    mark_of_question, stranded_key, table_of,
+    DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, mark_of, mark_of_question, stranded_key,
+    table_of,
 };
 pub use topology::{Region, Topology};
 pub use votes::Votes;

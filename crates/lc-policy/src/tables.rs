@@ -545,22 +545,6 @@ fn hidden_key(table: &str, name: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Whether a key is a [`Table::locks_key`].
-#[inline]
-pub fn is_locks(key: &[u8]) -> bool {
-    key.ends_with(LOCKS)
-}
-
-/// Whether a key is that of a table's stranded writes.
-pub fn is_stranded(key: &[u8]) -> bool {
-    key.ends_with(STRANDED)
-}
-
-/// Whether a key is that of a stored reply, of stranded writes, of locks or of a global copy, and so not a client's record.
-pub fn is_mark(key: &[u8]) -> bool {
-    without_mark(key).len() < key.len() || is_stranded(key) || is_locks(key) || is_global_copy(key)
-}
-
 /// The client's id of a request, if a key is that of the note about it.
 pub fn id_of_mark(key: &[u8]) -> Option<&[u8]> {
     let key_bytes = without_mark(key).len();

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use lc_core::{Dot, NodeId, ReplicaId};
 use lc_crdt::{Entry, Op};
 use lc_db::{LockMode, View};
-use lc_policy::{Ack, Copies, Homes, Placement, Table, Tables, Writers, is_stranded};
+use lc_policy::{Ack, Copies, Homes, KeyClass, Placement, Table, Tables, Writers};
 use lc_repl::Time;
 
 use super::{Member, Outgoing};
@@ -228,7 +228,7 @@ impl Member {
         self.note_unguarded(entry);
         let (commits, mut previous) = (&mut self.commits, None);
         for key in samples.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
-            if previous.replace(key) == Some(key) || is_stranded(key) {
+            if previous.replace(key) == Some(key) || KeyClass::test(key, KeyClass::survives_failover) {
                 continue;
             }
             let table = self.tables.of_key(key);

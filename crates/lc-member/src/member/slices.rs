@@ -23,7 +23,7 @@ mod write_locks;
 
 use bytes::Bytes;
 use lc_crdt::Op;
-use lc_policy::Primary;
+use lc_policy::{KeyClass, Primary};
 use parking_lot::Mutex;
 
 use super::Member;
@@ -143,7 +143,7 @@ impl Member {
             return;
         }
         let is_mine = |key: &&Bytes| {
-            !lc_policy::is_mark(key)
+            KeyClass::of(key).is_client_data()
                 && matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node)
         };
         let keys = key_set::first_of_each_key(ops).filter_map(Op::key);

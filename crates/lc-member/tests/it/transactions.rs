@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Reply};
 use lc_member::{Settled, Ticket};
-use lc_policy::{DiscardedRange, Homes, Policy, Table, Tables};
+use lc_policy::{DiscardedRange, Homes, KeyClass, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
 use crate::homes::{adopt, ask, forwarded, reply};
@@ -90,7 +90,7 @@ pub fn assert_clean(cluster: &mut Cluster, keys: u64) {
     for member in &cluster.members {
         let counters = member.transaction_counters();
         assert_eq!((counters.locked_keys, counters.waiting, member.snapshot().keys), (0, 0, keys));
-        member.each_row(&mut |row, _| assert!(!lc_policy::is_locks(row), "a hash of locks is left")).unwrap();
+        member.each_row(&mut |row, _| assert_ne!(KeyClass::of(row), KeyClass::Locks)).unwrap();
     }
 }
 

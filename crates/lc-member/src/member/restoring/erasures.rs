@@ -6,7 +6,7 @@ use bytes::Bytes;
 use lc_crdt::{Cell, Entry, Kind, RowError, Rows, element_prefix, head_of, head_span};
 use lc_db::View;
 use lc_db::erasure::{ErasedKeys, KeyHashes, list_names};
-use lc_policy::{Tables, has_stranded_writes, is_mark, is_stranded};
+use lc_policy::{KeyClass, Quotes, Tables};
 
 use super::Restoring;
 use crate::Error;
@@ -57,7 +57,8 @@ impl Restoring {
         if all.is_empty() {
             return Ok(Erased { needs_copy: has_redacted, ..Erased::default() });
         }
-        self.ledger.forget_keys(&mut self.records.table, &|key| is_stranded(key) || all.covers(key))?;
+        let is_list = |key: &[u8]| matches!(KeyClass::of(key), KeyClass::StrandedWrites | KeyClass::ErasureList);
+        self.ledger.forget_keys(&mut self.records.table, &|key| is_list(key) || all.covers(key))?;
         let with_keys = known.iter().chain(&own).filter(|keys| !keys.hashes.is_empty());
         let by_time: BTreeSet<(u64, u64)> = with_keys.map(|keys| (keys.requested_ms, keys.id)).collect();
         let ids = by_time.into_iter().rev().map(|(_, id)| id).collect();
@@ -75,8 +76,9 @@ impl Restoring {
         }
         let ((from, to), mut stranded) = (head_span(0), Vec::new());
         self.records.scan(&from, &to, &mut |row, _| {
-            erased.records += u64::from(erased.keys.covers(head_of(row)) && !is_mark(head_of(row)));
-            stranded.extend(has_stranded_writes(head_of(row)).then(|| head_of(row).to_vec()));
+            erased.records +=
+                u64::from(erased.keys.covers(head_of(row)) && KeyClass::of(head_of(row)).is_client_data());
+            stranded.extend((KeyClass::of(head_of(row)).quotes() == Quotes::Entries).then(|| head_of(row).to_vec()));
             true
         })?;
         stranded.iter().try_for_each(|key| self.redact_stranded(key, &erased.keys))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_crdt::{BulkRows, RowError, RowKind, RowRange, Rows, Stamp, key_of_row};
-use lc_policy::Tables;
+use lc_policy::{KeyClass, Tables};
 use lc_store::{RowTable, Snapshot, TableOptions};
 
 use super::key_set::{KeySet, Keys};
@@ -116,7 +116,7 @@ impl Overlay {
             let is_incomplete = self.incomplete.has_any(keys);
             // All transactions of a table write its record of locks. The lock table handles them by the keys that they
             // name.
-            let is_shared = matches!(keys, Keys::One(key) if lc_policy::is_locks(key));
+            let is_shared = matches!(keys, Keys::One(key) if KeyClass::test(key, |class| class == KeyClass::Locks));
             if is_incomplete || !(self.has_scope || is_shared) {
                 self.lock(keys);
             }

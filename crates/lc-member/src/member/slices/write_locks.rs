@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_crdt::{Address, Op};
+use lc_policy::KeyClass;
 use parking_lot::Mutex;
 
 use super::key_set::{KeySet, Keys};
@@ -114,7 +115,9 @@ fn written_by(ops: &[Op]) -> impl Iterator<Item = Keys<'_>> {
 fn locked_by(op: &Op) -> Option<Keys<'_>> {
     match op {
         // The name of a lock is a byte for its scope, and the key.
-        Op::Put { at, .. } if !at.field.is_empty() && lc_policy::is_locks(&at.key) => Some(Keys::One(&at.field[1..])),
+        Op::Put { at, .. } if !at.field.is_empty() && KeyClass::test(&at.key, |class| class == KeyClass::Locks) => {
+            Some(Keys::One(&at.field[1..]))
+        }
         _ => None,
     }
 }

@@ -11,7 +11,7 @@ use lc_crdt::{
 };
 use lc_db::WatchStamp;
 use lc_journal::Position;
-use lc_policy::Tables;
+use lc_policy::{KeyClass, Tables};
 use lc_store::{RowTable, Store};
 
 use super::missing::{Missing, MissingRows};
@@ -474,7 +474,7 @@ impl Records {
     fn lose(&mut self, at: &Address, siblings: &[Sibling], rule: Option<&'static str>) {
         // Regions routinely record the progress of a stream's groups concurrently, and no client has written these values.
         // A conflict in a global copy repeats the one in its record.
-        if at.kind == Kind::Group || at.kind.combines_values() || lc_policy::is_global_copy(&at.key) {
+        if at.kind == Kind::Group || at.kind.combines_values() || KeyClass::of(&at.key).is_global() {
             return;
         }
         let table = self.tables.of_key(&at.key).clone();
@@ -586,7 +586,7 @@ impl Records {
         }
         if kind == RowKind::Head {
             self.count_key(row, old, new);
-            self.may_have_locks |= lc_policy::is_locks(row);
+            self.may_have_locks |= KeyClass::test(head_of(row), |class| class == KeyClass::Locks);
         }
         if row.starts_with(ENDS) {
             let before = self.ends.sums().0;
@@ -611,8 +611,7 @@ impl Records {
         let (old_head, new_head) = (general_head(old), general_head(new));
         let ((before, old_end), (after, new_end)) = (life(old, old_head.as_ref()), life(new, new_head.as_ref()));
         self.plain_collections.head_changed(head_of(row), old_head.as_ref(), new_head.as_ref());
-        // A global copy is a part of its record, not a key of its own.
-        if lc_policy::is_global_copy(head_of(row)) {
+        if !KeyClass::test(head_of(row), KeyClass::is_counted) {
             return;
         }
         let expired = self.ended.keys as i64;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use lc_core::Level;
 use lc_db::{Error, ForwardedWrite, KeyList, LockMode, View, anchors, supports_locks};
-use lc_policy::is_mark;
+use lc_policy::KeyClass;
 
 use crate::member::Member;
 
@@ -36,7 +36,9 @@ impl Member {
     pub(in crate::member::forwarding) fn is_locked_for_commit(&self, key: &[u8], mode: LockMode) -> bool {
         let commit = self.exchange.forwarding.transactions.coordinator.committing();
         // A stored reply is beside one of the transaction's keys.
-        commit.is_some_and(|locked| locked.get(key).is_some_and(|held| *held >= mode) || is_mark(key))
+        commit.is_some_and(|locked| {
+            locked.get(key).is_some_and(|held| *held >= mode) || !KeyClass::of(key).is_client_data()
+        })
     }
 
     /// Whether the write being executed is a transaction over several primaries.

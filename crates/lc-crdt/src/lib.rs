@@ -67,7 +67,7 @@ pub use reconcile::{Incoming, install, merge, settling};
 pub use resets::KeyResets;
 pub use row::{
     Meeting, RowError, RowKind, Rows, element_of, element_prefix, element_row, expiry_of, expiry_row, expiry_span,
-    head_of, head_row, head_span, put_head_row, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
+    head_of, head_row, head_span, past, put_head_row, score_bytes, score_from_bytes, score_of, score_prefix, score_row,
     size_cost,
 };
 pub use sliced_deletion::{DeletionSlice, SlicedDeletion};

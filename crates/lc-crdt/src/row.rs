@@ -339,7 +339,7 @@ pub fn expiry_span(now_ms: u64) -> (Vec<u8>, Vec<u8>) {
 }
 
 /// The first row after all rows with an element prefix. The prefix ends with a kind, which is never 255.
-pub(crate) fn past(prefix: &[u8]) -> Vec<u8> {
+pub fn past(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     *end.last_mut().expect("a prefix ends in its kind") += 1;
     end

@@ -7,7 +7,7 @@ use lc_core::VersionVector;
 use lc_core::limits::ENTRY_BYTES_MAX;
 use lc_crdt::{
     Cell, Digest, Head, KeyRows, Kind, Merge, Rows, Visible, element_of, element_prefix, element_row, head_of,
-    head_row, head_span, score_bytes, score_of, score_prefix, score_row,
+    head_row, head_span, past, score_bytes, score_of, score_prefix, score_row,
 };
 
 use lc_policy::{KeyClass, Tables, client_key};
@@ -628,11 +628,4 @@ fn past_score(key: &[u8], score: f64) -> Vec<u8> {
     let mut row = score_prefix(key);
     row.extend_from_slice(&u64::from_be_bytes(score_bytes(score)).saturating_add(1).to_be_bytes());
     row
-}
-
-/// The first row after all rows with an element prefix. The prefix ends with a kind, which is never 255.
-fn past(prefix: &[u8]) -> Vec<u8> {
-    let mut end = prefix.to_vec();
-    *end.last_mut().expect("a prefix ends in its kind") += 1;
-    end
 }

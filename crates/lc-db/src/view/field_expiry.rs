@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use lc_crdt::{Cell, Head, Kind, element_of, element_prefix};
+use lc_crdt::{Cell, Head, Kind, element_of, element_prefix, past};
 
-use super::{View, past};
+use super::View;
 use crate::Error;
 use crate::field_expiry::{choice_name, index_name, merged, parse_index_name};
 

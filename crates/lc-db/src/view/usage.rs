@@ -1,8 +1,8 @@
 //! The size of a key's rows.
 
-use lc_crdt::{Kind, element_of, element_prefix, head_row, score_row};
+use lc_crdt::{Kind, element_of, element_prefix, head_row, past, score_row};
 
-use super::{View, past};
+use super::View;
 use crate::Error;
 
 impl View<'_> {

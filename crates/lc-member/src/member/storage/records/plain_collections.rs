@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_crdt::{Cell, Head, Kind, element_prefix, key_of_row, size_cost};
+use lc_crdt::{Cell, Head, Kind, element_prefix, key_of_row, past, size_cost};
 
 use super::Records;
 
@@ -64,8 +64,7 @@ impl Records {
     /// Continues a search for about a millisecond.
     pub(crate) fn search_increments(&mut self) {
         let Some((prefix, from)) = self.plain_collections.searching.pop_first() else { return };
-        let mut end = prefix.clone();
-        end.last_mut().into_iter().for_each(|kind| *kind += 1);
+        let end = past(&prefix);
         let (mut left, mut found, mut next) = (ELEMENTS_MIN, false, None);
         let mut search = |row: &[u8], value: &bytes::Bytes| {
             found = has_increments(value);

@@ -77,6 +77,9 @@ pub struct NodeProgress {
     pub why: String,
 }
 
+/// The fixed value of [`NodeProgress::why`] for a remote node that has not reported yet. Clients compare with it.
+pub const AWAITS_REMOTE: &str = "for the report of this remote region";
+
 /// The response of `GET /v1/erased-keys`, and the content of `erasures.json`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ErasureList {

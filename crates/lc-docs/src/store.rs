@@ -72,8 +72,9 @@ pub(crate) async fn check_table(mut client: NodeClient, table: &str) -> io::Resu
     // FXX makes it a write that is checked like any other, and then finds no field to change.
     let key = format!("{table}:");
     let probe: [&[u8]; 7] = [b"HSETEX", key.as_bytes(), b"FXX", b"FIELDS", b"1", b"lightcone-docs-probe", b""];
-    match tokio::time::timeout(PROBE_TIMEOUT, client.call(&[&probe])).await {
-        Ok(Ok(Err(why))) if why.starts_with("ERR table") || why.starts_with("ELSEWHERE") => {
+    let outcome = tokio::time::timeout(PROBE_TIMEOUT, client.call(&[&probe])).await;
+    match outcome {
+        Ok(Ok(Err(why))) if is_unfit(&mut client, &probe, &why).await => {
             return Err(io::Error::other(format!("--table {table} cannot hold documents: {why}")));
         }
         Ok(Ok(Ok(_))) => {}
@@ -81,6 +82,20 @@ pub(crate) async fn check_table(mut client: NodeClient, table: &str) -> io::Resu
         Ok(Err(_)) | Err(_) => tracing::warn!("cannot check the table: the node does not respond"),
     }
     Ok(())
+}
+
+/// Whether the error to the probe is due to the table.
+async fn is_unfit(client: &mut NodeClient, probe: &[&[u8]], error: &str) -> bool {
+    if !has_code(error, "ERR") {
+        return has_code(error, "ELSEWHERE");
+    }
+    // A release without the probe's command uses the same code, and then cannot name the command's keys either.
+    let keys_of_probe = [&[b"COMMAND".as_slice(), b"GETKEYS"], probe].concat();
+    !matches!(client.call(&[&keys_of_probe]).await, Ok(Err(error)) if has_code(&error, "ERR"))
+}
+
+fn has_code(error: &str, code: &str) -> bool {
+    error.split(' ').next() == Some(code)
 }
 
 /// Whether a name is that of the marker, or of an update or a snapshot: a letter and 24 hexadecimal digits.

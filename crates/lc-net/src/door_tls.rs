@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{CertificateError, ClientConfig, InvalidMessage, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -156,6 +156,30 @@ impl VisitorTls {
     }
 }
 
+/// The failures of a TLS handshake for which a client can name a remedy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TlsFailure {
+    /// The server does not speak TLS.
+    NotTls,
+    /// No trusted CA has signed the server's certificate.
+    UnknownIssuer,
+}
+
+impl TlsFailure {
+    /// Searches an error and its causes.
+    pub fn of(error: &(dyn std::error::Error + 'static)) -> Option<TlsFailure> {
+        // The `source` of an I/O error skips the error that it wraps.
+        if let Some(error) = error.downcast_ref::<io::Error>() {
+            return TlsFailure::of(error.get_ref()?);
+        }
+        match error.downcast_ref::<rustls::Error>() {
+            Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => Some(TlsFailure::NotTls),
+            Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Some(TlsFailure::UnknownIssuer),
+            _ => TlsFailure::of(error.source()?),
+        }
+    }
+}
+
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
@@ -251,8 +275,9 @@ mod tests {
         };
         let ours = || VisitorTls::invited(beginning(&authority)).unwrap();
         let alone = DoorTls::load(&certificate, &key, None).unwrap();
-        let error = shake(alone, ours(), "oslo").await.1.unwrap_err().to_string();
-        assert!(error.contains("UnknownIssuer"), "the authority's certificate was not shown: {error}");
+        let error = shake(alone, ours(), "oslo").await.1.unwrap_err();
+        assert!(error.to_string().contains("UnknownIssuer"), "the authority's certificate was not shown: {error}");
+        assert_eq!(super::TlsFailure::of(&std::io::Error::other(error)), Some(super::TlsFailure::UnknownIssuer));
         let add = |to: &std::path::Path, from: &std::path::Path| {
             fs::write(to, fs::read_to_string(to).unwrap() + &fs::read_to_string(from).unwrap()).unwrap();
         };

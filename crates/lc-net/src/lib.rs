@@ -47,7 +47,7 @@ mod worth;
 pub use address::{Address, NoAddress};
 pub use authority::Authority;
 pub use certificate::{CertificateFacts, Identity, NodeCertificate, NodeName, Validity};
-pub use door_tls::{DoorStream, DoorTls, PublicTls, VisitorStream, VisitorTls};
+pub use door_tls::{DoorStream, DoorTls, PublicTls, TlsFailure, VisitorStream, VisitorTls};
 pub use error::{Error, SendError};
 pub use express::Express;
 pub use farewell::Farewell;

@@ -39,9 +39,17 @@ pub enum Error {
         /// The cause.
         source: io::Error,
     },
-    /// A request to a node or to the dev world was refused or not answered.
+    /// A request to a node or to the dev cluster failed.
     #[error("{0}")]
     Asked(String),
+    /// A node answered with a problem document.
+    #[error("{text}")]
+    Refused {
+        /// The problem's stable code.
+        code: String,
+        /// The node's message, and the next step.
+        text: String,
+    },
     /// The command line is invalid.
     #[error("{0}")]
     Usage(String),
@@ -54,6 +62,11 @@ impl Error {
         move |source| Error::System { what, source }
     }
 
+    /// Whether a node refused the request with this problem code.
+    pub fn has_code(&self, wanted: &str) -> bool {
+        matches!(self, Error::Refused { code, .. } if code == wanted)
+    }
+
     /// The caller's options.
     pub fn fault(&self) -> Fault {
         match self {
@@ -62,7 +75,7 @@ impl Error {
             Error::Dns(lc_dns::Error::Listen { .. }) => Fault::Stop,
             Error::Usage(_) | Error::Dns(_) => Fault::Caller,
             Error::Key(lc_keys::Error::WrongKey { .. } | lc_keys::Error::File { .. }) => Fault::Caller,
-            Error::Asked(_) | Error::Key(_) => Fault::Unavailable,
+            Error::Asked(_) | Error::Refused { .. } | Error::Key(_) => Fault::Unavailable,
             Error::Node(_) | Error::Certificates(_) | Error::Resp(_) | Error::Http(_) | Error::System { .. } => {
                 Fault::Stop
             }

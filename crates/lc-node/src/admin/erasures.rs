@@ -199,7 +199,7 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
                 ("exempt", EXEMPT)
             }
             _ if !node.is_active() => ("removed", "it left the cluster before it had purged; destroy its disk"),
-            None if node.remote.is_some() && !is_done => ("waiting", "for the report of this remote region"),
+            None if node.remote.is_some() && !is_done => ("waiting", api::AWAITS_REMOTE),
             None if node.remote.is_some() => ("waiting", "for the other nodes"),
             None => ("unreachable", ""),
             Some(_) if is_done => ("waiting", "for the other nodes"),

@@ -204,7 +204,8 @@ fn refusal(answer: &Answer, next: NextSteps<'_>) -> Error {
     let said = said.unwrap_or_else(|| format!("HTTP status {}", answer.status));
     let code = problem["code"].as_str().unwrap_or_default();
     let step = next.iter().chain(USUAL_NEXT_STEPS).find(|(known, _)| *known == code).map(|(_, step)| *step);
-    Error::Asked(step.map_or_else(|| said.clone(), |step| format!("{said}\n{step}")))
+    let text = step.map_or_else(|| said.clone(), |step| format!("{said}\n{step}"));
+    Error::Refused { code: code.to_owned(), text }
 }
 
 /// Next steps that do not depend on the request.
@@ -251,6 +252,8 @@ mod tests {
         );
         assert_eq!(said(r#"{"code":"new_one","title":"Strange"}"#), "Strange");
         assert_eq!(said("<html>"), "HTTP status 422");
+        let error = refusal(&Answer { status: 409, body: r#"{"code":"mine","detail":"conflict"}"#.to_owned() }, &[]);
+        assert!(error.has_code("mine") && !error.has_code("conflict"));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST};
-use lc_net::VisitorTls;
+use lc_net::{TlsFailure, VisitorTls};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::net::TcpStream;
 
@@ -132,10 +132,7 @@ impl Target {
         let response = match &self.tls {
             None => exchange(stream, request, body_bytes_max).await,
             Some(tls) => {
-                let secured = tls.connect(bare, stream).await.map_err(|error| match error.to_string() {
-                    text if text.contains("InvalidContentType") => self.other_scheme("http", "https", ""),
-                    text => untrusted(text),
-                });
+                let secured = tls.connect(bare, stream).await.map_err(|error| self.explain_handshake(&error));
                 exchange(secured?, request, body_bytes_max).await
             }
         };
@@ -143,6 +140,18 @@ impl Target {
             NoResponse::TlsAlert => self.other_scheme("https", "http", ", with --authority FILE"),
             NoResponse::Failed(why) => why,
         })
+    }
+
+    /// Adds the remedy to the TLS library's message.
+    fn explain_handshake(&self, error: &std::io::Error) -> String {
+        match TlsFailure::of(error) {
+            Some(TlsFailure::NotTls) => self.other_scheme("http", "https", ""),
+            Some(TlsFailure::UnknownIssuer) => format!(
+                "{error}: the node's certificate is not signed by the trusted CA; pass the node's CA certificate with \
+                 --authority FILE"
+            ),
+            None => error.to_string(),
+        }
     }
 
     fn other_scheme(&self, right: &str, wrong: &str, with: &str) -> String {
@@ -214,17 +223,6 @@ fn split_port(rest: &str, default: u16) -> Option<(&str, u16)> {
             port.parse().ok().filter(|port| *port > 0 && !host.is_empty()).map(|port| (host, port))
         }
     }
-}
-
-/// Adds the helpful option to the TLS library's message about an untrusted certificate.
-fn untrusted(text: String) -> String {
-    if !text.contains("UnknownIssuer") {
-        return text;
-    }
-    format!(
-        "{text}: the node's certificate is not signed by the trusted CA; pass the node's CA certificate with \
-         --authority FILE"
-    )
 }
 
 /// Names the ways to say whom to trust.

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use lc_net::TlsFailure;
 use lc_watch::Failure;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::{Certificate, Client, Response, Url, redirect};
@@ -93,12 +94,11 @@ impl Receiver {
             return format!("no response within {} s", self.timeout.as_secs_f64());
         }
         let step = if error.is_connect() { "cannot connect" } else { "the request failed" };
-        // The message about a certificate for another name repeats the host.
-        let cause = cause(error).replace(self.url.0.host_str().unwrap_or_default(), "HOST");
-        match cause.contains("UnknownIssuer") {
-            true => format!("{step}: the receiver's certificate is not signed by a trusted CA; set authority_file"),
-            false => format!("{step}: {cause}"),
+        if TlsFailure::of(&error) == Some(TlsFailure::UnknownIssuer) {
+            return format!("{step}: the receiver's certificate is not signed by a trusted CA; set authority_file");
         }
+        // The message about a certificate for another name repeats the host.
+        format!("{step}: {}", cause(error).replace(self.url.0.host_str().unwrap_or_default(), "HOST"))
     }
 }
 

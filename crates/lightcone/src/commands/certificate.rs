@@ -117,7 +117,7 @@ async fn ask(options: &CertificateOptions, node: &lc_node::Config, request: &Sig
     let detailed = json!({ "csr": csr, "region": node.region, "link_address": node.link.advertised().to_string() });
     let body = match door.ask("POST", &path, Some(&detailed), NEXT_STEPS).await {
         // Earlier releases take only `csr`.
-        Err(Error::Asked(why)) if why.contains("unknown field") => {
+        Err(error) if error.has_code("invalid_request") => {
             door.ask("POST", &path, Some(&json!({ "csr": csr })), NEXT_STEPS).await?
         }
         answer => answer?,

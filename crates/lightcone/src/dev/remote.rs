@@ -171,12 +171,13 @@ impl Remotes {
         let outward = (self.near[0].3, &remote.name, remote.http_port);
         for (from, region, to) in [outward, (remote.http_port, region, *port)] {
             let Ok(node) = endpoint(from) else { continue };
-            for full in [false, true] {
+            // A full bundle expires the recipient's feed cursors, so only a conflict that persists leads to one: the journal
+            // lacks writes. An export that a placement change or a failover has interrupted succeeds when it is repeated.
+            for full in [false, false, true] {
                 let request = NewExport { region: region.clone(), since_last: false, full };
                 match transfer::export(&node, &request, &directory).await {
                     Ok((file, _)) => in_flight.push_back((now + remote.delay, file, to)),
-                    // A full bundle expires the recipient's feed cursors, so no other error leads to one.
-                    Err(error) if error.to_string().contains("export with --full") => continue,
+                    Err(error) if error.has_code("conflict") => continue,
                     Err(_) => {}
                 }
                 break;

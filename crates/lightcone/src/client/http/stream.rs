@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use super::{Target, untrusted};
+use super::Target;
 
 /// A response whose body has yet to be read. Dropping it closes the connection.
 pub struct Streamed {
@@ -26,7 +26,9 @@ impl Target {
         let stream = TcpStream::connect((bare, self.port)).await.map_err(|error| error.to_string())?;
         let response = match &self.tls {
             None => send(stream, request).await,
-            Some(tls) => send(tls.connect(bare, stream).await.map_err(|it| untrusted(it.to_string()))?, request).await,
+            Some(tls) => {
+                send(tls.connect(bare, stream).await.map_err(|it| self.explain_handshake(&it))?, request).await
+            }
         };
         response.map_err(|error| error.to_string())
     }

@@ -52,9 +52,7 @@ pub async fn update(node: &NodeDoor, directory: &Path) -> Result<(), Error> {
 pub async fn for_region(node: &NodeDoor, region: &str) -> Result<ErasureList, Error> {
     match node.ask("GET", &format!("{ROUTE}?for={}", segment(region)), None, &[]).await {
         // Release 7458f05 has one list for all regions.
-        Err(error) if error.to_string().contains("unknown parameter") => {
-            node.ask("GET", ROUTE, None, &[]).await?.parse()
-        }
+        Err(error) if error.has_code("invalid_request") => node.ask("GET", ROUTE, None, &[]).await?.parse(),
         answer => answer?.parse(),
     }
 }

@@ -52,15 +52,14 @@ async fn declare(door: &NodeDoor, name: &str, table: &Value) -> Result<String, E
             ("POST", "/v1/tables", "created")
         }
     };
-    match door.ask(verb, path, Some(&body), &[("already_exists", ALREADY)]).await {
+    match door.ask(verb, path, Some(&body), &[]).await {
         Ok(body) => {
             Ok(done.to_owned() + &body.cluster().map_or(String::new(), |cluster| format!(" in cluster {cluster}")))
         }
-        Err(error) if error.to_string().ends_with(ALREADY) => Ok(EXISTS.to_owned()),
+        Err(error) if error.has_code("already_exists") => Ok(EXISTS.to_owned()),
         Err(error) => Err(error),
     }
 }
 
 const DEFAULT: &str = "default";
 const EXISTS: &str = "already exists and was not changed";
-const ALREADY: &str = "the table was not changed";

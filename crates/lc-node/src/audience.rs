@@ -18,6 +18,7 @@ use lc_member::{Label, Outgoing};
 use lc_policy::Tables;
 use parking_lot::RwLock;
 
+use crate::peers::Tag;
 use crate::{Node, Peer};
 
 /// The subscriptions that each of the other nodes has told of.
@@ -49,23 +50,15 @@ impl Others {
     }
 }
 
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_audience_frame(frame: &[u8]) -> bool {
-    frame.first() == Some(&AUDIENCE_FRAME)
-}
-
-pub(crate) fn on_frame(node: &Node, peer: u16, frame: Bytes) {
-    match decode(frame) {
-        Ok((begins_anew, told)) => {
-            let mut others = node.messages.others.0.write();
-            let of_node = others.entry(peer).or_default();
-            if begins_anew {
-                *of_node = Audience::default();
-            }
-            told.into_iter().for_each(|(topic, name, count)| of_node.set(topic, name, count));
-        }
-        Err(error) => tracing::warn!(peer, %error, "ignored a malformed subscription list from a peer"),
+pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) -> Result<(), Malformed> {
+    let (replaces_all, counts) = decode(frame.clone())?;
+    let mut others = node.messages.others.0.write();
+    let of_node = others.entry(peer).or_default();
+    if replaces_all {
+        *of_node = Audience::default();
     }
+    counts.into_iter().for_each(|(topic, name, count)| of_node.set(topic, name, count));
+    Ok(())
 }
 
 impl Node {
@@ -91,7 +84,7 @@ impl Node {
         change(&mut subscriptions);
         for ((peer, before), after) in known.peers.iter().zip(before).zip(counts(&subscriptions)) {
             if before != after {
-                let mut frame = vec![AUDIENCE_FRAME, 0];
+                let mut frame = vec![Tag::Subscriptions as u8, 0];
                 put(topic, name, after, &mut frame);
                 self.send_audience(peer.node_id, frame, &known.tables);
             }
@@ -102,11 +95,11 @@ impl Node {
     pub(crate) fn tell_audience_to(&self, peer: u16) {
         let subscriptions = self.messages.subscriptions.read();
         let (tables, region) = (self.tables(), self.region_of(peer));
-        let mut frame = vec![AUDIENCE_FRAME, 1];
+        let mut frame = vec![Tag::Subscriptions as u8, 1];
         for topic in TOPICS {
             for (name, _) in subscriptions.of(topic) {
                 if frame.len() > FRAME_BYTES {
-                    self.send_audience(peer, std::mem::replace(&mut frame, vec![AUDIENCE_FRAME, 0]), &tables);
+                    self.send_audience(peer, std::mem::replace(&mut frame, vec![Tag::Subscriptions as u8, 0]), &tables);
                 }
                 match announced_count(&subscriptions, &tables, (topic, name), &region) {
                     0 => {}
@@ -128,7 +121,7 @@ impl Node {
 
     /// `tables` are the ones by which the frame's names were filtered.
     fn send_audience(&self, peer: u16, frame: Vec<u8>, tables: &Tables) {
-        if self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::LISTS.0)) {
+        if self.links.speaks(peer, Level::LISTS) {
             // A peer for which there is no room hears everything when its link comes up again.
             self.send_frame(Outgoing { to: NodeId(peer), frame: frame.into(), label: Label::filtered_by(tables) });
         }
@@ -169,7 +162,6 @@ fn decode(frame: Bytes) -> Result<(bool, Told), Malformed> {
 
 /// In the order of their bytes.
 const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
-const AUDIENCE_FRAME: u8 = 19;
 /// A frame ends after so many bytes.
 const FRAME_BYTES: usize = 64 << 10;
 
@@ -178,11 +170,11 @@ mod tests {
     use bytes::Bytes;
     use lc_db::Topic;
 
-    use super::{AUDIENCE_FRAME, decode, put};
+    use super::{Tag, decode, put};
 
     #[test]
     fn a_frame_is_read_as_it_was_written_and_garbage_is_refused() {
-        let mut frame = vec![AUDIENCE_FRAME, 1];
+        let mut frame = vec![Tag::Subscriptions as u8, 1];
         put(Topic::Shard, &Bytes::from_static(b"news"), 300, &mut frame);
         put(Topic::Channel, &Bytes::new(), 0, &mut frame);
         let told = vec![(Topic::Shard, Bytes::from_static(b"news"), 300), (Topic::Channel, Bytes::new(), 0)];

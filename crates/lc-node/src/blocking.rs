@@ -11,3 +11,8 @@ pub fn run_blocking<T>(run: impl FnOnce() -> T) -> T {
         _ => run(),
     }
 }
+
+/// Like [`run_blocking`], but saves its cost unless the work `is_long`.
+pub(crate) fn run_blocking_if<T>(is_long: bool, run: impl FnOnce() -> T) -> T {
+    if is_long { run_blocking(run) } else { run() }
+}

@@ -4,7 +4,7 @@
 //! leader the last known state stays in force.
 
 mod arrivals;
-mod bootstrap;
+pub(crate) mod bootstrap;
 mod clone_detection;
 mod elections;
 mod failover;
@@ -13,15 +13,15 @@ mod handovers;
 mod instance;
 mod level;
 mod newcomer;
-mod quorum_recovery;
+pub(crate) mod quorum_recovery;
 mod readiness;
 mod rehoming;
-mod relay;
+pub(crate) mod relay;
 mod remote;
 mod removal;
 mod removed_voters;
 mod restored_tables;
-mod split;
+pub(crate) mod split;
 mod stuck_leader;
 mod voters;
 mod whereabouts;
@@ -31,7 +31,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use lc_catalogue::{Answer, Catalogue, Change, Command, decode_answer, encode_command};
 use lc_core::NodeId;
 use lc_db::SessionKey;
@@ -42,6 +41,7 @@ use lc_raft::{Group, Machine};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+pub(crate) use frames::on_raft_frame;
 pub(crate) use level::{link_version_min, of_records, wait_if_alone};
 pub use newcomer::BEGINS_CLUSTER;
 pub(crate) use quorum_recovery::{Kinship, LINK_VERSION};
@@ -51,7 +51,7 @@ pub(crate) use removed_voters::is_ignored;
 pub(crate) use restored_tables::RESTORED_TABLES;
 pub(crate) use split::ATTEMPT_MAX as SPLIT_ATTEMPT_MAX;
 
-use frames::{LinkCarrier, REFUSAL_FRAME, REGISTER_FRAME, STAMP_BYTES, STAMPED_FRAME, UNFOUNDED_FRAME, refusal_frame};
+use frames::LinkCarrier;
 
 use crate::{Config, Error, Node, Peer, admin};
 use instance::Directory;
@@ -149,6 +149,10 @@ impl Known {
     /// Every other node, distant ones too.
     pub(crate) fn all_peers(&self) -> impl Iterator<Item = &Peer> {
         self.peers.iter().chain(self.distant.iter().map(|(peer, _)| peer))
+    }
+
+    pub(crate) fn is_distant(&self, node: u16) -> bool {
+        self.distant.iter().any(|(peer, _)| peer.node_id == node)
     }
 
     /// The addresses of the nodes that have links with this one.
@@ -256,31 +260,6 @@ impl ControlPlane {
     /// The catalogue as this node knows it.
     pub(crate) fn catalogue(&self) -> Arc<Catalogue> {
         self.published.borrow().clone()
-    }
-
-    /// Takes a frame of the group. If the catalogue knows the sender's id with another data directory, the frame is refused and the refusal is returned:
-    /// such a node would report that it lost parts of the member's log, which stops a leader. Frames of a node whose data begins anew are ignored
-    /// until it is registered.
-    fn frame(&self, node: &Node, from: u16, frame: &Bytes) -> Option<Bytes> {
-        match *frame.first()? {
-            // A clone cannot know either which data directory each id belongs to by now.
-            STAMPED_FRAME if self.is_doubtful() => return None,
-            STAMPED_FRAME => {
-                let instance = u64::from_le_bytes(frame.get(1..STAMP_BYTES)?.try_into().ok()?);
-                let catalogue = self.catalogue();
-                if bootstrap::is_anothers(&catalogue, from, instance) {
-                    return Some(refusal_frame(from, instance));
-                }
-                if bootstrap::is_awaited(&catalogue, from) {
-                    return None;
-                }
-                if !self.group().frame(from, frame.slice(STAMP_BYTES..)) {
-                    quorum_recovery::on_other_group(node, from);
-                }
-            }
-            _ => return None,
-        }
-        None
     }
 
     /// Proposes a change. If the future is dropped, the change may still be decided.
@@ -396,43 +375,6 @@ async fn has_majority(node: &Node) -> bool {
     let voters = group.status().voters;
     let reached = voters.iter().filter(|voter| is_reachable(node, **voter)).count();
     reached > voters.len() / 2 && group.read_barrier().await.is_ok()
-}
-
-/// Whether a frame belongs to the control plane.
-pub(crate) fn is_control_frame(frame: &[u8]) -> bool {
-    frames::is_control_frame(frame)
-        || quorum_recovery::is_frame(frame)
-        || split::is_frame(frame)
-        || relay::is_frame(frame)
-}
-
-/// Takes a frame of the control plane from a peer.
-pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
-    if !relay::is_frame(frame) {
-        on_delivered(node, from, frame);
-    } else if let Some((origin, frame)) = relay::on_frame(node, from, frame) {
-        on_delivered(node, origin, &frame);
-    }
-}
-
-/// Takes a frame that the node `from` has sent to this one.
-fn on_delivered(node: &Node, from: u16, frame: &Bytes) {
-    if split::is_frame(frame) {
-        split::on_frame(node, from, frame);
-    } else if node.control_plane.catalogue().split_away(NodeId(from)).is_some() {
-        // The sender is in another shard now, and its link is about to close.
-    } else if quorum_recovery::is_frame(frame) {
-        quorum_recovery::on_frame(node, from, frame);
-    } else if frame.first() == Some(&REFUSAL_FRAME) {
-        bootstrap::on_refusal(node, from, frame);
-    } else if frame.first() == Some(&REGISTER_FRAME) {
-        bootstrap::on_register(node, from, frame);
-    } else if frame.first() == Some(&UNFOUNDED_FRAME) {
-        node.control_plane.unfounded.lock().insert(from);
-    } else if let Some(refusal) = node.control_plane.frame(node, from, frame) {
-        tracing::warn!(peer = from, "a node claims an id that the catalogue has registered to another data directory");
-        relay::send(node, from, refusal);
-    }
 }
 
 async fn apply_changes(node: Arc<Node>) {

@@ -14,7 +14,7 @@ mod report;
 
 use parking_lot::Mutex;
 
-pub(crate) use away::{Away, is_drill_frame, on_frame};
+pub(crate) use away::{Away, on_frame};
 pub(crate) use report::Drill;
 
 /// This node's part in drills.

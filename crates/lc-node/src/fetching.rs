@@ -6,28 +6,25 @@
 //! 61  number varint  version vector  reply
 //! ```
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::wire::{Malformed, Reader, put_varint};
+use lc_core::wire::{Malformed, Reader};
 use lc_core::{NodeId, VersionVector};
 use lc_db::{Crossing, Error, Fetch, Reply, Session, held_here, primary_of};
-use lc_member::{Delivered, Label, MAX_FRAME_BYTES, Outgoing, Settled};
+use lc_member::{Delivered, Label, MAX_FRAME_BYTES, Settled};
 use lc_policy::{Primary, Tables, Topology};
-use parking_lot::Mutex;
-use tokio::sync::oneshot;
 
 use crate::admin::record_moves::is_adoption;
+use crate::peers::{HEAD_BYTES_MAX, PeerRequest, Requester, Tag};
 use crate::waiting::Awaited;
 use crate::{ClientInfo, Node};
 
-/// The requests that this node has sent, and those that it executes for others.
+/// The requests that this node executes for others.
 #[derive(Default)]
 pub(crate) struct Fetches {
-    awaited: Mutex<HashMap<(u16, u64), oneshot::Sender<Bytes>>>,
     /// The memory of the requests that this node is executing.
     running_bytes: AtomicUsize,
     /// The requests that this node has executed for other regions.
@@ -68,26 +65,18 @@ impl Node {
                 "the placement has changed; the command was not executed, retry".to_owned(),
             ));
         };
-        // The sequence has a random start, so a late answer from before a restart matches no new request.
-        let number = self.seed();
-        let mut frame = vec![REQUEST_FRAME];
-        put_varint(&mut frame, number);
-        frame.push(purpose as u8);
-        fetch.encode(&mut frame);
-        if frame.len() > BYTES_MAX {
-            return Err(Error::TooLarge { what: "transaction", bytes: frame.len(), max: BYTES_MAX });
+        let mut body = vec![purpose as u8];
+        fetch.encode(&mut body);
+        let (bytes, policy) = (HEAD_BYTES_MAX + body.len(), &table.policy);
+        if bytes > BYTES_MAX {
+            return Err(Error::TooLarge { what: "transaction", bytes, max: BYTES_MAX });
         }
-        let (frame, policy) = (Bytes::from(frame), &table.policy);
         let wait_ms = 2 * policy.wait_ms + if fetch.writes() { policy.ack_timeout_ms + fetch.wait_ms() } else { 0 };
         for (node, rtt) in self.holders(&tables, &keys)? {
-            let (sender, answer) = oneshot::channel();
-            self.fetches.awaited.lock().insert((node, number), sender);
-            let outgoing = Outgoing { to: NodeId(node), frame: frame.clone(), label: Label::of_keys(&keys) };
-            let is_sent = !self.drills.away.is_away() && self.send_frame(outgoing);
-            let timeout = if is_sent { Duration::from_millis(wait_ms) + rtt * 3 + MARGIN } else { Duration::ZERO };
-            let answer = tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok);
-            self.fetches.awaited.lock().remove(&(node, number));
-            if let Some(answer) = answer
+            let timeout = Duration::from_millis(wait_ms) + rtt * 3 + MARGIN;
+            let request = PeerRequest { to: node, tag: Tag::Fetch, body: &body, label: Label::of_keys(&keys), timeout };
+            let Some(pending) = request.send(self) else { continue };
+            if let Some(answer) = pending.wait().await
                 && let Ok((reply, seen)) = decode_answer(answer.clone())
             {
                 let is_write = fetch.writes() && !matches!(reply, Reply::Error(_));
@@ -95,7 +84,7 @@ impl Node {
                 let delivered = Delivered {
                     copies: ack.needed(policy.region_count(&Topology::default())),
                     regions: vec![NodeId(node)],
-                    wan_bytes: (frame.len() + answer.len()) as u64,
+                    wan_bytes: (bytes + answer.len()) as u64,
                     waited: self.now().saturating_sub(started),
                     seen,
                     fallback: Some(format!("this region does not store table {}", table.name)),
@@ -104,7 +93,7 @@ impl Node {
                 };
                 return Ok((reply, delivered));
             }
-            if is_sent && fetch.writes() {
+            if fetch.writes() {
                 let region = self.region_of(node);
                 return Err(Error::Unknown(format!(
                     "{region} did not respond in time; the write may have been applied"
@@ -125,7 +114,7 @@ impl Node {
         if holders.is_empty() {
             held_here(tables, &self.config.region, keys)?;
         }
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let links = self.links.stats();
         let linked = links.iter().filter(|link| link.up && holders.contains(&link.node_id));
         let mut linked: Vec<(u16, Duration)> = linked.map(|link| (link.node_id, link.rtt.unwrap_or(MARGIN))).collect();
         let primary = if let Ok(Primary::Node(node, _)) = primary_of(tables, keys) { Some(node.0) } else { None };
@@ -213,41 +202,21 @@ impl Node {
     }
 }
 
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_fetch_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(REQUEST_FRAME | ANSWER_FRAME)))
-}
-
-pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
-    if let Err(error) = handle(node, peer, frame) {
-        tracing::warn!(peer, %error, "ignored a malformed frame of a forwarded request");
-    }
-}
-
-fn handle(node: &Arc<Node>, peer: u16, frame: &Bytes) -> Result<(), Malformed> {
-    let mut reader = Reader::new(frame.clone());
-    let (tag, number) = (reader.byte("frame tag")?, reader.varint("request number")?);
-    if tag == ANSWER_FRAME {
-        if let Some(sender) = node.fetches.awaited.lock().remove(&(peer, number)) {
-            // The request may have timed out.
-            let _ = sender.send(reader.rest());
-        }
-        return Ok(());
-    }
+pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) -> Result<(), Malformed> {
+    let mut reader = Reader::new(body.clone());
     let purpose = if reader.byte("purpose")? == Purpose::Move as u8 { Purpose::Move } else { Purpose::Client };
-    let (fetch, node, bytes) = (Fetch::decode(&mut reader)?, node.clone(), frame.len() + REQUEST_OVERHEAD_BYTES);
+    let (fetch, node, bytes) = (Fetch::decode(&mut reader)?, node.clone(), body.len() + REQUEST_OVERHEAD_BYTES);
     let is_full = node.fetches.running_bytes.fetch_add(bytes, Ordering::Relaxed) > RUNNING_BYTES_MAX;
     tokio::spawn(async move {
         let (reply, seen, label) = match is_full {
             true => (Reply::Error(Error::Unavailable(FULL.to_owned())), VersionVector::new(), Label::Metadata),
-            false => node.serve_fetch(peer, &fetch, purpose).await,
+            false => node.serve_fetch(requester.peer, &fetch, purpose).await,
         };
         node.fetches.running_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        let mut frame = vec![ANSWER_FRAME];
-        put_varint(&mut frame, number);
-        seen.encode(&mut frame);
-        reply.encode(&mut frame);
-        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into(), label }]);
+        let mut answer = Vec::new();
+        seen.encode(&mut answer);
+        reply.encode(&mut answer);
+        requester.reply(&node, &answer, label);
     });
     Ok(())
 }
@@ -258,8 +227,6 @@ fn decode_answer(answer: Bytes) -> Result<(Reply, VersionVector), Malformed> {
     Ok((Reply::decode(&mut reader)?, seen))
 }
 
-const REQUEST_FRAME: u8 = 60;
-const ANSWER_FRAME: u8 = 61;
 /// The limit for a request and for a reply.
 const BYTES_MAX: usize = MAX_FRAME_BYTES / 2;
 /// Added to every timeout, for the other node's disk.

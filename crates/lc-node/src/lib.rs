@@ -48,6 +48,7 @@ mod node;
 mod outbound;
 mod overview;
 mod peer_queries;
+mod peers;
 mod reclaiming;
 mod record_access;
 mod relayed_commands;

@@ -1,22 +1,21 @@
 //! Carries link events and the time into the member.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use lc_core::NodeId;
-use lc_member::{EntryBatch, Member, Outgoing, wire};
-use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, WanEmulation};
+use lc_core::{Level, NodeId};
+use lc_member::{Member, Outgoing};
+use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, PeerStats, WanEmulation};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
 
+use crate::blocking::run_blocking_if;
 use crate::divergence_log::DivergenceLog;
 use crate::heartbeats::{self, LinkRuntime};
 use crate::turn::Turn;
-use crate::{
-    Error, LinkConfig, Node, audience, control_plane, drill, messages, peer_queries, relayed_commands, reports, routing,
-};
+use crate::{Error, LinkConfig, Node, control_plane, peers};
 
 /// The links, and the WAN emulation of a development world.
 pub(crate) struct Wired {
@@ -26,6 +25,25 @@ pub(crate) struct Wired {
     pub heartbeats: lc_member::Heartbeats,
     /// Dropped last, because the links run on it.
     _runtime: LinkRuntime,
+}
+
+/// A node's links. Until they are started, no peer is linked.
+#[derive(Default)]
+pub(crate) struct PeerLinks(OnceLock<Wired>);
+
+impl PeerLinks {
+    pub(crate) fn get(&self) -> Option<&Wired> {
+        self.0.get()
+    }
+
+    pub(crate) fn stats(&self) -> Vec<PeerStats> {
+        self.get().map(|wired| wired.links.stats()).unwrap_or_default()
+    }
+
+    /// Whether a peer is linked, and its release reads the frames of `level`.
+    pub(crate) fn speaks(&self, peer: u16, level: Level) -> bool {
+        self.get().is_some_and(|wired| wired.links.speaks(peer, level.0))
+    }
 }
 
 /// Starts the links, the task that takes their events, and the ticking task. All of them end when the node stops.
@@ -45,7 +63,7 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
     links.set_express(heartbeats::Receiver { node: Arc::downgrade(node), heartbeats: leases.clone() });
     links.set_farewell(control_plane::farewell(node));
     links.require(control_plane::link_version_min(node));
-    if node.links.set(Wired { links, wan, heartbeats: leases.clone(), _runtime: runtime }).is_err() {
+    if node.links.0.set(Wired { links, wan, heartbeats: leases.clone(), _runtime: runtime }).is_err() {
         unreachable!("links are started once, by Node::start");
     }
     // The first tick measures the room on the disk, so that a started node knows whether it takes writes.
@@ -64,7 +82,7 @@ pub(crate) fn shape_way(node: &Node, wan: &WanEmulation, peer: u16, shape: LinkS
     }
     let known = node.known();
     let known = known.all_peers().find(|other| other.node_id == peer).ok_or(Error::UnknownPeer(peer))?;
-    let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+    let links = node.links.stats();
     let linked = links.iter().find(|link| link.node_id == peer).and_then(|link| link.linked_to);
     for address in known.addresses.iter().filter_map(Address::ip).chain(linked) {
         wan.set(address, shape);
@@ -122,66 +140,33 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
         if node.stopping.load(Ordering::Relaxed) {
             return;
         }
-        if let LinkEvent::Removed { peer, words } = event {
-            control_plane::on_farewell(&node, peer, words);
-            continue;
-        }
         if control_plane::is_ignored(&node, &event) {
             continue;
         }
-        if let LinkEvent::Frame { peer, frame, .. } = &event {
-            if let Some(capture) = &mut capture {
-                capture.record(frame);
-            }
-            if crate::remote::takes_frame(&node, *peer, frame) {
-                continue;
-            }
-            if drill::is_drill_frame(frame) {
-                drill::on_frame(&node, *peer, frame);
-                continue;
-            }
-            if node.drills.away.is_away() {
-                continue;
-            }
-            if audience::is_audience_frame(frame) {
-                audience::on_frame(&node, *peer, frame.clone());
-                continue;
-            }
-            if messages::is_message_frame(frame) {
-                messages::on_frame(&node, *peer, frame);
-                continue;
-            }
-            if crate::fetching::is_fetch_frame(frame) {
-                crate::fetching::on_frame(&node, *peer, frame);
-                continue;
-            }
-            if reports::is_report_frame(frame) {
-                reports::on_frame(&node, *peer, frame);
-                continue;
-            }
-            if routing::is_health_frame(frame) {
-                routing::on_frame(&node, *peer, frame);
-                continue;
-            }
-            if peer_queries::is_query_frame(frame) {
-                peer_queries::on_frame(&node, *peer, frame);
-                continue;
-            }
-            if relayed_commands::is_errand_frame(frame) {
-                relayed_commands::on_frame(&node, *peer, frame);
-                continue;
-            }
-        }
         double.notice(&node, &event);
-        match &event {
-            LinkEvent::Up { peer, .. } => {
-                node.tell_audience_to(*peer);
-                node.tell_tally_to(*peer);
+        match event {
+            // Handlers limit what they keep of a frame, so its space in the link's buffer is free after this arm.
+            LinkEvent::Frame { peer, frame, unread: _unread } => {
+                if let Some(capture) = &mut capture {
+                    capture.record(&frame);
+                }
+                peers::on_frame(&node, peer, &frame);
             }
-            LinkEvent::Down { peer, .. } => node.messages.others.forget(*peer),
-            _ => {}
+            LinkEvent::Up { peer, rtt } => {
+                node.tell_audience_to(peer);
+                node.tell_tally_to(peer);
+                node.with_member(|member, frames| member.link_up(node.now(), NodeId(peer), rtt, frames));
+                tracing::info!(peer, rtt_ms = rtt.as_millis() as u64, "link up");
+            }
+            LinkEvent::Down { peer, reason } => {
+                node.messages.others.forget(peer);
+                node.with_member(|member, _| member.link_down(node.now(), NodeId(peer)));
+                tracing::info!(peer, %reason, "link down");
+            }
+            LinkEvent::Removed { peer, words } => control_plane::on_farewell(&node, peer, words),
+            // `Double::notice` has handled it; the link stays down meanwhile.
+            LinkEvent::TurnedAway { .. } => {}
         }
-        aside(is_long(&event), || on_event(&node, event));
         turn.yield_if_over(&node, !events.is_empty()).await;
     }
 }
@@ -211,60 +196,8 @@ impl Double {
         self.said.retain(|peer, _| known.all_peers().any(|other| other.node_id == *peer));
         node.control_plane.turned_away.store(!self.said.is_empty(), Ordering::Relaxed);
         let why = self.said.iter().next().map(|(peer, reason)| format!("{} reports: {reason}", node.region_of(*peer)));
-        let mut member = node.member.write();
-        let why = why.or_else(|| control_plane::why_wait_of(node, &member));
-        member.wait_with_writes(why);
+        node.with_member(|member, _| member.wait_with_writes(why.or_else(|| control_plane::why_wait_of(node, member))));
     }
-}
-
-fn is_long(event: &LinkEvent) -> bool {
-    matches!(event, LinkEvent::Frame { frame, .. } if frame.len() >= LONG_FRAME_BYTES)
-}
-
-fn on_event(node: &Arc<Node>, event: LinkEvent) {
-    if let LinkEvent::Frame { peer, frame, .. } = &event
-        && control_plane::is_control_frame(frame)
-    {
-        control_plane::on_frame(node, *peer, frame);
-        return;
-    }
-    if let LinkEvent::Frame { peer, frame, .. } = &event
-        && frame.len() >= LONG_FRAME_BYTES
-        && let Some(batches) = EntryBatch::split(frame)
-    {
-        node.receive_entries(NodeId(*peer), batches);
-        return;
-    }
-    let mut frames = Vec::new();
-    let mut member;
-    match event {
-        LinkEvent::Up { peer, rtt } => {
-            member = node.member.write();
-            tracing::info!(peer, rtt_ms = rtt.as_millis() as u64, "link up");
-            member.link_up(node.now(), NodeId(peer), rtt, &mut frames);
-        }
-        LinkEvent::Down { peer, reason } => {
-            member = node.member.write();
-            tracing::info!(peer, %reason, "link down");
-            member.link_down(node.now(), NodeId(peer));
-        }
-        // `Double::notice` has handled these already; the link stays down meanwhile.
-        LinkEvent::TurnedAway { .. } | LinkEvent::Removed { .. } => member = node.member.write(),
-        // The member bounds what it keeps of a frame by itself, so the frame's room in the link's buffer is free after this.
-        LinkEvent::Frame { peer, frame, unread: _unread } => {
-            // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
-            let decoded = wire::decode(frame.clone()).map(|decoded| (decoded, frame.len()));
-            if let Ok((wire::Frame::Ask { id, ask: wire::Ask::Unheld { keys_max } }, _)) = &decoded {
-                return node.respond_with_unheld(NodeId(peer), *id, *keys_max);
-            }
-            member = node.member.write();
-            let moment = (node.now(), node.wall_ms());
-            if let Err(error) = decoded.and_then(|it| member.decoded_frame(moment, NodeId(peer), it, &mut frames)) {
-                tracing::warn!(peer, %error, "ignored a malformed frame from a peer");
-            }
-        }
-    }
-    after_event(node, member, frames);
 }
 
 impl Node {
@@ -295,11 +228,6 @@ fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Ve
     }
 }
 
-/// Runs work that may hold the member for milliseconds if it is `long`.
-fn aside<T>(long: bool, run: impl FnOnce() -> T) -> T {
-    if long { crate::run_blocking(run) } else { run() }
-}
-
 async fn tick(node: Arc<Node>) {
     let (mut apart, mut long, mut divergence) = (false, false, DivergenceLog::default());
     let mut commands = 0;
@@ -308,7 +236,7 @@ async fn tick(node: Arc<Node>) {
         let began = node.now();
         let before = std::mem::replace(&mut commands, node.clients.commands.load(Ordering::Relaxed));
         node.clients.note_rates(began, commands);
-        apart = aside(long, || tick_once(&node, apart, commands.saturating_sub(before)));
+        apart = run_blocking_if(long, || tick_once(&node, apart, commands.saturating_sub(before)));
         // The next tick is expected to take as long.
         long = node.now().saturating_sub(began) >= LONG_TICK;
         divergence.look(&node);
@@ -355,6 +283,4 @@ const EVENTS_MAX: usize = 4096;
 const TICK: Duration = Duration::from_millis(10);
 /// Half of the interval between heartbeats, by which peers judge this node.
 const TICK_IDLE: Duration = Duration::from_millis(50);
-/// A frame of this size can have a thousand ops, which take milliseconds to apply.
-const LONG_FRAME_BYTES: usize = 16 * 1024;
 const LONG_TICK: Duration = Duration::from_millis(2);

@@ -88,8 +88,7 @@ impl Node {
 
     /// The packets sent to each peer since the node started.
     pub fn sent_packets(&self) -> BTreeMap<u16, u64> {
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-        links.iter().map(|link| (link.node_id, link.wire_sent_packets)).collect()
+        self.links.stats().iter().map(|link| (link.node_id, link.wire_sent_packets)).collect()
     }
 
     /// The traffic of every table that was written here.

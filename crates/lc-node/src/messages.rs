@@ -23,11 +23,12 @@ use parking_lot::{Mutex, RwLock};
 use crate::audience::Others;
 use crate::clients::Client;
 use crate::inbox::Unread;
+use crate::peers::Tag;
 use crate::{ClientExcess, Node};
 
 mod tallies;
 
-use tallies::{TALLY_FRAME, Tally};
+use tallies::Tally;
 
 #[derive(Default)]
 pub(crate) struct Messages {
@@ -111,7 +112,7 @@ impl Node {
 
     /// Tells a node that has just been linked how many messages it was sent so far.
     pub(crate) fn tell_tally_to(&self, peer: u16) {
-        if !self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::TALLIES.0)) {
+        if !self.links.speaks(peer, Level::TALLIES) {
             return;
         }
         let process = *self.messages.process.get_or_init(|| RealRandom.u64());
@@ -203,42 +204,28 @@ impl Node {
     }
 }
 
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_message_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(MESSAGE_FRAME | TALLY_FRAME)))
+pub(crate) fn on_tally(node: &Node, peer: u16, frame: &Bytes) -> Result<(), Malformed> {
+    let sent = Tally::decode(frame.clone())?;
+    let received = node.messages.received.lock().insert(peer, sent);
+    node.messages.dropped.fetch_add(received.map_or(0, |received| received.missing(sent)), Ordering::Relaxed);
+    Ok(())
 }
 
-fn on_tally(node: &Node, peer: u16, frame: &Bytes) {
-    match Tally::decode(frame.clone()) {
-        Ok(sent) => {
-            let received = node.messages.received.lock().insert(peer, sent);
-            node.messages.dropped.fetch_add(received.map_or(0, |received| received.missing(sent)), Ordering::Relaxed);
-        }
-        Err(error) => tracing::warn!(peer, %error, "ignored a malformed message count from a peer"),
-    }
-}
-
-/// Takes a message of another node, or its tally.
-pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
-    if frame.first() == Some(&TALLY_FRAME) {
-        return on_tally(node, peer, frame);
-    }
+/// Takes a message that was published on another node.
+pub(crate) fn on_message(node: &Node, peer: u16, frame: &Bytes) -> Result<(), Malformed> {
     if let Some(received) = node.messages.received.lock().get_mut(&peer) {
         received.messages = received.messages.saturating_add(1);
     }
-    let (message, after) = match decode(frame.clone()) {
-        Ok(message) => message,
-        Err(error) => return tracing::warn!(peer, %error, "ignored a malformed pub/sub message from a peer"),
-    };
+    let (message, after) = decode(frame.clone())?;
     if !node.tables().may_hold(&node.config.region, &message.channel) {
-        return;
+        return Ok(());
     }
     let bytes = cost_of(&message);
     let mut late = node.messages.late.lock();
     let of_node = late.entry(peer).or_default();
     if of_node.bytes + bytes > LATE_BYTES_MAX {
         node.messages.dropped.fetch_add(1, Ordering::Relaxed);
-        return;
+        return Ok(());
     }
     of_node.bytes += bytes;
     of_node.waiting.push_back(Held { message, after, until: node.now() + HELD_FOR });
@@ -246,6 +233,7 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     drop(late);
     node.deliver_late();
     node.activity.stir(node.now());
+    Ok(())
 }
 
 fn cost_of(message: &Message) -> usize {
@@ -253,7 +241,7 @@ fn cost_of(message: &Message) -> usize {
 }
 
 fn encode(message: &Message, after: lc_core::Dot) -> Bytes {
-    let mut frame = vec![MESSAGE_FRAME];
+    let mut frame = vec![Tag::Message as u8];
     put_varint(&mut frame, u64::from(after.replica.0));
     put_varint(&mut frame, after.seq);
     frame.push(u8::from(message.is_sharded));
@@ -273,7 +261,6 @@ fn decode(frame: Bytes) -> Result<(Message, VersionVector), Malformed> {
     Ok((Message { is_sharded, channel, payload, database: 0 }, after))
 }
 
-const MESSAGE_FRAME: u8 = 18;
 /// How long a message is held back for the writes before it.
 const HELD_FOR: Duration = Duration::from_secs(1);
 /// Messages of one node that wait: the largest one, and others behind it.

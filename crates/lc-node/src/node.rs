@@ -20,7 +20,7 @@ use crate::clients::Clients;
 use crate::control_plane::{self, ControlPlane, Known};
 use crate::disk_threads::{self, Wakeup};
 use crate::durable::{Durable, Waits};
-use crate::links::{self, Wired};
+use crate::links::{self, PeerLinks};
 use crate::waiting::Waiting;
 use crate::watchdog::Watchdog;
 use crate::write_queue::WriteQueue;
@@ -36,7 +36,7 @@ pub struct Node {
     pub(crate) clients: Clients,
     pub(crate) access: crate::access::AccessControl,
     pub(crate) audit: Arc<crate::audit::Audit>,
-    pub(crate) links: std::sync::OnceLock<Wired>,
+    pub(crate) links: PeerLinks,
     pub(crate) wakeup: Wakeup,
     pub(crate) gathering: crate::gathering::Gathering,
     pub(crate) slices: crate::slices::Slices,
@@ -72,7 +72,8 @@ pub struct Node {
     pub(crate) routing: crate::routing::Routing,
     pub(crate) remote: crate::remote::RemoteState,
     pub(crate) shards: crate::shards::Shards,
-    pub(crate) peer_queries: crate::peer_queries::PeerQueries,
+    pub(crate) peer_requests: crate::peers::PeerRequests,
+    pub(crate) monitor: std::sync::OnceLock<crate::Monitor>,
     pub(crate) glances: crate::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
     pub(crate) errands: crate::relayed_commands::Errands,
@@ -121,7 +122,7 @@ impl Node {
             clients: Clients::new(config.cluster_enabled),
             access: Default::default(),
             audit: control_plane.audit.clone(),
-            links: std::sync::OnceLock::new(),
+            links: PeerLinks::default(),
             wakeup: Wakeup::default(),
             gathering: Default::default(),
             slices: crate::slices::Slices::default(),
@@ -152,7 +153,8 @@ impl Node {
             routing: crate::routing::Routing::default(),
             remote: crate::remote::RemoteState::default(),
             shards: crate::shards::Shards::default(),
-            peer_queries: crate::peer_queries::PeerQueries::default(),
+            peer_requests: crate::peers::PeerRequests::new(RealRandom.u64()),
+            monitor: Default::default(),
             glances: crate::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
             errands: crate::relayed_commands::Errands::default(),

@@ -6,20 +6,17 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::wire::{Reader, put_varint};
-use lc_core::{Level, NodeId};
-use lc_member::Outgoing;
-use parking_lot::Mutex;
+use lc_core::Level;
+use lc_member::Label;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::sync::oneshot;
 
+use crate::peers::{PeerRequest, Requester, Tag};
 use crate::{CommandCounts, Node, Peer};
 
 /// Answers a query of [`Node::query_monitors`] at a time, Unix ms.
@@ -37,19 +34,10 @@ pub struct PeerResponse<T> {
     pub body: Option<T>,
 }
 
-/// The queries that wait for a response.
-#[derive(Default)]
-pub(crate) struct PeerQueries {
-    next_number: AtomicU64,
-    /// By peer and number.
-    waiting: Mutex<BTreeMap<(u16, u64), oneshot::Sender<Bytes>>>,
-    monitor: OnceLock<Monitor>,
-}
-
 impl Node {
     /// Sets the function that answers the peers' [`Node::query_monitors`]. Later calls have no effect.
     pub fn set_monitor(&self, monitor: Monitor) {
-        let _ = self.peer_queries.monitor.set(monitor);
+        let _ = self.monitor.set(monitor);
     }
 
     /// Sends a query to the monitor of every peer, and waits up to two seconds. Safe to cancel.
@@ -98,58 +86,26 @@ impl Node {
         topic: u8,
         query: &[u8],
     ) -> Vec<PeerResponse<T>> {
-        let number = self.peer_queries.next_number.fetch_add(1, Ordering::Relaxed);
-        let mut frame = vec![QUERY_FRAME];
-        put_varint(&mut frame, number);
-        frame.push(topic);
-        frame.extend_from_slice(query);
-        let frame = Bytes::from(frame);
-        self.peer_queries.waiting.lock().retain(|_, sender| !sender.is_closed());
-        let receivers: Vec<_> = peers.iter().map(|peer| self.send_query(peer.node_id, number, &frame)).collect();
-        let deadline = self.now() + limit;
+        let body = [&[topic], query].concat();
+        let send = |to: u16| {
+            let request = PeerRequest { to, tag: Tag::Query, body: &body, label: Label::Metadata, timeout: limit };
+            if self.links.speaks(to, Level::CONSENSUS) { request.send(self) } else { None }
+        };
+        let pending: Vec<_> = peers.iter().map(|peer| send(peer.node_id)).collect();
         let mut responses = Vec::new();
-        for (peer, receiver) in peers.iter().zip(receivers) {
-            let bytes = match receiver {
-                Some(receiver) => tokio::time::timeout(deadline.saturating_sub(self.now()), receiver).await.ok(),
-                None => None,
-            };
-            let body = bytes.and_then(|bytes| serde_json::from_slice(&bytes.ok()?).ok());
+        for (peer, pending) in peers.iter().zip(pending) {
+            let bytes = if let Some(pending) = pending { pending.wait().await } else { None };
+            let body = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
             responses.push(PeerResponse { node: peer.node_id, region: peer.region.clone(), body });
         }
         responses
     }
-
-    fn send_query(&self, peer: u16, number: u64, frame: &Bytes) -> Option<oneshot::Receiver<Bytes>> {
-        if !self.links.get()?.links.speaks(peer, Level::CONSENSUS.0) || self.drills.away.is_away() {
-            return None;
-        }
-        let (sender, receiver) = oneshot::channel();
-        self.peer_queries.waiting.lock().insert((peer, number), sender);
-        self.send_frame(Outgoing::metadata(NodeId(peer), frame.clone())).then_some(receiver)
-    }
 }
 
-/// Whether a frame is a query or a response.
-pub(crate) fn is_query_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(QUERY_FRAME | RESPONSE_FRAME)))
-}
-
-pub(crate) fn on_frame(node: &std::sync::Arc<Node>, peer: u16, frame: &Bytes) {
-    let mut reader = Reader::new(frame.slice(1..));
-    let Ok(number) = reader.varint("number of a query") else { return };
-    let body = frame.slice(frame.len() - reader.remaining()..);
-    if frame[0] == RESPONSE_FRAME {
-        if let Some(sender) = node.peer_queries.waiting.lock().remove(&(peer, number)) {
-            // The query may have timed out.
-            let _ = sender.send(body);
-        }
-        return;
-    }
+pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) {
     if body.first().copied().is_some_and(crate::audit::is_audit_topic) {
         let node = node.clone();
-        tokio::spawn(
-            async move { send_response(&node, peer, number, crate::audit::respond(node.clone(), body).await) },
-        );
+        tokio::spawn(async move { send_response(&node, requester, crate::audit::respond(node.clone(), body).await) });
         return;
     }
     let response = match body.split_first() {
@@ -161,23 +117,16 @@ pub(crate) fn on_frame(node: &std::sync::Arc<Node>, peer: u16, frame: &Bytes) {
         }
         Some((&LOAD_TOPIC, _)) => serde_json::to_value(node.load()).ok(),
         Some((&SESSION_TOPIC, query)) => serde_json::to_value(node.session_progress(query)).ok(),
-        Some((&MONITOR_TOPIC, query)) => {
-            node.peer_queries.monitor.get().and_then(|monitor| monitor(query, node.wall_ms()))
-        }
+        Some((&MONITOR_TOPIC, query)) => node.monitor.get().and_then(|monitor| monitor(query, node.wall_ms())),
         _ => None,
     };
-    send_response(node, peer, number, response);
+    send_response(node, requester, response);
 }
 
-fn send_response(node: &Node, peer: u16, number: u64, response: Option<Value>) {
-    let mut frame = vec![RESPONSE_FRAME];
-    put_varint(&mut frame, number);
-    frame.extend_from_slice(response.unwrap_or_default().to_string().as_bytes());
-    node.send(vec![Outgoing::metadata(NodeId(peer), frame.into())]);
+fn send_response(node: &Node, requester: Requester, response: Option<Value>) {
+    requester.reply(node, response.unwrap_or_default().to_string().as_bytes(), Label::Metadata);
 }
 
-const QUERY_FRAME: u8 = 25;
-const RESPONSE_FRAME: u8 = 26;
 const COUNTS_TOPIC: u8 = 0;
 const MONITOR_TOPIC: u8 = 1;
 const LOAD_TOPIC: u8 = 2;

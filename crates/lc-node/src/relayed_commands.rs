@@ -5,29 +5,25 @@
 //! 23  number varint  JSON: the rest
 //! ```
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
-use lc_core::{Level, NodeId, limits};
+use lc_core::wire::{Malformed, Reader, put_bytes};
+use lc_core::{Level, limits};
 use lc_db::{ConsistencyOverride, Error, Reply, check_relayed};
-use lc_member::{Label, MAX_FRAME_BYTES, Outgoing};
+use lc_member::{Label, MAX_FRAME_BYTES};
 use lc_policy::Tables;
-use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::sync::oneshot;
 
 use crate::admin::{Refusal, RefusalKind, text_or_base64};
+use crate::peers::{PeerRequest, Requester, Tag};
 use crate::{Answered, Asked, ClientInfo, Node};
 
-/// The commands that other nodes carry out for this one, and those that it carries out for others.
+/// The commands that this node executes for others.
 #[derive(Default)]
 pub(crate) struct Errands {
-    next: AtomicU64,
-    awaited: Mutex<HashMap<u64, oneshot::Sender<Value>>>,
     running: AtomicU64,
 }
 
@@ -90,48 +86,27 @@ impl Node {
             Ok(label) => label,
             Err(error) => return Ok(refused(&error)),
         };
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let links = self.links.stats();
         let is_up = |node: u16| links.iter().any(|link| link.node_id == node && link.up);
         let away = || Refusal::new(RefusalKind::Unreachable, format!("{region} is unreachable from this node"));
         let peer = of_region().find(|peer| is_up(peer.node_id)).ok_or_else(away)?;
-        if !self.links.get().is_some_and(|wired| wired.links.speaks(peer.node_id, Level::LISTS.0)) {
+        if !self.links.speaks(peer.node_id, Level::LISTS) {
             let text =
                 format!("{region} runs an earlier release, which does not accept commands relayed by another region");
             return Err(Refusal::new(RefusalKind::NotOffered, text));
         }
-        let (number, (sender, told)) = (self.errands.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
-        self.errands.awaited.lock().insert(number, sender);
-        self.send(vec![Outgoing { to: NodeId(peer.node_id), frame: encode(number, words, asked), label }]);
-        let answer = tokio::time::timeout(PATIENCE + ON_THE_WAY, told).await;
-        self.errands.awaited.lock().remove(&number);
-        answer.ok().and_then(Result::ok).ok_or_else(|| {
+        let (body, timeout) = (encode(words, asked), PATIENCE + ON_THE_WAY);
+        let request = PeerRequest { to: peer.node_id, tag: Tag::Command, body: &body, label, timeout };
+        let answer = request.send(self).ok_or_else(away)?.wait().await;
+        answer.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
             let text = format!("{region} did not respond in time; the command may have been executed there");
             Refusal::new(RefusalKind::Unknown, text)
         })
     }
 }
 
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_errand_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(ERRAND_FRAME | ANSWER_FRAME)))
-}
-
-pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
-    if frame.first() == Some(&ANSWER_FRAME) {
-        let mut reader = Reader::new(frame.slice(1..));
-        let number = reader.varint("number of an errand").ok();
-        let sender = number.and_then(|number| node.errands.awaited.lock().remove(&number));
-        let answer = reader.take(reader.remaining(), "answer").ok().and_then(|json| serde_json::from_slice(&json).ok());
-        if let Some((sender, answer)) = sender.zip(answer) {
-            // The waiting task may have given up.
-            let _ = sender.send(answer);
-        }
-        return;
-    }
-    let (number, words, asked) = match decode(frame.slice(1..)) {
-        Ok(errand) => errand,
-        Err(error) => return tracing::warn!(peer, %error, "ignored a malformed command from a peer"),
-    };
+pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) -> Result<(), Malformed> {
+    let (words, asked) = decode(body)?;
     let node = node.clone();
     tokio::spawn(async move {
         let is_crowded = node.errands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
@@ -140,7 +115,7 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
                 json!({ "reply": { "error": "BUSY this node is running too many commands for other regions; retry" } }),
                 Label::Metadata,
             ),
-            false => node.carry_out_for(peer, words, asked).await,
+            false => node.carry_out_for(requester.peer, words, asked).await,
         };
         node.errands.running.fetch_sub(1, Ordering::Relaxed);
         let mut json = answer.to_string();
@@ -148,11 +123,9 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
             json = json!({ "reply": { "error": format!("the reply of {} bytes is too large to relay", json.len()) } })
                 .to_string();
         }
-        let mut frame = vec![ANSWER_FRAME];
-        put_varint(&mut frame, number);
-        frame.extend_from_slice(json.as_bytes());
-        node.send(vec![Outgoing { to: NodeId(peer), frame: frame.into(), label }]);
+        requester.reply(&node, json.as_bytes(), label);
     });
+    Ok(())
 }
 
 /// Checks that placement lets a command go from one region to another; returns the label of its frame.
@@ -161,9 +134,8 @@ fn check_errand(tables: &Tables, words: &[Bytes], from: &str, to: &str) -> Resul
     check_relayed(tables, &words, from, to).map(|keys| Label::of_keys(&keys))
 }
 
-fn encode(number: u64, words: &[Bytes], asked: &Asked) -> Bytes {
-    let mut frame = vec![ERRAND_FRAME];
-    put_varint(&mut frame, number);
+fn encode(words: &[Bytes], asked: &Asked) -> Bytes {
+    let mut frame = Vec::new();
     put_bytes(&mut frame, asked.session.as_deref().unwrap_or_default().as_bytes());
     put_bytes(&mut frame, asked.overrides.ack.map(|ack| ack.to_string()).unwrap_or_default().as_bytes());
     put_bytes(&mut frame, asked.overrides.read.map(|read| read.to_string()).unwrap_or_default().as_bytes());
@@ -171,9 +143,8 @@ fn encode(number: u64, words: &[Bytes], asked: &Asked) -> Bytes {
     frame.into()
 }
 
-fn decode(frame: Bytes) -> Result<(u64, Vec<Bytes>, Asked), Malformed> {
+fn decode(frame: Bytes) -> Result<(Vec<Bytes>, Asked), Malformed> {
     let mut reader = Reader::new(frame);
-    let number = reader.varint("number of an errand")?;
     let mut text = |what| reader.bytes(TEXT_BYTES_MAX, what).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let (session, ack, read) = (text("session")?, text("ack")?, text("read")?);
     let overrides = ConsistencyOverride { ack: ack.parse().ok(), read: read.parse().ok() };
@@ -181,11 +152,7 @@ fn decode(frame: Bytes) -> Result<(u64, Vec<Bytes>, Asked), Malformed> {
     while reader.remaining() > 0 {
         words.push(reader.bytes(limits::ENTRY_BYTES_MAX, "word of a command")?);
     }
-    Ok((
-        number,
-        words,
-        Asked { session: Some(session).filter(|session| !session.is_empty()), overrides, ..Asked::default() },
-    ))
+    Ok((words, Asked { session: Some(session).filter(|session| !session.is_empty()), overrides, ..Asked::default() }))
 }
 
 fn refused(error: &Error) -> Value {
@@ -232,8 +199,6 @@ fn shown_reply(reply: &Reply) -> Value {
     }
 }
 
-const ERRAND_FRAME: u8 = 22;
-const ANSWER_FRAME: u8 = 23;
 /// A person waits for the reply. A blocking command ends before, or is given up.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Two ways around the Earth, and some room.
@@ -257,9 +222,9 @@ mod tests {
         let words = vec![Bytes::from_static(b"SET"), Bytes::from_static(b"a\0b"), Bytes::new()];
         let overrides = ConsistencyOverride { ack: "regions(2)".parse().ok(), read: None };
         let asked = Asked { session: Some("token".to_owned()), overrides, ..Asked::default() };
-        let frame = encode(300, &words, &asked);
-        assert_eq!(decode(frame.slice(1..)), Ok((300, words, asked)));
-        assert!((1..12).all(|length| decode(frame.slice(1..length)).is_err()), "{frame:?}");
+        let frame = encode(&words, &asked);
+        assert_eq!(decode(frame.clone()), Ok((words, asked)));
+        assert!((0..12).all(|length| decode(frame.slice(..length)).is_err()), "{frame:?}");
     }
 
     #[test]

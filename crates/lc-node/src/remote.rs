@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::{Refusal, RefusalKind};
 use crate::{Error, Node};
 
-pub(crate) use sync::takes_frame;
+pub(crate) use sync::on_frame;
 
 /// This node's state of remote regions.
 #[derive(Default)]

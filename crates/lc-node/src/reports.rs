@@ -14,6 +14,7 @@ use lc_member::Outgoing;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::peers::Tag;
 use crate::{Node, PeerStatus, Status};
 
 /// A node's state and links, as it tells them to others.
@@ -65,6 +66,10 @@ pub(crate) fn is_heard(peer: &PeerStatus) -> bool {
 }
 
 impl Reports {
+    pub(crate) fn receive(&self, peer: u16, now: Duration, report: Report) {
+        self.by_node.lock().insert(peer, (now, report));
+    }
+
     /// The last report of a node, with its age.
     pub(crate) fn of(&self, node: u16, now: Duration) -> Option<(Duration, Report)> {
         let by_node = self.by_node.lock();
@@ -82,39 +87,17 @@ impl Node {
         }
         *asked = Some(now);
         drop(asked);
-        let Some(wired) = self.links.get() else { return };
         let peers = self.known().peers.clone();
-        let understand = peers.iter().filter(|peer| wired.links.speaks(peer.node_id, Level::LISTS.0));
-        let frame = Bytes::from_static(&[ASK_FRAME]);
+        let understand = peers.iter().filter(|peer| self.links.speaks(peer.node_id, Level::LISTS));
+        let frame = Bytes::from_static(&[Tag::ReportRequest as u8]);
         self.send(understand.map(|peer| Outgoing::metadata(NodeId(peer.node_id), frame.clone())).collect());
     }
 }
 
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_report_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(ASK_FRAME | REPORT_FRAME)))
+pub(crate) fn on_request(node: &Node, peer: u16) {
+    node.send(vec![Outgoing::metadata(NodeId(peer), Tag::Report.with_json(&Report::of(&node.status())))]);
 }
 
-pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
-    if frame.first() == Some(&ASK_FRAME) {
-        let report = encode(&Report::of(&node.status()));
-        return node.send(vec![Outgoing::metadata(NodeId(peer), report)]);
-    }
-    match serde_json::from_slice(&frame[1..]) {
-        Ok(report) => drop(node.reports.by_node.lock().insert(peer, (node.now(), report))),
-        Err(error) => tracing::warn!(peer, %error, "ignored a malformed report from a peer"),
-    }
-}
-
-fn encode(report: &Report) -> Bytes {
-    let mut frame = vec![REPORT_FRAME];
-    // Numbers and text always become JSON, and a vector takes all bytes.
-    let _ = serde_json::to_writer(&mut frame, report);
-    frame.into()
-}
-
-const ASK_FRAME: u8 = 20;
-const REPORT_FRAME: u8 = 21;
 /// Ten heartbeats of an idle node.
 const SILENT_MS: u64 = 1000;
 /// People see a change within half a second, however many of them look.
@@ -122,14 +105,14 @@ const APART: Duration = Duration::from_millis(400);
 
 #[cfg(test)]
 mod tests {
-    use super::{Link, Report, encode, is_report_frame};
+    use super::{Link, Report, Tag};
 
     #[test]
     fn a_report_is_read_as_it_was_written_and_may_have_more_than_is_known() {
         let link = Link { to: 2, up: true, rtt_ms: None, lag_ms: Some(120), unconfirmed: 1, sent_bytes: 7 };
         let report = Report { takes_writes: true, trouble: String::new(), links: vec![link] };
-        let frame = encode(&report);
-        assert!(is_report_frame(&frame) && !is_report_frame(&[19]));
+        let frame = Tag::Report.with_json(&report);
+        assert_eq!((frame[0], Tag::of(&frame)), (21, Some(Tag::Report)));
         assert_eq!(serde_json::from_slice::<Report>(&frame[1..]).expect("its own"), report);
         let newer = r#"{"takes_writes":true,"trouble":"","links":[],"mood":"good"}"#;
         assert!(serde_json::from_str::<Report>(newer).expect("readable").links.is_empty());

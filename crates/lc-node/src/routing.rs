@@ -17,7 +17,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use lc_catalogue::Catalogue;
 use lc_core::{Level, NodeId};
 use lc_member::{Outgoing, Readiness};
@@ -28,6 +27,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::Node;
+use crate::peers::Tag;
 pub(crate) use load::Load;
 
 /// Finds the location and the country of an address.
@@ -59,7 +59,7 @@ impl Node {
     /// A copy of the route map with current lags and round trips.
     pub fn current_routes(&self) -> RouteMap {
         let mut map = RouteMap::clone(&self.route_map());
-        let (links, known) = (self.links.get().map(|wired| wired.links.stats()).unwrap_or_default(), self.known());
+        let (links, known) = (self.links.stats(), self.known());
         for peer in known.peers.iter().filter(|peer| peer.region != self.config.region) {
             let rtt = links.iter().find(|link| link.node_id == peer.node_id).and_then(|link| link.rtt);
             if let Some((region, rtt)) = map.regions.get_mut(&peer.region).zip(rtt) {
@@ -189,7 +189,7 @@ impl Node {
     }
 
     fn reads_health_reports(&self, peer: u16) -> bool {
-        self.links.get().is_some_and(|wired| wired.links.speaks(peer, Level::CONSENSUS.0))
+        self.links.speaks(peer, Level::CONSENSUS)
     }
 
     /// Sends this node's report if it has changed or `is_due`, with the reports that each peer cannot get directly.
@@ -208,7 +208,7 @@ impl Node {
         // A peer that this node does not hear may still hear this node.
         for peer in self.known().peers.iter().map(|peer| peer.node_id).filter(|id| self.reads_health_reports(*id)) {
             let reports = [&sent].into_iter().chain(observer.relayed_to(peer));
-            frames.extend(reports.map(|report| Outgoing::metadata(NodeId(peer), encode(report))));
+            frames.extend(reports.map(|report| Outgoing::metadata(NodeId(peer), Tag::Health.with_json(report))));
         }
         drop(observer);
         *last = own;
@@ -245,23 +245,8 @@ async fn follow(node: Arc<Node>) {
     }
 }
 
-/// Whether a frame is a health report.
-pub(crate) fn is_health_frame(frame: &[u8]) -> bool {
-    frame.first() == Some(&HEALTH_FRAME)
-}
-
-pub(crate) fn on_frame(node: &Node, peer: u16, frame: &[u8]) {
-    match serde_json::from_slice(&frame[1..]) {
-        Ok(report) => node.routing.observer.lock().receive(peer, report),
-        Err(error) => tracing::warn!(peer, %error, "ignored a malformed health report from a peer"),
-    }
-}
-
-fn encode(report: &Report) -> Bytes {
-    let mut frame = vec![HEALTH_FRAME];
-    // Writing plain data to a vector cannot fail.
-    let _ = serde_json::to_writer(&mut frame, report);
-    frame.into()
+pub(crate) fn on_report(node: &Node, peer: u16, report: Report) {
+    node.routing.observer.lock().receive(peer, report);
 }
 
 /// The regions, as far as the catalogue describes them.
@@ -311,7 +296,6 @@ fn log_changes(before: &RouteMap, regions: &BTreeMap<String, RegionRoute>) {
     }
 }
 
-const HEALTH_FRAME: u8 = 27;
 const TICK: Duration = Duration::from_millis(100);
 const TICKS_PER_REPORT: u64 = 10;
 /// Seven heartbeats of an idle peer. A round trip is added, for the retransmission of a lost packet.

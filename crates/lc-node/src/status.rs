@@ -314,7 +314,7 @@ impl Node {
     /// A snapshot of the node's state.
     pub fn status(&self) -> Status {
         let snapshot = self.member.read().snapshot();
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let links = self.links.stats();
         let known = self.known();
         let peers = known.peers.iter().map(|peer| {
             let view = snapshot.peers.iter().find(|(node, _)| *node == NodeId(peer.node_id)).map(|(_, view)| view);

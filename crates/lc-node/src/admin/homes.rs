@@ -76,8 +76,7 @@ impl Node {
         if self.member.read().silent_for(self.now(), node).is_some_and(|silence| silence > LOST_AFTER) {
             return false;
         }
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-        node.0 == self.config.node_id || links.iter().any(|link| link.up && link.node_id == node.0)
+        node.0 == self.config.node_id || self.links.stats().iter().any(|link| link.up && link.node_id == node.0)
     }
 }
 

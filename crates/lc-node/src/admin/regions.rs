@@ -165,7 +165,7 @@ impl Node {
 
     /// Every node that a newcomer will link to.
     pub(super) fn nodes(&self) -> Vec<Neighbour> {
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let links = self.links.stats();
         let linked = |id: u16| links.iter().find(|link| link.node_id == id).and_then(|link| link.linked_to);
         let config = &self.config;
         let own = Neighbour::of(config.node_id, &config.region, &[config.link.advertised()], self.own_address());

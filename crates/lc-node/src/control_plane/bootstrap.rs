@@ -1,8 +1,8 @@
 //! This node's place in the consensus group: founding the group, and registering in the catalogue.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,9 +13,10 @@ use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
 
 use super::AMENDS;
-use super::frames::{REGISTER_FRAME, STAMP_BYTES, UNFOUNDED_FRAME, refusal_frame};
+use super::frames::{directory_in, refusal_frame};
 use super::voters::Electorate;
 use super::{level, newcomer, relay, restored_tables, whereabouts};
+use crate::peers::Tag;
 use crate::{Node, Peer};
 
 /// Ensures that the group exists and that the catalogue has this node's current details. The leader also matches the group's members with the
@@ -135,7 +136,7 @@ async fn register(node: &Node, is_founder: &mut bool) -> bool {
 /// Asks the members to propose this node's registration. A node that is out of the group, because its data begins anew, hears no leader.
 fn ask_to_register(node: &Node) {
     let change = Change::RegisterNode(own_claim(node));
-    let mut frame = vec![REGISTER_FRAME];
+    let mut frame = vec![Tag::Register as u8];
     frame.extend_from_slice(&encode_command(&Command { at_ms: node.wall_ms(), actor: node.actor(), change }));
     let frame = Bytes::from(frame);
     node.known().peers.iter().for_each(|peer| relay::send(node, peer.node_id, frame.clone()));
@@ -143,7 +144,7 @@ fn ask_to_register(node: &Node) {
 
 /// A node asks for its registration. Only a node whose data begins anew needs help with that, and it may only register itself. It must be out of the
 /// group before it is added again, which the leader knows best.
-pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
+pub(crate) fn on_register(node: &Arc<Node>, from: u16, frame: &Bytes) {
     let Ok(Command { change: Change::RegisterNode(claim), .. }) = decode_command(&frame[1..]) else { return };
     if claim.node != NodeId(from) {
         return;
@@ -151,7 +152,7 @@ pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
     let answer = |frame| relay::send(node, from, frame);
     let catalogue = node.control_plane.catalogue();
     if catalogue.cluster().is_none() {
-        return answer(Bytes::from_static(&[UNFOUNDED_FRAME]));
+        return answer(Bytes::from_static(&[Tag::NoCluster as u8]));
     }
     if let Some(instance) = claim.instance.filter(|&instance| is_anothers(&catalogue, from, instance)) {
         return answer(refusal_frame(from, instance));
@@ -159,7 +160,7 @@ pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
     let group = node.control_plane.status();
     let seated = group.voters.contains(&from) || group.learners.contains(&from);
     let leads = group.leader == Some(node.config.node_id);
-    let Some(node) = node.control_plane.links.node.get().and_then(Weak::upgrade) else { return };
+    let node = node.clone();
     if !is_awaited(&catalogue, from) || seated || !leads {
         return;
     }
@@ -171,10 +172,14 @@ pub(super) fn on_register(node: &Node, from: u16, frame: &Bytes) {
     });
 }
 
+/// A peer reports that it knows of no cluster either.
+pub(crate) fn on_no_cluster(node: &Node, from: u16) {
+    node.control_plane.unfounded.lock().insert(from);
+}
+
 /// A peer reports that this node's id belongs to another data directory. Writes from here could be mistaken for that directory's, so none are taken.
-pub(super) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
-    let meant = frame.get(1..STAMP_BYTES).and_then(|bytes| bytes.try_into().ok()).map(u64::from_le_bytes);
-    if meant != Some(node.control_plane.instance()) {
+pub(crate) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
+    if directory_in(frame) != Some(node.control_plane.instance()) {
         return;
     }
     let why = format!(

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use lc_raft::Carrier;
 use parking_lot::Mutex;
 
+use super::{bootstrap, quorum_recovery, relay};
 use crate::Node;
+use crate::peers::Tag;
 
 /// Sends the group's frames over the links between nodes.
 #[derive(Default)]
@@ -35,38 +37,44 @@ impl Carrier for LinkCarrier {
         // Frames are lost until the links exist; the group sends them again.
         if let Some(node) = self.node.get().and_then(Weak::upgrade) {
             let mut stamped = Vec::with_capacity(STAMP_BYTES + frame.len());
-            stamped.push(STAMPED_FRAME);
+            stamped.push(Tag::Raft as u8);
             stamped.extend_from_slice(&self.instance.load(Ordering::Relaxed).to_le_bytes());
             stamped.extend_from_slice(&frame);
-            super::relay::send(&node, to, stamped.into());
+            relay::send(&node, to, stamped.into());
         }
     }
 
     fn reaches(&self, to: u16) -> bool {
-        !self.is_silent()
-            && self.node.get().and_then(Weak::upgrade).is_some_and(|node| super::relay::is_reachable(&node, to))
+        !self.is_silent() && self.node.get().and_then(Weak::upgrade).is_some_and(|node| relay::is_reachable(&node, to))
     }
 }
 
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_control_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(STAMPED_FRAME | REFUSAL_FRAME | REGISTER_FRAME | UNFOUNDED_FRAME)))
+/// Takes a frame of the Raft group. It is refused if the catalogue knows the sender's id with another data directory: such a
+/// node would report that it lost parts of its log, which stops a leader. A reinitialized node is ignored until it is registered.
+pub(crate) fn on_raft_frame(node: &Node, from: u16, frame: &Bytes) {
+    let (control_plane, catalogue) = (&node.control_plane, node.control_plane.catalogue());
+    // A clone cannot know which data directory each id belongs to by now.
+    let Some(instance) = directory_in(frame).filter(|_| !control_plane.is_doubtful()) else { return };
+    if bootstrap::is_anothers(&catalogue, from, instance) {
+        tracing::warn!(peer = from, "a node claims an id that the catalogue has registered to another data directory");
+        relay::send(node, from, refusal_frame(from, instance));
+    } else if !bootstrap::is_awaited(&catalogue, from) && !control_plane.group().frame(from, frame.slice(STAMP_BYTES..))
+    {
+        quorum_recovery::on_other_group(node, from);
+    }
+}
+
+/// The number of a data directory, which follows the tag.
+pub(super) fn directory_in(frame: &[u8]) -> Option<u64> {
+    Some(u64::from_le_bytes(frame.get(1..STAMP_BYTES)?.try_into().ok()?))
 }
 
 /// Tells a node that its id belongs to another data directory.
 pub(super) fn refusal_frame(node: u16, instance: u64) -> Bytes {
-    let mut frame = vec![REFUSAL_FRAME];
+    let mut frame = vec![Tag::IdRefused as u8];
     frame.extend_from_slice(&instance.to_le_bytes());
     frame.extend_from_slice(format!("node id {node} belongs to another data directory").as_bytes());
     frame.into()
 }
 
-/// A frame of the group, after the number of the sender's data directory.
-pub(super) const STAMPED_FRAME: u8 = 10;
-/// The sender's data directory is not the one that its id belongs to.
-pub(super) const REFUSAL_FRAME: u8 = 11;
-/// A node asks others to propose its registration: the encoded command follows.
-pub(super) const REGISTER_FRAME: u8 = 12;
-/// The answer to a registration where no cluster is known.
-pub(super) const UNFOUNDED_FRAME: u8 = 13;
 pub(super) const STAMP_BYTES: usize = 9;

@@ -46,7 +46,7 @@ pub(crate) async fn wait_if_alone(node: &Node) {
 /// run an earlier release, so if one stays away the cluster begins at the first level, after a timeout.
 pub(super) async fn wait_for_founders(node: &Node) {
     let supported = || {
-        let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let links = node.links.stats();
         links.iter().filter(|link| link.up).map(|link| Level(link.version)).min().unwrap_or(Level::NEWEST)
     };
     wait_for_level(node, FOUNDERS_TIMEOUT, supported).await;
@@ -106,7 +106,7 @@ async fn propose(node: &Node, level: Level) {
 }
 
 fn within_reach(node: &Node) -> Option<Level> {
-    let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+    let links = node.links.stats();
     let mut spoken = node.remote.levels.lock().clone();
     spoken.extend(links.iter().filter(|link| link.up).map(|link| (NodeId(link.node_id), Level(link.version))));
     // This node has no link with itself; it reads the newest level.

@@ -119,7 +119,7 @@ pub(super) fn why(node: &Node) -> String {
     if node.config.remote.is_some() {
         return super::remote::NO_CATALOGUE.to_owned();
     }
-    let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+    let links = node.links.stats();
     if node.control_plane.newcomer.founds || links.iter().any(|link| link.up) { UNCONFIRMED } else { NOBODY }.to_owned()
 }
 

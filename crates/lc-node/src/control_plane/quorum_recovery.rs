@@ -5,6 +5,7 @@
 //! cut off, and only people can say which of the two groups is right.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,9 +15,10 @@ use lc_env::{Random, RealRandom};
 use lc_raft::{Group, Machine};
 use parking_lot::Mutex;
 
-use super::frames::STAMP_BYTES;
+use super::frames::{STAMP_BYTES, directory_in};
 use super::{CatalogueMachine, ControlPlane, bootstrap, has_majority, relay, removal};
 use crate::Node;
+use crate::peers::Tag;
 
 /// The control-plane groups of this node's peers, as far as they are known.
 #[derive(Default)]
@@ -69,7 +71,7 @@ impl Word {
     }
 
     fn encode(&self, instance: u64) -> Bytes {
-        let mut out = vec![KIN_FRAME];
+        let mut out = vec![Tag::Group as u8];
         out.extend_from_slice(&instance.to_le_bytes());
         out.push(u8::from(self.asks));
         put_varint(&mut out, self.lineage.len() as u64);
@@ -106,11 +108,6 @@ impl Kin {
     }
 }
 
-/// Whether a frame describes a group or its beginning.
-pub(super) fn is_frame(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(KIN_FRAME | BEGINNING_FRAME)))
-}
-
 /// Called for a frame of a group that began differently: sends the peer a description of this node's group.
 pub(super) fn on_other_group(node: &Node, from: u16) {
     if node.control_plane.kin.is_time_for(from, node.now()) {
@@ -118,25 +115,16 @@ pub(super) fn on_other_group(node: &Node, from: u16) {
     }
 }
 
-/// Takes a frame that describes a group or its beginning.
-pub(super) fn on_frame(node: &Node, from: u16, frame: &Bytes) {
-    let Some(instance) = frame.get(1..STAMP_BYTES).and_then(|bytes| bytes.try_into().ok()) else { return };
-    if bootstrap::is_anothers(&node.control_plane.catalogue(), from, u64::from_le_bytes(instance)) {
-        return;
-    }
-    let content = frame.slice(STAMP_BYTES..);
+/// The content of a frame about a group, unless the data directory at either end may be a copy.
+fn content(node: &Node, from: u16, frame: &Bytes) -> Option<Bytes> {
+    let is_anothers = bootstrap::is_anothers(&node.control_plane.catalogue(), from, directory_in(frame)?);
     // A clone may know an older group than this node's own.
-    if node.control_plane.is_doubtful() {
-        return;
-    }
-    if frame[0] == BEGINNING_FRAME {
-        on_beginning(node, from, content);
-    } else if let Ok(word) = Word::decode(content) {
-        on_word(node, from, word);
-    }
+    (!is_anothers && !node.control_plane.is_doubtful()).then(|| frame.slice(STAMP_BYTES..))
 }
 
-fn on_word(node: &Node, from: u16, word: Word) {
+/// Takes a peer's description of its group.
+pub(crate) fn on_description(node: &Node, from: u16, frame: &Bytes) {
+    let Some(Ok(word)) = content(node, from, frame).map(Word::decode) else { return };
     let control_plane = &node.control_plane;
     if word.asks {
         tell(node, from, false);
@@ -151,7 +139,7 @@ fn on_word(node: &Node, from: u16, word: Word) {
 
 /// Sends the frame only to releases that know it.
 fn send(node: &Node, to: u16, frame: Bytes) {
-    let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+    let links = node.links.stats();
     if links.iter().any(|peer| peer.node_id == to && peer.version >= LINK_VERSION) || relay::is_used_for(node, to) {
         relay::send(node, to, frame);
     }
@@ -173,7 +161,7 @@ fn send_beginning(node: &Node, to: u16) {
         match node.control_plane.group().beginning().await {
             Ok(Some(beginning)) => {
                 let instance = node.control_plane.instance().to_le_bytes();
-                send(&node, to, [&[BEGINNING_FRAME][..], &instance, &beginning].concat().into());
+                send(&node, to, [&[Tag::GroupSnapshot as u8][..], &instance, &beginning].concat().into());
             }
             Ok(None) => {}
             Err(error) => tracing::warn!(%error, "a peer cannot follow this control plane"),
@@ -181,8 +169,10 @@ fn send_beginning(node: &Node, to: u16) {
     });
 }
 
-fn on_beginning(node: &Node, from: u16, beginning: Bytes) {
-    let Some(node) = node.control_plane.links.node.get().and_then(std::sync::Weak::upgrade) else { return };
+/// Takes the first snapshot of a reinitialized group.
+pub(crate) fn on_beginning(node: &Arc<Node>, from: u16, frame: &Bytes) {
+    let Some(beginning) = content(node, from, frame) else { return };
+    let node = node.clone();
     tokio::spawn(async move {
         let control_plane = &node.control_plane;
         // One beginning at a time. If this one leads to nothing, the peer sends another one.
@@ -272,10 +262,6 @@ impl Machine for LastCopy {
     fn applied(&mut self, _index: u64) {}
 }
 
-/// A frame in which a node describes its group, after the number of its data directory.
-const KIN_FRAME: u8 = 15;
-/// The beginning of a group that was begun anew, after the number of the sender's data directory.
-const BEGINNING_FRAME: u8 = 16;
 /// The first link version whose releases know groups that were begun anew.
 pub(crate) const LINK_VERSION: u32 = 5;
 /// The same bound as in `lc-raft`.

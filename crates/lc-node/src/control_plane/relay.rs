@@ -10,6 +10,7 @@ use lc_core::{Level, NodeId};
 use lc_member::Outgoing;
 
 use crate::Node;
+use crate::peers::Tag;
 
 /// What a node does with a relayed frame.
 #[derive(PartialEq, Eq, Debug)]
@@ -51,17 +52,13 @@ fn relays_to(node: &Node, to: u16) -> Option<Vec<u16>> {
 }
 
 fn send_relayed(node: &Node, next: u16, frame: Bytes) {
-    if node.links.get().is_some_and(|wired| wired.links.speaks(next, Level::LIFECYCLE.0)) {
+    if node.links.speaks(next, Level::LIFECYCLE) {
         node.send(vec![Outgoing::metadata(NodeId(next), frame)]);
     }
 }
 
-pub(super) fn is_frame(frame: &[u8]) -> bool {
-    frame.first() == Some(&RELAY_FRAME)
-}
-
 /// Forwards a relayed frame, or returns its origin and content if it is for this node.
-pub(super) fn on_frame(node: &Node, from: u16, frame: &Bytes) -> Option<(u16, Bytes)> {
+pub(crate) fn on_frame(node: &Node, from: u16, frame: &Bytes) -> Option<(u16, Bytes)> {
     match step(node.config.node_id, from, frame)? {
         Step::Deliver { origin, frame } => {
             node.known().peers.iter().any(|peer| peer.node_id == origin).then_some((origin, frame))
@@ -76,7 +73,7 @@ pub(super) fn on_frame(node: &Node, from: u16, frame: &Bytes) -> Option<(u16, By
 fn encode(path: &[u16], frame: &[u8]) -> Bytes {
     let mut out = Vec::with_capacity(2 + 2 * path.len() + frame.len());
     // A path names no node twice, and a cluster has fewer than 256 nodes.
-    out.extend([RELAY_FRAME, path.len() as u8]);
+    out.extend([Tag::Relay as u8, path.len() as u8]);
     out.extend(path.iter().flat_map(|node| node.to_le_bytes()));
     out.extend_from_slice(frame);
     out.into()
@@ -92,8 +89,6 @@ fn step(me: u16, from: u16, frame: &Bytes) -> Option<Step> {
         None => Step::Deliver { origin: path[0], frame: frame.slice(end..) },
     })
 }
-
-const RELAY_FRAME: u8 = 31;
 
 #[cfg(test)]
 mod tests {

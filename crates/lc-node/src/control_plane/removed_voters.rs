@@ -13,9 +13,9 @@ use lc_catalogue::Catalogue;
 use lc_net::LinkEvent;
 
 use super::bootstrap::is_awaited;
-use super::frames::STAMPED_FRAME;
 use super::relay;
 use crate::Node;
+use crate::peers::Tag;
 
 /// The removed nodes among `voters`, except for `me`. The nodes of another shard have their own group.
 pub(super) fn among<'a>(
@@ -30,7 +30,7 @@ pub(super) fn among<'a>(
 /// Whether an event must be dropped, because it comes from a removed voter and is not for the Raft group.
 pub(crate) fn is_ignored(node: &Node, event: &LinkEvent) -> bool {
     let peer = match event {
-        LinkEvent::Frame { peer, frame, .. } if frame.first() != Some(&STAMPED_FRAME) => peer,
+        LinkEvent::Frame { peer, frame, .. } if Tag::of(frame) != Some(Tag::Raft) => peer,
         LinkEvent::Up { peer, .. } => peer,
         _ => return false,
     };

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::relay;
 use crate::Node;
+use crate::peers::Tag;
 
 /// What this node has heard about splits from other nodes.
 #[derive(Default)]
@@ -55,7 +56,7 @@ pub(super) async fn follow(node: Arc<Node>) {
 async fn report(node: &Node, version: u64) {
     let (began, mut accepted) = (node.now(), None);
     loop {
-        let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
+        let links = node.links.stats();
         let gives_up = node.now() >= began + ATTEMPT_MAX || links.iter().any(|link| !link.up);
         let change = if gives_up { Some(SplitChange::CallOff { version }) } else { next_report(node, version) };
         if let Some(change) = change.filter(|change| Some(change) != accepted.as_ref()) {
@@ -151,19 +152,15 @@ fn note_committed(node: &Node, version: u64) {
 }
 
 fn frame(kind: u8, version: u64) -> Bytes {
-    [&[SPLIT_FRAME, kind][..], &version.to_le_bytes()].concat().into()
+    [&[Tag::Split as u8, kind][..], &version.to_le_bytes()].concat().into()
 }
 
 fn broadcast(node: &Node, frame: &Bytes) {
     node.known().peers.iter().for_each(|peer| relay::send(node, peer.node_id, frame.clone()));
 }
 
-pub(super) fn is_frame(frame: &[u8]) -> bool {
-    frame.first() == Some(&SPLIT_FRAME)
-}
-
 /// Handles a peer's question about a split, or its report that the split is committed.
-pub(super) fn on_frame(node: &Node, from: u16, bytes: &[u8]) {
+pub(crate) fn on_frame(node: &Node, from: u16, bytes: &[u8]) {
     let [_, kind, version @ ..] = bytes else { return };
     let Ok(version) = version.try_into().map(u64::from_le_bytes) else { return };
     if *kind == COMMITTED {
@@ -189,7 +186,6 @@ pub(super) fn on_farewell(node: &Node, from: u16, words: &str) -> bool {
     true
 }
 
-const SPLIT_FRAME: u8 = 28;
 const ASKS: u8 = 0;
 const COMMITTED: u8 = 1;
 const FAREWELL: &str = "the nodes are in different shards since the split at catalogue version ";

@@ -65,8 +65,7 @@ pub(super) async fn settled(node: &Node) {
 fn names_are_read(node: &Node, advertised: &Address) -> bool {
     let said = node.control_plane.catalogue().node(NodeId(node.config.node_id)).map(|own| own.address.clone());
     let stands = said.is_some_and(|said| said == advertised.to_string());
-    let links = node.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-    all_read(links.iter().map(|link| link.version), stands)
+    all_read(node.links.stats().iter().map(|link| link.version), stands)
 }
 
 /// `versions` holds the link version of every peer, 0 for a peer that was not heard.
@@ -86,8 +85,7 @@ impl Node {
     /// Why the host name has no address here, while some nodes may not read host names.
     pub(crate) async fn address_for_all(&self, address: &Address) -> Result<String, String> {
         let Address::Name { host, port } = address else { return Ok(address.to_string()) };
-        let links = self.links.get().map(|wired| wired.links.stats()).unwrap_or_default();
-        if all_read(links.iter().map(|link| link.version), false) {
+        if all_read(self.links.stats().iter().map(|link| link.version), false) {
             return Ok(address.to_string());
         }
         let found = tokio::time::timeout(SETTLED_MAX, SystemNames.look_up(host, *port)).await;

@@ -12,6 +12,7 @@ use lc_member::Outgoing;
 use parking_lot::Mutex;
 
 use crate::Node;
+use crate::peers::Tag;
 
 /// How much of a node there is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,11 +56,6 @@ impl Away {
     pub(super) fn forget(&self, node: u16) {
         self.confirmed.lock().remove(&node);
     }
-}
-
-/// Whether a frame is one of those in this file.
-pub(crate) fn is_drill_frame(frame: &[u8]) -> bool {
-    frame.first() == Some(&DRILL_FRAME)
 }
 
 /// Takes an order, or the answer to one.
@@ -123,14 +119,12 @@ fn enter(node: &Node, phase: Phase) {
 
 /// Orders pass a node that is away: it could not be called back otherwise.
 fn send(node: &Node, to: u16, kind: u8, phase: Phase, lasts: Duration) {
-    let mut frame = vec![DRILL_FRAME, kind, phase as u8];
+    let mut frame = vec![Tag::Drill as u8, kind, phase as u8];
     frame.extend_from_slice(&u32::try_from(lasts.as_millis()).unwrap_or(u32::MAX).to_le_bytes());
     // An order that is lost is sent again.
     node.send_frame(Outgoing::metadata(NodeId(to), frame.into()));
 }
 
-/// The number follows those of the control plane's frames.
-const DRILL_FRAME: u8 = 14;
 const ORDER: u8 = 0;
 const ANSWER: u8 = 1;
 const LEADS: u8 = 2;

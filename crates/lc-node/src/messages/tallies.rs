@@ -8,6 +8,8 @@
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint};
 
+use crate::peers::Tag;
+
 /// How many messages one process has sent to one node, or how many of them have come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Tally {
@@ -22,7 +24,7 @@ impl Tally {
     }
 
     pub(super) fn encode(self) -> Bytes {
-        let mut frame = vec![TALLY_FRAME];
+        let mut frame = vec![Tag::MessageCount as u8];
         frame.extend_from_slice(&self.process.to_le_bytes());
         put_varint(&mut frame, self.messages);
         frame.into()
@@ -34,8 +36,6 @@ impl Tally {
         Ok(Tally { process: reader.fixed_u64("process")?, messages: reader.varint("messages sent")? })
     }
 }
-
-pub(super) const TALLY_FRAME: u8 = 24;
 
 #[cfg(test)]
 mod tests {

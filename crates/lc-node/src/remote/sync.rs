@@ -13,28 +13,24 @@ use lc_member::bundles::{decode_reports, encode_reports};
 
 use super::ledger;
 use crate::Node;
+use crate::peers::Tag;
 
-/// Handles a frame of this file. Also drops everything but replication from a distant node: it takes no part in the
-/// control plane, pub/sub, drills or queries. Returns false if the frame is left to the caller.
-pub(crate) fn takes_frame(node: &Node, peer: u16, frame: &Bytes) -> bool {
-    let is_distant = || node.known.read().distant.iter().any(|(other, _)| other.node_id == peer);
+pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
     match frame[..] {
-        [REMOTE_FRAME, REPORTS, ..] => {
+        [_, REPORTS, ..] => {
             let reports = decode_reports(&mut Reader::new(frame.slice(2..))).unwrap_or_default();
             node.member.write().take_reports(&reports);
         }
-        [REMOTE_FRAME, STATUS, ..] if is_distant() => {
+        [_, STATUS, ..] if node.known().is_distant(peer) => {
             node.remote.statuses.lock().extend(serde_json::from_slice(&frame[2..]).ok().map(|status| (peer, status)));
         }
-        [REMOTE_FRAME, CATALOGUE, ..] => {
+        [_, CATALOGUE, ..] => {
             if let Err(why) = crate::run_blocking(|| node.control_plane.receive_catalogue(&frame[2..])) {
                 tracing::warn!(peer, why, "cannot use the catalogue that a peer has sent");
             }
         }
-        [tag, ..] => return tag > MEMBER_FRAME_MAX && is_distant(),
-        [] => return false,
+        _ => {}
     }
-    true
 }
 
 /// Runs until the node stops.
@@ -91,16 +87,13 @@ async fn answer_statuses(node: &Node, sent: &mut BTreeMap<u16, (u64, Duration)>)
 }
 
 fn send(node: &Node, peers: impl Iterator<Item = u16>, kind: u8, body: &[u8]) {
-    let frame = Bytes::from([&[REMOTE_FRAME, kind], body].concat());
+    let frame = Bytes::from([&[Tag::Remote as u8, kind], body].concat());
     node.send(peers.map(|id| Outgoing::metadata(NodeId(id), frame.clone())).collect());
 }
 
-const REMOTE_FRAME: u8 = 70;
 const STATUS: u8 = 1;
 const CATALOGUE: u8 = 2;
 const REPORTS: u8 = 3;
-/// The frames of `lc-member` have the tags up to this one.
-const MEMBER_FRAME_MAX: u8 = 9;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Reports are stored every ten seconds. A lost one only makes the next bundle larger.
 const SAVE_EVERY: u64 = 20;

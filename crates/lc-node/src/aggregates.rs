@@ -156,9 +156,7 @@ fn members_of(json: Option<Bytes>, names: [Option<&str>; 3]) -> [Option<Bytes>; 
 impl Node {
     /// Changes the catalogue. When this returns, this node's copy has the change.
     pub(crate) async fn change_reports(&self, change: ReportChange) -> Result<(), Refusal> {
-        let answer = self.control_plane.propose(self.right_ms(), self.actor(), Change::Report(change)).await?;
-        self.control_plane.wait_for(answer.version).await;
-        Ok(())
+        self.change_catalogue(Change::Report(change)).await.map(drop)
     }
 }
 

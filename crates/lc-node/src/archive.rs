@@ -176,19 +176,19 @@ impl Node {
         let mut entries = Entries { records: Vec::new(), vector: vector.clone(), next: from };
         if self.member.read().durable() < state.position {
             self.wakeup.urgent();
-            self.durable(state.position).await.map_err(unavailable)?;
+            self.durable(state.position).await.map_err(Refusal::unavailable)?;
         }
         if from >= state.position {
             return Ok(Some(entries));
         }
         let (job, state) = (self.member.read().prepare_backup_read(from, ENTRIES_BYTES), state.clone());
         let read = tokio::task::spawn_blocking(move || entries.read(job?, &state).map(|()| entries));
-        match read.await.map_err(unavailable)? {
+        match read.await.map_err(Refusal::unavailable)? {
             Ok(entries) => Ok(Some(entries)),
             Err(lc_member::Error::Journal(lc_journal::Error::Gone { .. } | lc_journal::Error::Corrupt { .. })) => {
                 Ok(None)
             }
-            Err(error) => Err(unavailable(error)),
+            Err(error) => Err(Refusal::unavailable(error)),
         }
     }
 
@@ -207,7 +207,7 @@ impl Node {
         if !before.is_fit_for_snapshot || !state.is_fit_for_snapshot || before.continuity != state.continuity {
             return Err(Refusal::unavailable("a state transfer or a repair is changing this node's records"));
         }
-        let (frozen, moment) = member.freeze().map_err(unavailable)?;
+        let (frozen, moment) = member.freeze().map_err(Refusal::unavailable)?;
         let checkpoint = Checkpoint::of(&moment, !state.is_filtered(&self.config.region));
         Ok(Snapshot { state, checkpoint, frozen, after: Bytes::new() })
     }
@@ -226,7 +226,7 @@ impl Node {
         };
         let continuity = Continuity {
             instance: self.control_plane.instance(),
-            transfers: member.transfers_begun().map_err(unavailable)?,
+            transfers: member.transfers_begun().map_err(Refusal::unavailable)?,
             split: Some(tables.splits().last_version).filter(|version| *version > 0),
             shard: tables.shard().filter(|shard| *shard != Shard::WHOLE && tables.level() >= Level::LIFECYCLE),
             location: location.to_owned(),
@@ -235,7 +235,7 @@ impl Node {
             received: names(&|table| table.receives(region)),
         };
         let (at_ms, moment) = (member.right_ms(self.wall_ms()), member.backup_moment());
-        let is_fit_for_snapshot = member.is_fit_for_snapshot().map_err(unavailable)?;
+        let is_fit_for_snapshot = member.is_fit_for_snapshot().map_err(Refusal::unavailable)?;
         let has_digest = is_fit_for_snapshot && !member.is_digest_pending() && continuity.received.is_empty();
         let (now, known) = (self.now(), self.known());
         let mut ages = known.peers.iter().map(|peer| member.staleness_of(now, NodeId(peer.node_id)));
@@ -354,7 +354,9 @@ impl Snapshot {
             }
             Ok::<_, lc_member::Error>(last.map(|last| (kept, last)))
         });
-        let Some((rows, last)) = read.await.map_err(unavailable)?.map_err(unavailable)? else { return Ok(None) };
+        let Some((rows, last)) = read.await.map_err(Refusal::unavailable)?.map_err(Refusal::unavailable)? else {
+            return Ok(None);
+        };
         self.after = last;
         Ok(Some(rows))
     }
@@ -366,10 +368,6 @@ pub(crate) fn stored(vector: &VersionVector) -> Vector {
 
 pub(crate) fn vector_of(vector: &Vector) -> VersionVector {
     vector.iter().filter(|(_, seq)| **seq > 0).map(|(replica, seq)| (ReplicaId(*replica), *seq)).collect()
-}
-
-fn unavailable(error: impl std::fmt::Display) -> Refusal {
-    Refusal::unavailable(error.to_string())
 }
 
 /// Another node's clock may be a little behind, and so may be the timestamps of its later writes.

@@ -465,6 +465,18 @@ impl Node {
         format!("node {} in {}", self.config.node_id, self.config.region)
     }
 
+    /// A change as this node would propose it now. Takes the member's lock.
+    pub(crate) fn catalogue_command(&self, change: Change) -> Command {
+        Command { at_ms: self.right_ms(), actor: self.actor(), change }
+    }
+
+    /// Proposes a change, and waits until it is in force on this node. If the future is dropped, it may still be committed.
+    pub(crate) async fn change_catalogue(&self, change: Change) -> Result<Answer, admin::Refusal> {
+        let answer = self.control_plane.propose(self.right_ms(), self.actor(), change).await?;
+        self.control_plane.wait_for(answer.version).await;
+        Ok(answer)
+    }
+
     /// The control plane's own state, for operators.
     pub(crate) fn control_plane_status(&self) -> crate::status::ControlPlaneStatus {
         let status = self.control_plane.status();

@@ -224,33 +224,26 @@ pub struct ControlPlaneStatus {
     pub warning: Option<String>,
 }
 
-/// Counters since start.
-#[derive(Clone, Debug, Serialize)]
-#[allow(missing_docs, reason = "named as in lc_member::Counters, which documents them")]
-pub struct CounterStatus {
-    pub entries_decided: u64,
-    pub entry_bytes_decided: u64,
-    pub entries_applied: u64,
-    pub entries_replayed: u64,
-    pub entries_from_the_future: u64,
-    pub entries_of_strangers: u64,
-    pub entries_put_off: u64,
-    pub entries_incomplete: u64,
-    pub journal_cut_bytes: u64,
-    pub keys_expired: u64,
-    pub keys_removed_early: u64,
-    pub syncs: u64,
-    pub flushes: u64,
-    pub alarms: u64,
-    pub conflicts: u64,
-    pub laggards_helped: u64,
-    pub catch_ups: u64,
-    pub merges: u64,
-    pub repairs: u64,
-    pub repaired_stretches: u64,
-    pub divergences: u64,
-    pub recounts: u64,
-    pub recounts_differed: u64,
+macro_rules! shown_counters {
+    ($($name:ident),*) => {
+        /// Counters since start.
+        #[derive(Clone, Debug, Serialize)]
+        #[allow(missing_docs, reason = "named as in lc_member::Counters, which documents them")]
+        pub struct CounterStatus {
+            $(pub $name: u64,)*
+        }
+
+        fn counters(all: &lc_member::Counters) -> CounterStatus {
+            CounterStatus { $($name: all.$name,)* }
+        }
+    };
+}
+
+shown_counters! {
+    entries_decided, entry_bytes_decided, entries_applied, entries_replayed, entries_from_the_future,
+    entries_of_strangers, entries_put_off, entries_incomplete, journal_cut_bytes, keys_expired, keys_removed_early,
+    syncs, flushes, alarms, conflicts, laggards_helped, catch_ups, merges, repairs, repaired_stretches, divergences,
+    recounts, recounts_differed
 }
 
 /// Another node, as seen from here.
@@ -363,7 +356,7 @@ impl Node {
             clients: self.clients.count(),
             memory: self.memory_status(&snapshot, &links),
             pressure: self.pressure_status(),
-            counters: counters(&snapshot),
+            counters: counters(&snapshot.counters),
         }
     }
 
@@ -528,33 +521,4 @@ fn trouble(snapshot: &Snapshot, diverged: &[DivergenceStatus]) -> Option<String>
 
 fn named(vector: &VersionVector) -> BTreeMap<String, u64> {
     vector.iter().map(|(replica, seq)| (replica.to_string(), seq)).collect()
-}
-
-fn counters(snapshot: &Snapshot) -> CounterStatus {
-    let counters = &snapshot.counters;
-    CounterStatus {
-        entries_decided: counters.entries_decided,
-        entry_bytes_decided: counters.entry_bytes_decided,
-        entries_applied: counters.entries_applied,
-        entries_replayed: counters.entries_replayed,
-        entries_from_the_future: counters.entries_from_the_future,
-        entries_of_strangers: counters.entries_of_strangers,
-        entries_put_off: counters.entries_put_off,
-        entries_incomplete: counters.entries_incomplete,
-        journal_cut_bytes: counters.journal_cut_bytes,
-        keys_expired: counters.keys_expired,
-        keys_removed_early: counters.keys_removed_early,
-        syncs: counters.syncs,
-        flushes: counters.flushes,
-        alarms: counters.alarms,
-        conflicts: counters.conflicts,
-        laggards_helped: counters.laggards_helped,
-        catch_ups: counters.catch_ups,
-        merges: counters.merges,
-        repairs: counters.repairs,
-        repaired_stretches: counters.repaired_stretches,
-        divergences: counters.divergences,
-        recounts: counters.recounts,
-        recounts_differed: counters.recounts_differed,
-    }
 }

@@ -100,7 +100,7 @@ impl Node {
         trial.map_err(|error| Refusal::invalid(format!("csr: {error}")))?;
         let admitted = self.admit(&newcomer).await?;
         let signed = NodeName::new(&admitted.region, admitted.node_id).and_then(sign);
-        let signed = signed.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let signed = signed.map_err(Refusal::unavailable)?;
         let peers = self.nodes().into_iter().filter(|other| other.node_id != admitted.node_id);
         let peers: Vec<Value> = peers.map(neighbour).collect();
         let mut joined = json!({
@@ -159,9 +159,8 @@ impl Node {
             return Err(Refusal::new(RefusalKind::NotOffered, text));
         };
         let (certificate, key) = (read_file(&self.config.link.authority_file)?, read_file(key_file)?);
-        let unusable = |error: lc_net::Error| Refusal::unavailable(error.to_string());
-        let authority = Authority::load(&certificate, &key).map_err(unusable)?;
-        let fingerprint = Fingerprint::of_certificate(&authority.certificate_pem()).map_err(unusable)?;
+        let authority = Authority::load(&certificate, &key).map_err(Refusal::unavailable)?;
+        let fingerprint = Fingerprint::of_certificate(&authority.certificate_pem()).map_err(Refusal::unavailable)?;
         Ok((authority, fingerprint))
     }
 }
@@ -189,7 +188,7 @@ fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Opti
 }
 
 fn read_body<'a, T: Deserialize<'a>>(body: &'a Value) -> Result<T, Refusal> {
-    T::deserialize(body).map_err(|error| Refusal::invalid(error.to_string()))
+    T::deserialize(body).map_err(Refusal::invalid)
 }
 
 fn neighbour(other: Neighbour) -> Value {

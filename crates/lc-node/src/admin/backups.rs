@@ -85,7 +85,7 @@ impl Node {
         let running = self.running(id)?;
         let Some(rows) = running.rows.clone() else { return Ok(Bytes::new()) };
         let read = tokio::task::spawn_blocking(move || frozen_rows(rows.as_ref(), &after, PIECE_BYTES)).await;
-        let found = read.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let found = read.map_err(Refusal::unavailable)?;
         found.map(Bytes::from).map_err(again)
     }
 
@@ -94,7 +94,7 @@ impl Node {
         let running = self.running(id)?;
         let end = self.fix_end(&running).await?;
         self.wakeup.urgent();
-        self.durable(end.position).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        self.durable(end.position).await.map_err(Refusal::unavailable)?;
         let mut end = moment(&end);
         // Read after the last entry was decided, so no entry needs a higher level.
         end["level"] = control_plane::of_records(self).0.into();
@@ -117,7 +117,7 @@ impl Node {
             let job = self.member.read().prepare_backup_read(from, PIECE_BYTES).map_err(again)?;
             let (covered, upto) = (running.begin.vector.clone(), end.position);
             let read = tokio::task::spawn_blocking(move || stretch(job, &covered, upto)).await;
-            let (found, next) = read.map_err(|error| Refusal::unavailable(error.to_string()))?.map_err(again)?;
+            let (found, next) = read.map_err(Refusal::unavailable)?.map_err(again)?;
             if next <= from {
                 break;
             }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lc_catalogue::{Alteration, Answer, Catalogue, Change, Command};
+use lc_catalogue::{Alteration, Answer, Catalogue, Change};
 use lc_core::NodeId;
 use lc_policy::{Home, Moving, Policy, PolicyChange, Rehome, Writers};
 
@@ -80,7 +80,7 @@ impl Node {
     /// The moves that a change would begin; `None` if the catalogue would refuse it or stay the same.
     fn moves_of(&self, change: &Change) -> Option<Vec<Moving>> {
         let mut after = (*self.control_plane.catalogue()).clone();
-        let command = Command { at_ms: self.right_ms(), actor: self.actor(), change: change.clone() };
+        let command = self.catalogue_command(change.clone());
         let answer = after.apply(&command).ok().filter(|answer| answer.changed)?;
         Some(after.tables().homes().moving.values().filter(|it| it.version == answer.version).cloned().collect())
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use lc_catalogue::{Catalogue, Change, Command, Outcome};
+use lc_catalogue::{Catalogue, Change, Outcome};
 use lc_core::NodeId;
 
 use super::{Refusal, RefusalKind};
@@ -68,7 +68,7 @@ impl Node {
     }
 
     fn has_to_prepare(&self, change: &Change) -> bool {
-        let command = Command { at_ms: self.right_ms(), actor: self.actor(), change: change.clone() };
+        let command = self.catalogue_command(change.clone());
         self.control_plane.catalogue().is_to_prepare(&command)
     }
 

@@ -50,12 +50,12 @@ impl Refusal {
         Refusal { kind, text: text.into() }
     }
 
-    pub(crate) fn invalid(text: impl Into<String>) -> Refusal {
-        Refusal::new(RefusalKind::Invalid, text)
+    pub(crate) fn invalid(reason: impl ToString) -> Refusal {
+        Refusal::new(RefusalKind::Invalid, reason.to_string())
     }
 
-    pub(crate) fn unavailable(text: impl Into<String>) -> Refusal {
-        Refusal::new(RefusalKind::Unavailable, text)
+    pub(crate) fn unavailable(reason: impl ToString) -> Refusal {
+        Refusal::new(RefusalKind::Unavailable, reason.to_string())
     }
 
     /// Whether a later retry is of no use.

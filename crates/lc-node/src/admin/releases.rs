@@ -3,7 +3,7 @@
 //! All nodes must compute the same catalogue from the same commands. A node that refuses a change which the others apply has a different catalogue
 //! from then on, and nobody would notice.
 
-use lc_catalogue::{Change, Command};
+use lc_catalogue::Change;
 use lc_core::Level;
 use lc_policy::Tables;
 
@@ -80,7 +80,7 @@ impl Node {
     /// The tables after this change. `None`: the catalogue refuses the change anyway.
     fn tables_after(&self, change: &Change) -> Option<Tables> {
         let mut after = (*self.control_plane.catalogue()).clone();
-        let command = Command { at_ms: self.right_ms(), actor: self.actor(), change: change.clone() };
+        let command = self.catalogue_command(change.clone());
         after.apply(&command).is_ok().then(|| after.tables())
     }
 }

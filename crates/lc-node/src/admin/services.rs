@@ -182,8 +182,7 @@ impl Node {
                 "this change of the routing needs every node to run a release that supports it",
             ));
         }
-        let answer = self.control_plane.propose(self.right_ms(), self.actor(), Change::Traffic(change)).await?;
-        self.control_plane.wait_for(answer.version).await;
+        self.change_catalogue(Change::Traffic(change)).await?;
         self.refresh_routes();
         Ok(())
     }

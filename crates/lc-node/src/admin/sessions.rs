@@ -44,9 +44,9 @@ impl Node {
             }
         }
         let (vector, wait) = self.member.read().session_vector(&seen);
-        let session = self.seal(&vector).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let session = self.seal(&vector).map_err(Refusal::unavailable)?;
         if let Some(wait) = wait {
-            self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            self.durable(wait).await.map_err(Refusal::unavailable)?;
         }
         Ok(NewSession { session })
     }

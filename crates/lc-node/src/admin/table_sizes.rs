@@ -75,7 +75,7 @@ impl Node {
         let mut from = None;
         while !self.stopping.load(Ordering::Relaxed) {
             let step = self.census_step(with_elements, from.as_deref(), visit);
-            from = step.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            from = step.map_err(Refusal::unavailable)?;
             if from.is_none() {
                 return Ok(());
             }

@@ -101,7 +101,7 @@ impl Node {
 
 fn prepared(rules: &[String]) -> Result<Vec<String>, Refusal> {
     let rules = hash_passwords(rules).and_then(|rules| check_command_rules(&rules).map(|()| rules));
-    rules.map_err(|error| Refusal::invalid(error.to_string()))
+    rules.map_err(Refusal::invalid)
 }
 
 fn not_applied_here() -> Refusal {

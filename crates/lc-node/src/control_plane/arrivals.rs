@@ -54,9 +54,8 @@ async fn propose(node: Arc<Node>, table: String, placement_version: u64) -> Stri
     let is_read = node.control_plane.catalogue().level() >= Level::ZONES;
     let own = is_read.then_some(NodeId(node.config.node_id));
     let change = Change::Arrived { table: table.clone(), region, node: own, placement_version };
-    match node.control_plane.propose(node.right_ms(), node.actor(), change).await {
+    match node.change_catalogue(change).await {
         Ok(answer) => {
-            node.control_plane.wait_for(answer.version).await;
             if answer.changed {
                 tracing::info!(
                     table,

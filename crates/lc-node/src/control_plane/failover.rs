@@ -61,29 +61,26 @@ async fn propose(node: &Node, step: FailoverStep) {
         }
         FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
     };
-    match node.control_plane.propose(node.right_ms(), node.actor(), change).await {
-        Ok(answer) => {
-            node.control_plane.wait_for(answer.version).await;
-            match (step, answer.outcome) {
-                (FailoverStep::Promotion { of, .. } | FailoverStep::Fence { of, .. }, Outcome::Promoted { tables })
-                    if answer.changed =>
-                {
-                    tracing::warn!(
-                        lost = node.region_of(of.0),
-                        tables = tables.join(", "),
-                        "failover complete: these tables have a new primary"
-                    );
-                }
-                (FailoverStep::Reopen { of, .. }, _) if answer.changed => {
-                    tracing::info!(
-                        region = node.region_of(of.0),
-                        node = of.0,
-                        "the primary is reachable again; failover cancelled"
-                    );
-                }
-                _ => {}
+    match node.change_catalogue(change).await {
+        Ok(answer) => match (step, answer.outcome) {
+            (FailoverStep::Promotion { of, .. } | FailoverStep::Fence { of, .. }, Outcome::Promoted { tables })
+                if answer.changed =>
+            {
+                tracing::warn!(
+                    lost = node.region_of(of.0),
+                    tables = tables.join(", "),
+                    "failover complete: these tables have a new primary"
+                );
             }
-        }
+            (FailoverStep::Reopen { of, .. }, _) if answer.changed => {
+                tracing::info!(
+                    region = node.region_of(of.0),
+                    node = of.0,
+                    "the primary is reachable again; failover cancelled"
+                );
+            }
+            _ => {}
+        },
         Err(refusal) => tracing::debug!(%refusal, ?step, "not committed to the catalogue yet"),
     }
 }

@@ -35,15 +35,13 @@ pub(super) async fn follow(node: Arc<Node>) {
 
 /// Returns whether the step changed the catalogue.
 async fn propose(node: &Node, step: PrimaryStep) -> bool {
-    let proposed = node.control_plane.propose(node.right_ms(), node.actor(), Change::Primary(step.clone())).await;
-    let answer = match proposed {
+    let answer = match node.change_catalogue(Change::Primary(step.clone())).await {
         Ok(answer) => answer,
         Err(refusal) => {
             tracing::debug!(%refusal, ?step, "not committed to the catalogue yet");
             return false;
         }
     };
-    node.control_plane.wait_for(answer.version).await;
     match step {
         _ if !answer.changed => {}
         PrimaryStep::BeginHandover { moves, .. } => {

@@ -87,10 +87,9 @@ impl Node {
                 Change::Erasure(ErasureChange::Done { node, .. }) => *node == sender,
                 _ => false,
             };
-            let command = Command { at_ms: self.right_ms(), actor: self.actor(), change };
+            let command = self.catalogue_command(change);
             if is_own && self.control_plane.catalogue().preview(&command).map_err(Refusal::of_catalogue)?.changed {
-                let answer = self.control_plane.propose(command.at_ms, command.actor, command.change).await?;
-                self.control_plane.wait_for(answer.version).await;
+                self.change_catalogue(command.change).await?;
             }
         }
         Ok(())

@@ -153,9 +153,7 @@ impl Node {
         bytes.extend(if has_catalogue { catalogue.snapshot_for_remote() } else { Vec::new() });
         let piece = writer.finish(&bytes, |signed| {
             let identity = crate::links::identity(&self.config.link);
-            identity
-                .and_then(|it| it.sign(signed, session.created_ms))
-                .map_err(|it| Refusal::unavailable(it.to_string()))
+            identity.and_then(|it| it.sign(signed, session.created_ms)).map_err(Refusal::unavailable)
         })?;
         session.outcome = Some((manifest.upto, catalogue.version()));
         Ok(piece)

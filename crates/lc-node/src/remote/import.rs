@@ -246,7 +246,7 @@ impl Node {
     async fn sync_imported(&self) -> Result<(), Refusal> {
         let end = self.member.read().appended();
         self.wakeup.urgent();
-        self.durable(end).await.map_err(|error| Refusal::unavailable(error.to_string()))
+        self.durable(end).await.map_err(Refusal::unavailable)
     }
 }
 

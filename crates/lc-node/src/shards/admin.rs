@@ -95,11 +95,6 @@ impl Node {
         self.shards.map.read().shards.keys().copied().collect()
     }
 
-    /// The number for a new shard.
-    pub fn next_shard_number(&self) -> u16 {
-        self.shard_numbers().last().map_or(1, |last| last + 1)
-    }
-
     /// Why the known shards do not cover every slot exactly once.
     pub fn shard_map_flaw(&self) -> Option<String> {
         self.shards.map.read().flaw()

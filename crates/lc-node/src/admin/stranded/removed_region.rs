@@ -48,7 +48,7 @@ impl Node {
             });
             next.map(|next| (writes, next))
         });
-        let read = read.await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let read = read.await.map_err(Refusal::unavailable)?;
         let (writes, next) = read.map_err(|error| Refusal::unavailable(format!("journal: {error}")))?;
         let next = (next > from && next < end).then(|| next.0.to_string());
         Ok(json!({ "writes": writes, "next": next, "complete": is_whole }))
@@ -63,7 +63,7 @@ impl Node {
             }
         }
         let regions = known.peers.iter().map(|peer| peer.region.clone()).filter(|region| *region != self.config.region);
-        let erased = ErasedWrites::of(&self.member.read()).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let erased = ErasedWrites::of(&self.member.read()).map_err(Refusal::unavailable)?;
         Ok(Elsewhere { tables: known.tables.clone(), regions: regions.collect(), witnesses, erased })
     }
 }

@@ -14,6 +14,7 @@ mod levels;
 mod membership;
 #[cfg(test)]
 mod moves;
+pub(crate) mod parts;
 mod preparations;
 mod remotes;
 mod reports;

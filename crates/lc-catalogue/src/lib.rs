@@ -34,6 +34,7 @@ mod traffic;
 
 pub use access::{Access, AccessChange, Audit};
 pub use answer::{Answer, Outcome};
+pub use catalogue::parts::{BackupParts, SharedParts};
 pub use catalogue::restores::{Restore, RestoredTable};
 pub use catalogue::{Catalogue, Cluster};
 pub use command::{Alteration, Change, Command, FencedAt, NodeClaim, Promotion};

@@ -6,7 +6,7 @@ use lc_core::Level;
 use lc_route::{Record, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::{Catalogue, ReportDefinition};
+use crate::{Catalogue, Report, ReportDefinition, Traffic};
 
 /// What operators have declared for good. Drains, weights, canaries, round trips and challenges describe a moment of the
 /// old cluster, and the results of reports may show erased people, so these are left out.
@@ -22,6 +22,19 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// It is empty below level 14, because earlier releases cannot restore it.
+    pub(crate) fn of(level: Level, traffic: &Traffic, reports: &BTreeMap<String, Report>) -> Setup {
+        if level < Level::LIFECYCLE {
+            return Setup::default();
+        }
+        let Traffic { services, records, weights: _, drains: _, canaries: _, latencies: _ } = traffic;
+        Setup {
+            services: services.clone(),
+            records: records.iter().filter(|record| record.expires_ms.is_none()).cloned().collect(),
+            reports: reports.iter().map(|(name, report)| (name.clone(), report.definition.clone())).collect(),
+        }
+    }
+
     /// Whether nothing is declared.
     pub fn is_empty(&self) -> bool {
         *self == Setup::default()
@@ -38,16 +51,8 @@ impl Setup {
 }
 
 impl Catalogue {
-    /// The setup for a backup. It is empty below level 14, because earlier releases cannot restore it.
-    pub fn setup(&self) -> Setup {
-        if self.level() < Level::LIFECYCLE {
-            return Setup::default();
-        }
-        Setup {
-            services: self.traffic().services.clone(),
-            records: self.traffic().records.iter().filter(|record| record.expires_ms.is_none()).cloned().collect(),
-            reports: self.reports().iter().map(|(name, report)| (name.clone(), report.definition.clone())).collect(),
-        }
+    pub(crate) fn setup(&self) -> Setup {
+        Setup::of(self.level(), self.traffic(), self.reports())
     }
 }
 

@@ -268,19 +268,12 @@ impl State {
         let stored = |range: &DiscardedRange| (range.replica.0, range.after, range.upto);
         let ranges = homes.discards.iter().map(|(table, ranges)| (table.clone(), ranges.iter().map(stored).collect()));
         let discards = Discards { ranges: ranges.collect(), untagged: homes.untagged_discards.clone() };
-        let access = crate::restored::access_to_json(self.catalogue.access());
+        let lc_catalogue::BackupParts { access, setup, provenance } = self.catalogue.backup_parts();
+        let access = crate::restored::access_to_json(access);
         let tables = crate::restored::tables::to_json(&self.tables);
         let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
-        let provenance = self.catalogue.provenance().filter(|_| self.tables.level() >= Level::LIFECYCLE);
-        Definitions {
-            tables,
-            discards,
-            level: self.level,
-            access,
-            setup: self.catalogue.setup(),
-            legacy_numbering,
-            provenance,
-        }
+        let provenance = provenance.filter(|_| self.tables.level() >= Level::LIFECYCLE);
+        Definitions { tables, discards, level: self.level, access, setup, legacy_numbering, provenance }
     }
 
     /// Whether a node in `region` has rows that the archive must not have.

@@ -200,11 +200,13 @@ impl Catalogue {
         if has_copy || edition < known || self.restored.as_ref().is_some_and(|restored| restored.has_own_access) {
             return;
         }
-        if self.restored_edition() > known {
-            self.access = Access::default();
+        let (is_newer, Access { directory, audit }) = (self.restored_edition() > known, &restore.access);
+        let access = self.restored_parts().access;
+        if is_newer {
+            *access = Access::default();
         }
-        self.access.directory.add_missing(&restore.access.directory);
-        self.access.audit = self.access.audit.take().or_else(|| restore.access.audit.clone());
+        access.directory.add_missing(directory);
+        access.audit = access.audit.take().or_else(|| audit.clone());
     }
 
     /// The incarnation with which a node starts. It is above 0 in a restored cluster, so that a node with an empty data

@@ -275,14 +275,14 @@ impl Node {
             told["has_erasures"] = true.into();
         }
         let catalogue = self.control_plane.catalogue();
-        if let Some(provenance) = catalogue.provenance() {
+        let lc_catalogue::BackupParts { access, setup, provenance } = catalogue.backup_parts();
+        if let Some(provenance) = provenance {
             told["provenance"] = json!(provenance);
         }
-        let access = crate::restored::access_to_json(catalogue.access());
+        let access = crate::restored::access_to_json(access);
         if !access.is_null() {
             told["access"] = access;
         }
-        let setup = catalogue.setup();
         if !setup.is_empty() {
             told["setup"] = json!(setup);
         }

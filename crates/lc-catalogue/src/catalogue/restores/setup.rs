@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::catalogue::parts::RestoredParts;
 use crate::{Catalogue, Command, Edition, Report, Setup};
 
 impl Catalogue {
@@ -12,33 +13,19 @@ impl Catalogue {
             return;
         }
         if let Some(setup) = newest {
-            if self.restored_edition() > known {
-                self.traffic.services.clear();
-                self.traffic.records.retain(|record| record.expires_ms.is_some());
-                self.reports.clear();
+            let is_newer = self.restored_edition() > known;
+            let mut parts = self.restored_parts();
+            if is_newer {
+                parts.traffic.services.clear();
+                parts.traffic.records.retain(|record| record.expires_ms.is_some());
+                parts.reports.clear();
             }
-            self.add_missing(setup, command.at_ms);
+            parts.add_missing(setup, command.at_ms);
         }
         let replaced: Vec<(String, String)> =
             self.replacements().map(|(old, new)| (old.to_owned(), new.to_owned())).collect();
         for (old, new) in &replaced {
             self.traffic.services.values_mut().for_each(|service| service.rename_region(old, new));
-        }
-    }
-
-    /// A service may name regions that have not joined yet. They have no effect until they do.
-    fn add_missing(&mut self, setup: &Setup, at_ms: u64) {
-        for (name, service) in &setup.services {
-            self.traffic.services.entry(name.clone()).or_insert_with(|| service.clone());
-        }
-        for record in &setup.records {
-            self.traffic.records.retain(|known| !known.is_same_value(record));
-            self.traffic.records.push(record.clone());
-        }
-        self.traffic.records.sort_unstable();
-        for (name, definition) in &setup.reports {
-            let new = || Report { definition: definition.clone(), requested_ms: at_ms, results: BTreeMap::new() };
-            self.reports.entry(name.clone()).or_insert_with(new);
         }
     }
 
@@ -48,6 +35,25 @@ impl Catalogue {
         change(self);
         if before.is_some_and(|before| before != self.setup()) {
             self.restored.get_or_insert_default().has_own_setup = true;
+        }
+    }
+}
+
+impl RestoredParts<'_> {
+    /// A service may name regions that have not joined yet. They have no effect until they do.
+    fn add_missing(&mut self, setup: &Setup, at_ms: u64) {
+        let Setup { services, records, reports } = setup;
+        for (name, service) in services {
+            self.traffic.services.entry(name.clone()).or_insert_with(|| service.clone());
+        }
+        for record in records {
+            self.traffic.records.retain(|known| !known.is_same_value(record));
+            self.traffic.records.push(record.clone());
+        }
+        self.traffic.records.sort_unstable();
+        for (name, definition) in reports {
+            let new = || Report { definition: definition.clone(), requested_ms: at_ms, results: BTreeMap::new() };
+            self.reports.entry(name.clone()).or_insert_with(new);
         }
     }
 }

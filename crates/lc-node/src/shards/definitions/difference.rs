@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_catalogue::{
-    Access, Alteration, Catalogue, Change, Edition, RequiredErasures, SessionKeys, ShardChange, Traffic, TrafficChange,
+    Access, Alteration, Catalogue, Change, Edition, RequiredErasures, SessionKeys, ShardChange, SharedParts, Traffic,
+    TrafficChange,
 };
 use lc_policy::{DEFAULT_TABLE, Dial, Home, Placement, Policy, PolicyChange, Writers, parent_of};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,6 @@ pub(in crate::shards) struct Definitions {
     pub is_reconciled: bool,
     tables: BTreeMap<String, Policy>,
     access: Access,
-    /// Without canaries, which run in shard 0, and without latencies, which each shard collects.
     traffic: Traffic,
     session_keys: SessionKeys,
     /// The ids and tables of the erasures in the sender's catalogue. They are not copied: a restored shard must have them.
@@ -29,18 +29,18 @@ pub(in crate::shards) struct Definitions {
 
 impl Definitions {
     pub(super) fn of(catalogue: &Catalogue) -> Option<Definitions> {
-        let (cluster, Edition { generation, version }) = (catalogue.cluster()?, catalogue.edition());
-        let Traffic { services, weights, drains, records, .. } = catalogue.traffic().clone();
-        let erasures = catalogue.erasures().iter().filter(|it| it.is_listed());
+        let SharedParts { access, traffic, session_keys, erasures } = catalogue.shared_parts()?;
+        let Edition { generation, version } = catalogue.edition();
+        let erasures = erasures.iter().filter(|it| it.is_listed());
         Some(Definitions {
             erasures: erasures.map(|it| (it.id, it.tables.clone())).collect(),
             generation,
             version,
             is_reconciled: catalogue.copied().is_some(),
             tables: declared_tables(catalogue),
-            access: catalogue.access().clone(),
-            traffic: Traffic { services, weights, drains, records, ..Traffic::default() },
-            session_keys: cluster.session_keys.clone(),
+            access: access.clone(),
+            traffic,
+            session_keys: session_keys.clone(),
         })
     }
 
@@ -83,18 +83,28 @@ impl Definitions {
     /// The changes for another shard, each with its subject in words.
     pub(super) fn changes_for(&self, catalogue: &Catalogue, homes: &[String]) -> Vec<(String, Change)> {
         let Some(own) = Definitions::of(catalogue) else { return Vec::new() };
+        let Definitions {
+            access,
+            session_keys,
+            tables,
+            traffic,
+            generation: _,
+            version: _,
+            is_reconciled: _,
+            erasures: _,
+        } = self;
         let mut changes = Vec::new();
-        if own.access != self.access {
-            changes.push(("the users".to_owned(), Change::Shard(ShardChange::Access(self.access.clone()))));
+        if own.access != *access {
+            changes.push(("the users".to_owned(), Change::Shard(ShardChange::Access(access.clone()))));
         }
-        if own.session_keys != self.session_keys {
-            let keys = ShardChange::SessionKeys(self.session_keys.clone());
+        if own.session_keys != *session_keys {
+            let keys = ShardChange::SessionKeys(session_keys.clone());
             changes.push(("the session keys".to_owned(), Change::Shard(keys)));
         }
         let copied = catalogue.sharding().map(|sharding| &sharding.copied.homes);
         let note = || "copied from shard 0".to_owned();
         // A partition's name sorts after that of its table: it is created later, and dropped earlier.
-        for (name, present) in own.tables.iter().rev().filter(|(name, _)| !self.tables.contains_key(*name)) {
+        for (name, present) in own.tables.iter().rev().filter(|(name, _)| !tables.contains_key(*name)) {
             // A restored shard has missed the changes that preceded the drop.
             if let Some(policy) = self.dials_for_drop(name, present) {
                 let (name, alteration) = (name.clone(), Alteration::Replace(policy));
@@ -106,7 +116,7 @@ impl Definitions {
             let change = Change::DropTable { name: name.clone(), expect_version: None, note: note() };
             changes.push((format!("the removal of table {name}"), change));
         }
-        for (name, policy) in &self.tables {
+        for (name, policy) in tables {
             let (name, mut policy, subject) = (name.clone(), policy.clone(), format!("table {name}"));
             let Some(present) = own.tables.get(&name) else {
                 changes.push((subject, Change::CreateTable { name, policy, note: note() }));
@@ -126,7 +136,7 @@ impl Definitions {
                 changes.push((subject, change));
             }
         }
-        let routing = routing_changes(&own.traffic, &self.traffic, catalogue).into_iter();
+        let routing = routing_changes(&own.traffic, traffic, catalogue).into_iter();
         changes.extend(routing.map(|change| ("the routing".to_owned(), Change::Traffic(change))));
         changes
     }

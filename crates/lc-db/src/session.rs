@@ -176,6 +176,11 @@ impl Session {
 
     /// Carries out a command: `words` are its name and arguments, at least one.
     pub fn execute(&mut self, words: &[&[u8]], engine: &mut dyn Engine) -> Reply {
+        self.execute_found(None, words, engine)
+    }
+
+    /// The same, without a lookup if the caller has `found` the command.
+    fn execute_found(&mut self, found: Option<&'static Command>, words: Args<'_>, engine: &mut dyn Engine) -> Reply {
         let Some((name, args)) = words.split_first() else { return Reply::Error(Error::Syntax) };
         if !self.routing.is_idle()
             && let Some(reply) = self.routing.begin(engine, &mut self.required)
@@ -183,7 +188,13 @@ impl Session {
             self.count_forwarded(name, args, &reply);
             return reply;
         }
-        let outcome = self.dispatch(name, args, engine);
+        if words.len() > SHORT_WORDS_MAX {
+            engine.expect_long();
+        }
+        let outcome = match found {
+            Some(command) => self.dispatch_command(command, args, engine),
+            None => self.dispatch(name, args, engine),
+        };
         if let Err(error) | Ok(Reply::Error(error)) = &outcome
             && *error != Error::Later
         {
@@ -228,7 +239,15 @@ impl Session {
     }
 
     fn dispatch(&mut self, name: &[u8], args: Args<'_>, engine: &mut dyn Engine) -> Result<Reply, Error> {
-        let command = commands::offered(name, args)?;
+        self.dispatch_command(commands::offered(name, args)?, args, engine)
+    }
+
+    fn dispatch_command(
+        &mut self,
+        command: &'static Command,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Error> {
         self.last = command.name;
         if !command.arity.allows(args.len()) {
             let error = Error::Arity(command.name.into());
@@ -752,6 +771,8 @@ fn refs(args: &[Bytes]) -> Vec<&[u8]> {
     args.iter().map(AsRef::as_ref).collect()
 }
 
+/// A command with more words exceeds its budget.
+const SHORT_WORDS_MAX: usize = 32_768;
 const BEFORE_AUTH: [&str; 4] = ["auth", "hello", "quit", "reset"];
 /// The commands that a subscriber may send in RESP2.
 const WHILE_LISTENING: [&str; 9] =

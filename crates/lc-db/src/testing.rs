@@ -296,6 +296,7 @@ macro_rules! single_node_engine {
         ) -> Result<$crate::Reply, $crate::Error> {
             Err($crate::Error::NotOffered("this engine is no primary".to_owned()))
         }
+        fn expect_long(&mut self) {}
         fn list_only(&mut self, _pattern: Option<&[u8]>) {}
         fn publish(&mut self, message: $crate::Message) -> usize {
             $crate::Engine::host(self).publish(message)

@@ -55,6 +55,6 @@ pub use member::{
 };
 pub use outgoing::{Label, Outgoing, Withheld};
 pub use outline::{Outline, Outlines};
-pub use request::Request;
+pub use request::{MayWait, Request, Runtime, Step, Wait};
 pub use settings::{BULK_REMOVAL_ROWS_MIN, DiskBounds, Peer, Settings};
 pub use wire::{Frame, FrameError, MAX_FRAME_BYTES};

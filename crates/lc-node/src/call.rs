@@ -1,9 +1,9 @@
-//! Runs a single command to its reply, for doors that take one command at a time.
+//! Runs a single command to its reply, for endpoints that take one command at a time.
 
 use bytes::Bytes;
 use lc_db::{ConsistencyOverride, Engine, Error, Receipt, Reply, Session};
 
-use crate::Connection;
+use crate::{Connection, Unreleased};
 
 /// The options of a request beside its command.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -33,18 +33,18 @@ pub struct Answered {
 
 impl Connection {
     /// Executes a command until it has a reply.
-    pub(crate) async fn run(&mut self, session: &mut Session, words: &[Bytes]) -> Reply {
+    pub(crate) async fn run_command(&mut self, session: &mut Session, words: &[Bytes]) -> Unreleased<Reply> {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        loop {
-            // The node's own commands are not monitored.
-            let execute = if self.http.is_some() { Connection::serve } else { Connection::execute };
-            let reply = execute(self, session, &words, false).unwrap_or(Reply::Nil);
-            self.node.audit.collect(session);
-            match reply {
-                Reply::Error(Error::Later) => self.settle().await,
-                reply => return reply,
-            }
-        }
+        let execute = |connection: &mut Connection| {
+            let reply = match connection.http {
+                Some(_) => connection.execute_monitored(session, &words, false),
+                // The node's own commands are not monitored.
+                None => connection.execute(session, None, &words, false),
+            };
+            connection.node.audit.collect(session);
+            reply.unwrap_or(Reply::Nil)
+        };
+        self.run(execute).await
     }
 
     /// Like [`Connection::call`], for a client of the HTTP API: the command goes to the shards of its keys.
@@ -60,19 +60,12 @@ impl Connection {
         session.has_raw_keys = true;
         let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
         for words in [word("MULTI")].iter().chain(commands) {
-            if let Reply::Error(error) = self.run(&mut session, words).await {
-                return Err(error);
+            if let Reply::Error(error) = self.run_command(&mut session, words).await.peek() {
+                return Err(error.clone());
             }
         }
-        let reply = self.run(&mut session, &word("EXEC")).await;
-        let (wait, hold) = (self.take_wait(), self.take_hold());
-        if let Some(wait) = wait {
-            self.durable(wait).await?;
-        }
-        if let Some(hold) = hold {
-            self.held(hold).await?;
-        }
-        Ok(reply)
+        let reply = self.run_command(&mut session, &word("EXEC")).await;
+        self.release(reply).await
     }
 
     /// Runs one command to its end: waits for other regions if it must, and until everything that the reply claims is durable. If the future is
@@ -99,30 +92,21 @@ impl Connection {
         if let Some(parent) = &asked.parent {
             session.tally.set_trace_parent(parent.as_bytes());
         }
-        let mut reply = self.run(&mut session, words).await;
-        let (wait, hold) = (self.take_wait(), self.take_hold());
-        if let Some(wait) = wait
-            && let Err(error) = self.durable(wait).await
-        {
+        let reply = self.run_command(&mut session, words).await;
+        if let Err(error) = self.sync().await {
             session.tally.retract(&error);
             self.answered(&mut session);
             return Err(error);
         }
-        if let Some(hold) = hold
-            && let Err(error) = self.held(hold).await
-        {
-            session.tally.fails(session.tally.current(), &error);
-            reply = Reply::Error(error);
-        }
+        let released = self.release(reply).await;
+        let reply = released.inspect_err(|error| session.tally.fails(session.tally.current(), error)).into();
         self.count_commands(1);
         self.worked(&mut session);
         self.answered(&mut session);
         let receipt = self.receipt();
         // The token may name writes of others that are not durable yet.
-        let token = session.token(self).ok();
-        if let Some(wait) = self.take_wait() {
-            self.durable(wait).await?;
-        }
+        let token = self.run(|connection| session.token(connection)).await;
+        let token = self.release(token).await?.ok();
         Ok(Answered { reply, session: token, receipt })
     }
 }

@@ -166,39 +166,21 @@ impl Node {
     pub(crate) async fn execute_fetch(self: &Arc<Node>, fetch: &Fetch) -> (Reply, VersionVector) {
         let mut connection = self.connect(ClientInfo { address: "forwarded".to_owned(), ..ClientInfo::default() });
         let mut session = Session::for_fetch(connection.id(), fetch);
-        let with_id: Vec<&[u8]> = fetch.id.iter().flat_map(|id| [b"WITH".as_slice(), b"ID", id]).collect();
-        let mut commands: Vec<Vec<&[u8]>> = Vec::new();
-        commands.extend(fetch.is_transaction.then(|| vec![b"MULTI".as_slice()]));
-        commands.extend(
-            fetch.commands.iter().map(|it| with_id.iter().copied().chain(it.iter().map(AsRef::as_ref)).collect()),
-        );
-        commands.extend(fetch.is_transaction.then(|| vec![b"EXEC".as_slice()]));
+        let word = |word: &'static str| Bytes::from_static(word.as_bytes());
+        let with_id: Vec<Bytes> = fetch.id.iter().flat_map(|id| [word("WITH"), word("ID"), id.clone()]).collect();
+        let mut commands = Vec::from_iter(fetch.is_transaction.then(|| vec![word("MULTI")]));
+        commands.extend(fetch.commands.iter().map(|words| [with_id.as_slice(), words].concat()));
+        commands.extend(fetch.is_transaction.then(|| vec![word("EXEC")]));
         let mut reply = Reply::Nil;
         for words in &commands {
-            reply = session.execute(words, &mut connection);
-            while reply == Reply::Error(Error::Later) {
-                connection.settle().await;
-                reply = session.execute(words, &mut connection);
+            let unreleased = connection.run_command(&mut session, words).await;
+            if let Err(error) = connection.sync().await {
+                return (Reply::Error(error), VersionVector::new());
             }
+            reply = connection.release(unreleased).await.into();
         }
-        self.audit.collect(&mut session);
-        let (wait, hold) = (connection.take_wait(), connection.take_hold());
-        if let Some(wait) = wait
-            && let Err(error) = self.durable(wait).await
-        {
-            return (Reply::Error(error), VersionVector::new());
-        }
-        if let Some(hold) = hold
-            && let Err(error) = connection.held(hold).await
-        {
-            reply = Reply::Error(error);
-        }
-        // The vector must not name a write that a crash could still undo.
-        let (seen, wait) = self.member.read().session_vector(&session.shown());
-        match wait {
-            Some(wait) if self.durable(wait).await.is_err() => (reply, session.shown()),
-            _ => (reply, seen),
-        }
+        let seen = session.shown();
+        (reply, connection.durable_vector(&seen).await.unwrap_or(seen))
     }
 }
 

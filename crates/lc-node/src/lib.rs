@@ -4,7 +4,7 @@
 //! Out:   replies, frames to links, synced journals, flushed rows, status and metrics.
 //! Never: what a command means, what merging means, what bytes look like on a wire.
 //! Proof: the black-box tests; what it carries is proved in `lc-sim`.
-//! Start: [`Node::start`] in node.rs, then disk_threads.rs and connection.rs.
+//! Start: [`Node::start`] in node.rs, then disk_threads.rs and connection/driver.rs.
 
 mod access;
 mod activity;
@@ -38,7 +38,6 @@ mod host;
 mod inbox;
 mod info;
 mod latencies;
-mod line;
 mod links;
 mod measures;
 mod memory;
@@ -73,11 +72,11 @@ pub use bucket::BucketStatus;
 pub use call::{Answered, Asked};
 pub use clients::{ClientExcess, ClientInfo};
 pub use config::{Config, LinkConfig, Peer, Queues, RemoteConfig};
-pub use connection::Connection;
+pub use connection::{Connection, Unreleased};
 pub use control_plane::BEGINS_CLUSTER;
 pub use error::Error;
 pub use lc_audit::Event as AuditEvent;
-pub use lc_journal::Position as Wait;
+pub use lc_journal::Position;
 pub use lc_member::backup;
 pub use measures::{CommandCounts, Commands, TableTraffic};
 pub use memory::MemoryStatus;

@@ -52,10 +52,6 @@ impl Awaited {
         (sender, Awaited { ticket: Ticket(u64::MAX), node: Weak::new(), told: Some(told) })
     }
 
-    pub(crate) fn ticket(&self) -> Ticket {
-        self.ticket
-    }
-
     pub(crate) async fn settled(mut self) -> Settled {
         self.outcome().await
     }

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use lc_db::{Engine, Reply, Session};
-use lc_node::{ClientExcess, ClientInfo, Connection, Node, Wait};
-use lc_resp::{Client, Connect, Ends, Excess};
+use lc_db::{Engine, Reply, Session, Words};
+use lc_node::{ClientExcess, ClientInfo, Connection, Hold, Node};
+use lc_resp::{Client, Connect, Ends, Excess, Executed};
 
 /// Connects each client of a listener to the node.
 pub(crate) struct Clients(pub Arc<Node>, pub lc_db::ClientKind);
@@ -34,7 +34,7 @@ pub(crate) struct NodeClient {
 }
 
 impl Client for NodeClient {
-    type Wait = Wait;
+    type Hold = Hold;
 
     fn id(&self) -> u64 {
         self.connection.id()
@@ -44,8 +44,13 @@ impl Client for NodeClient {
         &mut self.connection
     }
 
-    fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
-        self.connection.serve(session, words, may_defer)
+    #[inline]
+    fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Executed<Hold> {
+        let Some(unreleased) = self.connection.serve(session, words, may_defer) else { return Executed::Waits };
+        match unreleased.into_buffered() {
+            (Some(reply), hold) => Executed::Reply(reply, hold),
+            (None, _) => Executed::Deferred,
+        }
     }
 
     async fn deferred_reply(&mut self, session: &mut Session) -> Reply {
@@ -56,30 +61,20 @@ impl Client for NodeClient {
         self.kind
     }
 
-    fn take_wait(&mut self) -> Option<Wait> {
-        self.connection.take_wait()
-    }
-
-    async fn durable(&mut self, wait: Wait) -> Result<(), lc_db::Error> {
-        self.connection.durable(wait).await
-    }
-
-    type Hold = lc_node::Hold;
-
-    fn take_hold(&mut self) -> Option<Self::Hold> {
-        self.connection.take_hold()
+    fn sync(&mut self) -> impl Future<Output = Result<(), lc_db::Error>> + Send {
+        self.connection.sync()
     }
 
     async fn held(&mut self, hold: Self::Hold) -> Result<(), lc_db::Error> {
         self.connection.held(hold).await
     }
 
-    async fn settle(&mut self) {
-        self.connection.settle().await;
+    async fn wait(&mut self) {
+        self.connection.wait().await;
     }
 
-    fn cancel(&mut self) {
-        self.connection.cancel();
+    async fn put_back(&mut self, session: &mut Session, words: Words) {
+        self.connection.put_back(session, &words).await;
     }
 
     fn killed(&self) -> bool {

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use lc_db::{Engine, Invalidations, Reply, Session, put_back};
+use lc_db::{Engine, Invalidations, Reply, Session, Words};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Sleep, sleep, timeout};
 
@@ -18,8 +18,8 @@ use crate::{Error, Limits, Parser, Protocol, Settings, encode, errors};
 
 /// The node behind the door, as one connection needs it.
 pub trait Client: Send + 'static {
-    /// A write that must become durable.
-    type Wait: Send;
+    /// The acknowledgements of other regions that a reply waits for.
+    type Hold: Send;
 
     /// The connection's number on this node.
     fn id(&self) -> u64;
@@ -27,12 +27,8 @@ pub trait Client: Send + 'static {
     /// The engine that executes commands.
     fn engine(&mut self) -> &mut dyn Engine;
 
-    /// Executes a command. `None`: it was forwarded to another shard, which only happens if `may_defer` is set, and
-    /// [`Client::deferred_reply`] gives its reply.
-    fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
-        let _ = may_defer;
-        Some(session.execute(words, self.engine()))
-    }
+    /// Executes a command once.
+    fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Executed<Self::Hold>;
 
     /// The reply to the oldest deferred command. If the future is dropped, the connection must end.
     fn deferred_reply(&mut self, session: &mut Session) -> impl Future<Output = Reply> + Send {
@@ -45,28 +41,17 @@ pub trait Client: Send + 'static {
         lc_db::ClientKind::Configured
     }
 
-    /// The write that must be durable before the replies since the last call may leave; `None` if nothing was written.
-    fn take_wait(&mut self) -> Option<Self::Wait>;
-
-    /// Returns once the write is durable, or with the reason why it never will be. Dropping the future changes nothing: the write stays decided, only
-    /// nobody is told.
-    fn durable(&mut self, wait: Self::Wait) -> impl Future<Output = Result<(), lc_db::Error>> + Send;
-
-    /// A write that other regions must hold before its reply may leave.
-    type Hold: Send;
-
-    /// The acknowledgements of other regions that the last command's reply waits for; `None` for nearly all commands.
-    fn take_hold(&mut self) -> Option<Self::Hold>;
+    /// Returns once the replies so far are durable, or with the reason why they never will be. Safe to cancel.
+    fn sync(&mut self) -> impl Future<Output = Result<(), lc_db::Error>> + Send;
 
     /// Returns once enough regions hold the write, or with the error that the client must get instead. Dropping the future changes nothing: the write stays.
     fn held(&mut self, hold: Self::Hold) -> impl Future<Output = Result<(), lc_db::Error>> + Send;
 
-    /// After a command returned [`lc_db::Error::Later`]: returns once the command can be executed again. If the future is dropped, the next
-    /// call goes on waiting for another node's answer.
-    fn settle(&mut self) -> impl Future<Output = ()> + Send;
+    /// Returns once a command that waits can be executed again. If the future is dropped, the connection must end.
+    fn wait(&mut self) -> impl Future<Output = ()> + Send;
 
-    /// The client has disconnected while its blocking command waits at another node. [`Client::settle`] still returns.
-    fn cancel(&mut self);
+    /// The client has disconnected while this blocking command waits at another node. Puts back any element that it takes.
+    fn put_back(&mut self, session: &mut Session, words: Words) -> impl Future<Output = ()> + Send;
 
     /// Whether `CLIENT KILL` named this connection.
     fn killed(&self) -> bool;
@@ -134,6 +119,16 @@ pub trait Client: Send + 'static {
     fn exceeded(&mut self, what: Excess) {
         let _ = what;
     }
+}
+
+/// The outcome of [`Client::execute`].
+pub enum Executed<H> {
+    /// The reply may be sent after [`Client::sync`], and after [`Client::held`] if it has a hold.
+    Reply(Reply, Option<H>),
+    /// The command was forwarded to another shard, and [`Client::deferred_reply`] gives its reply. Needs `may_defer`.
+    Deferred,
+    /// The command must be executed again after [`Client::wait`].
+    Waits,
 }
 
 /// A client's behaviour that a bound had to stop.
@@ -338,7 +333,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     /// Waits until the first request of the input can be executed again. False: it waits for an element, and its client has hung up, so that nothing must be
     /// taken for it.
     async fn settle(&mut self) -> Result<bool, Error> {
-        let mut settled = pin!(self.client.settle());
+        let mut settled = pin!(self.client.wait());
         loop {
             // Requests that the client sends meanwhile wait for their turn, up to the room that each connection has.
             let has_room = self.session.is_waiting() && self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
@@ -364,28 +359,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         if !self.session.waits_elsewhere() {
             return;
         }
-        self.client.cancel();
-        self.client.settle().await;
         let limits = self.limits();
         let mut parser = Parser::default();
         let Ok(Some(length)) = parser.parse(&self.input, &limits) else { return };
         let words: Vec<Bytes> = parser.words(&self.input[..length]).into_iter().map(Bytes::copy_from_slice).collect();
-        self.session.give_up();
-        let reply = self.carry_out(&words).await;
-        for words in put_back(&words, &reply) {
-            self.carry_out(&words).await;
-        }
-    }
-
-    /// Executes a command of which the client hears nothing.
-    async fn carry_out(&mut self, words: &[Bytes]) -> Reply {
-        let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        loop {
-            match self.session.execute(&words, self.client.engine()) {
-                Reply::Error(lc_db::Error::Later) => self.client.settle().await,
-                reply => return reply,
-            }
-        }
+        self.client.put_back(&mut self.session, words).await;
     }
 
     /// Ends the connection after the last reply.
@@ -662,19 +640,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             return;
         }
         let may_defer = !self.session.skip_this;
-        let Some(reply) = self.client.execute(&mut self.session, &words, may_defer) else {
-            let hears_unknown = name.eq_ignore_ascii_case(b"with");
-            drop(words);
-            return self.defer(request.len(), hears_unknown);
+        let hears_unknown = name.eq_ignore_ascii_case(b"with");
+        let (reply, hold) = match self.client.execute(&mut self.session, &words, may_defer) {
+            Executed::Reply(reply, hold) => (reply, hold),
+            Executed::Deferred => {
+                drop(words);
+                return self.defer(request.len(), hears_unknown);
+            }
+            Executed::Waits => {
+                self.later = true;
+                return;
+            }
         };
-        if matches!(reply, Reply::Error(lc_db::Error::Later)) {
-            self.later = true;
-            return;
-        }
         let bytes = reply.bytes();
         let room = self.shares.output.try_hold(self.output.len() + self.held_bytes + bytes);
         let reads = !room && lc_db::find(name).is_some_and(|command| matches!(command.run, lc_db::Run::Read(_)));
-        let hears_unknown = name.eq_ignore_ascii_case(b"with");
         drop(words);
         let reply = if room { reply } else { self.without_room(reply, bytes, reads) };
         // Done for each command and not for each batch, because the next command may be `CLIENT LIST`.
@@ -682,9 +662,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             self.describe();
         }
         if bytes > OWN_BYTES && reply.elements() > MANY_ELEMENTS {
-            return C::run_blocking(|| self.push(reply, hears_unknown));
+            return C::run_blocking(|| self.push(reply, hold, hears_unknown));
         }
-        self.push(reply, hears_unknown);
+        self.push(reply, hold, hears_unknown);
     }
 
     /// Keeps the place of a reply that another shard will send. The copy of the request counts towards the batch's size.
@@ -714,8 +694,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     }
 
     /// `hears_unknown`: the client gets [`lc_db::Error::Unknown`] as an error; otherwise its connection ends.
-    fn push(&mut self, reply: Reply, hears_unknown: bool) {
-        let hold = self.client.take_hold();
+    fn push(&mut self, reply: Reply, hold: Option<C::Hold>, hears_unknown: bool) {
         let skip_this = std::mem::take(&mut self.session.skip_this);
         if std::mem::take(&mut self.session.skip_next) {
             self.session.skip_this = true;
@@ -764,9 +743,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Sends the batch's replies, once the writes that they acknowledge are durable.
     async fn answer(&mut self) -> Result<(), Error> {
-        if let Some(wait) = self.client.take_wait()
-            && let Err(error) = self.client.durable(wait).await
-        {
+        if let Err(error) = self.client.sync().await {
             self.retract(&error);
         }
         self.answer_held().await?;

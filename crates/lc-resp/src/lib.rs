@@ -13,7 +13,7 @@ mod encode;
 mod errors;
 mod request;
 
-pub use conversation::{Client, Excess};
+pub use conversation::{Client, Excess, Executed};
 pub use door::{Connect, Door, Ends, Plain, Secure, Settings};
 pub use encode::{Protocol, encode};
 pub use errors::{Error, Malformed};

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use lc_db::testing::Replica;
 use lc_db::{AckRequirement, Engine, Error, Host, ReadRequirement, Reply, Session, Txn, View, WatchStamp};
 use lc_policy::{Ack, Policy, Read, Table, Tables};
-use lc_resp::{Client, Connect, Door, Ends, Excess, Plain, Settings};
+use lc_resp::{Client, Connect, Door, Ends, Excess, Executed, Plain, Settings};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
@@ -64,11 +64,13 @@ impl Visitor {
 }
 
 impl Client for Visitor {
-    type Wait = ();
     type Hold = ();
 
-    fn take_hold(&mut self) -> Option<()> {
-        std::mem::take(&mut self.promised).then_some(())
+    fn execute(&mut self, session: &mut Session, words: &[&[u8]], _may_defer: bool) -> Executed<()> {
+        match session.execute(words, self) {
+            Reply::Error(Error::Later) => Executed::Waits,
+            reply => Executed::Reply(reply, std::mem::take(&mut self.promised).then_some(())),
+        }
     }
     async fn held(&mut self, (): ()) -> Result<(), Error> {
         match self.answered().await {
@@ -77,7 +79,7 @@ impl Client for Visitor {
             _ => Err(Error::NoAck { have: 1, need: 2, ack: "majority".into(), waited_ms: 50 }),
         }
     }
-    async fn settle(&mut self) {
+    async fn wait(&mut self) {
         self.asked = Some(self.answered().await);
     }
 
@@ -87,10 +89,10 @@ impl Client for Visitor {
     fn engine(&mut self) -> &mut dyn Engine {
         self
     }
-    fn take_wait(&mut self) -> Option<()> {
-        std::mem::take(&mut self.wrote).then_some(())
-    }
-    async fn durable(&mut self, (): ()) -> Result<(), Error> {
+    async fn sync(&mut self) -> Result<(), Error> {
+        if !std::mem::take(&mut self.wrote) {
+            return Ok(());
+        }
         let mut durable = self.world.durable.subscribe();
         durable.wait_for(|durable| *durable).await.expect("the world outlives its visitors");
         match self.world.journal_fails.load(Ordering::SeqCst) {
@@ -98,7 +100,7 @@ impl Client for Visitor {
             false => Ok(()),
         }
     }
-    fn cancel(&mut self) {}
+    async fn put_back(&mut self, _session: &mut Session, _words: Vec<Bytes>) {}
 
     fn killed(&self) -> bool {
         self.world.killed.load(Ordering::SeqCst)

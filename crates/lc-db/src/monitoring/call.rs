@@ -14,6 +14,8 @@ use crate::{Command, Error, Group, Principal, Session, databases};
 /// A known command with its arguments. For `WITH`, it is the command behind the options.
 pub struct Call<'a> {
     command: &'static Command,
+    /// The command of the first word, which may be `WITH`.
+    pub(crate) outer: &'static Command,
     /// The name as the client wrote it, and the arguments.
     words: Args<'a>,
     database: u8,
@@ -31,13 +33,14 @@ impl<'a> Call<'a> {
     /// The next command of a session; `None` if it is unknown.
     #[inline]
     pub fn parse(mut words: Args<'a>, session: &Session) -> Option<Call<'a>> {
-        let mut command = find(words.first()?)?;
+        let outer = find(words.first()?)?;
+        let mut command = outer;
         while command.name == "with"
             && let Ok(inner) = command_of(&words[1..])
         {
             (command, words) = (find(inner.first()?)?, inner);
         }
-        Some(Call { command, words, database: session.next_database() })
+        Some(Call { command, outer, words, database: session.next_database() })
     }
 
     /// The command.

@@ -205,6 +205,9 @@ pub trait Engine {
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
     ) -> Result<Option<Reply>, Error>;
 
+    /// Makes the reads and writes of this execution run on a snapshot at once.
+    fn expect_long(&mut self);
+
     /// Until this is called with `None`, reads list only keys of the pattern's table. Their replies need not wait for
     /// uncommitted writes to other tables.
     fn list_only(&mut self, pattern: Option<&[u8]>);

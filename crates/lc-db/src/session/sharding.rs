@@ -9,7 +9,7 @@ use crate::arguments::{Args, is};
 use crate::command_spec::{Command, Run};
 use crate::shard_route::{ShardRoute, ToOwner, Watch, Words, combine_of, is_divisible, owned};
 use crate::slots::{common_slot, covers_all_keys, cross_slot, different_slots, slots_of};
-use crate::{Error, Reply, find};
+use crate::{Call, Error, Reply, find};
 
 /// How a connection is served if the cluster has shards.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -71,11 +71,16 @@ pub(super) struct Sharding {
 }
 
 impl Session {
-    /// Like [`Session::execute`], but returns the route of a command that needs other shards.
+    /// Like [`Session::execute`], but returns the route of a command that needs other shards. `parsed` saves a lookup.
     #[inline]
-    pub fn execute_or_route(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> Result<Reply, Box<ShardRoute>> {
+    pub fn execute_or_route(
+        &mut self,
+        parsed: Option<&Call<'_>>,
+        words: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Reply, Box<ShardRoute>> {
         let queued = self.queued();
-        let reply = self.execute(words, engine);
+        let reply = self.execute_found(parsed.map(|call| call.outer), words, engine);
         let is_simple = queued.is_none() && self.sharding.slot.is_none();
         match reply {
             Reply::Error(Error::Moved(_)) => self.route(words, reply, queued, engine),

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use lc_core::{Level, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Notices, ReadRequirement, Reply, Work, read_command};
-use lc_member::{CommitState, Member, Request, Settled, Ticket};
+use lc_member::{CommitState, Request, Settled, Step, Ticket};
 use lc_policy::{DiscardedRange, Excluded, Homes, Policy, Table, Tables, Witnesses};
 
 use crate::cluster::{Cluster, node};
 use crate::homes::{ask, forwarded};
+use crate::request::{At, request};
 
 pub const PRIMARY: usize = 0;
 
@@ -44,20 +45,28 @@ pub struct Call {
     pub hold: Option<Ticket>,
 }
 
+/// Executes an operation that completes at once.
+pub fn call(
+    cluster: &mut Cluster,
+    at: usize,
+    operation: impl FnOnce(&mut Request, &mut At<'_>) -> Result<Reply, Error>,
+) -> Call {
+    let (now, wall_ms, mut request) = (cluster.now(at), cluster.true_ms(), request());
+    let outcome = operation(&mut request, &mut At(&mut cluster.members[at], now, wall_ms));
+    let Step::Done { result, hold, .. } = request.finish(outcome) else { panic!("the operation waits") };
+    Call { reply: result, hold }
+}
+
 pub fn write(cluster: &mut Cluster, at: usize, line: &str) -> Call {
-    let (now, wall_ms, mut request) = (cluster.now(at), cluster.true_ms(), Request::default());
-    let run = |member: &mut Member| member.write(wall_ms, 1, &mut |txn| forwarded(line).answer(txn, None, None));
-    let reply = request.write(&mut cluster.members[at], now, run);
-    Call { reply, hold: request.take_hold() }
+    call(cluster, at, |request, runtime| {
+        request.write(runtime, &[], &mut |txn| forwarded(line).answer(txn, None, None)).map(Option::unwrap)
+    })
 }
 
 pub fn read(cluster: &mut Cluster, at: usize, words: &[&str]) -> Call {
-    let (now, wall_ms, mut request) = (cluster.now(at), cluster.true_ms(), Request::default());
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     // No key is declared, so only the rows that the command reads can make it wait.
-    let reply = request.read(&cluster.members[at], (wall_ms, 1), &[], &mut |view| read_command(&words, view));
-    request.hold_read(&mut cluster.members[at], now);
-    Call { reply, hold: request.take_hold() }
+    call(cluster, at, |request, runtime| request.read(runtime, &[], &mut |view| read_command(&words, view)))
 }
 
 pub fn waits(cluster: &mut Cluster, at: usize, key: &str) -> bool {

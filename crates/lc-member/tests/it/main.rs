@@ -30,6 +30,7 @@ mod read_leases;
 mod remote_rows;
 mod renewals;
 mod repair;
+mod request;
 mod rot;
 mod settling;
 mod small_disk;

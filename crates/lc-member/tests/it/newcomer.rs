@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lc_core::NodeId;
-use lc_member::{Peer, Request};
+use lc_member::Peer;
 
 use crate::cluster::{Cluster, node};
 
@@ -104,7 +104,7 @@ fn a_node_that_comes_back_lets_clients_in_once_it_has_what_it_missed() {
     cluster.pass(1000);
     let why = refusal(&cluster, NEWCOMER).expect("its neighbour was not heard yet");
     assert!(why.contains("writes that it missed") && why.contains("use another node"), "{why}");
-    let written = Request::default().write(&mut cluster.members[NEWCOMER], Duration::ZERO, |_| (Ok(()), None));
+    let written = crate::commit_point::write(&mut cluster, NEWCOMER, "SET stock 7").reply;
     assert_eq!(written.map_err(|error| error.to_string()), Err(why));
     cluster.link(NEWCOMER);
     while refusal(&cluster, NEWCOMER).is_some() {

@@ -1,21 +1,19 @@
 //! With `ack=leases` every node serves strong reads locally, and never misses a committed write.
 
 use lc_db::{Error, Reply, read_command};
-use lc_member::{CommitState, Request, Settled};
+use lc_member::{CommitState, Settled};
 use lc_policy::Homes;
 
 use crate::cluster::Cluster;
-use crate::commit_point::{Call, PRIMARY, cluster_of, failed_over, outcome, tables, write};
+use crate::commit_point::{Call, PRIMARY, call, cluster_of, failed_over, outcome, tables, write};
 
 const HOLDER: usize = 2;
 
 fn strong_read(cluster: &mut Cluster, at: usize, key: &str) -> Call {
-    let (now, moment, mut request) = (cluster.now(at), (cluster.true_ms(), 1), Request::default());
-    let (member, key) = (&mut cluster.members[at], key.as_bytes());
-    let reply =
-        request.read_latest(member, now, moment, (&[key], None), &mut |view| read_command(&[b"GET", key], view));
-    request.hold_read(member, now);
-    Call { reply, hold: request.take_hold() }
+    let key = key.as_bytes();
+    call(cluster, at, |request, runtime| {
+        request.read_latest(runtime, &[key], None, &mut |view| read_command(&[b"GET", key], view))
+    })
 }
 
 fn has_lease(cluster: &mut Cluster, at: usize) -> bool {

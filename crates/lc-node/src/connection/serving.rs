@@ -4,70 +4,83 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_core::{Dot, VersionVector};
-use lc_db::{Call, Engine, Error, ReplicaWait, Reply, Run, Session, SlowEntry};
+use bytes::Bytes;
+use lc_core::VersionVector;
+use lc_db::{Call, Engine, Error, ReplicaWait, Reply, Run, Session, SlowEntry, put_back};
+use lc_member::{MayWait, Runtime, Wait};
 
-use super::Connection;
+use super::{Connection, Unreleased};
 use crate::clients::NOT_UNBLOCKED;
+use crate::waiting::Awaited;
 
 /// The state of the current command, and the writes that `WAIT` covers.
 #[derive(Default)]
 pub(super) struct Serving {
     /// When the current command was first executed, if it has to be executed again.
     since: Option<Duration>,
-    delay: Option<Delay>,
-    /// Set once a write has woken blocked clients: until when the connection's next commands wait for them.
-    pub yields_until: Option<Duration>,
     /// The time that the commands of the current batch have taken.
     pub busy: Duration,
     /// The entries that other nodes have named in their answers to the current command.
     pub seen: VersionVector,
-    /// The connection's last write on this node, and its forwarded writes.
-    pub last_write: Option<Dot>,
+    /// The connection's forwarded writes.
     forwarded: VersionVector,
     /// The tables with a restricted placement that the connection has written to.
     restricted: BTreeSet<String>,
     has_written_in_other_shard: bool,
 }
 
-/// Why the current command waits.
-#[derive(Clone, Copy)]
-enum Delay {
-    Paused { writes: bool },
-    WokenClients,
-    Replicas { wanted: usize, until: Option<Duration> },
-}
-
-impl Serving {
-    pub(super) fn is_waiting(&self) -> bool {
-        self.delay.is_some()
-    }
-}
-
 impl Connection {
+    /// A [`Connection::step`] of a Redis client's command. A result of `None` stands for
+    /// [`Connection::deferred_reply`], and occurs only if `may_defer` is set.
+    #[inline]
+    pub fn serve(
+        &mut self,
+        session: &mut Session,
+        words: &[&[u8]],
+        may_defer: bool,
+    ) -> Option<Unreleased<Option<Reply>>> {
+        self.step(|connection| connection.execute_monitored(session, words, may_defer))
+    }
+
+    /// Ends the blocking command of a client that has disconnected. If its primary has just taken an element, that is put
+    /// back. If the future is dropped, the element may be lost.
+    pub async fn put_back(&mut self, session: &mut Session, words: &[Bytes]) {
+        if session.waits_elsewhere() {
+            self.request.cancel(&mut self.runtime);
+            self.wait().await;
+            session.give_up();
+            let taken = self.run_command(session, words).await;
+            for words in put_back(words, taken.peek()) {
+                drop(self.run_command(session, &words).await);
+            }
+        }
+    }
+
     /// Like [`Connection::execute`], for a client's command.
     #[inline]
-    pub fn serve(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
+    pub(crate) fn execute_monitored(
+        &mut self,
+        session: &mut Session,
+        words: &[&[u8]],
+        may_defer: bool,
+    ) -> Option<Reply> {
         let (call, now, since) = (Call::parse(words, session), self.node.now(), self.serving.since.take());
-        if self.serving.delay.take().is_some() {
-            self.client.is_paused.store(false, Ordering::Relaxed);
-        }
-        if since.is_none() && self.node.observation.is_paused(now, true) && self.pauses(call.as_ref(), session, now) {
-            return Some(Reply::Error(Error::Later));
-        }
-        if self.serving.yields_until.is_some() && since.is_none() && self.yields(call.as_ref(), session, now) {
-            return Some(Reply::Error(Error::Later));
+        if since.is_none()
+            && (self.node.observation.is_paused(now, true) || self.runtime.woke_clients_at.is_some())
+            && let Some(wait) =
+                self.pause(call.as_ref(), session, now).or_else(|| self.yield_to_woken(call.as_ref(), session, now))
+        {
+            return Some(Reply::Error(self.request.suspend(wait)));
         }
         // A blocked client waits for as long as it likes, so that time is not the command's.
         let began = since.filter(|_| !session.is_waiting()).unwrap_or(now);
         session.waits_for_replicas = false;
-        self.long.note_words(words.len());
-        let mut reply = self.execute(session, words, may_defer);
+        let mut reply = self.execute(session, call.as_ref(), words, may_defer);
         if let Some(wait) = call.as_ref().and_then(ReplicaWait::of)
             && matches!(reply, Some(Reply::Int(_) | Reply::Array(_)))
         {
             reply = Some(self.answer_wait(wait, since.unwrap_or(now), now).into());
-            session.waits_for_replicas = self.serving.is_waiting();
+            session.waits_for_replicas = reply.is_later();
         }
         let error = if let Some(Reply::Error(error)) = &reply { Some(error) } else { None };
         if let Some(call) = &call {
@@ -95,37 +108,41 @@ impl Connection {
         self.serving.busy >= crate::turn::TURN_MAX
     }
 
-    /// Whether the command has to wait for the end of a pause.
+    /// The wait for the end of `CLIENT PAUSE`, if that applies to the command.
     #[cold]
-    fn pauses(&mut self, call: Option<&Call<'_>>, session: &Session, now: Duration) -> bool {
-        let Some(call) = call.filter(|call| self.client.is_redis() && call.name() != ("client", "unpause")) else {
-            return false;
-        };
+    fn pause(&self, call: Option<&Call<'_>>, session: &Session, now: Duration) -> Option<Wait<Awaited>> {
+        let call = call.filter(|call| self.client.is_redis() && call.name() != ("client", "unpause"))?;
         let writes = match call.command().name {
             "exec" => session.has_queued_writes(),
             name => call.may_write() || name.ends_with("publish"),
         };
-        self.serving.delay = self.node.observation.is_paused(now, writes).then_some(Delay::Paused { writes });
-        self.client.is_paused.store(self.serving.is_waiting(), Ordering::Relaxed);
-        self.serving.is_waiting()
+        self.is_paused(now, writes).then_some(Wait::Pause { writes })
     }
 
-    /// Whether the command has to wait for the blocked clients that an earlier write has woken, as Redis serves those
-    /// first. Within a pipeline only reads wait, so that its writes still share one sync.
+    /// Also records the answer for `INFO`.
+    pub(super) fn is_paused(&self, now: Duration, writes: bool) -> bool {
+        let is_paused = self.node.observation.is_paused(now, writes);
+        self.client.is_paused.store(is_paused, Ordering::Relaxed);
+        is_paused
+    }
+
+    /// The wait for the blocked clients that an earlier write has woken, as Redis serves those first. Within a pipeline
+    /// only reads wait, so that its writes still share one sync.
     #[cold]
-    fn yields(&mut self, call: Option<&Call<'_>>, session: &Session, now: Duration) -> bool {
+    fn yield_to_woken(&mut self, call: Option<&Call<'_>>, session: &Session, now: Duration) -> Option<Wait<Awaited>> {
         let reads = session.queued().is_none() && call.is_some_and(|call| matches!(call.command().run, Run::Read(_)));
         if reads || self.serving.busy.is_zero() {
-            match self.client.is_redis() && self.awaits_woken_clients(now) {
-                true => self.serving.delay = Some(Delay::WokenClients),
-                false => self.serving.yields_until = None,
+            if self.client.is_redis() && self.awaits_woken_clients(now) {
+                return Some(Wait::WokenClients);
             }
+            self.runtime.woke_clients_at = None;
         }
-        self.serving.is_waiting()
+        None
     }
 
-    fn awaits_woken_clients(&self, now: Duration) -> bool {
-        self.serving.yields_until.is_some_and(|until| now < until) && self.node.member.read().has_woken(self.client.id)
+    pub(super) fn awaits_woken_clients(&self, now: Duration) -> bool {
+        self.runtime.woke_clients_at.is_some_and(|at| now < at + YIELD_MAX)
+            && self.runtime.member().has_woken(self.id())
     }
 
     #[inline]
@@ -165,11 +182,10 @@ impl Connection {
         let until = wait.timeout.map(|timeout| began.saturating_add(timeout));
         let count = self.replica_count()?;
         if count < wait.replicas && until.is_none_or(|until| now < until) && !self.is_unblocked()? {
-            self.serving.delay = Some(Delay::Replicas { wanted: wait.replicas, until });
-            return Err(Error::Later);
+            return Err(self.request.suspend(Wait::Replicas { wanted: wait.replicas, until }));
         }
         // A forwarded write is applied here, but may not be durable here yet.
-        self.request.must_wait(self.node.member.read().session_vector(&VersionVector::new()).1);
+        self.request.session_vector(&self.runtime.member(), &VersionVector::new());
         Ok(wait.reply(count))
     }
 
@@ -184,35 +200,16 @@ impl Connection {
             ));
         }
         let mut writes = self.serving.forwarded.clone();
-        self.serving.last_write.into_iter().for_each(|dot| writes.raise(dot.replica, dot.seq));
+        self.runtime.last_write.into_iter().for_each(|dot| writes.raise(dot.replica, dot.seq));
         let holds = |region: &str| written.iter().all(|table| table.is_held_in(region));
-        self.node.member.read().replica_count(&writes, &holds)
+        self.runtime.member().replica_count(&writes, &holds)
     }
 
-    /// Returns once the delayed command should be executed again. Safe to cancel.
-    pub(super) async fn end_of_delay(&mut self) {
-        let began = self.node.now();
-        while let Some(delay) = self.serving.delay {
-            let now = self.node.now();
-            let goes_on = match delay {
-                Delay::Paused { writes } => self.node.observation.is_paused(now, writes),
-                Delay::WokenClients => self.awaits_woken_clients(now),
-                Delay::Replicas { wanted, until } => {
-                    until.is_none_or(|until| now < until)
-                        && self.client.unblocked.load(Ordering::Relaxed) == NOT_UNBLOCKED
-                        && self.replica_count().is_ok_and(|count| count < wanted)
-                }
-            };
-            if !goes_on {
-                return;
-            }
-            tokio::time::sleep((now.saturating_sub(began) / 32).clamp(POLL_MIN, POLL_MAX)).await;
-        }
+    pub(super) fn awaits_replicas(&self, wanted: usize) -> bool {
+        self.client.unblocked.load(Ordering::Relaxed) == NOT_UNBLOCKED
+            && self.replica_count().is_ok_and(|count| count < wanted)
     }
 }
 
 /// A woken client may itself be held up, by a pause or by replies that it does not read.
-pub(super) const YIELD_MAX: Duration = Duration::from_millis(250);
-/// Polling keeps these rare waits out of the write path. It adds about 3% to a wait, within these bounds.
-const POLL_MIN: Duration = Duration::from_millis(1);
-const POLL_MAX: Duration = Duration::from_millis(20);
+const YIELD_MAX: Duration = Duration::from_millis(250);

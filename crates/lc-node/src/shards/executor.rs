@@ -4,14 +4,13 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::VersionVector;
 use lc_core::wire::Reader;
-use lc_db::{CarriedScripts, Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words, put_back};
+use lc_db::{CarriedScripts, Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words};
 
 use super::command_frames::{Call, Caller, Opening, Response};
 use super::link::{COMMANDS, Link};
 use crate::turn::Turn;
-use crate::{ClientInfo, Connection, Hold, Node};
+use crate::{ClientInfo, Connection, Node, Unreleased};
 
 /// The session of one link.
 pub(super) struct Executor {
@@ -28,8 +27,7 @@ pub(super) struct Executor {
 
 /// A reply that waits until its write is durable and acknowledged.
 struct Unsent {
-    reply: Reply,
-    hold: Option<Hold>,
+    reply: Unreleased<Reply>,
     place: Option<usize>,
     wants_receipt: bool,
 }
@@ -52,10 +50,10 @@ impl Executor {
         let mut turn = Turn::default();
         while reader.remaining() > 0 {
             let call = Call::decode(&mut reader).map_err(io::Error::other)?;
-            let reply = if is_ready { self.call(link, &call).await? } else { Reply::Error(Error::Moved(0)) };
-            self.unsent_bytes += reply.bytes();
-            let (hold, place) = (self.connection.take_hold(), self.session.tally.current());
-            self.unsent.push(Unsent { reply, hold, place, wants_receipt: call.caller.wants_receipt });
+            let reply = if is_ready { self.call(link, &call).await? } else { Unreleased::refusal(MOVED) };
+            self.unsent_bytes += reply.peek().bytes();
+            let place = self.session.tally.current();
+            self.unsent.push(Unsent { reply, place, wants_receipt: call.caller.wants_receipt });
             // A receipt describes the last command.
             if self.unsent_bytes > UNSENT_BYTES_MAX || call.caller.wants_receipt {
                 self.respond(link).await?;
@@ -79,15 +77,15 @@ impl Executor {
         }
     }
 
-    async fn call(&mut self, link: &mut Link, call: &Call) -> io::Result<Reply> {
+    async fn call(&mut self, link: &mut Link, call: &Call) -> io::Result<Unreleased<Reply>> {
         // First, because later calls of the frame rely on these scripts.
         let commands = CarriedScripts::receive(&call.commands);
         let own = self.connection.node.shards.ownership();
         if call.slots.is_some_and(|slots| !matches!(own, Ownership::Shard(shard) if shard.slots == slots)) {
-            return Ok(Reply::Error(Error::Moved(0)));
+            return Ok(Unreleased::refusal(MOVED));
         }
         if let Some(error) = &self.bad_session {
-            return Ok(Reply::Error(error.clone()));
+            return Ok(Unreleased::refusal(Reply::Error(error.clone())));
         }
         self.adopt(&call.caller);
         match call.watch {
@@ -97,14 +95,14 @@ impl Executor {
             }
             Watch::Continue(number) if self.transaction != Some(number) => {
                 let is_exec = commands.len() > 1;
-                return Ok(if is_exec { Reply::NilArray } else { Reply::OK });
+                return Ok(Unreleased::refusal(if is_exec { Reply::NilArray } else { Reply::OK }));
             }
             Watch::Continue(_) | Watch::Unrelated => {}
         }
-        let mut reply = Reply::Nil;
+        let mut reply = Unreleased::refusal(Reply::Nil);
         for words in commands {
             reply = self.execute(link, words).await?;
-            if matches!(reply, Reply::Error(_)) && call.watch != Watch::Unrelated {
+            if matches!(reply.peek(), Reply::Error(_)) && call.watch != Watch::Unrelated {
                 self.session.discard(&mut self.connection);
                 self.transaction = None;
                 break;
@@ -125,17 +123,16 @@ impl Executor {
         self.session.adopt(caller.database, caller.overrides);
     }
 
-    async fn execute(&mut self, link: &mut Link, words: &Words) -> io::Result<Reply> {
+    async fn execute(&mut self, link: &mut Link, words: &Words) -> io::Result<Unreleased<Reply>> {
         let borrowed: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
         self.connection.count_commands(1);
         loop {
-            let reply = self.session.execute(&borrowed, &mut self.connection);
-            if !matches!(reply, Reply::Error(Error::Later)) {
+            if let Some(reply) = self.connection.step(|connection| self.session.execute(&borrowed, connection)) {
                 return Ok(reply);
             }
             self.connection.worked(&mut self.session);
             if !self.session.is_waiting() {
-                self.connection.settle().await;
+                self.connection.wait().await;
                 continue;
             }
             // The sender sends nothing while a command blocks, and closes the link when its client hangs up.
@@ -145,24 +142,11 @@ impl Executor {
                     biased;
                     _ = link.read_more() => true,
                     () = killed => true,
-                    () = self.connection.settle() => false,
+                    () = self.connection.wait() => false,
                 };
             if has_ended {
-                self.put_back(words).await;
+                self.connection.put_back(&mut self.session, words).await;
                 return Err(io::ErrorKind::ConnectionAborted.into());
-            }
-        }
-    }
-
-    /// The primary of a list may just be taking an element for a client that is gone.
-    async fn put_back(&mut self, words: &Words) {
-        if self.session.waits_elsewhere() {
-            self.connection.cancel();
-            self.connection.settle().await;
-            self.session.give_up();
-            let reply = self.connection.run(&mut self.session, words).await;
-            for words in put_back(words, &reply) {
-                self.connection.run(&mut self.session, &words).await;
             }
         }
     }
@@ -172,26 +156,16 @@ impl Executor {
         if self.unsent.is_empty() {
             return Ok(());
         }
-        let node = self.connection.node.clone();
         self.connection.worked(&mut self.session);
-        let (mut seen, wait) = node.member.read().session_vector(&self.session.seen_elsewhere());
-        let durable = match self.connection.take_wait().max(wait) {
-            Some(position) => node.durable(position).await,
-            None => Ok(()),
-        };
-        if let Err(error) = &durable {
-            self.session.tally.retract(error);
-            seen = VersionVector::new();
-        }
-        for Unsent { mut reply, hold, place, wants_receipt } in std::mem::take(&mut self.unsent) {
-            if let Err(error) = &durable {
-                reply = Reply::Error(error.clone());
-            } else if let Some(hold) = hold
-                && let Err(error) = self.connection.held(hold).await
-            {
-                self.session.tally.fails(place, &error);
-                reply = Reply::Error(error);
-            }
+        let durable = self.connection.durable_vector(&self.session.seen_elsewhere()).await;
+        let mut seen = durable.clone().inspect_err(|error| self.session.tally.retract(error)).unwrap_or_default();
+        for Unsent { reply, place, wants_receipt } in std::mem::take(&mut self.unsent) {
+            let reply = match &durable {
+                Ok(_) => {
+                    self.connection.release(reply).await.inspect_err(|it| self.session.tally.fails(place, it)).into()
+                }
+                Err(error) => Reply::Error(error.clone()),
+            };
             let receipt: Option<Receipt> = wants_receipt.then(|| self.connection.receipt());
             let response = Response { reply, seen: std::mem::take(&mut seen), receipt };
             link.put(COMMANDS, |out| response.encode(out));
@@ -209,4 +183,6 @@ impl Drop for Executor {
     }
 }
 
+/// Makes the sender look for the owner again.
+const MOVED: Reply = Reply::Error(Error::Moved(0));
 const UNSENT_BYTES_MAX: usize = 1 << 20;

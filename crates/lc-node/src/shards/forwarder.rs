@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use lc_core::VersionVector;
 use lc_db::{Error, Receipt, Reply, Session, ShardRoute, ToOwner};
+use lc_member::{MayWait, Wait};
 
 use self::upstream::Upstream;
 use super::command_frames::{Call, Caller};
@@ -64,11 +65,17 @@ impl Connection {
     /// Executes a command, here or in the shards of its keys. `None`: the command was forwarded, which happens only if
     /// `may_defer` is set, and [`Connection::deferred_reply`] gives its reply.
     #[inline]
-    pub fn execute(&mut self, session: &mut Session, words: &[&[u8]], may_defer: bool) -> Option<Reply> {
+    pub(crate) fn execute(
+        &mut self,
+        session: &mut Session,
+        parsed: Option<&lc_db::Call<'_>>,
+        words: &[&[u8]],
+        may_defer: bool,
+    ) -> Option<Reply> {
         if let Some(reply) = self.forwarder.as_mut().and_then(|forwarder| forwarder.before(session, words)) {
-            return Some(reply);
+            return Some(if reply.is_later() { Reply::Error(self.request.suspend(Wait::Shard)) } else { reply });
         }
-        match session.execute_or_route(words, self) {
+        match session.execute_or_route(parsed, words, self) {
             Ok(reply) => Some(reply),
             Err(route) => self.forward(session, *route, may_defer),
         }
@@ -106,7 +113,7 @@ impl Connection {
             route => {
                 session.set_blocked_in_shard(matches!(route, ShardRoute::Owner(ToOwner { blocks: true, .. })));
                 forwarder.exclusive = Some((caller, route));
-                Some(Reply::Error(Error::Later))
+                Some(Reply::Error(self.request.suspend(Wait::Shard)))
             }
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_db::{Error, Reply, Session};
+use lc_journal::Position;
 use lc_member::Request;
 use lc_policy::Tables;
 
@@ -48,6 +49,11 @@ impl<A> Call<A> {
         self.replies.len() == self.steps.len()
     }
 
+    /// Whether the replies so far may be sent, with the journal durable up to here.
+    pub(crate) fn may_leave(&self, durable: Position) -> bool {
+        self.waits.holds.is_empty() && self.waits.durable <= Some(durable)
+    }
+
     /// The errors that the client receives.
     pub(crate) fn errors(&self) -> impl Iterator<Item = &Error> {
         let replies = self.replies.iter().filter_map(|reply| match reply {
@@ -71,7 +77,7 @@ impl<A> Call<A> {
 
 /// A connection on which nothing was asked yet.
 pub(crate) fn connection() -> (Session, Request) {
-    (Session::new(1), Request::new(JOURNAL_WAIT))
+    (Session::new(1), Request::new(JOURNAL_WAIT, false))
 }
 
 /// The keys of a command line of this simulator.

@@ -1,13 +1,12 @@
 //! Client calls: executes their commands, resumes those that wait, and releases their replies.
 
-use std::time::Duration;
-
 use lc_core::Dot;
-use lc_db::{Error, Reply, Session};
-use lc_member::{Member, Settled, Ticket};
+use lc_db::Session;
+use lc_member::{Member, Settled, Ticket, Wait};
 
 use super::call::Call;
 use super::client::{Client, Mistake};
+use super::waits::SimulatedRuntime;
 use super::{EventLoop, Links, Scenario};
 
 /// How far a member's own writes had come before a command ran.
@@ -46,17 +45,13 @@ pub(crate) trait Calls: Scenario {
             let member = machine.member.as_mut()?;
             let before = Commits::of(member);
             let mut out = Vec::new();
+            let waits = &mut call.waits;
             let mut client = Client {
-                member,
+                runtime: SimulatedRuntime { member, waits, out: &mut out, now, wall_ms, seed, has_attempted: false },
                 request: &mut call.request,
-                waits: &mut call.waits,
-                out: &mut out,
                 tables: machine.in_use.clone(),
                 settings: &machine.settings,
                 regions,
-                now,
-                wall_ms,
-                seed,
                 mistake: &mistake,
             };
             (run(&mut call.session, &mut client), out, before)
@@ -71,23 +66,24 @@ pub(crate) trait Calls: Scenario {
         while !call.is_done() {
             let words = call.steps[call.replies.len()].clone();
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            let reply = self.with_client(index, &mut call, |session, client| {
-                client.waits.long.is_waiting = false;
-                let reply = session.execute(&words, client);
-                client.waits.long.executed(client.member, reply != Reply::Error(Error::Later));
-                reply
-            });
-            match reply.unwrap_or(Reply::Error(Error::Later)) {
-                Reply::Error(Error::Later) if call.waits.settle_early(&mut call.request) => continue,
-                Reply::Error(Error::Later) => {
-                    if call.session.can_forward_ahead() {
-                        self.forward_ahead(index, &mut call);
-                    }
-                    break;
+            let step =
+                self.with_client(index, &mut call, |session, client| client.step(|it| session.execute(&words, it)));
+            let Some((reply, hold)) = step.flatten() else {
+                if end_wait(self, &mut call) {
+                    continue;
                 }
-                reply => call.replies.push(reply),
-            }
+                if call.session.can_forward_ahead() {
+                    self.forward_ahead(index, &mut call);
+                }
+                break;
+            };
+            // The next command of the connection runs while this reply waits for its acknowledgements.
+            call.waits.holds.extend(hold.map(|ticket| (ticket, call.replies.len())));
+            call.replies.push(reply);
             self.executed(&mut call);
+            if let Some(ticket) = hold {
+                end_hold::<Self>(&mut call, ticket);
+            }
         }
         let sim = self.harness_mut();
         if call.is_done() {
@@ -116,24 +112,17 @@ pub(crate) trait Calls: Scenario {
     /// Executes blocked commands again whose timeout has passed.
     fn expire_blocked(&mut self, index: usize) {
         let (now, _) = self.clocks(index);
-        for mut call in take(self, index, |call| call.waits.has_timed_out(now)) {
-            call.waits.unblock();
-            self.carry_on(index, call);
-        }
+        retry(self, index, |wait| matches!(wait, Wait::Element { until: Some(until), .. } if *until <= now));
     }
 
     /// Retries the writes that found the journal full, now that more of it is durable.
     fn retry_writes(&mut self, index: usize) {
-        for call in take(self, index, |call| call.request.journal_wait_left(Duration::ZERO).is_some()) {
-            self.carry_on(index, call);
-        }
+        retry(self, index, |wait| matches!(wait, Wait::JournalSpace(_)));
     }
 
     /// Executes the commands again that have met a locked key, or have taken a snapshot.
     fn retry_long_commands(&mut self, index: usize) {
-        for call in take(self, index, |call| call.waits.long.is_waiting) {
-            self.carry_on(index, call);
-        }
+        retry(self, index, |wait| matches!(wait, Wait::LockedKey | Wait::Snapshot));
         self.serve(index);
         self.sync_soon(index);
     }
@@ -141,7 +130,7 @@ pub(crate) trait Calls: Scenario {
     /// Closes a call's connection.
     fn close(&mut self, index: usize, call: &mut Call<Self::About>) {
         if let Some((member, _)) = self.member(index) {
-            call.waits.close(member);
+            call.waits.close(member, call.request.place());
         }
     }
 
@@ -154,33 +143,57 @@ pub(crate) trait Calls: Scenario {
 
 impl<S: Scenario> Calls for S {}
 
+/// Delivers a ticket's outcome to its call.
 fn resume<S: Scenario>(scenario: &mut S, index: usize, ticket: Ticket, settled: Settled) {
-    let waits =
-        |call: &Call<S::About>| call.request.asks(ticket) || call.request.holds(ticket) || call.waits.expects(ticket);
     let calls = &mut scenario.harness_mut().calls[index];
-    let Some(at) = calls.iter().position(waits) else { return };
+    let Some(at) = calls.iter().position(|call| call.waits.tickets.contains_key(&ticket)) else { return };
     let mut call = calls.remove(at);
-    if call.request.holds(ticket) {
-        call.refused = call.request.held(settled).err();
-    } else if let Some(step) = call.waits.holds.remove(&ticket) {
-        call.request.held(settled).unwrap_or_else(|error| call.replies[step] = Reply::Error(error));
-    } else if call.waits.ahead.contains(&ticket) {
-        call.waits.early.insert(ticket, settled);
-    } else {
-        match call.waits.is_blocked_on(ticket) {
-            true => call.waits.unblock(),
-            false => call.request.settled(scenario.mistake().settled(settled)),
-        }
+    call.waits.tickets.insert(ticket, Some(settled));
+    if end_wait(scenario, &mut call) {
         return scenario.carry_on(index, call);
     }
-    calls.push(call);
+    end_hold::<S>(&mut call, ticket);
+    scenario.harness_mut().calls[index].push(call);
+}
+
+/// True if the ticket that the call's command waits for has settled. The command must be executed again then.
+fn end_wait<S: Scenario>(scenario: &S, call: &mut Call<S::About>) -> bool {
+    match call.waits.command {
+        Some(Wait::Peer(ticket)) => {
+            let Some(settled) = call.waits.take_outcome(ticket) else { return false };
+            call.request.settled(scenario.mistake().settled(settled));
+            true
+        }
+        Some(Wait::Element { ticket, .. }) => call.waits.take_outcome(ticket).is_some(),
+        // Syncs and ticks end these.
+        None | Some(Wait::JournalSpace(_) | Wait::LockedKey | Wait::Snapshot) => false,
+        Some(Wait::BucketRows(_) | Wait::Shard | Wait::Pause { .. } | Wait::WokenClients | Wait::Replicas { .. }) => {
+            unreachable!("a simulated node has no bucket, no other shard and no Redis listener")
+        }
+    }
+}
+
+/// Releases the reply that waits for this ticket, if it has settled.
+fn end_hold<S: Scenario>(call: &mut Call<S::About>, ticket: Ticket) {
+    if let Some(&step) = call.waits.holds.get(&ticket)
+        && let Some(settled) = call.waits.take_outcome(ticket)
+    {
+        call.waits.holds.remove(&ticket);
+        call.request.held(settled).unwrap_or_else(|error| S::unacknowledged(call, step, error));
+    }
+}
+
+/// Executes the commands again whose wait is over.
+fn retry(scenario: &mut impl Scenario, index: usize, is_over: impl Fn(&Wait) -> bool) {
+    for call in take(scenario, index, |call| call.waits.command.as_ref().is_some_and(&is_over)) {
+        scenario.carry_on(index, call);
+    }
 }
 
 /// Answers the calls whose writes are durable and have enough acknowledgements.
 fn answer_ready(scenario: &mut impl Scenario, index: usize) {
     let Some(upto) = scenario.answers_upto(index) else { return };
-    let ready =
-        take(scenario, index, |call| call.is_done() && call.waits.holds.is_empty() && call.request.may_leave(upto));
+    let ready = take(scenario, index, |call| call.is_done() && call.may_leave(upto));
     for call in ready {
         for error in call.errors() {
             *scenario.harness_mut().refused.entry(error.code()).or_default() += 1;

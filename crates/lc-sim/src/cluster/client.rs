@@ -9,25 +9,19 @@ use lc_db::{
     AckRequirement, Again, Bounds, Engine, Error, Host, ReadRequirement, Reply, SessionKey, Token, Turn, Txn, View,
     WatchStamp,
 };
-use lc_journal::Position;
-use lc_member::{Member, Outgoing, Request, Settings, Settled};
+use lc_member::{MayWait, Member, Request, Settings, Settled, Step, Ticket};
 use lc_policy::Tables;
 
-use crate::cluster::waits::{Line, Waits};
+use crate::cluster::waits::SimulatedRuntime;
 use crate::settings::zone_count;
 
 /// An `lc_db::Engine` on a simulated member, for one execution.
 pub(crate) struct Client<'a> {
-    pub member: &'a mut Member,
+    pub runtime: SimulatedRuntime<'a>,
     pub request: &'a mut Request,
-    pub waits: &'a mut Waits,
-    pub out: &'a mut Vec<Outgoing>,
     pub tables: Arc<Tables>,
     pub settings: &'a Settings,
     pub regions: usize,
-    pub now: Duration,
-    pub wall_ms: u64,
-    pub seed: u64,
     pub mistake: &'a dyn Mistake,
 }
 
@@ -58,16 +52,17 @@ pub(crate) trait Mistake {
 }
 
 impl Client<'_> {
-    pub(super) fn execute_write<T>(
-        &mut self,
-        run: impl FnOnce(&mut Member, u64, u64) -> (Result<T, Error>, Option<Position>),
-    ) -> Result<T, Error> {
-        let (wall_ms, seed) = (self.wall_ms, self.seed);
-        let outcome = self.request.write(self.member, self.now, |member| run(member, wall_ms, seed));
-        match outcome {
-            Err(full @ Error::JournalFull { .. }) => Err(self.request.wait_for_journal(self.now, &full)),
-            outcome => outcome,
-        }
+    /// Executes an operation once. Returns its result and its hold, unless it waits.
+    pub(crate) fn step<R: MayWait>(&mut self, operation: impl FnOnce(&mut Self) -> R) -> Option<(R, Option<Ticket>)> {
+        let result = operation(self);
+        let (done, wait, durable) = match self.request.finish(result) {
+            Step::Done { result, durable, hold } => (Some((result, hold)), None, durable),
+            Step::Wait { wait, durable } => (None, Some(wait), durable),
+        };
+        let waits = &mut *self.runtime.waits;
+        (waits.command, waits.durable) = (wait, waits.durable.max(durable));
+        waits.executed(self.runtime.member);
+        done
     }
 }
 
@@ -77,9 +72,7 @@ impl Engine for Client<'_> {
     }
 
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
-        let outcome = self.request.read(self.member, (self.wall_ms, self.seed), keys, run);
-        self.request.hold_read(self.member, self.now);
-        self.wait_if_locked(outcome)
+        self.request.read(&mut self.runtime, keys, run)
     }
 
     fn read_latest(
@@ -88,10 +81,11 @@ impl Engine for Client<'_> {
         ack_requirement: Option<AckRequirement>,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
-        let moment = (self.wall_ms, self.seed);
-        let outcome = self.request.read_latest(self.member, self.now, moment, (keys, ack_requirement), run);
-        self.request.hold_read(self.member, self.now);
-        self.wait_if_locked(outcome)
+        self.request.read_latest(&mut self.runtime, keys, ack_requirement, run)
+    }
+
+    fn expect_long(&mut self) {
+        self.request.expect_long();
     }
 
     fn list_only(&mut self, pattern: Option<&[u8]>) {
@@ -104,11 +98,11 @@ impl Engine for Client<'_> {
     }
 
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
-        self.member.check_is_primary(self.now, keys)
+        self.runtime.member.check_is_primary(self.runtime.now, keys)
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
-        self.write_of_any_length(&[], run).map(|reply| reply.unwrap_or(Reply::Nil))
+        self.request.write(&mut self.runtime, &[], run).map(|reply| reply.unwrap_or(Reply::Nil))
     }
 
     fn write_if_unchanged(
@@ -116,15 +110,15 @@ impl Engine for Client<'_> {
         watched: &[(Bytes, WatchStamp)],
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
     ) -> Result<Option<Reply>, Error> {
-        self.write_of_any_length(watched, run)
+        self.request.write(&mut self.runtime, watched, run)
     }
 
     fn watch(&mut self, key: &[u8]) -> WatchStamp {
-        self.member.watch(self.wall_ms, key)
+        self.runtime.member.watch(self.runtime.wall_ms, key)
     }
 
     fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
-        keys.iter().for_each(|(key, _)| self.member.unwatch(key));
+        keys.iter().for_each(|(key, _)| self.runtime.member.unwatch(key));
     }
 
     fn all_plain(&self) -> bool {
@@ -156,23 +150,20 @@ impl Engine for Client<'_> {
     }
 
     fn applied(&self) -> VersionVector {
-        self.member.session_vector(&VersionVector::new()).0
+        self.runtime.member.session_vector(&VersionVector::new()).0
     }
 
     fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool {
-        self.member.is_unchanged(self.wall_ms, watched)
+        self.runtime.member.is_unchanged(self.runtime.wall_ms, watched)
     }
 
     fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        self.wait_if_locked(self.member.key_state(self.wall_ms, key))
+        self.request.key_state(&mut self.runtime, key)
     }
 
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
-        let (member, now, out, mistake) = (&mut *self.member, self.now, &mut *self.out, self.mistake);
-        self.request.require(requirement, |requirement| {
-            let requirement = mistake.require(requirement, member, now);
-            member.require(now, requirement, out)
-        })
+        let requirement = self.mistake.require(requirement, self.runtime.member, self.runtime.now);
+        self.request.require(&mut self.runtime, requirement)
     }
 
     fn again(&self) -> Option<Again> {
@@ -180,29 +171,23 @@ impl Engine for Client<'_> {
     }
 
     fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool {
-        let ticket = self.request.forward_ahead(self.member, self.now, requirement, self.out);
-        self.waits.ahead.extend(ticket);
-        ticket.is_some()
+        self.request.forward_ahead(&mut self.runtime, requirement)
     }
 
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
-        self.request.require(ReadRequirement::default(), |_| self.waits.ahead.pop_front())
+        self.request.next_ahead()
     }
 
     fn is_free(&mut self, keys: &[&[u8]]) -> bool {
-        self.member.is_free(self.waits.line.as_ref().map(|line| line.ticket), keys)
+        self.runtime.member.is_free(self.request.place(), keys)
     }
 
     fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
-        let ticket = self.waits.line.as_ref().map(|line| line.ticket);
-        let (ticket, runs_again) = self.member.join_wait_queue(self.now, ticket, keys, takes);
-        let until = left_ms.map(|left_ms| self.now + Duration::from_millis(left_ms));
-        self.waits.line = Some(Line { ticket, is_blocked: !runs_again, until });
-        Ok(if runs_again { Turn::Again } else { Turn::Later })
+        Ok(self.request.join_wait_queue(&mut self.runtime, keys, left_ms, takes))
     }
 
     fn is_in_line(&self) -> bool {
-        self.waits.line.is_some()
+        self.request.place().is_some()
     }
 
     /// Simulated clients never send `CLIENT UNBLOCK`.
@@ -220,11 +205,11 @@ impl Engine for Client<'_> {
     }
 
     fn leave_wait_queue(&mut self) {
-        self.waits.leave_wait_queue(self.member);
+        self.request.leave_wait_queue(&mut self.runtime);
     }
 
     fn has_applied(&self, vector: &VersionVector) -> bool {
-        self.member.has_applied(vector)
+        self.runtime.member.has_applied(vector)
     }
 
     fn ack_requirement(&mut self, ack_requirement: AckRequirement) {
@@ -236,15 +221,12 @@ impl Engine for Client<'_> {
     }
 
     fn session_token(&mut self, seen: &VersionVector) -> Result<String, Error> {
-        let (vector, wait) = self.member.session_vector(seen);
-        // The token must not name a write that a crash could still take away.
-        self.request.must_wait(wait);
-        Ok(Token::seal(&vector, &SessionKey::new(SECRET)))
+        Ok(Token::seal(&self.request.session_vector(self.runtime.member, seen), &SessionKey::new(SECRET)))
     }
 
     fn open_token(&mut self, token: &[u8]) -> Result<VersionVector, Error> {
         let vector = Token::open(token, &[SessionKey::new(SECRET)])?;
-        self.member.check_session(&vector)?;
+        self.runtime.member.check_session(&vector)?;
         Ok(self.mistake.resumed(vector))
     }
 }
@@ -263,7 +245,7 @@ impl Host for Client<'_> {
         Bounds { copy_entry_bytes: 64, ..Bounds::default() }
     }
     fn now_ms(&self) -> u64 {
-        self.wall_ms
+        self.runtime.wall_ms
     }
     fn info(&self, _section: Option<&str>) -> String {
         String::new()

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_db::Error;
 use lc_journal::Position;
 use lc_member::{Member, Outgoing};
 
@@ -47,6 +48,11 @@ pub(crate) trait Workload: Nodes {
 
     /// A command of a call has its reply.
     fn executed(&mut self, _call: &mut Call<Self::About>) {}
+
+    /// The reply to the command with this index has not got its acknowledgements.
+    fn unacknowledged(call: &mut Call<Self::About>, _step: usize, error: Error) {
+        call.refused.get_or_insert(error);
+    }
 
     /// A command of a call waits for its primary, so the commands behind it may be forwarded too.
     fn forward_ahead(&mut self, _index: usize, _call: &mut Call<Self::About>) {}

@@ -1,68 +1,98 @@
-//! The tickets that one simulated connection waits for beside that of its current command: pipelined writes, earlier
-//! replies that need acknowledgements, and its place in a wait queue. A node keeps the same state in `lc_node::Connection`.
+//! The waits of one simulated connection, and its way to the member. A node has both in `lc-node/src/connection/`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::time::Duration;
 
-use lc_member::{Member, Request, Settled, Ticket};
-
-use super::slices::LongCommand;
+use lc_journal::Position;
+use lc_member::{Begun, LongWrite, Member, Outgoing, Runtime, Settled, Ticket, Wait};
 
 #[derive(Default)]
 pub(crate) struct Waits {
-    /// Writes that were forwarded before their turn, in order.
-    pub ahead: VecDeque<Ticket>,
-    /// Outcomes of those writes that arrived before their turn.
-    pub early: BTreeMap<Ticket, Settled>,
+    /// Why the current command has to be executed again.
+    pub command: Option<Wait>,
+    /// The journal position that the replies wait for.
+    pub durable: Option<Position>,
     /// Replies that wait for acknowledgements, each with the index of its command.
     pub holds: BTreeMap<Ticket, usize>,
-    pub line: Option<Line>,
-    pub long: LongCommand,
-}
-
-/// A client's place among those that block on a key.
-pub(crate) struct Line {
-    pub ticket: Ticket,
-    /// False while the client's command runs, or waits for another node.
-    pub is_blocked: bool,
-    /// The command's timeout, by the node's monotonic clock.
-    pub until: Option<Duration>,
+    /// The connection's tickets, with the outcomes that have arrived and were not needed yet.
+    pub tickets: BTreeMap<Ticket, Option<Settled>>,
+    /// The first snapshot of a long write. It is used a tick later, so that other events come in between.
+    snapshot: Option<Box<LongWrite>>,
+    is_long_write: bool,
 }
 
 impl Waits {
-    /// True if the outcome of this ticket belongs to this connection.
-    pub(crate) fn expects(&self, ticket: Ticket) -> bool {
-        self.ahead.contains(&ticket) || self.holds.contains_key(&ticket) || self.is_blocked_on(ticket)
+    /// Takes a ticket's outcome if that has arrived.
+    pub(crate) fn take_outcome(&mut self, ticket: Ticket) -> Option<Settled> {
+        self.tickets.get(&ticket)?.as_ref()?;
+        self.tickets.remove(&ticket)?
     }
 
-    pub(crate) fn is_blocked_on(&self, ticket: Ticket) -> bool {
-        self.line.as_ref().is_some_and(|line| line.is_blocked && line.ticket == ticket)
-    }
-
-    pub(crate) fn has_timed_out(&self, now: Duration) -> bool {
-        self.line.as_ref().is_some_and(|line| line.is_blocked && line.until.is_some_and(|until| until <= now))
-    }
-
-    pub(crate) fn unblock(&mut self) {
-        self.line.iter_mut().for_each(|line| line.is_blocked = false);
-    }
-
-    /// Gives the current command its outcome if that has arrived already. True: the command can be executed again.
-    pub(crate) fn settle_early(&mut self, request: &mut Request) -> bool {
-        let ticket = self.early.keys().copied().find(|ticket| request.asks(*ticket));
-        ticket.and_then(|ticket| self.early.remove(&ticket)).map(|settled| request.settled(settled)).is_some()
-    }
-
-    pub(crate) fn leave_wait_queue(&mut self, member: &mut Member) {
-        if let Some(line) = self.line.take() {
-            member.leave_wait_queue(line.ticket);
+    /// Call after each execution. A snapshot ends unless the next execution is certain to use it.
+    pub(crate) fn executed(&mut self, member: &mut Member) {
+        if let Some(write) = self.snapshot.take_if(|_| !matches!(self.command, Some(Wait::Snapshot))) {
+            member.end_long_write(&write);
         }
+        self.is_long_write &= self.command.is_some();
     }
 
     /// Releases everything, as a node does when a connection ends.
-    pub(crate) fn close(&mut self, member: &mut Member) {
-        self.ahead.drain(..).for_each(|ticket| member.forget_request(ticket));
-        self.leave_wait_queue(member);
-        self.long.executed(member, true);
+    pub(crate) fn close(&mut self, member: &mut Member, place: Option<Ticket>) {
+        std::mem::take(&mut self.tickets).into_keys().for_each(|ticket| member.forget_request(ticket));
+        place.into_iter().for_each(|place| member.leave_wait_queue(place));
+        self.command = None;
+        self.executed(member);
+    }
+}
+
+/// A member during one execution of a command.
+pub(crate) struct SimulatedRuntime<'a> {
+    pub member: &'a mut Member,
+    pub waits: &'a mut Waits,
+    pub out: &'a mut Vec<Outgoing>,
+    pub now: Duration,
+    pub wall_ms: u64,
+    pub seed: u64,
+    /// Whether a long write has made an attempt. Its next one waits for a tick, because nothing else runs meanwhile.
+    pub has_attempted: bool,
+}
+
+impl Runtime for SimulatedRuntime<'_> {
+    type Ticket = Ticket;
+
+    fn now(&self) -> Duration {
+        self.now
+    }
+
+    fn moment(&self) -> (u64, u64) {
+        (self.wall_ms, self.seed)
+    }
+
+    fn member(&self) -> impl Deref<Target = Member> {
+        &*self.member
+    }
+
+    fn exclusive<R>(
+        &mut self,
+        run: impl FnOnce(&mut Member, Duration, &mut Vec<Outgoing>) -> (R, Option<Ticket>),
+    ) -> (R, Option<Ticket>) {
+        let (outcome, ticket) = run(self.member, self.now, self.out);
+        self.waits.tickets.extend(ticket.map(|ticket| (ticket, None)));
+        (outcome, ticket)
+    }
+
+    fn take_snapshot(&mut self, begin: impl FnOnce(&mut Member) -> Begun) -> Begun {
+        if std::mem::replace(&mut self.has_attempted, true) {
+            return Begun::Wait;
+        }
+        let is_first = !std::mem::replace(&mut self.waits.is_long_write, true);
+        match self.waits.snapshot.take().map_or_else(|| begin(self.member), Begun::Long) {
+            Begun::Long(write) if is_first => {
+                self.waits.snapshot = Some(write);
+                Begun::Wait
+            }
+            begun => begun,
+        }
     }
 }

@@ -19,7 +19,7 @@ impl Client {
 
     fn send(&mut self, line: &str) -> Result<Reply, Box<ShardRoute>> {
         let words = words(line);
-        self.1.execute_or_route(&words.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut self.0)
+        self.1.execute_or_route(None, &words.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut self.0)
     }
 
     fn reply(&mut self, line: &str) -> String {

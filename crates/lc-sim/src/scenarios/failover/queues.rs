@@ -73,7 +73,7 @@ impl FailoverScenario {
         let mut call = self.sim.calls[index].remove(at);
         if call.session.waits_elsewhere() {
             self.with_client(index, &mut call, |session, client| {
-                client.request.cancel(client.member, client.now, client.out);
+                client.request.cancel(&mut client.runtime);
                 session.give_up();
             });
             self.sim.calls[index].push(call);

@@ -79,10 +79,8 @@ impl Workload for FailoverScenario {
 
     fn executed(&mut self, call: &mut Call<About>) {
         if self.transaction_bug() == Some(TransactionBug::ReplyBeforeCommit) {
-            call.request.take_hold();
+            call.waits.holds.clear();
         }
-        // The next command of the connection runs while this reply waits for its acknowledgements.
-        call.waits.holds.extend(call.request.take_hold().map(|ticket| (ticket, call.replies.len() - 1)));
         if let Some(Reply::Error(Error::Unknown(_))) = call.replies.last() {
             // A node closes the connection instead of sending this error.
             call.steps.truncate(call.replies.len());
@@ -90,6 +88,10 @@ impl Workload for FailoverScenario {
         if let About::Pop(worker) = call.about {
             self.on_popped(worker, call);
         }
+    }
+
+    fn unacknowledged(call: &mut Call<About>, step: usize, error: Error) {
+        call.replies[step] = Reply::Error(error);
     }
 
     fn forward_ahead(&mut self, index: usize, call: &mut Call<About>) {

@@ -225,12 +225,13 @@ impl PlacementScenario {
             let (key, member) = (key.clone(), member.clone());
             self.grown.push(Grown { key, member, region: index, acked_at: self.sim.now, need, placement });
         }
-        let Some(Ok(token)) = self.with_client(index, &mut call, |session, client| session.token(client)) else {
+        let token = self.with_client(index, &mut call, |session, client| client.step(|it| session.token(it)));
+        let Some((Ok(token), _)) = token.flatten() else {
             return;
         };
         // A token that names writes which are not durable yet would have to wait; the next one does as well.
         let durable = self.places[index].machine.member.as_ref().map(|member| member.durable());
-        if durable.is_some_and(|durable| call.request.may_leave(durable)) && self.sim.rng.chance(60.0) {
+        if durable.is_some_and(|durable| call.may_leave(durable)) && self.sim.rng.chance(60.0) {
             let region = self.sim.rng.below(self.places.len() as u64) as usize;
             let delay = self.sim.rng.between(ms(1), ms(1500));
             self.sim.after(delay, Event::Travel { region, traveller: Traveller { table, key, member, token } });

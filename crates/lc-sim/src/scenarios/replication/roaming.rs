@@ -106,7 +106,6 @@ impl ReplicationScenario {
         let roamer = &mut self.roamers[roamer];
         roamer.token = Some(token.to_vec());
         roamer.busy = false;
-        call.request.take_wait();
         roamer.connection = Some(Connection { region: index, life, session: call.session, request: call.request });
     }
 

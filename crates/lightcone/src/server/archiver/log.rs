@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lc_node::archive::{Checkpoint, Continuity, Definitions, State, Vector};
-use lc_node::{Node, Wait as Position};
+use lc_node::{Node, Position};
 
 use super::erasures::Erasures;
 use super::refused;

@@ -39,7 +39,7 @@ pub struct TableAccess {
 
 /// The circumstances of a command that is noted.
 #[derive(Clone, Copy)]
-pub(crate) struct Caller<'a> {
+pub(crate) struct Origin<'a> {
     pub user: &'a str,
     pub tables: &'a Tables,
     pub database: u8,
@@ -50,24 +50,31 @@ pub(crate) struct Caller<'a> {
     pub noted: Args<'a>,
 }
 
+impl Origin<'_> {
+    fn column(&self, writes: bool) -> usize {
+        if self.is_refused { 2 } else { usize::from(writes) }
+    }
+}
+
 impl AccessNotes {
     /// Notes the keys that a command uses.
-    pub(crate) fn note(&mut self, caller: Caller<'_>, command: &Command, args: Args<'_>) {
-        let column = |writes: bool| if caller.is_refused { 2 } else { usize::from(writes) };
-        each_use(command, args, caller.database, &mut |key, writes| {
-            let table = caller.tables.of_key(key);
-            let is_restricted = table.policy.placement != Placement::Everywhere || table.target.is_some();
-            if is_restricted && !caller.noted.contains(&key) {
-                let at = self.position(caller.user, &table.name);
-                self.tables[at].counts[column(writes)] += 1;
-                if caller.with_keys || caller.is_refused {
-                    self.add_key(at, &client_key(key));
-                }
-            }
-        });
+    pub(crate) fn note(&mut self, origin: Origin<'_>, command: &Command, args: Args<'_>) {
+        each_use(command, args, origin.database, &mut |key, writes| self.note_key(origin, key, writes));
         if let Some(need) = keys::needed_of_all(command, args, false) {
-            let at = self.position(caller.user, "*");
-            self.tables[at].counts[column(need.writes())] += 1;
+            let at = self.position(origin.user, "*");
+            self.tables[at].counts[origin.column(need.writes())] += 1;
+        }
+    }
+
+    pub(crate) fn note_key(&mut self, origin: Origin<'_>, key: &[u8], writes: bool) {
+        let table = origin.tables.of_key(key);
+        let is_restricted = table.policy.placement != Placement::Everywhere || table.target.is_some();
+        if is_restricted && !origin.noted.contains(&key) {
+            let at = self.position(origin.user, &table.name);
+            self.tables[at].counts[origin.column(writes)] += 1;
+            if origin.with_keys || origin.is_refused {
+                self.add_key(at, &client_key(key));
+            }
         }
     }
 
@@ -99,6 +106,12 @@ impl AccessNotes {
             access.keys.iter().for_each(|key| self.add_key(at, key));
         }
     }
+}
+
+/// The code of an error that the audit log records, also if a script raised it.
+pub(crate) fn refusal_code(error: &Error) -> Option<&'static str> {
+    let code = if let Error::Raised(line) = error { line.split(' ').next()? } else { error.code() };
+    ["NOPERM", "ELSEWHERE"].into_iter().find(|known| *known == code)
 }
 
 /// Visits the keys of a command, each with whether the command may write it.
@@ -147,7 +160,7 @@ impl ScriptAccess {
 /// The notes of one run of a script.
 pub(crate) struct ScriptNotes<'a> {
     /// `None`: nothing is noted.
-    caller: Option<Caller<'a>>,
+    origin: Option<Origin<'a>>,
     notes: AccessNotes,
 }
 
@@ -156,7 +169,7 @@ impl<'a> ScriptNotes<'a> {
     pub(crate) fn new(scope: &'a ScriptScope, tables: Option<&'a Tables>, declared: Args<'a>) -> ScriptNotes<'a> {
         let is_audited =
             |tables: &&Tables| !tables.restricted().is_empty() && SCRIPT_ACCESS.is_on.load(Ordering::Relaxed);
-        let caller = tables.filter(is_audited).map(|tables| Caller {
+        let origin = tables.filter(is_audited).map(|tables| Origin {
             user: scope.user().unwrap_or(UNKNOWN_USER),
             tables,
             database: 0,
@@ -164,13 +177,13 @@ impl<'a> ScriptNotes<'a> {
             is_refused: false,
             noted: declared,
         });
-        ScriptNotes { caller, notes: AccessNotes::default() }
+        ScriptNotes { origin, notes: AccessNotes::default() }
     }
 
     /// Notes a command that the script calls.
     pub(crate) fn note(&mut self, command: &Command, args: Args<'_>) {
-        if let Some(caller) = self.caller {
-            self.notes.note(caller, command, args);
+        if let Some(origin) = self.origin {
+            self.notes.note(origin, command, args);
         }
     }
 
@@ -191,7 +204,7 @@ const KEY_OVERHEAD_BYTES: usize = 64;
 mod tests {
     use bytes::Bytes;
 
-    use super::{AccessNotes, Caller, SCRIPT_ACCESS};
+    use super::{AccessNotes, Origin, SCRIPT_ACCESS};
     use crate::testing::{Replica, placed, words};
     use crate::{Conditional, find};
 
@@ -202,9 +215,9 @@ mod tests {
         let words = Conditional { then, ..Conditional::default() }.words().unwrap();
         let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
         let (tables, mut notes) = (placed(&[("eu", "oslo")]), AccessNotes::default());
-        let caller =
-            Caller { user: "ann", tables: &tables, database: 0, with_keys: true, is_refused: false, noted: &[] };
-        notes.note(caller, find(&words[0]).unwrap(), &args);
+        let origin =
+            Origin { user: "ann", tables: &tables, database: 0, with_keys: true, is_refused: false, noted: &[] };
+        notes.note(origin, find(&words[0]).unwrap(), &args);
         assert_eq!((notes.tables.len(), notes.tables[0].counts, notes.tables[0].keys.len()), (1, [2, 1, 0], 3));
     }
 

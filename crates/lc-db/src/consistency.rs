@@ -9,7 +9,7 @@ use lc_policy::{Ack, Copies, KeyClass, Placement, Policy, Read, Tables, Writers}
 use crate::arguments::Args;
 use crate::key_list::in_one_buffer;
 use crate::reply_scope::unlisted;
-use crate::{Command, Error, Fetch, ForwardedCommands, ForwardedWrite, KeyList, Reply, View, commands, read_command};
+use crate::{Command, Error, ForwardedCommands, KeyList, Reply, View, commands, read_command};
 
 /// Consistency levels that a request or a connection chooses instead of those of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -47,36 +47,26 @@ pub struct ReadRequirement {
     /// Instead of all the above: this node's writes to the tables of `keys` must be acknowledged. For a command that makes
     /// several writes in turn.
     pub acknowledged: Option<Box<AckRequirement>>,
-    /// Instead of all the above: a region that stores the tables, which this one does not, must execute this request.
-    pub fetch: Option<Box<Fetch>>,
 }
 
-/// Work that one region can do for another.
+/// A reading command that one region runs for another.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Work {
-    /// One command that reads.
-    Command(ForwardedCommands),
-    /// A write, for the node that decides it.
-    Write(Box<ForwardedWrite>),
-}
+pub struct Work(pub ForwardedCommands);
 
 impl Work {
     /// The commands.
     pub fn commands(&self) -> &ForwardedCommands {
-        match self {
-            Work::Command(command) => command,
-            Work::Write(write) => &write.commands,
-        }
+        &self.0
     }
 
-    /// The name and the arguments of a read; empty for a write.
+    /// The name and the arguments.
     pub fn read_words(&self) -> &[Bytes] {
-        if let Work::Command(command) = self { command.first().map_or(&[], Vec::as_slice) } else { &[] }
+        self.0.first().map_or(&[], Vec::as_slice)
     }
 
     /// Does the work for another region. Whether its dials allow that is decided by the other region.
     pub fn run(&self, view: &View<'_>) -> Result<Reply, Error> {
-        let Work::Command(command) = self else { return Err(Error::caller("a write is no read")) };
+        let Work(command) = self;
         command.charge(view)?;
         let unlisted = view.tables().map(|tables| unlisted(tables, &command.sample_keys(tables))).unwrap_or_default();
         read_command(&self.read_words().iter().map(AsRef::as_ref).collect::<Vec<_>>(), &view.leaving_out(&unlisted))
@@ -108,7 +98,7 @@ impl ReadRequirement {
     pub(crate) fn into_read(self, command: &Command, args: Args<'_>) -> ReadRequirement {
         let name = Bytes::from_static(command.name.as_bytes());
         let command = ForwardedCommands::from(vec![[name].into_iter().chain(in_one_buffer(args)).collect()]);
-        ReadRequirement { keys: command.key_list(), work: Some(Work::Command(command)), ..self }
+        ReadRequirement { keys: command.key_list(), work: Some(Work(command)), ..self }
     }
 }
 

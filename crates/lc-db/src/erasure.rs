@@ -305,7 +305,7 @@ mod tests {
 
     use super::{ErasedKeys, KeyHashes, hash_of, list_names};
     use crate::testing::Replica;
-    use crate::{Engine, Reply, View};
+    use crate::{RecordAccess, Reply, View};
 
     #[test]
     fn the_list_of_a_dropped_table_survives_every_flush() {

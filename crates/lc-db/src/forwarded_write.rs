@@ -147,7 +147,11 @@ impl ForwardedWrite {
 
     /// Answers a write that its tables do not allow. They may have changed since an earlier attempt with the same id
     /// was executed, and `refusal` would tell its client that nothing was written.
-    pub(crate) fn earlier_reply_or(&self, engine: &mut dyn crate::Engine, refusal: Error) -> Result<Reply, Error> {
+    pub(crate) fn earlier_reply_or(
+        &self,
+        engine: &mut dyn crate::RecordAccess,
+        refusal: Error,
+    ) -> Result<Reply, Error> {
         let Some(id) = self.id.as_deref().filter(|_| !self.is_read()) else { return Err(refusal) };
         let id = RequestId { id, is_limited: self.is_limited };
         let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;

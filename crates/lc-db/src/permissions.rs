@@ -1,5 +1,5 @@
 //! The permission check. Every command of a restricted user passes [`Principal::check`]: in `Session::dispatch`, before
-//! it is forwarded ahead of its turn, and when a script calls it.
+//! it is forwarded ahead of its turn, and when a script calls it. Other operations pass [`Principal::check_operation`].
 
 pub(crate) mod categories;
 mod change_feed;
@@ -19,7 +19,7 @@ use smallvec::SmallVec;
 
 use crate::arguments::{Args, is};
 use crate::commands::transactions::conditional::Conditional;
-use crate::{COMMANDS, Command, Error, Reply, commands, databases, glob};
+use crate::{COMMANDS, Command, Error, Operation, Reply, commands, databases, glob};
 use keys::Need;
 
 pub use categories::check_command_rules;
@@ -146,6 +146,19 @@ impl Principal {
     /// Like [`Principal::check`], for a command in a transaction or a script, where key listings are not filtered.
     pub(crate) fn check_nested(&self, command: &Command, args: Args<'_>, database: u8) -> Result<(), Error> {
         if self.is_unrestricted { Ok(()) } else { self.check_rules(command, args, database, false) }
+    }
+
+    /// Checks an operation that is no Redis command. It needs its keys, `+@read`, and `+@write` if it writes.
+    pub(crate) fn check_operation(&self, Operation { name, keys }: Operation<'_>, need: Need) -> Result<(), Error> {
+        self.check_enabled()?;
+        let allows = |grant: &Grant| {
+            let rules = &grant.selector.commands;
+            let has =
+                |category: &str| rules.iter().rfind(|(_, it)| it == "@all" || it == category).is_some_and(|it| it.0);
+            has("@read") && (has("@write") || !need.writes()) && keys.iter().all(|key| grant.allows_key(key, need))
+        };
+        let why = || format!("User {} has no permissions to {} the keys of '{name}'", self.name, need.verb());
+        if self.grants.iter().any(allows) { Ok(()) } else { Err(Error::NoPerm(why())) }
     }
 
     fn check_rules(&self, command: &Command, args: Args<'_>, database: u8, can_filter: bool) -> Result<(), Error> {

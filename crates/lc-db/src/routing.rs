@@ -5,9 +5,9 @@
 
 use lc_core::VersionVector;
 
-use crate::consistency::{AckRequirement, ReadRequirement, Work};
+use crate::consistency::AckRequirement;
 use crate::forwarded_write::{again_for, goes_elsewhere};
-use crate::{Again, Engine, Error, ForwardedWrite, LockMode, Reply, Txn};
+use crate::{Again, Error, ForwardedWrite, LockMode, RecordAccess, Reply, Txn};
 
 /// The forwarding state of one connection.
 #[derive(Default)]
@@ -32,9 +32,11 @@ enum Phase {
     Resumed,
 }
 
-/// A write in the form for its primary, and how long it may wait there.
-pub(crate) struct Forwardable {
+/// A write in the form for its primary.
+pub struct Forwardable {
+    /// The write.
     pub write: ForwardedWrite,
+    /// How long it may wait for its primary.
     pub wait_ms: u64,
 }
 
@@ -71,7 +73,7 @@ impl Routing {
 
     /// Begins an execution. Returns the reply if the command was forwarded ahead; `seen` gets the entry that it names.
     #[cold]
-    pub(crate) fn begin(&mut self, engine: &mut dyn Engine, seen: &mut VersionVector) -> Option<Reply> {
+    pub(crate) fn begin(&mut self, engine: &mut dyn RecordAccess, seen: &mut VersionVector) -> Option<Reply> {
         let is_new = self.phase == Phase::Local;
         self.phase = if self.is_forwarded() { Phase::Resumed } else { Phase::Local };
         if self.ahead == 0 || !is_new {
@@ -103,7 +105,7 @@ impl Routing {
     /// Runs a write here if this node is its primary or its keys have none, and forwards it otherwise.
     pub(crate) fn write(
         &mut self,
-        engine: &mut dyn Engine,
+        engine: &mut dyn RecordAccess,
         (keys, ack_requirement): (&[&[u8]], Option<AckRequirement>),
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
         forwardable: &dyn Fn() -> Result<Forwardable, Error>,
@@ -133,7 +135,7 @@ impl Routing {
             })
         });
         match outcome {
-            Err(Error::NoHome(why)) if self.earlier.is_some() => Err(Error::Unknown(why)),
+            Err(error) if self.earlier.is_some() => Err(error.after_lost_attempt()),
             // This node is the primary but is not ready, or the tables have just changed.
             Err(Error::NoHome(why)) => self.forward(engine, forwardable()?, seen)?.ok_or(Error::NoHome(why)),
             outcome => outcome,
@@ -143,11 +145,11 @@ impl Routing {
     /// Forwards a write, or takes its outcome if it was forwarded before. `None`: this node is its primary.
     pub(crate) fn forward(
         &mut self,
-        engine: &mut dyn Engine,
+        engine: &mut dyn RecordAccess,
         write: Forwardable,
         seen: &mut VersionVector,
     ) -> Result<Option<Reply>, Error> {
-        let outcome = engine.require(write.require());
+        let outcome = engine.forward(write);
         if outcome == Err(Error::Later) {
             self.phase = Phase::Forwarded;
         }
@@ -156,31 +158,21 @@ impl Routing {
     }
 
     /// Forwards the next write of a pipeline before its turn. False: neither it nor any write behind it may be sent yet.
-    pub(crate) fn forward_ahead(&mut self, engine: &mut dyn Engine, write: Forwardable) -> bool {
-        let is_sent = engine.forward_ahead(write.require());
+    pub(crate) fn forward_ahead(&mut self, engine: &mut dyn RecordAccess, write: Forwardable) -> bool {
+        let is_sent = engine.forward_ahead(write);
         self.ahead += usize::from(is_sent);
         is_sent
     }
 
     fn take_outcome(
         &mut self,
-        engine: &mut dyn Engine,
+        engine: &mut dyn RecordAccess,
         outcome: &Result<Option<Reply>, Error>,
         seen: &mut VersionVector,
     ) {
         self.earlier = if *outcome == Ok(None) { engine.again().map(Box::new) } else { None };
         if matches!(outcome, Ok(Some(_))) {
             seen.merge(&engine.take_seen());
-        }
-    }
-}
-
-impl Forwardable {
-    fn require(self) -> ReadRequirement {
-        ReadRequirement {
-            wait_ms: self.wait_ms,
-            work: Some(Work::Write(Box::new(self.write))),
-            ..ReadRequirement::default()
         }
     }
 }

@@ -18,18 +18,16 @@ mod watching;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use lc_core::VersionVector;
 use lc_core::limits::{COPY_ENTRY_BYTES, ENTRY_BYTES_MAX, FIELD_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use lc_policy::{Read, Tables};
 
 use crate::arguments::{Args, is};
 use crate::channel_scope::literal_prefix;
 use crate::command_spec::{Command, Run};
-use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, ReadRequirement, Work, held_here};
+use crate::consistency::{Dials, ReadRequirement, Work, held_here};
 use crate::coordination::Isolation;
 use crate::databases::{self, Named};
-use crate::routing::Routing;
-use crate::{Arity, Beyond, Bounds, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
+use crate::{Arity, Bounds, Caller, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
 
 use crate::forwarded_write::{ForwardedWrite, check_clears};
 use crate::request_id::{RequestId, run_once};
@@ -69,8 +67,8 @@ pub struct Session {
     pub skip_this: bool,
     /// Whether a command may have changed any of the fields above; the reader resets it.
     pub changed: bool,
-    /// The consistency levels that this connection chooses instead of those of the tables.
-    pub overrides: ConsistencyOverride,
+    /// The user, the consistency levels, and what the connection has seen.
+    pub caller: Caller,
     /// Whether replies come with receipts.
     pub receipts: bool,
     /// The name of the last command; empty before the first.
@@ -94,17 +92,9 @@ pub struct Session {
     /// Set after `MONITOR`.
     pub(crate) is_monitor: bool,
     sharding: sharding::Sharding,
-    /// Entries that the session has written or seen in other regions, and that this node may lack.
-    required: VersionVector,
-    /// Further entries that quorum reads showed; later reads must include them.
-    glimpsed: VersionVector,
-    /// The consistency levels that a single request chooses.
-    once: ConsistencyOverride,
-    /// The id by which a single request is told from others.
-    request_id: Option<Bytes>,
     /// The id of the open transaction, or of the last one.
     transaction_id: Option<Bytes>,
-    /// A cached result: none of the fields above demands anything. Reset whenever they may have changed.
+    /// A cached result: the caller has no requirements of its own. Reset whenever they may have changed.
     usual: bool,
     /// A cached result: the client needs no further authentication. Reset whenever that may have changed.
     admitted: bool,
@@ -118,7 +108,6 @@ pub struct Session {
     pub(crate) subscribed: [BTreeSet<Bytes>; Topic::ALL.len()],
     /// Set after `CLIENT TRACKING ON`.
     pub(crate) tracking: Option<Box<tracking::Tracking>>,
-    routing: Routing,
     fetching: outside::Fetching,
     /// The command waits for an element.
     waiting: Option<Waiting>,
@@ -134,6 +123,11 @@ impl Session {
     /// A new connection.
     pub fn new(id: u64) -> Session {
         Session { id, protocol: 2, changed: true, ..Session::default() }
+    }
+
+    /// A session for a caller that needs no `AUTH`.
+    pub fn of(id: u64, caller: Caller) -> Session {
+        Session { caller, authenticated: true, ..Session::new(id) }
     }
 
     /// Selects a database.
@@ -182,8 +176,8 @@ impl Session {
     /// The same, without a lookup if the caller has `found` the command.
     fn execute_found(&mut self, found: Option<&'static Command>, words: Args<'_>, engine: &mut dyn Engine) -> Reply {
         let Some((name, args)) = words.split_first() else { return Reply::Error(Error::Syntax) };
-        if !self.routing.is_idle()
-            && let Some(reply) = self.routing.begin(engine, &mut self.required)
+        if !self.caller.routing.is_idle()
+            && let Some(reply) = self.caller.routing.begin(engine, &mut self.caller.required)
         {
             self.count_forwarded(name, args, &reply);
             return reply;
@@ -209,12 +203,12 @@ impl Session {
             }
             // EXEC must not run the other commands of a transaction if one was refused.
             self.queue_broken |= self.queue.is_some() && error != Error::Later;
-            Reply::Error(if self.routing.earlier().is_some() { error.after_lost_attempt() } else { error })
+            Reply::Error(if self.caller.routing.earlier().is_some() { error.after_lost_attempt() } else { error })
         });
         let is_later = matches!(reply, Reply::Error(Error::Later));
-        self.guard.is_repeated = is_later;
-        if is_later || !self.routing.is_idle() {
-            self.routing.end(is_later);
+        self.caller.is_repeated = is_later;
+        if is_later || !self.caller.routing.is_idle() {
+            self.caller.routing.end(is_later);
         }
         if let Some(tracking) = &mut self.tracking {
             tracking.command_ended(is_later, self.queue.is_some());
@@ -433,13 +427,7 @@ impl Session {
     /// that needed other regions.
     #[cold]
     fn is_usual(&mut self) -> bool {
-        let nothing_seen = self.required.is_empty() && self.glimpsed.is_empty();
-        self.usual = self.routing.is_idle()
-            && !self.fetching.is_pending
-            && nothing_seen
-            && self.overrides == ConsistencyOverride::default()
-            && self.once == ConsistencyOverride::default()
-            && self.request_id.is_none();
+        self.usual = !self.fetching.is_pending && !self.caller.has_requirements();
         self.usual
     }
 
@@ -455,8 +443,8 @@ impl Session {
             return self.resume_fetch(engine);
         }
         let keys = commands::keys_of(command, args);
-        let dials = match self.dials(engine, &keys) {
-            Err(Error::Elsewhere { .. }) if !self.routing.may_have_run() => {
+        let dials = match self.caller.dials(engine, &keys) {
+            Err(Error::Elsewhere { .. }) if !self.caller.routing.may_have_run() => {
                 return self.run_outside(command, args, engine);
             }
             dials => dials?,
@@ -476,23 +464,13 @@ impl Session {
         dials: &Dials,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        let writes = command.run.writes();
-        let ack_requirement = if writes { dials.ack_requirement(engine.region(), engine.zone_count())? } else { None };
-        let ack_requirement = ack_requirement.map(|ack| AckRequirement { has_id: self.request_id.is_some(), ..ack });
-        let requirement = dials.require(&self.seen(writes), keys, writes)?;
-        if !requirement.is_empty() {
-            let requirement = if writes { requirement } else { requirement.into_read(command, args) };
-            if let Some(reply) = self.ask(requirement, engine)? {
-                return Ok(reply);
-            }
-        }
         let bounds = engine.host().bounds();
         match command.run {
             Run::Write(run) => {
                 if command.name == "flushall" {
                     check_clears(&engine.tables())?;
                 }
-                let (id, mut beside) = (self.request_id.clone(), Beside::default());
+                let (id, mut beside) = (self.caller.request_id.clone(), Beside::default());
                 let is_limited = self.has_limited_id(engine);
                 let once = id.as_deref().map(|id| RequestId { id, is_limited });
                 let write = &mut |txn: &mut Txn<'_>| {
@@ -504,7 +482,7 @@ impl Session {
                 let waits = self.waiting.is_some().then(|| self.waiting_words(command, args, engine.host().now_ms()));
                 let wait_ms = dials.ack_timeout_ms + if waits.is_some() { WAIT_ELSEWHERE_MS } else { 0 };
                 let has_waited = self.waiting.as_ref().is_some_and(|waiting| waiting.has_waited);
-                let ack = self.once.or(self.overrides).ack;
+                let ack = self.caller.levels().ack;
                 let commands = || match &waits {
                     Some(words) => {
                         ForwardedWrite { commands: vec![words.clone()].into(), has_waited, ..ForwardedWrite::default() }
@@ -513,27 +491,27 @@ impl Session {
                 };
                 let for_primary =
                     || forwardable(ForwardedWrite { ack, id: id.clone(), is_limited, ..commands() }, wait_ms);
-                let outcome =
-                    self.routing.write(engine, (keys, ack_requirement), write, &for_primary, &mut self.required);
+                let outcome = self.caller.write_by_dials(engine, (keys, dials), write, &for_primary);
                 self.keep(beside, engine, outcome.is_ok());
                 outcome
             }
             Run::Read(run) => {
-                let promises = dials.read != Read::Eventual;
+                let complete = |requirement: ReadRequirement| requirement.into_read(command, args);
+                if let Some(reply) = self.caller.prepare_read(engine, (keys, dials), &complete)? {
+                    return Ok(reply);
+                }
                 if dials.read == Read::Strong {
                     let run =
                         &mut |view: &View<'_>| bounded_at(Isolation::Strong, view, bounds, |view| run(view, args));
                     return self.read_latest(engine, (command, args), keys, dials, run);
                 }
                 let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
-                if let Some(outcome) = self.read_within(engine, sought(command, args), keys, promises, run) {
-                    return outcome;
-                }
-                let requirement = dials.require(&self.seen(false), keys, false)?.into_read(command, args);
-                match self.ask(requirement, engine)? {
-                    Some(reply) => Ok(reply),
-                    None => self.read_together(engine, keys, promises, run).unwrap_or_else(|| Err(Error::arriving())),
-                }
+                let pattern = sought(command, args).filter(|it| !engine.tables().spans_partitions(literal_prefix(it)));
+                engine.list_only(pattern);
+                let run = &mut |view: &View<'_>| counted(view, &mut self.lookups, run);
+                let outcome = self.caller.read_by_dials(engine, (keys, dials), &complete, run);
+                engine.list_only(None);
+                outcome
             }
             Run::Session(_) | Run::Transaction(_) => unreachable!("dispatch sends reads and writes only"),
         }
@@ -547,105 +525,15 @@ impl Session {
         }
     }
 
-    /// Like [`Session::read_together`]. `pattern` is that of a listing whose keys all belong to one table.
-    fn read_within(
-        &mut self,
-        engine: &mut dyn Engine,
-        pattern: Option<&[u8]>,
-        keys: &[&[u8]],
-        promises: bool,
-        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
-    ) -> Option<Result<Reply, Error>> {
-        engine.list_only(pattern.filter(|pattern| !engine.tables().spans_partitions(literal_prefix(pattern))));
-        let outcome = self.read_together(engine, keys, promises, run);
-        engine.list_only(None);
-        outcome
-    }
-
-    /// Reads records that are all at the same version vector, and remembers that vector, because later reads must
-    /// include it. `None` if the vectors differ and `promises` is set: then the read must not show an effect without
-    /// its cause.
-    fn read_together(
-        &mut self,
-        engine: &mut dyn Engine,
-        keys: &[&[u8]],
-        promises: bool,
-        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
-    ) -> Option<Result<Reply, Error>> {
-        let (mut beyond, lookups) = (None, &mut self.lookups);
-        let outcome = engine.read(keys, &mut |view| {
-            beyond = view.beyond().filter(|_| promises).cloned();
-            if beyond == Some(Beyond::Uneven) { Err(Error::Later) } else { counted(view, lookups, run) }
-        });
-        self.glimpsed.merge(&engine.take_seen());
-        match beyond {
-            Some(Beyond::Uneven) => return None,
-            Some(Beyond::Even(vector)) => self.glimpsed.merge(&vector),
-            None => {}
-        }
-        Some(outcome)
-    }
-
-    /// The entries that must be applied here before a command runs. A write is decided over the local records, so it
-    /// does not wait for entries that only a quorum read has shown.
-    fn seen(&self, writes: bool) -> VersionVector {
-        let mut seen = self.required.clone();
-        if !writes {
-            seen.merge(&self.glimpsed);
-        }
-        seen
-    }
-
-    fn dials(&self, engine: &dyn Engine, keys: &[&[u8]]) -> Result<Dials, Error> {
-        let tables = engine.tables();
-        // The client of a forwarded write must get its outcome, even if the placement has changed meanwhile.
-        if !self.routing.is_resumed() {
-            held_here(&tables, engine.region(), keys)?;
-        }
-        let mut dials = Dials::of(&tables, keys, self.once.or(self.overrides), engine.region_count());
-        dials.has_neighbours = engine.has_neighbours();
-        dials.is_remote = tables.remotes().contains_key(&engine.node());
-        Ok(dials)
-    }
-
-    /// Asks for the conditions that a command needs. Returns the reply if another region ran the command.
-    fn ask(&mut self, requirement: ReadRequirement, engine: &mut dyn Engine) -> Result<Option<Reply>, Error> {
-        // Records merged for a quorum read are not available here for the next command.
-        let (alone, covers) = (requirement.quorum.is_none(), requirement.covers.clone());
-        let reply = engine.require(requirement)?;
-        match reply {
-            // The entries are applied here, and stay applied, so they need not be checked again.
-            None if alone && !covers.is_empty() && engine.has_applied(&covers) => {
-                for seen in [&mut self.required, &mut self.glimpsed] {
-                    if covers.covers_all(seen) {
-                        *seen = VersionVector::new();
-                    }
-                }
-            }
-            None => {}
-            Some(_) => self.required.merge(&engine.take_seen()),
-        }
-        Ok(reply)
-    }
-
-    /// `SESSION TOKEN`: a token for everything that the session may have written or seen.
-    pub fn token(&mut self, engine: &mut dyn Engine) -> Result<String, Error> {
-        let mut seen = self.required.clone();
-        seen.merge(&self.glimpsed);
-        engine.session_token(&seen)
-    }
-
     /// `SESSION RESUME`: from here on, reads must include everything that the token's session has seen.
     pub fn resume(&mut self, engine: &mut dyn Engine, token: &[u8]) -> Result<(), Error> {
         self.usual = false;
-        self.required.merge(&engine.open_token(token)?);
-        Ok(())
+        self.caller.resume(engine, token)
     }
 
     /// `SESSION RESET`: starts a new session, which has seen nothing.
     pub(crate) fn forget_session(&mut self) {
-        self.required = VersionVector::new();
-        self.glimpsed = VersionVector::new();
+        (self.caller.required, self.caller.glimpsed) = Default::default();
         self.sharding.resets += 1;
     }
 }

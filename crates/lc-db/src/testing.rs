@@ -15,8 +15,8 @@ use lc_crdt::{Digest, Entry, KeyRows, Op, RowError, RowKind, Rows, Stamp, Stored
 use lc_policy::{Policy, Table, Tables, merge_text};
 
 use crate::{
-    AckRequirement, Beyond, Bounds, Engine, Error, Host, Message, ReadRequirement, Reply, Session, SessionKey,
-    Subscriptions, Token, Topic, Txn, View, WatchStamp,
+    AckRequirement, Beyond, Bounds, Engine, Error, Host, Message, ReadRequirement, RecordAccess, Reply, Session,
+    SessionKey, Subscriptions, Token, Topic, Txn, View, WatchStamp,
 };
 
 /// Rows in a map, with a digest.
@@ -284,52 +284,18 @@ pub fn placed(tables: &[(&str, &str)]) -> Arc<Tables> {
     Arc::new(Tables::new(1, tables.iter().map(table).collect()).at_level(Level::NEWEST))
 }
 
-/// The methods of [`Engine`] for a test's engine that is a single node: it has no neighbours, forwards no pipeline, and blocks no client.
+/// The methods of the named trait for a test's engine that is a single node: it has no neighbours, forwards no pipeline, and blocks no client.
 #[macro_export]
 macro_rules! single_node_engine {
-    () => {
-        fn read_latest(
-            &mut self,
-            _keys: &[&[u8]],
-            _ack_requirement: Option<$crate::AckRequirement>,
-            _run: &mut dyn FnMut(&$crate::View<'_>) -> Result<$crate::Reply, $crate::Error>,
-        ) -> Result<$crate::Reply, $crate::Error> {
-            Err($crate::Error::NotOffered("this engine is no primary".to_owned()))
-        }
-        fn expect_long(&mut self) {}
-        fn list_only(&mut self, _pattern: Option<&[u8]>) {}
+    (Engine) => {
         fn publish(&mut self, message: $crate::Message) -> usize {
-            $crate::Engine::host(self).publish(message)
-        }
-        fn has_neighbours(&self) -> bool {
-            false
-        }
-        fn zone_count(&self) -> usize {
-            1
-        }
-        fn node(&self) -> ::lc_core::NodeId {
-            ::lc_core::NodeId(0)
-        }
-        fn check_primary(&mut self, _keys: &[&[u8]]) -> Result<(), $crate::Error> {
-            Ok(())
+            $crate::RecordAccess::host(self).publish(message)
         }
         fn is_unchanged(&mut self, _watched: &[(::bytes::Bytes, $crate::WatchStamp)]) -> bool {
             true
         }
         fn key_state(&mut self, _key: &[u8]) -> Result<u128, $crate::Error> {
             Err($crate::Error::NotOffered("this engine forwards no watched keys".to_owned()))
-        }
-        fn applied(&self) -> ::lc_core::VersionVector {
-            ::lc_core::VersionVector::new()
-        }
-        fn again(&self) -> Option<$crate::Again> {
-            None
-        }
-        fn forward_ahead(&mut self, _requirement: $crate::ReadRequirement) -> bool {
-            false
-        }
-        fn next_ahead(&mut self) -> Result<Option<$crate::Reply>, $crate::Error> {
-            Ok(None)
         }
         fn is_free(&mut self, _keys: &[&[u8]]) -> bool {
             true
@@ -344,6 +310,48 @@ macro_rules! single_node_engine {
             Ok(false)
         }
         fn leave_wait_queue(&mut self) {}
+    };
+    (RecordAccess) => {
+        fn forward(&mut self, _write: $crate::Forwardable) -> Result<Option<$crate::Reply>, $crate::Error> {
+            self.require($crate::ReadRequirement::default())
+        }
+        fn fetch(&mut self, _fetch: $crate::Fetch) -> Result<Option<$crate::Reply>, $crate::Error> {
+            self.require($crate::ReadRequirement::default())
+        }
+        fn read_latest(
+            &mut self,
+            _keys: &[&[u8]],
+            _ack_requirement: Option<$crate::AckRequirement>,
+            _run: &mut dyn FnMut(&$crate::View<'_>) -> Result<$crate::Reply, $crate::Error>,
+        ) -> Result<$crate::Reply, $crate::Error> {
+            Err($crate::Error::NotOffered("this engine is no primary".to_owned()))
+        }
+        fn expect_long(&mut self) {}
+        fn list_only(&mut self, _pattern: Option<&[u8]>) {}
+        fn has_neighbours(&self) -> bool {
+            false
+        }
+        fn zone_count(&self) -> usize {
+            1
+        }
+        fn node(&self) -> ::lc_core::NodeId {
+            ::lc_core::NodeId(0)
+        }
+        fn check_primary(&mut self, _keys: &[&[u8]]) -> Result<(), $crate::Error> {
+            Ok(())
+        }
+        fn applied(&self) -> ::lc_core::VersionVector {
+            ::lc_core::VersionVector::new()
+        }
+        fn again(&self) -> Option<$crate::Again> {
+            None
+        }
+        fn forward_ahead(&mut self, _write: $crate::Forwardable) -> bool {
+            false
+        }
+        fn next_ahead(&mut self) -> Result<Option<$crate::Reply>, $crate::Error> {
+            Ok(None)
+        }
         fn take_seen(&mut self) -> ::lc_core::VersionVector {
             ::lc_core::VersionVector::new()
         }
@@ -366,8 +374,8 @@ fn assert_peers_accept(rows: &MapRows, ops: &[Op]) {
     rows.visited.store(visited, Ordering::Relaxed);
 }
 
-impl Engine for Replica {
-    single_node_engine!();
+impl RecordAccess for Replica {
+    single_node_engine!(RecordAccess);
 
     fn host(&self) -> &dyn Host {
         self
@@ -421,26 +429,6 @@ impl Engine for Replica {
             }
         }
     }
-
-    fn write_if_unchanged(
-        &mut self,
-        watched: &[(Bytes, WatchStamp)],
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
-    ) -> Result<Option<Reply>, Error> {
-        // Any change counts, not only a change of a watched key. That is stricter than a node, and enough for tests
-        // with one client.
-        if watched.iter().any(|(_, stamp)| stamp.version != self.rows.version || stamp.ends_by(self.now_ms)) {
-            return Ok(None);
-        }
-        self.write(run).map(Some)
-    }
-
-    fn watch(&mut self, key: &[u8]) -> WatchStamp {
-        let head = StoredHead::read(&self.rows, key).expect("map rows do not fail").head;
-        WatchStamp::new(self.rows.version, head.expires_ms(), self.now_ms)
-    }
-
-    fn unwatch(&mut self, _keys: &[(Bytes, WatchStamp)]) {}
 
     fn region(&self) -> &str {
         self.region
@@ -511,6 +499,30 @@ impl Engine for Replica {
         }
         Ok(vector)
     }
+}
+
+impl Engine for Replica {
+    single_node_engine!(Engine);
+
+    fn write_if_unchanged(
+        &mut self,
+        watched: &[(Bytes, WatchStamp)],
+        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
+    ) -> Result<Option<Reply>, Error> {
+        // Any change counts, not only a change of a watched key. That is stricter than a node, and enough for tests
+        // with one client.
+        if watched.iter().any(|(_, stamp)| stamp.version != self.rows.version || stamp.ends_by(self.now_ms)) {
+            return Ok(None);
+        }
+        self.write(run).map(Some)
+    }
+
+    fn watch(&mut self, key: &[u8]) -> WatchStamp {
+        let head = StoredHead::read(&self.rows, key).expect("map rows do not fail").head;
+        WatchStamp::new(self.rows.version, head.expires_ms(), self.now_ms)
+    }
+
+    fn unwatch(&mut self, _keys: &[(Bytes, WatchStamp)]) {}
 }
 
 /// The key that signs the tokens of all replicas in tests.

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::JoinedKeys;
-use lc_db::{AckRequirement, Again, Error, ReadRequirement, Receipt, Reply, Source, Turn};
+use lc_db::{AckRequirement, Again, Error, Forwardable, ReadRequirement, Receipt, Reply, Source, Turn};
 use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
@@ -177,7 +177,7 @@ impl<T> Request<T> {
         self.suspend(wait)
     }
 
-    /// Answers [`lc_db::Engine::require`].
+    /// Answers [`lc_db::RecordAccess::require`].
     pub fn require(
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
@@ -186,12 +186,18 @@ impl<T> Request<T> {
         if requirement.quorum.is_some() && !matches!(self.answer, Answer::Settled(_)) {
             self.wait_for_rows(|| runtime.member().fetch_quorum_rows(&requirement.keys))?;
         }
+        self.ask(|_| runtime.exclusive(|member, now, out| ((), member.require(now, requirement, out))).1)
+    }
+
+    /// Answers [`lc_db::RecordAccess::forward`].
+    pub fn forward(
+        &mut self,
+        runtime: &mut impl Runtime<Ticket = T>,
+        write: Forwardable,
+    ) -> Result<Option<Reply>, Error> {
         self.ask(|request| {
-            let require = |member: &mut Member, now, out: &mut Vec<_>| {
-                request.last_forwarded = member.require(now, requirement, out);
-                ((), request.last_forwarded)
-            };
-            runtime.exclusive(require).1
+            let sent = &mut request.last_forwarded;
+            runtime.exclusive(|member, now, out| ((), Some(*sent.insert(member.forward_write(now, write, out))))).1
         })
     }
 
@@ -232,11 +238,11 @@ impl<T> Request<T> {
         Ok(None)
     }
 
-    /// Answers [`lc_db::Engine::forward_ahead`].
-    pub fn forward_ahead(&mut self, runtime: &mut impl Runtime<Ticket = T>, requirement: ReadRequirement) -> bool {
+    /// Answers [`lc_db::RecordAccess::forward_ahead`].
+    pub fn forward_ahead(&mut self, runtime: &mut impl Runtime<Ticket = T>, write: Forwardable) -> bool {
         let Some(previous) = self.last_forwarded.filter(|_| self.ahead.len() < AHEAD_MAX) else { return false };
         let (sent, ticket) = runtime.exclusive(|member, now, out| {
-            let sent = member.forward_after(now, requirement, previous, out);
+            let sent = member.forward_after(now, write, previous, out);
             (sent, sent)
         });
         self.last_forwarded = sent.or(Some(previous));
@@ -244,7 +250,7 @@ impl<T> Request<T> {
         sent.is_some()
     }
 
-    /// Answers [`lc_db::Engine::next_ahead`].
+    /// Answers [`lc_db::RecordAccess::next_ahead`].
     pub fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
         self.ask(|request| request.ahead.pop_front())
     }

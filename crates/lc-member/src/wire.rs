@@ -523,7 +523,7 @@ impl AskMessage {
             return Ok(Ask::Rows { keys: self.keys.into() });
         }
         let covers = vector(&self.covers)?;
-        let work = Work::Command(vec![self.words].into());
+        let work = Work(vec![self.words].into());
         Ok(Ask::Read { work, covers, fresh_ms: self.fresh_ms, placement: self.placement })
     }
 }

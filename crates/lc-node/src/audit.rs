@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use lc_audit::{Content, Event, Log};
 use lc_catalogue::Catalogue;
-use lc_db::{AccessNotes, SCRIPT_ACCESS, Session};
+use lc_db::{AccessNotes, Caller, SCRIPT_ACCESS};
 use parking_lot::{Mutex, RwLock};
 
 pub(crate) use changes::note_change;
@@ -99,8 +99,8 @@ impl Audit {
     }
 
     /// Takes over what a connection has noted.
-    pub(crate) fn collect(&self, session: &mut Session) {
-        if let Some(notes) = session.take_access_notes() {
+    pub(crate) fn collect(&self, caller: &mut Caller) {
+        if let Some(notes) = caller.take_access_notes() {
             self.add(notes);
         }
     }

@@ -1,7 +1,7 @@
 //! Runs a single command to its reply, for endpoints that take one command at a time.
 
 use bytes::Bytes;
-use lc_db::{ConsistencyOverride, Engine, Error, Receipt, Reply, Session};
+use lc_db::{Caller, ConsistencyOverride, Error, Receipt, RecordAccess, Reply, Session};
 
 use crate::{Connection, Unreleased};
 
@@ -41,7 +41,7 @@ impl Connection {
                 // The node's own commands are not monitored.
                 None => connection.execute(session, None, &words, false),
             };
-            connection.node.audit.collect(session);
+            connection.node.audit.collect(&mut session.caller);
             reply.unwrap_or(Reply::Nil)
         };
         self.run(execute).await
@@ -55,8 +55,7 @@ impl Connection {
 
     /// Runs several commands as one transaction, and returns the reply of `EXEC` once everything is durable.
     pub async fn transact(&mut self, commands: &[Vec<Bytes>]) -> Result<Reply, Error> {
-        let mut session = Session::new(self.id());
-        session.act_for(crate::OPERATOR);
+        let mut session = Session::of(self.id(), Caller::system(crate::OPERATOR));
         session.has_raw_keys = true;
         let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
         for words in [word("MULTI")].iter().chain(commands) {
@@ -71,20 +70,17 @@ impl Connection {
     /// Runs one command to its end: waits for other regions if it must, and until everything that the reply claims is durable. If the future is
     /// dropped half-way, a write may have been made without anybody being told.
     pub async fn call(&mut self, words: &[Bytes], asked: Asked) -> Result<Answered, Error> {
-        let mut session = Session::new(self.id());
-        match &asked.user {
-            Some(user) => session.sign_in_as(user),
-            None => session.act_for(crate::OPERATOR),
-        }
+        let caller = asked.user.as_deref().map_or_else(|| Caller::system(crate::OPERATOR), Caller::user);
+        let mut session = Session::of(self.id(), caller);
         if self.http.is_some() {
             session.client_kind = lc_db::ClientKind::Plain;
         }
         if asked.has_same_key {
-            session.omit_reads_from_audit();
+            session.caller.omit_reads_from_audit();
         }
         // The node's own commands name keys as they are stored.
         session.has_raw_keys = self.http.is_none();
-        session.overrides = asked.overrides;
+        session.caller.overrides = asked.overrides;
         if let Some(token) = &asked.session {
             session.resume(self, token.as_bytes())?;
         }
@@ -105,7 +101,7 @@ impl Connection {
         self.answered(&mut session);
         let receipt = self.receipt();
         // The token may name writes of others that are not durable yet.
-        let token = self.run(|connection| session.token(connection)).await;
+        let token = self.run(|connection| session.caller.token(connection)).await;
         let token = self.release(token).await?.ok();
         Ok(Answered { reply, session: token, receipt })
     }

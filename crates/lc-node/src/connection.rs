@@ -93,7 +93,7 @@ impl Connection {
         self.serving.busy = Duration::ZERO;
         self.client.worked(session, self.node.wall_ms());
         session.recheck_access(self.node.as_ref());
-        self.node.audit.collect(session);
+        self.node.audit.collect(&mut session.caller);
         self.node.clients.count_lookups(std::mem::take(&mut session.lookups));
     }
 

@@ -179,7 +179,7 @@ impl Node {
             }
             reply = connection.release(unreleased).await.into();
         }
-        let seen = session.shown();
+        let seen = session.caller.seen();
         (reply, connection.durable_vector(&seen).await.unwrap_or(seen))
     }
 }

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_db::testing::Replica;
-use lc_db::{AckRequirement, Engine, Error, Host, ReadRequirement, Reply, Session, Txn, View, WatchStamp};
+use lc_db::{
+    AckRequirement, Engine, Error, Host, ReadRequirement, RecordAccess, Reply, Session, Txn, View, WatchStamp,
+};
 use lc_policy::{Ack, Policy, Read, Table, Tables};
 use lc_resp::{Client, Connect, Door, Ends, Excess, Executed, Plain, Settings};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -134,8 +136,8 @@ impl Drop for Visitor {
     }
 }
 
-impl Engine for Visitor {
-    lc_db::single_node_engine!();
+impl RecordAccess for Visitor {
+    lc_db::single_node_engine!(RecordAccess);
 
     fn region(&self) -> &str {
         self.replica.region()
@@ -160,20 +162,6 @@ impl Engine for Visitor {
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
         self.wrote = true;
         self.replica.write(run)
-    }
-    fn write_if_unchanged(
-        &mut self,
-        watched: &[(Bytes, WatchStamp)],
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
-    ) -> Result<Option<Reply>, Error> {
-        self.wrote = true;
-        self.replica.write_if_unchanged(watched, run)
-    }
-    fn watch(&mut self, key: &[u8]) -> WatchStamp {
-        self.replica.watch(key)
-    }
-    fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
-        self.replica.unwatch(keys);
     }
     fn all_plain(&self) -> bool {
         false
@@ -205,6 +193,27 @@ impl Engine for Visitor {
     }
     fn ack_requirement(&mut self, _ack_requirement: AckRequirement) {
         self.promised = true;
+    }
+}
+
+impl Engine for Visitor {
+    lc_db::single_node_engine!(Engine);
+
+    fn write_if_unchanged(
+        &mut self,
+        watched: &[(Bytes, WatchStamp)],
+        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
+    ) -> Result<Option<Reply>, Error> {
+        self.wrote = true;
+        self.replica.write_if_unchanged(watched, run)
+    }
+
+    fn watch(&mut self, key: &[u8]) -> WatchStamp {
+        self.replica.watch(key)
+    }
+
+    fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
+        self.replica.unwatch(keys);
     }
 }
 

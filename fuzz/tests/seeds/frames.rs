@@ -33,10 +33,7 @@ fn frames() -> Vec<(&'static str, Bytes)> {
         ("ask_rows", encode_ask(7, &Ask::Rows { keys: words.clone().into() })),
         (
             "ask_read",
-            encode_ask(
-                8,
-                &Ask::Read { work: Work::Command(vec![words].into()), covers, fresh_ms: Some(500), placement: 0 },
-            ),
+            encode_ask(8, &Ask::Read { work: Work(vec![words].into()), covers, fresh_ms: Some(500), placement: 0 }),
         ),
         ("rows", encode_answer(7, &Answer::Rows { applied: vector.clone(), rows })),
         ("reply", encode_answer(8, &Answer::Reply { reply, applied: vector, staleness_ms: Some(4) })),
@@ -129,7 +126,7 @@ fn exchange() -> Vec<u8> {
         encode_ask(
             8,
             &Ask::Read {
-                work: Work::Command(vec![words].into()),
+                work: Work(vec![words].into()),
                 covers: VersionVector::new(),
                 fresh_ms: Some(500),
                 placement: 0,

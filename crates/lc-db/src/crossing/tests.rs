@@ -7,7 +7,7 @@ use lc_policy::{Policy, Table, Tables};
 
 use super::{Crossing, Fetch};
 use crate::testing::{Replica, settle, words};
-use crate::{ConsistencyOverride, Engine, Error, Reply};
+use crate::{ConsistencyOverride, Error, RecordAccess, Reply};
 
 fn tables(global_fields: &str) -> Arc<Tables> {
     let table = |name: &str, dials: &[(&str, &str)]| {

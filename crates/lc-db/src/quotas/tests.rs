@@ -10,7 +10,7 @@ use proptest::prelude::{prop_assert, prop_assert_eq, proptest};
 use super::allocation::{Position, Urgency, targets, transfers};
 use super::{Holder, rebalance};
 use crate::testing::{Replica, placed, settle};
-use crate::{Engine, Reply};
+use crate::{RecordAccess, Reply};
 
 const REGIONS: [&str; 3] = ["paris", "tokyo", "lima"];
 

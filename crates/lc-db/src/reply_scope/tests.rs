@@ -5,7 +5,7 @@ use lc_policy::mark_of_question;
 
 use super::reply_key;
 use crate::testing::{Replica, placed, show, words};
-use crate::{Engine, ForwardedWrite, Work};
+use crate::{ForwardedWrite, RecordAccess, Work};
 
 const TABLES: [(&str, &str); 3] = [("papers", "oslo,rome"), ("scans", "oslo"), ("bills", "kyiv,oslo")];
 
@@ -91,7 +91,7 @@ fn a_forwarded_write_lists_no_keys_of_more_restricted_tables() {
 
 #[test]
 fn a_forwarded_read_lists_no_keys_of_more_restricted_tables() {
-    let work = Work::Command(vec![command("EVAL_RO \"return redis.call('KEYS', '*')\" 1 open:1")].into());
+    let work = Work(vec![command("EVAL_RO \"return redis.call('KEYS', '*')\" 1 open:1")].into());
     let reply = oslo().read(&[], &mut |view| work.run(view)).expect("a reply");
     assert_eq!(show(&reply), "[open:1]");
 }

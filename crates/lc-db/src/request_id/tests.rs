@@ -3,7 +3,7 @@ use lc_core::Level;
 
 use crate::erasure::{hash_of, may_show_erased};
 use crate::testing::{Replica, placed, show, words};
-use crate::{Engine, ForwardedWrite, Reply};
+use crate::{ForwardedWrite, RecordAccess, Reply};
 
 /// Runs a write with the id `r`, forwarded for a client that may not read every key.
 fn forward(replica: &mut Replica, lines: &[&str]) -> String {

@@ -6,56 +6,44 @@ use lc_acl::{DEFAULT_USER, Right};
 
 use super::request_options::QueuedWrite;
 use super::{Engine, Host, Session, refs};
-use crate::access_notes::{AccessNotes, Caller};
+use crate::access_notes::{Origin, refusal_code};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
 use crate::databases::{self, Named};
-use crate::permissions::{Audited, Principal, ScriptScope};
+use crate::permissions::{Principal, ScriptScope};
 use crate::{Error, Reply, commands};
 
-/// The access control state of one connection.
+/// The access control state that Redis commands add to the caller's.
 #[derive(Default)]
 pub(super) struct Guard {
-    /// `None`: the default user.
-    user: Option<Arc<str>>,
-    /// Set for the node's tokens, and for commands that another node has checked.
-    is_trusted: bool,
-    /// The epoch of the policy that `principal` and `audited` are from.
-    epoch: u64,
-    principal: Option<Arc<Principal>>,
-    audited: Option<Audited>,
-    /// Whether the current command has waited, so that it was checked and noted already. It may have run elsewhere.
-    pub is_repeated: bool,
     /// Set once the client is gone. The element that a blocking command took is put back whatever the user may do.
     pub is_abandoned: bool,
     /// Whether the user has lost a permission since `MULTI`.
     is_transaction_revoked: bool,
-    /// Whether the session's reads are part of an access that an earlier session has noted.
-    are_reads_noted: bool,
-    notes: AccessNotes,
 }
 
 impl Session {
     /// The connection's user.
     pub fn user(&self) -> &str {
-        self.guard.user.as_deref().unwrap_or(DEFAULT_USER)
+        self.caller.identity.name()
     }
 
     /// The permissions of the connection's user; `None` if it is not checked.
     pub(crate) fn principal(&self, host: &dyn Host) -> Option<Arc<Principal>> {
-        (!self.guard.is_trusted).then(|| host.access().principal(self.user()))
+        (!self.caller.identity.is_trusted).then(|| host.access().principal(self.user()))
     }
 
     /// Continues as a user whose password the caller has verified.
     pub fn sign_in_as(&mut self, user: &str) {
-        (self.guard.user, self.guard.is_trusted, self.guard.epoch) = (Some(user.into()), false, 0);
+        let identity = &mut self.caller.identity;
+        (identity.user, identity.is_trusted, identity.epoch) = (Some(user.into()), false, 0);
         (self.authenticated, self.admitted) = (true, false);
     }
 
     /// Continues without permission checks. The audit log shows the commands under this name.
     pub fn act_for(&mut self, user: &str) {
         self.sign_in_as(user);
-        self.guard.is_trusted = true;
+        self.caller.identity.is_trusted = true;
     }
 
     /// `AUTH`. A node without a password accepts any password of a `nopass` user, such as the initial default user.
@@ -75,7 +63,7 @@ impl Session {
             // An unknown name may be a password in the wrong place.
             Err(error) if policy.audited.is_some() => {
                 let name = if account.is_some() { name } else { UNKNOWN_USER };
-                self.guard.notes.refusals.push((name.to_owned(), "auth", error.code()));
+                self.caller.identity.notes.refusals.push((name.to_owned(), "auth", error.code()));
             }
             Err(_) => {}
         }
@@ -92,7 +80,7 @@ impl Session {
     /// Whether the user may change users, and whether also those with rights in the admin API.
     pub(crate) fn check_user_admin(&self, host: &dyn Host) -> Result<bool, Error> {
         let principal = host.access().principal(self.user());
-        let is_admin = self.guard.is_trusted || principal.has_right(Right::Admin);
+        let is_admin = self.caller.identity.is_trusted || principal.has_right(Right::Admin);
         if is_admin || principal.is_superuser() {
             return Ok(is_admin);
         }
@@ -104,25 +92,13 @@ impl Session {
 
     /// Fails unless the user may fetch records from a region that stores them.
     pub fn check_transit(&self) -> Result<(), Error> {
-        self.guard.principal.as_ref().map_or(Ok(()), |principal| principal.check_transit())
-    }
-
-    /// Leaves the session's reads out of the audit log, unless they are refused. An HTTP request takes several commands
-    /// to read one record.
-    pub fn omit_reads_from_audit(&mut self) {
-        self.guard.are_reads_noted = true;
-    }
-
-    /// Takes the notes for the audit log, if there are any.
-    pub fn take_access_notes(&mut self) -> Option<AccessNotes> {
-        let notes = &mut self.guard.notes;
-        (!notes.tables.is_empty() || !notes.refusals.is_empty()).then(|| std::mem::take(notes))
+        self.caller.identity.principal.as_ref().map_or(Ok(()), |principal| principal.check_transit())
     }
 
     /// Ends a connection that has just subscribed or blocked under permissions that were revoked meanwhile. The node
     /// ends all others when it applies the change.
     pub fn recheck_access(&mut self, host: &dyn Host) {
-        if self.receives_unasked() && self.guard.epoch != host.access_epoch() {
+        if self.receives_unasked() && self.caller.identity.epoch != host.access_epoch() {
             // The outcome is in `closing`.
             let _ = self.refresh_access(host);
         }
@@ -136,14 +112,10 @@ impl Session {
     /// Adopts the node's current policy. An error means that the connection ends.
     #[cold]
     fn refresh_access(&mut self, host: &dyn Host) -> Result<(), Error> {
-        let policy = host.access();
-        (self.guard.epoch, self.guard.audited, self.admitted) = (policy.epoch, policy.audited.clone(), false);
-        if self.guard.is_trusted {
-            self.guard.principal = None;
-            return Ok(());
-        }
-        let principal = policy.principal(self.user());
-        let is_narrower = match self.guard.principal.replace(principal.clone()) {
+        let earlier = self.caller.identity.refresh(host);
+        self.admitted = false;
+        let Some(principal) = &self.caller.identity.principal else { return Ok(()) };
+        let is_narrower = match earlier {
             Some(earlier) => principal.is_narrower_than(&earlier),
             None => !principal.is_unrestricted(),
         };
@@ -164,14 +136,14 @@ impl Session {
         engine: &mut dyn Engine,
         epoch: u64,
     ) -> Result<Reply, Error> {
-        let (is_new, database) = (!self.guard.is_repeated && !self.guard.is_abandoned, self.names_in);
+        let (is_new, database) = (!self.caller.is_repeated && !self.guard.is_abandoned, self.names_in);
         let checked = if is_new { self.check_permissions(command, args, engine, epoch) } else { Ok(()) };
         let outcome = checked.and_then(|()| match command.name {
             "keys" | "scan" => self.run_listing(command, args, engine),
             _ if command.group == Group::Scripts => self.run_script(command, args, engine),
             _ => self.run_admitted(command, args, engine),
         });
-        if self.guard.audited.is_some() {
+        if self.caller.identity.audited.is_some() {
             let refusal = match &outcome {
                 Err(error) | Ok(Reply::Error(error)) => refusal_code(error),
                 Ok(_) => None,
@@ -196,7 +168,7 @@ impl Session {
     ) -> Result<Reply, Error> {
         let command = commands::find(name).filter(|command| command.name == "set" && args.len() == 2);
         let command = command.ok_or(Error::caller("WITH EDGE must be followed by SET key value"))?;
-        let (policy, database, is_new) = (engine.host().access(), self.names_in, !self.guard.is_repeated);
+        let (policy, database, is_new) = (engine.host().access(), self.names_in, !self.caller.is_repeated);
         if is_new {
             let edge = policy.principal(self.user());
             edge.check_edge()?;
@@ -209,14 +181,15 @@ impl Session {
         let principal = policy.principal(queued.user);
         let is_allowed = !is_new || principal.allows(command, args, database);
         let user = if policy.directory().user(queued.user).is_some() { queued.user } else { UNKNOWN_USER };
-        let own = (self.guard.user.replace(user.into()), self.guard.principal.replace(principal), self.guard.epoch);
+        let identity = &mut self.caller.identity;
+        let own = (identity.user.replace(user.into()), identity.principal.replace(principal), identity.epoch);
         let outcome = if is_allowed {
             self.dispatch(name, args, engine)
         } else {
             self.note_access(command, args, database, Some("NOPERM"));
             Ok(Reply::Word("DENIED"))
         };
-        (self.guard.user, self.guard.principal, self.guard.epoch) = own;
+        (self.caller.identity.user, self.caller.identity.principal, self.caller.identity.epoch) = own;
         outcome
     }
 
@@ -227,13 +200,13 @@ impl Session {
         engine: &mut dyn Engine,
         epoch: u64,
     ) -> Result<(), Error> {
-        if self.guard.epoch != epoch {
+        if self.caller.identity.epoch != epoch {
             self.refresh_access(engine.host())?;
         }
         if !self.admitted {
             self.check_admitted(command, engine)?;
         }
-        let Some(principal) = &self.guard.principal else { return Ok(()) };
+        let Some(principal) = &self.caller.identity.principal else { return Ok(()) };
         if self.queue.is_none() {
             self.guard.is_transaction_revoked = false;
             return principal.check(command, args, self.names_in);
@@ -250,7 +223,7 @@ impl Session {
     }
 
     pub(super) fn restricted_principal(&self) -> Option<&Principal> {
-        self.guard.principal.as_deref().filter(|principal| !principal.is_unrestricted())
+        self.caller.identity.principal.as_deref().filter(|principal| !principal.is_unrestricted())
     }
 
     fn run_listing(
@@ -287,14 +260,14 @@ impl Session {
 
     /// Whether the node that runs a script must know its user.
     fn audits_scripts(&self) -> bool {
-        self.guard.audited.as_ref().is_some_and(|audited| !audited.tables.restricted().is_empty())
+        self.caller.identity.audited.as_ref().is_some_and(|audited| !audited.tables.restricted().is_empty())
     }
 
     /// Whether a pipelined write may be forwarded before its turn. If not, it is checked in its turn.
     pub(super) fn may_forward_ahead(&self, command: &Command, args: Args<'_>, host: &dyn Host) -> bool {
         let is_script = command.group == Group::Scripts;
         let allows = |principal: &Principal| !is_script && principal.check(command, args, self.names_in).is_ok();
-        self.guard.epoch == host.access_epoch()
+        self.caller.identity.epoch == host.access_epoch()
             && !(is_script && self.audits_scripts())
             && self.restricted_principal().is_none_or(allows)
     }
@@ -307,23 +280,10 @@ impl Session {
         database: u8,
         refusal: Option<&'static str>,
     ) {
-        let Guard { audited: Some(audited), notes, user, are_reads_noted, .. } = &mut self.guard else { return };
-        let user = user.as_deref().unwrap_or(DEFAULT_USER);
-        notes.refusals.extend(refusal.map(|code| (user.to_owned(), command.name, code)));
-        let is_refused = refusal.is_some();
-        let is_noted = *are_reads_noted && !is_refused && !command.run.writes();
-        if !is_noted && !audited.tables.restricted().is_empty() {
-            let caller =
-                Caller { user, tables: &audited.tables, database, with_keys: audited.keys, is_refused, noted: &[] };
-            notes.note(caller, command, args);
+        if let Some((notes, origin)) = self.caller.identity.audit(command.name, command.run.writes(), refusal) {
+            notes.note(Origin { database, ..origin }, command, args);
         }
     }
-}
-
-/// The code of an error that the audit log records, also if a script raised it.
-fn refusal_code(error: &Error) -> Option<&'static str> {
-    let code = if let Error::Raised(line) = error { line.split(' ').next()? } else { error.code() };
-    ["NOPERM", "ELSEWHERE"].into_iter().find(|known| *known == code)
 }
 
 /// The audit log's name for a user that does not exist.

@@ -46,7 +46,7 @@ impl Session {
     /// Whether the current flush command takes several writes.
     pub(super) fn flushes_in_steps(&self, engine: &dyn Engine) -> bool {
         let has_homes = |tables: &Tables| tables.has_primaries() && tables.level() >= Level::CONSENSUS;
-        let begins = || self.queue.is_none() && !self.routing.may_have_run() && has_homes(&engine.tables());
+        let begins = || self.queue.is_none() && !self.caller.routing.may_have_run() && has_homes(&engine.tables());
         self.flush.is_some() || begins()
     }
 
@@ -83,7 +83,7 @@ impl Session {
         if args.len() > 1 || args.iter().any(|word| !is(word, "async") && !is(word, "sync")) {
             return Err(Error::Syntax);
         }
-        if self.request_id.is_some() {
+        if self.caller.request_id.is_some() {
             return Err(Error::caller("a flush is several writes while a table has a home, so it cannot have an ID"));
         }
         let (tables, database) = (engine.tables(), (command.name == "flushdb").then_some(self.database));
@@ -96,7 +96,7 @@ impl Session {
         let mut groups: Vec<Vec<Bytes>> = Vec::new();
         for key in &shares {
             held_here(&tables, engine.region(), &[key])?;
-            self.dials(engine, &[key])?.ack_requirement(engine.region(), engine.zone_count())?;
+            self.caller.dials(engine, &[key])?.ack_requirement(engine.region(), engine.zone_count())?;
             match groups.iter_mut().find(|group| are_alike(&tables, &group[0], key)) {
                 Some(group) => group.push(Bytes::copy_from_slice(key)),
                 None => groups.push(vec![Bytes::copy_from_slice(key)]),
@@ -122,11 +122,11 @@ impl Session {
                 _ => return Err(Error::Unknown("the primary sent an unexpected reply to a flush".to_owned())),
             };
             // The next write is a new one for forwarding, although the client's command is the same.
-            self.routing.end(false);
+            self.caller.routing.end(false);
             let (tables, keys) = (engine.tables(), refs(group));
             // A reply from another primary has already waited there.
             if !matches!(tables.primary(keys[0]), Ok(Primary::Node(node, _)) if node != engine.node()) {
-                let ack = self.dials(engine, &keys)?.ack_requirement(engine.region(), engine.zone_count())?;
+                let ack = self.caller.dials(engine, &keys)?.ack_requirement(engine.region(), engine.zone_count())?;
                 flush.unacknowledged = ack.map(|ack| ReadRequirement {
                     acknowledged: Some(Box::new(ack)),
                     keys: group.clone().into(),

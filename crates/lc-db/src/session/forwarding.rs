@@ -5,6 +5,7 @@ use lc_policy::{Ack, Primary, Read};
 
 use super::{Session, refs};
 use crate::arguments::Args;
+use crate::caller::NO_LATEST;
 use crate::command_spec::{Command, Run};
 use crate::commands::scripts::eval::no_script;
 use crate::commands::{find, keys_of};
@@ -32,7 +33,7 @@ impl Session {
         if keys.is_empty() || !needs_coordinator(&tables, keys) && primary_of(&tables, keys)? == Primary::Anybody {
             return Err(Error::caller(NO_LATEST));
         }
-        if !self.routing.is_resumed() && keys.iter().all(|key| tables.of_key(key).policy.ack == Ack::Leases) {
+        if !self.caller.routing.is_resumed() && keys.iter().all(|key| tables.of_key(key).policy.ack == Ack::Leases) {
             match engine.read_latest(keys, None, run) {
                 // This node has no read lease.
                 Err(Error::NoHome(_)) => {}
@@ -44,7 +45,7 @@ impl Session {
             Reply::Array(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
             reply => reply,
         };
-        if (goes_elsewhere(&tables, engine.node(), keys)? || self.routing.is_resumed())
+        if (goes_elsewhere(&tables, engine.node(), keys)? || self.caller.routing.is_resumed())
             && let Some(reply) = self.forward(engine, asked(), dials.ack_timeout_ms)?
         {
             return Ok(only(reply));
@@ -67,15 +68,15 @@ impl Session {
         wait_ms: u64,
     ) -> Result<Option<Reply>, Error> {
         self.usual = false;
-        let (id, is_limited) = (self.request_id.clone(), self.has_limited_id(engine));
-        let write = forwardable(ForwardedWrite { ack: self.chosen_ack(), id, is_limited, ..write }, wait_ms)?;
-        self.routing.forward(engine, write, &mut self.required)
+        let (id, is_limited) = (self.caller.request_id.clone(), self.has_limited_id(engine));
+        let write = forwardable(ForwardedWrite { ack: self.caller.levels().ack, id, is_limited, ..write }, wait_ms)?;
+        self.caller.routing.forward(engine, write, &mut self.caller.required)
     }
 
     /// Whether the last command waits for another node's decision, so that the ones behind it in a pipeline can be sent after it with
     /// [`Session::forward_ahead`].
     pub fn can_forward_ahead(&self) -> bool {
-        self.routing.can_forward_ahead() && self.waiting.is_none()
+        self.caller.routing.can_forward_ahead() && self.waiting.is_none()
     }
 
     /// Forwards the next command of a pipeline too, if its primary is another node. Its reply comes when it is
@@ -121,13 +122,9 @@ impl Session {
         {
             return false;
         }
-        let Ok(dials) = self.dials(engine, &keys) else { return false };
-        let write = ForwardedWrite { ack: self.chosen_ack(), ..forwarded(command, args) };
-        forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.routing.forward_ahead(engine, write))
-    }
-
-    fn chosen_ack(&self) -> Option<Ack> {
-        self.once.or(self.overrides).ack
+        let Ok(dials) = self.caller.dials(engine, &keys) else { return false };
+        let write = ForwardedWrite { ack: self.caller.levels().ack, ..forwarded(command, args) };
+        forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.caller.routing.forward_ahead(engine, write))
     }
 
     /// The queued transaction, if another node decides it. Commands about the connection stay here. `keys` are those of the queued commands.
@@ -141,13 +138,13 @@ impl Session {
         was_refused: bool,
     ) -> Result<Option<Elsewhere>, Error> {
         let (tables, queue) = (engine.tables(), self.queue.as_deref().unwrap_or_default());
-        if !tables.has_primaries() && !self.routing.may_have_run() {
+        if !tables.has_primaries() && !self.caller.routing.may_have_run() {
             return Ok(None);
         }
         let writes = queue.iter().any(|queued| queued.command.run.writes());
         if !writes
-            && !self.routing.may_have_run()
-            && (keys.is_empty() || self.dials(engine, keys)?.read != Read::Strong)
+            && !self.caller.routing.may_have_run()
+            && (keys.is_empty() || self.caller.dials(engine, keys)?.read != Read::Strong)
         {
             return Ok(None);
         }
@@ -155,7 +152,7 @@ impl Session {
         let keys = &[keys, &watched].concat();
         // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
         let is_local = match writes {
-            _ if was_refused || self.routing.may_have_run() => false,
+            _ if was_refused || self.caller.routing.may_have_run() => false,
             true => {
                 !goes_elsewhere(&tables, engine.node(), keys)?
                     && !matches!(engine.check_primary(keys), Err(Error::NoHome(_)))
@@ -178,7 +175,7 @@ impl Session {
     pub(super) fn queued_write(&self, engine: &dyn Engine, watching: ForwardedWrite) -> ForwardedWrite {
         let queue = self.queue.iter().flatten().filter(|queued| is_of_records(queued));
         let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
-        let (id, is_limited) = (self.request_id.clone(), self.has_limited_id(engine));
+        let (id, is_limited) = (self.caller.request_id.clone(), self.has_limited_id(engine));
         ForwardedWrite { commands: commands.into(), is_transaction: true, id, is_limited, ..watching }
     }
 
@@ -260,5 +257,3 @@ fn lacks_script(write: &ForwardedWrite) -> bool {
     let names_one = |words: &Vec<Bytes>| words.first().is_some_and(|name| name.starts_with(b"evalsha"));
     !write.is_transaction && write.commands.iter().any(names_one)
 }
-
-const NO_LATEST: &str = "read=strong requires a key in a table with a home; use quorum(n) for other tables";

@@ -5,11 +5,11 @@ use bytes::Bytes;
 use lc_core::VersionVector;
 use lc_policy::{Read, global_copy_key};
 
-use super::{Engine, Session, bounded, refs};
+use super::{Engine, Session, bounded, counted, refs};
 use crate::arguments::Args;
 use crate::consistency::{Dials, ReadRequirement};
 use crate::crossing::refusal;
-use crate::{Command, Crossing, Error, Fetch, Reply, Run, View};
+use crate::{Caller, Command, Crossing, Error, Fetch, Reply, Run, View};
 
 /// A connection's requests to regions that store tables which this region does not.
 #[derive(Default)]
@@ -65,40 +65,39 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Option<Reply>, Error> {
         let (tables, copy) = (engine.tables(), global_copy_key(args[0]));
-        let dials = Dials::of(&tables, &args[..1], self.once.or(self.overrides), engine.region_count());
+        let dials = Dials::of(&tables, &args[..1], self.caller.levels(), engine.region_count());
         if !matches!(dials.read, Read::Eventual | Read::Causal | Read::Session) {
             return Ok(None);
         }
-        let requirement = dials.require(&self.seen(false), &[&copy], false)?;
-        if !requirement.is_empty() {
-            match self.ask(requirement, engine) {
-                Err(Error::Later) => return Err(Error::Later),
-                Err(_) => return Ok(None),
-                Ok(_) => {}
-            }
+        match self.caller.prepare_read(engine, (&[&copy], &dials), &|requirement| requirement) {
+            Err(Error::Later) => return Err(Error::Later),
+            Err(_) => return Ok(None),
+            Ok(_) => {}
         }
         let (table, bounds, mut is_complete) = (tables.of_key(args[0]), engine.host().bounds(), true);
-        let outcome = self.read_together(engine, &[&copy], dials.read != Read::Eventual, &mut |view: &View<'_>| {
+        let run = &mut |view: &View<'_>| {
             bounded(view, bounds, |view| {
                 let reply = view.read_copy(table, command, args)?;
                 is_complete = reply.is_some();
                 Ok(reply.unwrap_or(Reply::Nil))
             })
-        });
+        };
+        let run = &mut |view: &View<'_>| counted(view, &mut self.lookups, run);
+        let outcome = self.caller.read_together(engine, &[&copy], dials.read != Read::Eventual, run);
         outcome.filter(|_| is_complete).transpose()
     }
 
     fn fetch_of(&self, commands: Vec<Vec<Bytes>>, is_transaction: bool) -> Fetch {
-        let mut seen = self.seen(false);
+        let mut seen = self.caller.seen();
         seen.merge(&self.fetching.seen);
-        Fetch { commands, is_transaction, overrides: self.once.or(self.overrides), id: self.request_id.clone(), seen }
+        Fetch { commands, is_transaction, overrides: self.caller.levels(), id: self.caller.request_id.clone(), seen }
     }
 
     fn fetch(&mut self, fetch: Fetch, crossing: Crossing, engine: &mut dyn Engine) -> Result<Reply, Error> {
         if crossing != Crossing::Global {
             self.check_transit()?;
         }
-        let outcome = engine.require(ReadRequirement { fetch: Some(Box::new(fetch)), ..ReadRequirement::default() });
+        let outcome = engine.fetch(fetch);
         self.fetched(outcome, engine)
     }
 
@@ -114,23 +113,17 @@ impl Session {
         let not_sent = || Error::Unavailable("the command was not forwarded and not executed; retry".to_owned());
         let reply = outcome?.ok_or_else(not_sent)?;
         let seen = engine.take_seen();
-        self.required.merge(&seen);
+        self.caller.required.merge(&seen);
         self.fetching.seen.merge(&seen);
         Ok(reply)
     }
 
     /// A session that executes another region's request: it has that client's levels, and has seen what that client has.
     pub fn for_fetch(id: u64, fetch: &Fetch) -> Session {
-        let mut session = Session { overrides: fetch.overrides, required: fetch.seen.clone(), ..Session::new(id) };
-        session.serves_other_region = true;
         // The client's node has checked the request, and its audit log names the user.
-        session.act_for("(forwarded)");
-        session
-    }
-
-    /// The writes that this session has seen and that this node may lack.
-    pub fn shown(&self) -> VersionVector {
-        self.seen(false)
+        let caller =
+            Caller { overrides: fetch.overrides, required: fetch.seen.clone(), ..Caller::system("(forwarded)") };
+        Session { serves_other_region: true, ..Session::of(id, caller) }
     }
 }
 

@@ -55,12 +55,13 @@ impl Session {
         }
         let had_raw_keys = self.has_raw_keys;
         self.has_raw_keys |= options.has_raw_keys;
-        (self.once, self.request_id, self.usual) = (options.overrides, options.id.map(Bytes::copy_from_slice), false);
+        (self.caller.once, self.caller.request_id, self.usual) =
+            (options.overrides, options.id.map(Bytes::copy_from_slice), false);
         let outcome = match options.queued {
             None => self.dispatch(name, args, engine),
             Some(queued) => self.dispatch_queued(queued, name, args, engine),
         };
-        (self.once, self.request_id, self.usual) = (ConsistencyOverride::default(), None, false);
+        (self.caller.once, self.caller.request_id, self.usual) = (ConsistencyOverride::default(), None, false);
         self.has_raw_keys = had_raw_keys;
         outcome
     }
@@ -107,15 +108,15 @@ impl Session {
             self.discard(engine);
             return Err(refusal);
         }
-        (self.request_id, self.usual) = (self.transaction_id.clone(), false);
+        (self.caller.request_id, self.usual) = (self.transaction_id.clone(), false);
         let outcome = self.exec(engine);
-        (self.request_id, self.usual) = (None, false);
+        (self.caller.request_id, self.usual) = (None, false);
         outcome
     }
 
     /// Whether the request has an id, and its user or its region may not read every key.
     pub(super) fn has_limited_id(&self, engine: &dyn Engine) -> bool {
-        self.request_id.is_some()
+        self.caller.request_id.is_some()
             && (self.serves_other_region
                 || self.restricted_principal().is_some()
                 || engine.tables().withheld_from(engine.region()).next().is_some())
@@ -132,7 +133,7 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
         // A command that has waited must not look again: the read would discard the answer that it has waited for.
-        let unescaped = match self.unescaped_keys.take().filter(|_| self.guard.is_repeated) {
+        let unescaped = match self.unescaped_keys.take().filter(|_| self.caller.is_repeated) {
             Some(keys) => keys,
             None => unescaped_keys(engine, args, &stored)?,
         };

@@ -112,19 +112,14 @@ impl Session {
     /// Continues the session of another shard's client, which has seen these entries of this shard.
     pub fn continue_session(&mut self, seen: lc_core::VersionVector) {
         self.forget_session();
-        (self.required, self.usual) = (seen, false);
+        (self.caller.required, self.usual) = (seen, false);
     }
 
     /// Adopts the database and the consistency levels of another shard's client.
     pub fn adopt(&mut self, database: u8, overrides: crate::ConsistencyOverride) {
-        self.usual &= overrides == self.overrides;
-        self.overrides = overrides;
+        self.usual &= overrides == self.caller.overrides;
+        self.caller.overrides = overrides;
         self.select(database);
-    }
-
-    /// The entries that the session has seen in other regions.
-    pub fn seen_elsewhere(&self) -> lc_core::VersionVector {
-        self.seen(false)
     }
 
     /// Follows the client's transaction, and routes a command that was refused with [`Error::Moved`].
@@ -176,7 +171,7 @@ impl Session {
             return if is_refused { Err(Error::Unavailable(STARTING.to_owned())) } else { Ok(()) };
         };
         let is_keyed = command.keys.first > 0 && self.tracking.is_none();
-        if is_keyed || self.client_kind == ClientKind::Node || self.guard.is_repeated {
+        if is_keyed || self.client_kind == ClientKind::Node || self.caller.is_repeated {
             return Ok(());
         }
         let is_sub = |name: &str| args.first().is_some_and(|first| is(first, name));
@@ -214,7 +209,7 @@ impl Session {
             Ownership::Shard(shard) => shard,
         };
         // The client must get the outcome of a write that its primary may have executed.
-        if self.routing.may_have_run() || self.fetching.is_pending {
+        if self.caller.routing.may_have_run() || self.fetching.is_pending {
             return Ok(());
         }
         let error = match self.foreign_slot(command, args, shard.slots, engine) {
@@ -291,7 +286,7 @@ fn transaction(slot: u16, mut queued: Vec<Words>, watch: Watch, id: Option<&Byte
     Ok(ShardRoute::Owner(ToOwner { slot, commands, watch, writes: true, blocks: false }))
 }
 
-const STARTING: &str =
+pub(crate) const STARTING: &str =
     "this shard does not have the cluster's newest tables and users yet; `lightcone shard list` shows why";
 const NO_TRACKING: &str = "CLIENT TRACKING is not supported for plain clients of a cluster with several shards, because \
     a node sees only the changes of its own shard; use a cluster client";

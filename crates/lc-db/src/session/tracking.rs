@@ -57,7 +57,7 @@ impl Session {
         if !is_wanted || !(matches!(command.run, Run::Read(_)) || command.group == Group::Scripts) {
             return;
         }
-        let (keys, tables, chosen) = (keys_of(command, args), engine.tables(), self.once.or(self.overrides).read);
+        let (keys, tables, chosen) = (keys_of(command, args), engine.tables(), self.caller.levels().read);
         let is_strict = |key: &&[u8]| {
             let level = chosen.unwrap_or(tables.of_key(key).policy.read);
             // This region does not see the changes of a table that it does not store.

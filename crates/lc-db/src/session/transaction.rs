@@ -223,7 +223,7 @@ impl Session {
         if may_repeat && matches!(outcome, Err(Error::NoHome(_))) {
             // A key is locked, the lease has run out, or the tables have changed. Nothing was executed.
             (self.queue, self.watched) = (Some(queue), watched);
-            self.routing.restart();
+            self.caller.routing.restart();
             return self.attempt_exec(engine, false);
         }
         self.names_in = self.database;
@@ -245,8 +245,8 @@ impl Session {
             keys.extend(commands::keys_of(queued.command, &refs(&queued.args)).into_iter().map(Bytes::copy_from_slice));
         }
         let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
-        let dials = match self.dials(engine, &keys) {
-            Err(Error::Elsewhere { .. }) if !self.routing.may_have_run() => {
+        let dials = match self.caller.dials(engine, &keys) {
+            Err(Error::Elsewhere { .. }) if !self.caller.routing.may_have_run() => {
                 return self.exec_outside(engine).map(Prepared::Done);
             }
             dials => dials?,
@@ -263,11 +263,11 @@ impl Session {
             Ok(None) => None,
             Ok(Some(Elsewhere::Changed)) => Some(Reply::NilArray),
             Ok(Some(Elsewhere::Write(write))) => {
-                let reply = match self.routing.earlier() {
+                let reply = match self.caller.routing.earlier() {
                     None => self.forward(engine, (*write).clone(), dials.ack_timeout_ms)?,
                     Some(_) => None,
                 };
-                match self.routing.earlier() {
+                match self.caller.routing.earlier() {
                     Some(lost) => Some(self.exec_again(engine, &write, lost, &dials)?),
                     None => reply,
                 }
@@ -277,7 +277,7 @@ impl Session {
             return Ok(Prepared::Done(reply));
         }
         let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
-        let mut requirement = dials.require(&self.required, &keys, true)?;
+        let mut requirement = dials.require(&self.caller.required, &keys, true)?;
         if let lc_policy::Read::Bounded(ms) = dials.read
             && isolation == Isolation::Weak
             && !keys.is_empty()
@@ -286,9 +286,9 @@ impl Session {
             requirement.keys = crate::KeyList::copied(&keys);
         }
         if !requirement.is_empty() {
-            self.ask(requirement, engine)?;
+            self.caller.ask(requirement, engine)?;
         }
-        let has_id = self.request_id.is_some();
+        let has_id = self.caller.request_id.is_some();
         Ok(Prepared::Here(ack_requirement.map(|ack| AckRequirement { has_id, ..ack }), isolation))
     }
 
@@ -335,7 +335,7 @@ impl Session {
         // Commands about the connection do not touch records, so they are answered after the entry is decided.
         let (mut replies, mut lookups, mut messages) = (Vec::new(), Lookups::default(), Vec::new());
         let (bounds, is_limited) = (engine.host().bounds(), self.has_limited_id(engine));
-        let id = self.request_id.as_deref().map(|id| RequestId { id, is_limited });
+        let id = self.caller.request_id.as_deref().map(|id| RequestId { id, is_limited });
         let outcome = engine.write_if_unchanged(watched, &mut |txn| {
             txn.bound(bounds);
             txn.isolation = isolation;

@@ -39,7 +39,7 @@ impl Session {
 
     /// Whether the last command waits at another node, which may take an element for it at any moment.
     pub fn waits_elsewhere(&self) -> bool {
-        self.waiting.is_some() && self.routing.is_forwarded()
+        self.waiting.is_some() && self.caller.routing.is_forwarded()
     }
 
     /// The client has hung up: its command does not wait any longer.
@@ -89,7 +89,7 @@ impl Session {
         // Entries of a stream may be for any of the clients that wait, so all of them look.
         let takes = !command.reads_streams();
         // Another node's answer must be taken, whoever waits here: it may hold an element.
-        let mut is_free = engine.is_free(&keys) || !takes || self.routing.is_resumed();
+        let mut is_free = engine.is_free(&keys) || !takes || self.caller.routing.is_resumed();
         loop {
             if is_free {
                 match self.run_by_dials(command, args, engine) {

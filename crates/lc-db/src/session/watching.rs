@@ -28,7 +28,7 @@ impl Session {
     /// any watched key has changed here.
     pub(super) fn watching(&self, engine: &mut dyn Engine, keys: &[&[u8]]) -> Result<Option<ForwardedWrite>, Error> {
         let mut write = ForwardedWrite { is_transaction: true, ..ForwardedWrite::default() };
-        if self.routing.may_have_run() {
+        if self.caller.routing.may_have_run() {
             // The transaction is not sent again, and may have changed the keys itself.
             return Ok(Some(write));
         }
@@ -54,20 +54,20 @@ impl Session {
     pub(super) fn confirm_watched(&mut self, engine: &mut dyn Engine, is_weak: bool) -> Result<bool, Error> {
         let mut request = Forwardable { write: ForwardedWrite::default(), wait_ms: 0 };
         match self.confirmation {
-            Confirmation::Due if is_weak && !self.routing.may_have_run() => {
+            Confirmation::Due if is_weak && !self.caller.routing.may_have_run() => {
                 let keys = self.watched_with_home(&engine.tables());
                 if keys.is_empty() || engine.check_primary(&keys).is_ok() || has_latest(engine, &keys)? {
                     return Ok(true);
                 }
                 let Some(write) = self.watching(engine, &keys)? else { return Ok(false) };
-                request = Forwardable { write, wait_ms: self.dials(engine, &keys)?.ack_timeout_ms };
+                request = Forwardable { write, wait_ms: self.caller.dials(engine, &keys)?.ack_timeout_ms };
                 (self.confirmation, self.usual) = (Confirmation::Requested, false);
             }
             Confirmation::Due | Confirmation::Received => return Ok(true),
             Confirmation::Requested => {}
         }
-        let reply = self.routing.forward(engine, request, &mut self.required)?;
-        self.routing.restart();
+        let reply = self.caller.routing.forward(engine, request, &mut self.caller.required)?;
+        self.caller.routing.restart();
         self.confirmation = Confirmation::Received;
         match reply {
             Some(Reply::Error(error)) => Err(error),

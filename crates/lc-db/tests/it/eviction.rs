@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_core::Level;
 use lc_crdt::{KeyRows, join};
 use lc_db::testing::{Replica, settle};
-use lc_db::{Engine, Reply};
+use lc_db::{RecordAccess, Reply};
 use lc_policy::{Policy, Table, Tables};
 
 fn tables(level: Level) -> Arc<Tables> {

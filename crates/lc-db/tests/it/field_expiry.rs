@@ -12,7 +12,7 @@ fn expect(replica: &mut Replica, lines: &[(&str, &str)]) {
 fn remove_due(replica: &mut Replica, is_final: bool) {
     let removable = Removable { until_ms: replica.now_ms, is_final: &|_, _| is_final };
     let removed =
-        lc_db::Engine::write(replica, &mut |txn| txn.remove_due_fields(b"h", &removable, 100).map(Reply::count));
+        lc_db::RecordAccess::write(replica, &mut |txn| txn.remove_due_fields(b"h", &removable, 100).map(Reply::count));
     removed.expect("removing fields cannot be refused");
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use lc_db::testing::{Replica, words};
-use lc_db::{Engine, Error, Reply};
+use lc_db::{Error, RecordAccess, Reply};
 use lc_http::{BoxFuture, Call, Database, Done, Inside, LinkEmulation, Problem, Receipt, WatchRequest};
 use lc_node::{Sample, SampleKind};
 use serde_json::{Value, json};

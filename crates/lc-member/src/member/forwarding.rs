@@ -9,7 +9,7 @@
 //! | around a partition | a third node relays (`routes.rs`) |
 //! | atomic over several primaries | one of them locks the other keys (`transactions.rs`) |
 //!
-//! Start at [`Member::forward`] for the sending side and `Member::on_forwarded` for the primary's.
+//! Start at [`Member::forward_write`] for the sending side and `Member::on_forwarded` for the primary's.
 
 mod blocked;
 mod deferred;

@@ -16,7 +16,7 @@ type Read<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
 type Progress = ControlFlow<Result<Reply, Error>, LongRead>;
 
 impl<T> Request<T> {
-    /// Answers [`lc_db::Engine::read`].
+    /// Answers [`lc_db::RecordAccess::read`].
     pub fn read(
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
@@ -35,7 +35,7 @@ impl<T> Request<T> {
         }
     }
 
-    /// Answers [`lc_db::Engine::read_latest`].
+    /// Answers [`lc_db::RecordAccess::read_latest`].
     pub fn read_latest(
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
@@ -74,7 +74,7 @@ impl<T> Request<T> {
         self.wait_if_locked(state)
     }
 
-    /// Answers [`lc_db::Engine::list_only`].
+    /// Answers [`lc_db::RecordAccess::list_only`].
     pub fn list_only(&mut self, pattern: Option<&[u8]>) {
         self.listed = pattern.map(<[u8]>::to_vec);
     }

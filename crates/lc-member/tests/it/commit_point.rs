@@ -244,7 +244,7 @@ fn answers_to_other_nodes_wait_too() {
     let mut cluster = cluster_of(5, "majority");
     cluster.isolated = vec![2, 3, 4];
     write(&mut cluster, PRIMARY, "SET t:k 1");
-    let get = Some(Work::Command(forwarded("GET t:k").commands));
+    let get = Some(Work(forwarded("GET t:k").commands));
     let quorum = ReadRequirement {
         quorum: Some(2),
         keys: vec!["t:k".into()].into(),

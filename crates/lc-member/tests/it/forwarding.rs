@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
-use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work};
+use lc_db::{Error, Forwardable, ForwardedWrite, Reply};
 use lc_member::{Redaction, Settled, Ticket};
 use lc_policy::{DiscardedRange, Homes, Placement, Policy, Table, Tables};
 
@@ -42,13 +42,9 @@ fn replies(cluster: &mut Cluster, index: usize) -> Vec<Reply> {
 }
 
 fn ask_after(cluster: &mut Cluster, previous: Ticket, line: &str) -> Option<Ticket> {
-    let requirement = ReadRequirement {
-        wait_ms: 2000,
-        work: Some(Work::Write(Box::new(forwarded(line)))),
-        ..ReadRequirement::default()
-    };
+    let write = Forwardable { write: forwarded(line), wait_ms: 2000 };
     let (now, mut out) = (cluster.now(AFAR), Vec::new());
-    let ticket = cluster.members[AFAR].forward_after(now, requirement, previous, &mut out);
+    let ticket = cluster.members[AFAR].forward_after(now, write, previous, &mut out);
     cluster.send(AFAR, out);
     ticket
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_db::{AckRequirement, Error, ForwardedWrite, ReadRequirement, Reply, Work};
+use lc_db::{AckRequirement, Error, Forwardable, ForwardedWrite, Reply};
 use lc_member::{Settled, Ticket};
 use lc_policy::{Ack, Copies, DiscardedRange, Homes, Policy, Preparing, Table, Tables};
 
@@ -48,9 +48,10 @@ pub fn forwarded(line: &str) -> ForwardedWrite {
 }
 
 pub fn ask(cluster: &mut Cluster, from: usize, write: ForwardedWrite) -> Option<Ticket> {
-    let requirement =
-        ReadRequirement { wait_ms: 2000, work: Some(Work::Write(Box::new(write))), ..ReadRequirement::default() };
-    cluster.require(from, requirement)
+    let (now, mut out) = (cluster.now(from), Vec::new());
+    let ticket = cluster.members[from].forward_write(now, Forwardable { write, wait_ms: 2000 }, &mut out);
+    cluster.send(from, out);
+    Some(ticket)
 }
 
 /// The reply to a write that another node decides, after at most this long.

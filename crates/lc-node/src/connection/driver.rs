@@ -1,13 +1,13 @@
 //! The driver of every operation on this node: it executes a step, awaits its [`Wait`], and releases its result.
 //!
-//! [`Connection::run`] and [`Connection::release`] serve one operation at a time. A pipeline calls [`Connection::step`] for
+//! [`Connection::perform`] serves one operation at a time. A pipeline calls [`Connection::step`] for
 //! each operation, so that their results share one sync.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::VersionVector;
-use lc_db::Error;
+use lc_db::{Caller, Error, RecordAccess};
 use lc_journal::Position;
 use lc_member::{MayWait, Runtime, Step, Wait};
 use tokio::sync::watch;
@@ -53,6 +53,22 @@ impl<R> Unreleased<R> {
 }
 
 impl Connection {
+    /// Runs a [`Caller::read`] or a [`Caller::write`], and returns its result once that may be released. If the future is
+    /// dropped, a write may still be applied, and the connection and the caller must be dropped too.
+    pub async fn perform<R>(
+        &mut self,
+        caller: &mut Caller,
+        mut operation: impl FnMut(&mut Caller, &mut dyn RecordAccess) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        let audited = |connection: &mut Connection| {
+            let outcome = operation(caller, connection);
+            connection.node.audit.collect(caller);
+            outcome
+        };
+        let result = self.run(audited).await;
+        self.release(result).await?
+    }
+
     /// Executes an operation once. `None`: call [`Connection::wait`], and then execute the same operation again.
     #[inline]
     pub fn step<R: MayWait>(&mut self, operation: impl FnOnce(&mut Connection) -> R) -> Option<Unreleased<R>> {
@@ -71,7 +87,7 @@ impl Connection {
     }
 
     /// Executes an operation until it has a result. If the future is dropped, a write may still be applied.
-    pub async fn run<R: MayWait>(&mut self, mut operation: impl FnMut(&mut Connection) -> R) -> Unreleased<R> {
+    pub(crate) async fn run<R: MayWait>(&mut self, mut operation: impl FnMut(&mut Connection) -> R) -> Unreleased<R> {
         loop {
             if let Some(result) = self.step(&mut operation) {
                 return result;

@@ -5,29 +5,23 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
-use lc_db::{AckRequirement, Again, Engine, Error, Host, ReadRequirement, Receipt, Reply, Turn, Txn, View, WatchStamp};
+use lc_db::{
+    AckRequirement, Again, Engine, Error, Fetch, Forwardable, Host, ReadRequirement, Receipt, RecordAccess, Reply,
+    Turn, Txn, View, WatchStamp,
+};
 use lc_policy::Tables;
 
 use super::Connection;
 use super::driver::FETCH_TIMEOUT;
 use crate::clients::{NOT_UNBLOCKED, WITH_ERROR};
 
-impl Engine for Connection {
+impl RecordAccess for Connection {
     fn host(&self) -> &dyn Host {
         self.node.as_ref()
     }
 
     fn read(&mut self, keys: &[&[u8]], run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
         self.request.read(&mut self.runtime, keys, run)
-    }
-
-    fn publish(&mut self, message: lc_db::Message) -> usize {
-        if !self.request.wrote_uncommitted() {
-            return self.node.publish_message(&message);
-        }
-        let receivers = self.node.receiver_count(&message);
-        self.request.publish_later(&mut self.node.member.write(), message);
-        receivers
     }
 
     fn read_latest(
@@ -55,31 +49,6 @@ impl Engine for Connection {
         self.request.write(&mut self.runtime, &[], run).map(|reply| reply.unwrap_or(Reply::Nil))
     }
 
-    fn write_if_unchanged(
-        &mut self,
-        watched: &[(Bytes, WatchStamp)],
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
-    ) -> Result<Option<Reply>, Error> {
-        self.request.write(&mut self.runtime, watched, run)
-    }
-
-    fn watch(&mut self, key: &[u8]) -> WatchStamp {
-        if self.node.config.bucket.is_some() {
-            // WATCH cannot run again, so the thread waits.
-            let fetches = self.node.member.read().fetch_heads(&[key]);
-            fetches.iter().take(1).for_each(|fetch| crate::run_blocking(|| fetch.wait_for(FETCH_TIMEOUT)));
-        }
-        lc_store::without_waiting(|| self.node.member.write().watch(self.node.wall_ms(), key)).0
-    }
-
-    fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
-        if keys.is_empty() {
-            return;
-        }
-        let mut member = self.node.member.write();
-        keys.iter().for_each(|(key, _)| member.unwatch(key));
-    }
-
     fn all_plain(&self) -> bool {
         self.node.plain.load(Ordering::Relaxed)
     }
@@ -104,14 +73,6 @@ impl Engine for Connection {
         NodeId(self.node.config.node_id)
     }
 
-    fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool {
-        self.node.member.read().is_unchanged(self.node.wall_ms(), watched)
-    }
-
-    fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        self.request.key_state(&mut self.runtime, key)
-    }
-
     fn applied(&self) -> VersionVector {
         self.node.member.read().session_vector(&VersionVector::new()).0
     }
@@ -121,51 +82,27 @@ impl Engine for Connection {
     }
 
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
-        match requirement.fetch {
-            Some(fetch) => self.request.ask(|_| Some(self.node.start_fetch(*fetch))),
-            None => self.request.require(&mut self.runtime, requirement),
-        }
+        self.request.require(&mut self.runtime, requirement)
     }
 
     fn again(&self) -> Option<Again> {
         self.request.again()
     }
 
-    fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool {
-        self.request.forward_ahead(&mut self.runtime, requirement)
+    fn forward(&mut self, write: Forwardable) -> Result<Option<Reply>, Error> {
+        self.request.forward(&mut self.runtime, write)
+    }
+
+    fn fetch(&mut self, fetch: Fetch) -> Result<Option<Reply>, Error> {
+        self.request.ask(|_| Some(self.node.start_fetch(fetch)))
+    }
+
+    fn forward_ahead(&mut self, write: Forwardable) -> bool {
+        self.request.forward_ahead(&mut self.runtime, write)
     }
 
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
         self.request.next_ahead()
-    }
-
-    fn is_free(&mut self, keys: &[&[u8]]) -> bool {
-        self.node.member.write().is_free(self.request.place(), keys)
-    }
-
-    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
-        if self.is_unblocked()? {
-            return Ok(Turn::Over);
-        }
-        Ok(self.request.join_wait_queue(&mut self.runtime, keys, left_ms, takes))
-    }
-
-    fn is_in_line(&self) -> bool {
-        self.request.place().is_some()
-    }
-
-    fn is_unblocked(&mut self) -> Result<bool, Error> {
-        match self.client.unblocked.swap(NOT_UNBLOCKED, Ordering::Relaxed) {
-            NOT_UNBLOCKED => Ok(false),
-            WITH_ERROR => Err(Error::Raised("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned())),
-            _ => Ok(true),
-        }
-    }
-
-    fn leave_wait_queue(&mut self) {
-        self.request.leave_wait_queue(&mut self.runtime);
-        self.client.is_blocked.store(false, Ordering::Relaxed);
-        self.client.unblocked.store(NOT_UNBLOCKED, Ordering::Relaxed);
     }
 
     fn has_applied(&self, vector: &VersionVector) -> bool {
@@ -210,5 +147,78 @@ impl Engine for Connection {
             self.forwarder().resume(parts);
         }
         Ok(vector)
+    }
+}
+
+impl Engine for Connection {
+    fn write_if_unchanged(
+        &mut self,
+        watched: &[(Bytes, WatchStamp)],
+        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
+    ) -> Result<Option<Reply>, Error> {
+        self.request.write(&mut self.runtime, watched, run)
+    }
+
+    fn publish(&mut self, message: lc_db::Message) -> usize {
+        if !self.request.wrote_uncommitted() {
+            return self.node.publish_message(&message);
+        }
+        let receivers = self.node.receiver_count(&message);
+        self.request.publish_later(&mut self.node.member.write(), message);
+        receivers
+    }
+
+    fn watch(&mut self, key: &[u8]) -> WatchStamp {
+        if self.node.config.bucket.is_some() {
+            // WATCH cannot run again, so the thread waits.
+            let fetches = self.node.member.read().fetch_heads(&[key]);
+            fetches.iter().take(1).for_each(|fetch| crate::run_blocking(|| fetch.wait_for(FETCH_TIMEOUT)));
+        }
+        lc_store::without_waiting(|| self.node.member.write().watch(self.node.wall_ms(), key)).0
+    }
+
+    fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
+        if keys.is_empty() {
+            return;
+        }
+        let mut member = self.node.member.write();
+        keys.iter().for_each(|(key, _)| member.unwatch(key));
+    }
+
+    fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool {
+        self.node.member.read().is_unchanged(self.node.wall_ms(), watched)
+    }
+
+    fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
+        self.request.key_state(&mut self.runtime, key)
+    }
+
+    fn is_free(&mut self, keys: &[&[u8]]) -> bool {
+        self.node.member.write().is_free(self.request.place(), keys)
+    }
+
+    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
+        if self.is_unblocked()? {
+            return Ok(Turn::Over);
+        }
+        Ok(self.request.join_wait_queue(&mut self.runtime, keys, left_ms, takes))
+    }
+
+    fn is_in_line(&self) -> bool {
+        self.request.place().is_some()
+    }
+
+    fn is_unblocked(&mut self) -> Result<bool, Error> {
+        match self.client.unblocked.swap(NOT_UNBLOCKED, Ordering::Relaxed) {
+            NOT_UNBLOCKED => Ok(false),
+            WITH_ERROR => Err(Error::Raised("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned())),
+            _ => Ok(true),
+        }
+    }
+
+    fn leave_wait_queue(&mut self) {
+        self.request.leave_wait_queue(&mut self.runtime);
+        self.client.is_blocked.store(false, Ordering::Relaxed);
+        self.client.unblocked.store(NOT_UNBLOCKED, Ordering::Relaxed);
     }
 }

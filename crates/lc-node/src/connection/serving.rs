@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::VersionVector;
-use lc_db::{Call, Engine, Error, ReplicaWait, Reply, Run, Session, SlowEntry, put_back};
+use lc_db::{Call, Engine, Error, RecordAccess, ReplicaWait, Reply, Run, Session, SlowEntry, put_back};
 use lc_member::{MayWait, Runtime, Wait};
 
 use super::{Connection, Unreleased};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::wire::Reader;
-use lc_db::{CarriedScripts, Engine, Error, Ownership, Receipt, Reply, Session, Watch, Words};
+use lc_db::{CarriedScripts, Error, Ownership, Receipt, RecordAccess, Reply, Session, Watch, Words};
 
 use super::command_frames::{Call, Caller, Opening, Response};
 use super::link::{COMMANDS, Link};
@@ -157,7 +157,7 @@ impl Executor {
             return Ok(());
         }
         self.connection.worked(&mut self.session);
-        let durable = self.connection.durable_vector(&self.session.seen_elsewhere()).await;
+        let durable = self.connection.durable_vector(&self.session.caller.seen()).await;
         let mut seen = durable.clone().inspect_err(|error| self.session.tally.retract(error)).unwrap_or_default();
         for Unsent { reply, place, wants_receipt } in std::mem::take(&mut self.unsent) {
             let reply = match &durable {

@@ -97,7 +97,7 @@ impl Connection {
         }
         let (is_trusted, wants_receipt) = (self.http.is_some_and(|is_operator| is_operator), self.http.is_some());
         let forwarder = self.forwarder();
-        let (database, overrides) = (session.database(), session.overrides);
+        let (database, overrides) = (session.database(), session.caller.overrides);
         let wants_receipt = wants_receipt || session.receipts;
         let caller = Caller { user: session.user().to_owned(), is_trusted, database, overrides, wants_receipt };
         if *forwarder.caller != caller {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_db::{
-    AckRequirement, Again, Bounds, Engine, Error, Host, ReadRequirement, Reply, SessionKey, Token, Turn, Txn, View,
-    WatchStamp,
+    AckRequirement, Again, Bounds, Engine, Error, Fetch, Forwardable, Host, ReadRequirement, RecordAccess, Reply,
+    SessionKey, Token, Turn, Txn, View, WatchStamp,
 };
 use lc_member::{MayWait, Member, Request, Settings, Settled, Step, Ticket};
 use lc_policy::Tables;
@@ -66,7 +66,7 @@ impl Client<'_> {
     }
 }
 
-impl Engine for Client<'_> {
+impl RecordAccess for Client<'_> {
     fn host(&self) -> &dyn Host {
         self
     }
@@ -92,33 +92,12 @@ impl Engine for Client<'_> {
         self.request.list_only(pattern);
     }
 
-    /// Simulated clients do not subscribe.
-    fn publish(&mut self, _message: lc_db::Message) -> usize {
-        0
-    }
-
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error> {
         self.runtime.member.check_is_primary(self.runtime.now, keys)
     }
 
     fn write(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) -> Result<Reply, Error> {
         self.request.write(&mut self.runtime, &[], run).map(|reply| reply.unwrap_or(Reply::Nil))
-    }
-
-    fn write_if_unchanged(
-        &mut self,
-        watched: &[(Bytes, WatchStamp)],
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
-    ) -> Result<Option<Reply>, Error> {
-        self.request.write(&mut self.runtime, watched, run)
-    }
-
-    fn watch(&mut self, key: &[u8]) -> WatchStamp {
-        self.runtime.member.watch(self.runtime.wall_ms, key)
-    }
-
-    fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
-        keys.iter().for_each(|(key, _)| self.runtime.member.unwatch(key));
     }
 
     fn all_plain(&self) -> bool {
@@ -153,14 +132,6 @@ impl Engine for Client<'_> {
         self.runtime.member.session_vector(&VersionVector::new()).0
     }
 
-    fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool {
-        self.runtime.member.is_unchanged(self.runtime.wall_ms, watched)
-    }
-
-    fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
-        self.request.key_state(&mut self.runtime, key)
-    }
-
     fn require(&mut self, requirement: ReadRequirement) -> Result<Option<Reply>, Error> {
         let requirement = self.mistake.require(requirement, self.runtime.member, self.runtime.now);
         self.request.require(&mut self.runtime, requirement)
@@ -170,29 +141,21 @@ impl Engine for Client<'_> {
         self.request.again()
     }
 
-    fn forward_ahead(&mut self, requirement: ReadRequirement) -> bool {
-        self.request.forward_ahead(&mut self.runtime, requirement)
+    fn forward(&mut self, write: Forwardable) -> Result<Option<Reply>, Error> {
+        self.request.forward(&mut self.runtime, write)
+    }
+
+    /// Only a real node sends these requests.
+    fn fetch(&mut self, _fetch: Fetch) -> Result<Option<Reply>, Error> {
+        Ok(None)
+    }
+
+    fn forward_ahead(&mut self, write: Forwardable) -> bool {
+        self.request.forward_ahead(&mut self.runtime, write)
     }
 
     fn next_ahead(&mut self) -> Result<Option<Reply>, Error> {
         self.request.next_ahead()
-    }
-
-    fn is_free(&mut self, keys: &[&[u8]]) -> bool {
-        self.runtime.member.is_free(self.request.place(), keys)
-    }
-
-    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
-        Ok(self.request.join_wait_queue(&mut self.runtime, keys, left_ms, takes))
-    }
-
-    fn is_in_line(&self) -> bool {
-        self.request.place().is_some()
-    }
-
-    /// Simulated clients never send `CLIENT UNBLOCK`.
-    fn is_unblocked(&mut self) -> Result<bool, Error> {
-        Ok(false)
     }
 
     /// Simulated clients ask for no receipts.
@@ -202,10 +165,6 @@ impl Engine for Client<'_> {
 
     fn refused(&mut self) {
         self.request.refused();
-    }
-
-    fn leave_wait_queue(&mut self) {
-        self.request.leave_wait_queue(&mut self.runtime);
     }
 
     fn has_applied(&self, vector: &VersionVector) -> bool {
@@ -228,6 +187,58 @@ impl Engine for Client<'_> {
         let vector = Token::open(token, &[SessionKey::new(SECRET)])?;
         self.runtime.member.check_session(&vector)?;
         Ok(self.mistake.resumed(vector))
+    }
+}
+
+impl Engine for Client<'_> {
+    fn write_if_unchanged(
+        &mut self,
+        watched: &[(Bytes, WatchStamp)],
+        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
+    ) -> Result<Option<Reply>, Error> {
+        self.request.write(&mut self.runtime, watched, run)
+    }
+
+    /// Simulated clients do not subscribe.
+    fn publish(&mut self, _message: lc_db::Message) -> usize {
+        0
+    }
+
+    fn watch(&mut self, key: &[u8]) -> WatchStamp {
+        self.runtime.member.watch(self.runtime.wall_ms, key)
+    }
+
+    fn unwatch(&mut self, keys: &[(Bytes, WatchStamp)]) {
+        keys.iter().for_each(|(key, _)| self.runtime.member.unwatch(key));
+    }
+
+    fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool {
+        self.runtime.member.is_unchanged(self.runtime.wall_ms, watched)
+    }
+
+    fn key_state(&mut self, key: &[u8]) -> Result<u128, Error> {
+        self.request.key_state(&mut self.runtime, key)
+    }
+
+    fn is_free(&mut self, keys: &[&[u8]]) -> bool {
+        self.runtime.member.is_free(self.request.place(), keys)
+    }
+
+    fn join_wait_queue(&mut self, keys: &[&[u8]], left_ms: Option<u64>, takes: bool) -> Result<Turn, Error> {
+        Ok(self.request.join_wait_queue(&mut self.runtime, keys, left_ms, takes))
+    }
+
+    fn is_in_line(&self) -> bool {
+        self.request.place().is_some()
+    }
+
+    /// Simulated clients never send `CLIENT UNBLOCK`.
+    fn is_unblocked(&mut self) -> Result<bool, Error> {
+        Ok(false)
+    }
+
+    fn leave_wait_queue(&mut self) {
+        self.request.leave_wait_queue(&mut self.runtime);
     }
 }
 

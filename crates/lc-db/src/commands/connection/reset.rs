@@ -23,7 +23,7 @@ pub(crate) static COMMAND: Command = Command {
         session.sign_out(host);
         session.silent = false;
         session.select(0);
-        session.overrides = ConsistencyOverride::default();
+        session.caller.overrides = ConsistencyOverride::default();
         session.receipts = false;
         session.forget_session();
         Ok(Reply::Word("RESET"))

@@ -25,7 +25,7 @@ fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result
     match sub.lower().as_str() {
         "token" => {
             sub.exactly::<0>()?;
-            session.token(engine).map(Reply::bulk)
+            session.caller.token(engine).map(Reply::bulk)
         }
         "resume" => {
             let [token] = sub.exactly()?;
@@ -37,8 +37,8 @@ fn run(session: &mut Session, engine: &mut dyn Engine, args: Args<'_>) -> Result
             session.forget_session();
             Ok(Reply::OK)
         }
-        "ack" => set_or_show(&sub, &mut session.overrides.ack, ack),
-        "read" => set_or_show(&sub, &mut session.overrides.read, read),
+        "ack" => set_or_show(&sub, &mut session.caller.overrides.ack, ack),
+        "read" => set_or_show(&sub, &mut session.caller.overrides.read, read),
         "help" => sub.exactly::<0>().map(|_| help(HELP)),
         _ => Err(sub.unknown()),
     }

@@ -3,7 +3,7 @@
 use lc_core::Level;
 use lc_crdt::Entry;
 use lc_db::testing::Replica;
-use lc_db::{Engine, Reply};
+use lc_db::{RecordAccess, Reply};
 use proptest::collection::vec;
 use proptest::prelude::{BoxedStrategy, Strategy, prop_oneof};
 use proptest::sample::select;

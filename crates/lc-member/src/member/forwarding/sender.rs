@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_db::{Error, ForwardedWrite, ReadRequirement, Reply, Work, fail_over_separately, needs_coordinator, primary_of};
+use lc_db::{Error, Forwardable, ForwardedWrite, Reply, fail_over_separately, needs_coordinator, primary_of};
 use lc_policy::Primary;
 use lc_repl::Time;
 
@@ -157,6 +157,19 @@ impl Sender {
 
 impl Member {
     /// Forwards a write to the primary of its keys. The ticket settles in time, see [`Member::take_settled`].
+    pub fn forward_write(
+        &mut self,
+        now: Time,
+        Forwardable { write, wait_ms }: Forwardable,
+        out: &mut Vec<Outgoing>,
+    ) -> Ticket {
+        self.note_time(now);
+        let ticket = self.forward(now, (write, wait_ms), None, out);
+        self.advance_transactions(now, out);
+        ticket
+    }
+
+    /// Queues a write for its primary, behind the write `after`.
     pub(in crate::member) fn forward(
         &mut self,
         now: Time,
@@ -221,16 +234,14 @@ impl Member {
     pub fn forward_after(
         &mut self,
         now: Time,
-        requirement: ReadRequirement,
+        Forwardable { write, wait_ms }: Forwardable,
         previous: Ticket,
         out: &mut Vec<Outgoing>,
     ) -> Option<Ticket> {
         self.note_time(now);
-        let Some(Work::Write(write)) = requirement.work else { return None };
         let before = &self.exchange.forwarding.sender.writes.get(&previous)?.write;
         let primary = |write: &ForwardedWrite| primary_of(&self.tables, &write.sample_keys(&self.tables)).ok();
-        (primary(before)? == primary(&write)?)
-            .then(|| self.forward(now, (*write, requirement.wait_ms), Some(previous), out))
+        (primary(before)? == primary(&write)?).then(|| self.forward(now, (write, wait_ms), Some(previous), out))
     }
 
     /// The client of a blocking command has disconnected. The ticket settles with nil, or with an element that the primary had

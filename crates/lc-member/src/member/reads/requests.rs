@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
 use lc_crdt::{JoinedKeys, KeyRows, ReadError};
-use lc_db::{Again, Beyond, ReadRequirement, Reply, Work, is_among};
+use lc_db::{Again, Beyond, ReadRequirement, Reply, is_among};
 use lc_policy::Ack;
 use lc_repl::{Input, Time};
 
@@ -148,11 +148,6 @@ impl Member {
     /// Waits for a command's read requirement; `None` if it is met already. The ticket settles in time, see [`Member::take_settled`].
     pub fn require(&mut self, now: Time, requirement: ReadRequirement, out: &mut Vec<Outgoing>) -> Option<Ticket> {
         self.note_time(now);
-        if let Some(Work::Write(write)) = requirement.work {
-            let ticket = self.forward(now, (*write, requirement.wait_ms), None, out);
-            self.advance_transactions(now, out);
-            return Some(ticket);
-        }
         if let Some(ack) = requirement.acknowledged {
             let keys = requirement.keys.samples(&self.tables);
             let (dependency, lacking) =

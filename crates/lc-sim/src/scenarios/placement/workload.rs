@@ -225,7 +225,7 @@ impl PlacementScenario {
             let (key, member) = (key.clone(), member.clone());
             self.grown.push(Grown { key, member, region: index, acked_at: self.sim.now, need, placement });
         }
-        let token = self.with_client(index, &mut call, |session, client| client.step(|it| session.token(it)));
+        let token = self.with_client(index, &mut call, |session, client| client.step(|it| session.caller.token(it)));
         let Some((Ok(token), _)) = token.flatten() else {
             return;
         };

@@ -1,0 +1,91 @@
+//! A caller's user: its permissions, and its notes for the audit log.
+
+use std::sync::Arc;
+
+use lc_acl::DEFAULT_USER;
+
+use super::{Caller, Operation};
+use crate::access_notes::{AccessNotes, Origin};
+use crate::permissions::keys::Need;
+use crate::session::sharding::STARTING;
+use crate::{Audited, Error, Host, Ownership, Principal};
+
+#[derive(Default)]
+pub(crate) struct Identity {
+    /// `None`: the default user.
+    pub user: Option<Arc<str>>,
+    /// Set for internal tasks, for the node's tokens, and for commands that another node has checked.
+    pub is_trusted: bool,
+    /// The epoch of the policy that `principal` and `audited` are from.
+    pub epoch: u64,
+    pub principal: Option<Arc<Principal>>,
+    pub audited: Option<Audited>,
+    /// Whether the reads are part of an access that an earlier caller has noted.
+    are_reads_noted: bool,
+    pub notes: AccessNotes,
+}
+
+impl Caller {
+    /// A user whose password has been verified.
+    pub fn user(name: &str) -> Caller {
+        Caller { identity: Identity { user: Some(name.into()), ..Identity::default() }, ..Caller::default() }
+    }
+
+    /// A caller whose permissions are not checked. The audit log shows it under this name.
+    pub fn system(name: &str) -> Caller {
+        let mut caller = Caller::user(name);
+        caller.identity.is_trusted = true;
+        caller
+    }
+
+    /// Leaves the caller's reads out of the audit log, unless they are refused. An HTTP request takes several commands
+    /// to read one record.
+    pub fn omit_reads_from_audit(&mut self) {
+        self.identity.are_reads_noted = true;
+    }
+
+    /// Takes the notes for the audit log, if there are any.
+    pub fn take_access_notes(&mut self) -> Option<AccessNotes> {
+        let notes = &mut self.identity.notes;
+        (!notes.tables.is_empty() || !notes.refusals.is_empty()).then(|| std::mem::take(notes))
+    }
+}
+
+impl Identity {
+    pub(crate) fn name(&self) -> &str {
+        self.user.as_deref().unwrap_or(DEFAULT_USER)
+    }
+
+    /// Adopts the node's current policy. Returns the permissions from before.
+    pub(crate) fn refresh(&mut self, host: &dyn Host) -> Option<Arc<Principal>> {
+        let policy = host.access();
+        (self.epoch, self.audited) = (policy.epoch, policy.audited.clone());
+        let principal = (!self.is_trusted).then(|| policy.principal(self.name()));
+        std::mem::replace(&mut self.principal, principal)
+    }
+
+    pub(super) fn check(&mut self, host: &dyn Host, operation: Operation<'_>, need: Need) -> Result<(), Error> {
+        if host.ownership() == Ownership::Starting {
+            return Err(Error::Unavailable(STARTING.to_owned()));
+        }
+        if self.epoch != host.access_epoch() || self.principal.is_none() && !self.is_trusted {
+            self.refresh(host);
+        }
+        self.principal.as_ref().map_or(Ok(()), |principal| principal.check_operation(operation, need))
+    }
+
+    /// Notes an operation's refusal, if the audit log is on. Returns the notes if they need its keys too.
+    pub(crate) fn audit(
+        &mut self,
+        name: &'static str,
+        writes: bool,
+        refusal: Option<&'static str>,
+    ) -> Option<(&mut AccessNotes, Origin<'_>)> {
+        let (Audited { tables, keys }, is_refused) = (self.audited.as_ref()?, refusal.is_some());
+        let user = self.user.as_deref().unwrap_or(DEFAULT_USER);
+        self.notes.refusals.extend(refusal.map(|code| (user.to_owned(), name, code)));
+        let is_noted = self.are_reads_noted && !is_refused && !writes;
+        let origin = Origin { user, tables, database: 0, with_keys: *keys, is_refused, noted: &[] };
+        (!is_noted && !tables.restricted().is_empty()).then_some((&mut self.notes, origin))
+    }
+}

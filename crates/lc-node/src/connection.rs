@@ -16,6 +16,8 @@ mod driver;
 mod engine;
 mod runtime;
 mod serving;
+#[cfg(test)]
+mod tests;
 
 pub use driver::Unreleased;
 use runtime::NodeRuntime;

@@ -98,6 +98,8 @@ impl Connection {
 
     #[cold]
     fn begin_wait(&mut self, wait: Wait<Awaited>) {
+        #[cfg(test)]
+        super::tests::record(&self.node, &wait);
         match (&wait, &mut self.runtime.slot) {
             (Wait::JournalSpace(_), _) => {}
             (Wait::Peer(_), Some(slot)) => slot.step_back(),

@@ -77,7 +77,7 @@ impl Connection {
         }
         match session.execute_or_route(parsed, words, self) {
             Ok(reply) => Some(reply),
-            Err(route) => self.forward(session, *route, may_defer),
+            Err(route) => self.send_to_shards(session, *route, may_defer),
         }
     }
 
@@ -91,7 +91,12 @@ impl Connection {
     }
 
     #[cold]
-    fn forward(&mut self, session: &mut Session, route: ShardRoute, may_defer: bool) -> Option<Reply> {
+    pub(crate) fn send_to_shards(
+        &mut self,
+        session: &mut Session,
+        route: ShardRoute,
+        may_defer: bool,
+    ) -> Option<Reply> {
         if let ShardRoute::Redirect(slot) = route {
             return Some(Reply::Error(self.node.redirection(slot)));
         }

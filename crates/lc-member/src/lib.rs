@@ -48,10 +48,10 @@ pub use member::slices::long_write::{Attempts, Begun, LongWrite};
 pub use member::storage::dirty_limits::DirtyLimits;
 pub use member::storage::salvage::{open_encrypted_records, open_records};
 pub use member::{
-    AheadStamp, AheadStamps, BackupMoment, Closing, Collapse, Conflicts, Counters, Delivered, Differences,
-    DiskRepairView, Divergence, Elsewhere, FailoverStep, Health, JournalView, Kept, Member, PeerClock, PoppedTwice,
-    Redaction, Repair, RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket,
-    Traced, Traffic, Unheld, UnheldRequest, UnheldSearch, UnheldTable, frozen_rows,
+    AheadStamp, AheadStamps, BackupMoment, Collapse, Conflicts, Counters, Delivered, Differences, DiskRepairView,
+    Divergence, Elsewhere, FailoverStep, Health, JournalView, Kept, Member, PeerClock, PoppedTwice, Redaction, Repair,
+    RepairRefused, RepairState, Restoring, Room, Settled, Snapshot, StateTransferView, Ticket, Traced, Traffic, Unheld,
+    UnheldRequest, UnheldSearch, UnheldTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
 pub use outline::{Outline, Outlines};

@@ -11,7 +11,7 @@ use lc_core::{Level, NodeId, ReplicaId, VersionVector};
 use lc_crdt::JoinedKeys;
 use lc_db::{Reply, View, WatchStamp};
 use lc_env::Disk;
-use lc_journal::{Position, SyncJob};
+use lc_journal::Position;
 use lc_policy::Tables;
 use lc_repl::{Arrival, Input, Message, Output, Replicator, Time};
 use lc_store::{PREFETCH_ROWS, Store};
@@ -161,9 +161,6 @@ struct Upkeep {
     /// When losses were last removed from the conflict ledger because of their age, Unix ms.
     evicted_ms: u64,
 }
-
-/// The last job of a member that is told to stop.
-pub type Closing = Option<SyncJob>;
 
 impl Member {
     /// Opens a data directory: takes its rows as they stand, and applies what the journal has beyond them.

@@ -135,9 +135,7 @@ impl Node {
 
     /// Changes the catalogue. When this returns, this node's copy has the change.
     pub(crate) async fn change_erasures(&self, change: ErasureChange) -> Result<(), crate::admin::Refusal> {
-        let answer = self.control_plane.propose(self.right_ms(), self.actor(), Change::Erasure(change)).await?;
-        self.control_plane.wait_for(answer.version).await;
-        Ok(())
+        self.change_catalogue(Change::Erasure(change)).await.map(drop)
     }
 
     /// Changes lists of erased keys in one write, and waits until it is durable.

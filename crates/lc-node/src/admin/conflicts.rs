@@ -13,10 +13,10 @@ impl Node {
         let after = after.map(|after| self.cursor(after)).transpose()?;
         let filter = Filter { table, after, limit };
         let (page, wait) = self.read_records(|member| (member.conflicts(&filter), member.appended()));
-        let page = page.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let page = page.map_err(Refusal::unavailable)?;
         // Wait until the losses are durable: after a crash, others could get their ids.
         self.wakeup.urgent();
-        self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        self.durable(wait).await.map_err(Refusal::unavailable)?;
         let losses: Vec<Value> = page.losses.iter().map(|loss| self.shown_loss(loss)).collect();
         let next = page.more.then(|| page.next.to_string());
         Ok(json!({ "conflicts": losses, "next": next }))
@@ -27,8 +27,7 @@ impl Node {
         let Ok(id) = after.parse::<LossId>() else {
             return after.parse().map_err(|error: NotACursor| Refusal::invalid(error.to_string()));
         };
-        let record =
-            self.read_records(|member| member.conflict(id)).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
         record.map(|record| record.cursor).ok_or_else(|| {
             Refusal::new(
                 RefusalKind::NotFound,
@@ -41,8 +40,7 @@ impl Node {
     pub async fn restore_conflict(&self, id: &str) -> Result<Value, Refusal> {
         let id: LossId =
             id.parse().map_err(|error: lc_member::ledger::NotALossId| Refusal::invalid(error.to_string()))?;
-        let record =
-            self.read_records(|member| member.conflict(id)).map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
         let record = record.ok_or_else(|| {
             Refusal::new(
                 RefusalKind::NotFound,
@@ -53,9 +51,9 @@ impl Node {
         })?;
         let (outcome, wait) = self.write_records(|member| member.restore_conflict(self.wall_ms(), self.seed(), id));
         self.wakeup.urgent();
-        outcome.map_err(|error| Refusal::invalid(error.to_string()))?;
+        outcome.map_err(Refusal::invalid)?;
         if let Some(wait) = wait {
-            self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            self.durable(wait).await.map_err(Refusal::unavailable)?;
         }
         Ok(json!({ "id": id.to_string(), "key": text_or_base64(&record.key), "field": field(&record) }))
     }

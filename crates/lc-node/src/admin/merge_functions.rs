@@ -31,18 +31,17 @@ impl Node {
         if !self.tables().named_or_enclosing(table).is_held_in(&self.config.region) {
             return Ok(());
         }
-        let unavailable = |error: lc_member::Error| Refusal::unavailable(error.to_string());
         let search = if policy.hash_tags { Member::collapsible_with_tags } else { Member::collapsible };
         let (mut preview, mut from, mut spent) = (MergePreview::default(), None, Duration::ZERO);
         while !preview.is_partial {
             let found = self.read_records(|member| search(member, table, from.as_deref(), SCANNED_KEYS));
-            let found = found.map_err(unavailable)?;
+            let found = found.map_err(Refusal::unavailable)?;
             for key in &found.keys {
                 if spent > DRY_RUN_MAX || self.stopping.load(Ordering::Relaxed) {
                     preview.is_partial = true;
                     break;
                 }
-                let cell = self.read_records(|member| member.string_cell(key)).map_err(unavailable)?;
+                let cell = self.read_records(|member| member.string_cell(key)).map_err(Refusal::unavailable)?;
                 // The function runs without the lock.
                 let (began, tables) = (self.now(), self.tables());
                 add_key(&mut preview, function, tables.merge_of(key), key, &cell);
@@ -63,7 +62,7 @@ impl Node {
 /// Refuses a merge function that could never run.
 pub(super) fn check_function(policy: &Policy) -> Result<(), Refusal> {
     let Merge::Function(function) = &policy.merge else { return Ok(()) };
-    merge_functions::check(function).map_err(|failure| Refusal::invalid(failure.to_string()))
+    merge_functions::check(function).map_err(Refusal::invalid)
 }
 
 fn add_key(preview: &mut MergePreview, function: &MergeFunction, current: &Merge, key: &[u8], cell: &Cell) {

@@ -32,7 +32,7 @@ impl Node {
             let most = limit - found.len();
             let stretch =
                 self.read_records(|member| member.stamps_ahead(than, table, from.as_deref(), (STRETCH_ROWS, most)));
-            let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            let stretch = stretch.map_err(Refusal::unavailable)?;
             found.extend(stretch.found.iter().map(|ahead| self.shown_stamp(ahead, now_ms)));
             from = stretch.next;
             if from.is_none() || found.len() >= limit {
@@ -55,7 +55,7 @@ impl Node {
             loop {
                 let than = self.later_than(ahead_ms).1;
                 let found = self.read_records(|member| member.stamps_ahead_of(than, key, VALUES_PER_WRITE));
-                let found = found.map_err(|error| Refusal::unavailable(error.to_string()))?;
+                let found = found.map_err(Refusal::unavailable)?;
                 if found.is_empty() {
                     break;
                 }
@@ -70,7 +70,7 @@ impl Node {
         }
         if let Some(last) = last {
             self.wakeup.urgent();
-            self.durable(last).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            self.durable(last).await.map_err(Refusal::unavailable)?;
         }
         let (now_ms, _) = self.later_than(0);
         let node_ahead_ms = self.member.read().hlc().ms().saturating_sub(now_ms);
@@ -80,7 +80,7 @@ impl Node {
     fn rewrite_found(&self, found: Vec<AheadStamp>) -> Result<(u64, Option<Position>), Refusal> {
         let at: Vec<_> = found.into_iter().map(|ahead| ahead.at).collect();
         let (outcome, end) = self.write_records(|member| member.rewrite_stamps(self.wall_ms(), self.seed(), &at));
-        let reply = outcome.map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let reply = outcome.map_err(Refusal::unavailable)?;
         Ok((if let Reply::Int(count) = reply { count.unsigned_abs() } else { 0 }, end))
     }
 

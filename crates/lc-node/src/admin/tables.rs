@@ -6,7 +6,7 @@ mod home_rule;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use lc_catalogue::{Alteration, Answer, Catalogue, Change, Command, TableHistory, Version};
+use lc_catalogue::{Alteration, Answer, Catalogue, Change, TableHistory, Version};
 use lc_core::Level;
 use lc_db::Reply;
 use lc_member::{Collapse, Member};
@@ -195,7 +195,7 @@ impl Node {
 
     /// Counts the values of a table's keys that its new merge rule would collapse; none if the change drains nothing.
     async fn count_drained(&self, moved: &Move<'_>, change: &Change, hash_tags: bool) -> Result<Collapse, Refusal> {
-        let command = Command { at_ms: self.right_ms(), actor: self.actor(), change: change.clone() };
+        let command = self.catalogue_command(change.clone());
         if self.control_plane.catalogue().drain_of(&command).is_none() {
             return Ok(Collapse::default());
         }
@@ -323,7 +323,7 @@ impl Node {
 
     /// The dials of a preset, computed for the regions of `placement` if one is given.
     fn preset(&self, name: &str, placement: Option<&Placement>, dials: &PolicyChange) -> Result<Policy, Refusal> {
-        let preset = Preset::named(name).map_err(|error| Refusal::invalid(error.to_string()))?;
+        let preset = Preset::named(name).map_err(Refusal::invalid)?;
         let home = match &dials.writers {
             Some(Writers::Home(Home::Region(name))) => Some(name.as_str()),
             _ => None,
@@ -353,15 +353,12 @@ impl Node {
             return Ok(answer);
         }
         let change = self.prepared(change).await?;
-        let answer = self.control_plane.propose(self.right_ms(), self.actor(), change).await?;
-        // The client may read the table from this node next.
-        self.control_plane.wait_for(answer.version).await;
-        Ok(answer)
+        self.change_catalogue(change).await
     }
 
     /// The catalogue's answer to a change without making it, with the version that the table would get.
     pub(super) fn preview(&self, change: &Change) -> Result<Answer, Refusal> {
-        let command = Command { at_ms: self.right_ms(), actor: self.actor(), change: change.clone() };
+        let command = self.catalogue_command(change.clone());
         let catalogue: &Catalogue = &self.control_plane.catalogue();
         catalogue.preview(&command).map_err(Refusal::of_catalogue)
     }
@@ -403,7 +400,7 @@ impl Node {
         let search = if hash_tags { Member::collapsible_with_tags } else { Member::collapsible };
         loop {
             let stretch = self.read_records(|member| search(member, table, from.as_deref(), STRETCH_KEYS));
-            let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            let stretch = stretch.map_err(Refusal::unavailable)?;
             total.keys += stretch.found.keys;
             total.values += stretch.found.values;
             total.increments += stretch.found.increments;
@@ -421,7 +418,7 @@ impl Node {
         let (mut collapsed, mut from) = (0, None);
         loop {
             let stretch = self.read_records(|member| member.collapsible(table, from.as_deref(), STRETCH_KEYS));
-            let stretch = stretch.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            let stretch = stretch.map_err(Refusal::unavailable)?;
             // A merge function can take milliseconds for each key, under the lock.
             let has_function = matches!(self.tables().named_or_enclosing(table).policy.merge, Merge::Function(_));
             for keys in stretch.keys.chunks(if has_function { KEYS_PER_WRITE / 10 } else { KEYS_PER_WRITE }) {
@@ -445,7 +442,7 @@ impl Node {
             error => Refusal::unavailable(error.to_string()),
         })?;
         if let Some(wait) = wait {
-            self.durable(wait).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
+            self.durable(wait).await.map_err(Refusal::unavailable)?;
         }
         Ok(if let Reply::Int(count) = reply { count.unsigned_abs() } else { 0 })
     }
@@ -492,7 +489,7 @@ impl Body {
     }
 
     fn change(self) -> Result<PolicyChange, Refusal> {
-        serde_json::from_value(Value::Object(self.0)).map_err(|error| Refusal::invalid(error.to_string()))
+        serde_json::from_value(Value::Object(self.0)).map_err(Refusal::invalid)
     }
 }
 

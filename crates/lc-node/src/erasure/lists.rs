@@ -49,9 +49,8 @@ impl Node {
 
     fn own_lists(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, u64)>, Refusal> {
         let catalogue = self.control_plane.catalogue();
-        let mut lists = self
-            .read_records(|member| member.erasure_lists(catalogue.table_names()))
-            .map_err(|error| Refusal::unavailable(error.to_string()))?;
+        let mut lists =
+            self.read_records(|member| member.erasure_lists(catalogue.table_names())).map_err(Refusal::unavailable)?;
         let tables = self.tables();
         lists.retain(|(table, _)| is_wanted(table) && tables.may_hold(&self.config.region, &erasure_list_key(table)));
         Ok(lists)
@@ -63,7 +62,7 @@ impl Node {
             let (mut found, mut next) = (BTreeMap::new(), Some(0));
             while let Some(cursor) = next {
                 let page = self.read_list_page(&table, cursor, &mut found);
-                next = page.map_err(|error| Refusal::unavailable(error.to_string()))?;
+                next = page.map_err(Refusal::unavailable)?;
                 tokio::task::yield_now().await;
             }
             erased.extend(found.values().filter(|keys| !keys.hashes.is_empty()).map(exported));

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use lc_core::{Hlc, NodeId};
 use lc_crdt::{Entry, Op};
 use lc_policy::{KeyClass, Table, Tables};
-use lc_repl::Time;
 
 use crate::Label;
 use crate::member::reads::requests::{Settled, Ticket};
@@ -198,11 +197,6 @@ impl Member {
         if self.exchange.requests.questions.remove(&ticket) == Some(from) {
             self.exchange.requests.settle(ticket, Settled::Unheld(tables));
         }
-    }
-
-    /// How old a write is by this node's time.
-    pub fn age_of(&self, wall_ms: u64, decided: Hlc) -> Time {
-        Time::from_millis(self.clocks.right(wall_ms).saturating_sub(decided.ms()))
     }
 }
 

@@ -23,7 +23,7 @@ impl Node {
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
         let entry = self.stranded_write(table, id).await?;
         let was_retried = self.read_records(|member| member.was_retried_by_client(&entry));
-        if was_retried.map_err(|error| Refusal::unavailable(error.to_string()))? && body["check"] != true {
+        if was_retried.map_err(Refusal::unavailable)? && body["check"] != true {
             self.drop_stranded(table, id).await?;
             return Ok(json!({ "id": id, "table": table, "replayed": 0, "left_out": [], "retried": true }));
         }
@@ -38,7 +38,7 @@ impl Node {
                 continue;
             }
             let later = self.read_records(|member| member.has_later(op, &entry));
-            if !over && later.map_err(|error| Refusal::unavailable(error.to_string()))? {
+            if !over && later.map_err(Refusal::unavailable)? {
                 left_out.extend(line(op));
             } else if ends_copy || changes_place(op, entry.hlc) || matches!(op, Op::Clear { .. }) {
                 // The end of a RENAME would only delete its source. No command names an element of a list by its place.
@@ -106,7 +106,7 @@ impl Node {
         let words = [b"HGET".to_vec(), stranded_key(table), id.as_bytes().to_vec()];
         match self.of_notes(&words).await? {
             Reply::Bulk(bytes) => {
-                let entry = Entry::decode(bytes).map_err(|error| Refusal::unavailable(error.to_string()))?;
+                let entry = Entry::decode(bytes).map_err(Refusal::unavailable)?;
                 let is_hidden = !listing::may_show(&self.tables(), &self.config.region, &entry);
                 match is_hidden || self.was_applied_by_retry(&entry)? {
                     true => Err(no_such_write(table, id)),
@@ -118,8 +118,7 @@ impl Node {
     }
 
     fn was_applied_by_retry(&self, stranded: &Entry) -> Result<bool, Refusal> {
-        self.read_records(|member| member.counts_after_all(stranded))
-            .map_err(|error| Refusal::unavailable(error.to_string()))
+        self.read_records(|member| member.counts_after_all(stranded)).map_err(Refusal::unavailable)
     }
 
     async fn of_notes(self: &Arc<Node>, words: &[Vec<u8>]) -> Result<Reply, Refusal> {

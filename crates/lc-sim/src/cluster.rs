@@ -28,5 +28,5 @@ pub(crate) use event_loop::{ClusterEvent, EventLoop};
 pub(crate) use harness::{Harness, Outcome, Phase, Timing, ms};
 pub(crate) use links::{InFlight, Links};
 pub(crate) use machine::Machine;
-pub(crate) use scenario::{Faults, Frames, Nodes, Scenario, Workload};
+pub(crate) use scenario::{Faults, Frames, Nodes, Scenario, Workload, node_accessors};
 pub(crate) use settling::Settling;

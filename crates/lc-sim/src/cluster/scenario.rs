@@ -34,6 +34,28 @@ pub(crate) trait Nodes: Sized {
     }
 }
 
+/// Implements the accessors of [`Nodes`], given the fields that hold the harness and the nodes.
+macro_rules! node_accessors {
+    ($harness:ident, $nodes:ident) => {
+        fn harness(&self) -> &$crate::cluster::Harness<Self::Event, Self::About> {
+            &self.$harness
+        }
+
+        fn harness_mut(&mut self) -> &mut $crate::cluster::Harness<Self::Event, Self::About> {
+            &mut self.$harness
+        }
+
+        fn machine(&self, index: usize) -> &$crate::cluster::Machine {
+            &self.$nodes[index].machine
+        }
+
+        fn machine_mut(&mut self, index: usize) -> &mut $crate::cluster::Machine {
+            &mut self.$nodes[index].machine
+        }
+    };
+}
+pub(crate) use node_accessors;
+
 /// The clients: which commands they send, and how their replies are checked.
 pub(crate) trait Workload: Nodes {
     /// A client of this node sends a request. Called repeatedly during the busy phase.

@@ -16,8 +16,8 @@ use crate::cluster::call::Call;
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
 use crate::cluster::{
-    Calls, ClusterEvent, Commits, EventLoop, Faults, Frames, Harness, Links, Machine, Nodes, Phase, Scenario, Settling,
-    Timing, Workload, ms,
+    Calls, ClusterEvent, Commits, EventLoop, Faults, Frames, Harness, Links, Nodes, Phase, Scenario, Settling, Timing,
+    Workload, ms,
 };
 use crate::layout::Layout;
 use crate::region::Region;
@@ -135,21 +135,7 @@ impl Nodes for BundleScenario {
     type Event = Event;
     type About = ();
 
-    fn harness(&self) -> &Harness<Event, ()> {
-        &self.sim
-    }
-
-    fn harness_mut(&mut self) -> &mut Harness<Event, ()> {
-        &mut self.sim
-    }
-
-    fn machine(&self, index: usize) -> &Machine {
-        &self.regions[index].machine
-    }
-
-    fn machine_mut(&mut self, index: usize) -> &mut Machine {
-        &mut self.regions[index].machine
-    }
+    crate::cluster::node_accessors!(sim, regions);
 
     fn clocks(&self, index: usize) -> (Duration, u64) {
         (self.regions[index].time(self.sim.now), self.regions[index].wall_ms(self.sim.now))

@@ -13,7 +13,7 @@ use lc_crdt::Entry;
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
 use crate::cluster::slices::shrink_budgets;
-use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms};
+use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Nodes, Outcome, Scenario, Timing, ms};
 use crate::layout::Layout;
 use crate::report::Violation;
 use crate::rng::Rng;
@@ -133,21 +133,7 @@ impl Nodes for PlacementScenario {
     type Event = Event;
     type About = About;
 
-    fn harness(&self) -> &Harness<Event, About> {
-        &self.sim
-    }
-
-    fn harness_mut(&mut self) -> &mut Harness<Event, About> {
-        &mut self.sim
-    }
-
-    fn machine(&self, index: usize) -> &Machine {
-        &self.places[index].machine
-    }
-
-    fn machine_mut(&mut self, index: usize) -> &mut Machine {
-        &mut self.places[index].machine
-    }
+    crate::cluster::node_accessors!(sim, places);
 
     fn clocks(&self, index: usize) -> (Duration, u64) {
         (self.places[index].time(self.sim.now), self.places[index].wall_ms(self.sim.now))

@@ -190,21 +190,7 @@ impl Nodes for QuotaScenario {
     type Event = ();
     type About = About;
 
-    fn harness(&self) -> &Harness<(), About> {
-        &self.sim
-    }
-
-    fn harness_mut(&mut self) -> &mut Harness<(), About> {
-        &mut self.sim
-    }
-
-    fn machine(&self, index: usize) -> &Machine {
-        &self.nodes[index].machine
-    }
-
-    fn machine_mut(&mut self, index: usize) -> &mut Machine {
-        &mut self.nodes[index].machine
-    }
+    crate::cluster::node_accessors!(sim, nodes);
 
     fn clocks(&self, index: usize) -> (Duration, u64) {
         (self.sim.now, EPOCH_MS + self.sim.now.as_millis() as u64 + self.nodes[index].skew_ms)

@@ -14,7 +14,7 @@ use crate::clients::Habits;
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
 use crate::cluster::slices::shrink_budgets;
-use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Machine, Nodes, Outcome, Scenario, Timing, ms};
+use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Nodes, Outcome, Scenario, Timing, ms};
 use crate::faults::FaultKinds;
 use crate::history::{History, Step};
 use crate::layout::Layout;
@@ -119,21 +119,7 @@ impl Nodes for ReplicationScenario {
     type Event = Event;
     type About = About;
 
-    fn harness(&self) -> &Harness<Event, About> {
-        &self.sim
-    }
-
-    fn harness_mut(&mut self) -> &mut Harness<Event, About> {
-        &mut self.sim
-    }
-
-    fn machine(&self, index: usize) -> &Machine {
-        &self.regions[index].machine
-    }
-
-    fn machine_mut(&mut self, index: usize) -> &mut Machine {
-        &mut self.regions[index].machine
-    }
+    crate::cluster::node_accessors!(sim, regions);
 
     fn clocks(&self, index: usize) -> (Duration, u64) {
         (self.regions[index].time(self.sim.now), self.regions[index].wall_ms(self.sim.now))

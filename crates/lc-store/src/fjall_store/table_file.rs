@@ -383,9 +383,9 @@ mod tests {
             assert!(found.iter().all(|(key, item)| self.items.get(key) == Some(item)), "nothing is there that was not");
             let lost: Vec<&Bytes> = self.items.keys().filter(|key| !found.contains_key(*key)).collect();
             for key in &lost {
-                let after = [key.as_ref(), &[0]].concat();
+                let after = key_after(key);
                 assert!(
-                    gaps.iter().any(|gap| gap.touches(key, Some(&after))),
+                    gaps.iter().any(|gap| gap.touches(key, Some(&after[..]))),
                     "{key:?} is lost, and in no gap: {gaps:?}"
                 );
             }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_db::{Expiry, Reply};
 use lc_env::MemoryDisk;
-use lc_member::{Member, Peer, Settings};
+use lc_member::{Member, Peer, Settings, Write};
 use lc_store::{MemoryStore, TableOptions};
 
 use crate::lots::Lots;
@@ -84,10 +84,13 @@ impl World {
 
     fn write(&mut self, piece: &[u8]) {
         let (key, value) = piece.split_at(piece.len().min(2));
-        let (outcome, _) = self.member.write(self.wall_ms(), 1, &mut |txn| {
-            txn.set_string(key, value, Expiry::Never)?;
-            Ok(Reply::OK)
-        });
+        let outcome = self
+            .member
+            .run_write(Write::immediate(self.wall_ms(), 1), &mut |txn| {
+                txn.set_string(key, value, Expiry::Never)?;
+                Ok(Reply::OK)
+            })
+            .result();
         // A member that was told of writes of its own which it does not have takes no more; that is no mistake.
         let _ = outcome;
     }

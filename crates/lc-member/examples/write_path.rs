@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_core::NodeId;
 use lc_db::{Expiry, Reply};
 use lc_env::{Clock, Random, RealClock, RealDisk, SeededRandom};
-use lc_member::{Member, Peer, Settings};
+use lc_member::{Member, Peer, Settings, Write};
 use lc_store::FjallStore;
 
 fn main() {
@@ -22,10 +22,12 @@ fn main() {
         let (start, mut synced, mut flushed) = (clock.monotonic(), Duration::ZERO, Duration::ZERO);
         for write in 0..WRITES {
             let key = format!("key:{:012}", random.u64() % 1_000_000);
-            let (outcome, _) = member.write(1_800_000_000_000, 1, &mut |txn| {
-                txn.set_string(key.as_bytes(), &value, Expiry::Never)?;
-                Ok(Reply::OK)
-            });
+            let outcome = member
+                .run_write(Write::immediate(1_800_000_000_000, 1), &mut |txn| {
+                    txn.set_string(key.as_bytes(), &value, Expiry::Never)?;
+                    Ok(Reply::OK)
+                })
+                .result();
             outcome.expect("a write");
             if write % 512 == 511 {
                 let before = clock.monotonic();

@@ -44,7 +44,8 @@ pub use member::restoring::erasures::Erased;
 pub use member::slices::SliceSettings;
 pub use member::slices::batches::EntryBatch;
 pub use member::slices::jobs::LongJob;
-pub use member::slices::long_write::{Attempts, Begun, LongWrite};
+pub use member::slices::long_write::{Attempts, LongWrite};
+pub use member::slices::writes::{Write, Written};
 pub use member::storage::dirty_limits::DirtyLimits;
 pub use member::storage::salvage::{open_encrypted_records, open_records};
 pub use member::{

@@ -47,6 +47,7 @@ pub(crate) mod forwarding;
 mod incarnation;
 mod notices;
 mod opening;
+mod passes;
 mod quotas;
 pub(crate) mod reads;
 mod remote;
@@ -83,7 +84,6 @@ pub use traffic::Traffic;
 
 use ack_waiters::AckWaiters;
 use clocks::Clocks;
-use expiry::Expiring;
 use failover::promotion::FailoverState;
 use failover::rollback::Rollback;
 use forwarding::Forwarding;
@@ -95,8 +95,7 @@ use slices::key_set::first_of_each_key;
 use state_transfer::StateTransfer;
 use storage::disk_repair::DiskRepair;
 use storage::flush::Flushes;
-use storage::retention::Retention;
-use storage::scrub::Scrub;
+use storage::retention::{Retention, RetentionInputs};
 use write_path::{RECORD_OVERHEAD_BYTES, WritePath};
 
 /// One living member. Its own writes, its exchange with other regions, state transfer and upkeep each have a part of their own; the fields beside
@@ -127,7 +126,7 @@ pub struct Member {
     /// The keys to which writes are refused, because they are being erased.
     erasing: lc_db::erasure::KeyHashes,
     foreign_rows: split::ForeignRows,
-    quotas: quotas::Quotas,
+    passes: passes::Passes,
     blocked_writes: remote::blocked::BlockedWrites,
     outdated: remote::outdated::Outdated,
 }
@@ -149,10 +148,6 @@ struct Exchange {
 
 /// Work on the disk that no client waits for.
 struct Upkeep {
-    retention: Retention,
-    expiring: Expiring,
-    eviction: eviction::Eviction,
-    scrub: Scrub,
     disk_repair: DiskRepair,
     room: Room,
     flushes: Flushes,
@@ -192,7 +187,7 @@ impl Member {
             return (Err(error), None);
         }
         let view = View::new(rows, self.clocks.right(wall_ms), seed).under(&self.tables);
-        let view = view.with_quotas(Some(self.quotas.context()));
+        let view = view.with_quotas(Some(self.passes.quotas.context()));
         (run(&view.ahead(self.beyond(keys))), self.write_path.unsynced.wait_for(keys))
     }
 
@@ -243,7 +238,7 @@ impl Member {
         self.fence(&tables);
         self.exchange.forwarding.set_tables(&self.tables, &tables);
         let before = std::mem::replace(&mut self.tables, tables);
-        self.upkeep.retention.look_again();
+        self.passes.retention.look_again();
         self.departed_changed();
         self.report_placement();
         self.tell_regions();
@@ -572,7 +567,10 @@ impl Member {
         self.advance_all(now, out);
         self.advance_transactions(now, out);
         self.look_at_disk(now);
-        self.look_at_retention(now, right_ms);
+        let Member { settings, tables, records, replicator, .. } = self;
+        let (journal, is_disk_low) = (&self.write_path.journal, self.upkeep.room.is_low());
+        let inputs = RetentionInputs { settings, tables, records, replicator, journal, is_disk_low };
+        self.passes.retention.step(now, right_ms, &inputs);
         let decided = self.counters.entries_decided;
         self.check_for_corruption(now);
         self.fill(now, out);
@@ -595,7 +593,12 @@ impl Member {
         if !self.is_rebuilding() && self.records.missing.is_empty() && self.records.locked.is_empty() {
             self.walk_placements();
             self.records.search_increments();
-            self.tick_scrub(now);
+            let Member { passes, settings, records, health, counters, .. } = self;
+            if !self.broken
+                && let Some(outcome) = passes.scrub.step(now, settings, records, health, counters)
+            {
+                self.end_repair(outcome);
+            }
         }
     }
 
@@ -605,13 +608,12 @@ impl Member {
         let waits = waits || self.commits.has_waiting_replies() || self.upkeep.remote.has_losses();
         let waits = waits || self.replicator.has_ready() || self.has_slice_ticks() || self.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
-        let goes_through_rows = self.records.shares.walk_from().is_some() || self.scrubs_at_once();
-        let goes_through_rows = goes_through_rows || self.records.is_searching_increments() || self.has_cache_work();
+        let goes_through_rows = self.records.shares.walk_from().is_some() || self.records.is_searching_increments();
         let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
-        let waits = waits || self.exchange.forwarding.has_transactions() || self.quotas.context().has_work();
+        let waits = waits || self.exchange.forwarding.has_transactions();
         // The source of a transfer scans and answers in its ticks.
         let transfers = self.is_transferring() || !self.state_transfer.ranges.is_idle();
-        waits || gives_out || goes_through_rows || transfers || self.is_rebuilding()
+        waits || gives_out || goes_through_rows || transfers || self.is_rebuilding() || self.passes.has_work()
     }
 
     /// Runs one step of replication, and carries out its outputs.

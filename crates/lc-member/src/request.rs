@@ -46,8 +46,8 @@ pub struct Request<T = Ticket> {
     /// How long a write may wait for space in the journal, and until when the current one does.
     journal_wait: Time,
     journal_deadline: Option<Time>,
-    /// Set once the operation is known to be a long write.
-    attempts: Option<Box<Attempts>>,
+    /// Those of the current write.
+    attempts: Attempts,
     /// Whether a first attempt within the budget would be wasted.
     is_long: bool,
     /// Present if the records are in a bucket.
@@ -114,7 +114,7 @@ impl<T> Request<T> {
             answer: Answer::None,
             journal_wait,
             journal_deadline: None,
-            attempts: None,
+            attempts: Attempts::default(),
             is_long: false,
             bucket: has_bucket.then(BucketRows::default),
             ack_requirement: None,
@@ -140,8 +140,8 @@ impl<T> Request<T> {
             debug_assert!(self.wait.is_some(), "an operation is unwound only by Request::suspend");
             return Step::Wait { wait: self.wait.take().unwrap_or(Wait::Snapshot), durable };
         }
-        if self.wait.is_some() || self.attempts.is_some() || self.bucket.is_some() {
-            (self.wait, self.attempts) = (None, None);
+        if self.wait.is_some() || self.attempts.is_long() || self.bucket.is_some() {
+            (self.wait, self.attempts) = (None, Attempts::default());
             self.bucket.iter_mut().for_each(|rows| *rows = BucketRows::default());
         }
         self.journal_deadline = None;
@@ -171,7 +171,7 @@ impl<T> Request<T> {
         (self.hold, self.journal_deadline) = (None, None);
         let wait = match self.bucket.as_mut().and_then(BucketRows::take_fetches) {
             Some(fetches) => Wait::BucketRows(fetches),
-            None if self.attempts.is_some() => Wait::Snapshot,
+            None if self.attempts.is_long() => Wait::Snapshot,
             None => Wait::LockedKey,
         };
         self.suspend(wait)

@@ -144,11 +144,8 @@ impl Node {
         lists: &[ErasedKeys],
         change: impl Fn(&ErasedKeys, &mut Txn<'_>) -> Result<(), lc_db::Error>,
     ) -> Result<(), String> {
-        let (outcome, _) = self.write_records(|member| {
-            member.write(self.wall_ms(), self.seed(), &mut |txn| {
-                lists.iter().try_for_each(|keys| change(keys, txn)).map(|()| Reply::OK)
-            })
-        });
+        let (outcome, _) =
+            self.write_records(|txn| lists.iter().try_for_each(|keys| change(keys, txn)).map(|()| Reply::OK));
         outcome.map_err(|error| error.to_string())?;
         self.sync_journal().await
     }

@@ -115,8 +115,7 @@ fn read(node: &Node, test: impl Fn(&View<'_>) -> Result<bool, Error>) -> Result<
 }
 
 fn write(node: &Node, change: impl Fn(&mut Txn<'_>) -> Result<(), Error>) -> Result<(), Error> {
-    let (outcome, _) =
-        node.write_records(|member| member.write(node.wall_ms(), 0, &mut |txn| change(txn).map(|()| Reply::OK)));
+    let (outcome, _) = node.write_records(|txn| change(txn).map(|()| Reply::OK));
     node.wakeup.urgent();
     outcome.map(drop)
 }

@@ -4,20 +4,54 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_member::Member;
-use lc_store::Fetch;
+use lc_crdt::RowError;
+use lc_db::{Error, Reply, Txn};
+use lc_journal::Position;
+use lc_member::{Attempts, Member, Wait, Write, Written};
 
 use crate::Node;
 
 impl Node {
     /// Runs `read`, which may be repeated. After a timeout its last, failed result is returned.
     pub(crate) fn read_records<T: Outcome>(&self, mut read: impl FnMut(&Member) -> T) -> T {
-        self.until_available(|| lc_store::without_waiting(|| read(&self.member.read())))
+        self.until_available(|| match lc_store::without_waiting(|| read(&self.member.read())) {
+            (outcome, fetches) if !fetches.is_empty() => (outcome, Some(Wait::BucketRows(fetches))),
+            (outcome, _) if outcome.is_locked() => (outcome, Some(Wait::LockedKey)),
+            (outcome, _) => (outcome, None),
+        })
     }
 
-    /// The same for a write of one entry, which is repeated only if it was undone.
-    pub(crate) fn write_records<T: Outcome>(&self, mut write: impl FnMut(&mut Member) -> T) -> T {
-        self.until_available(|| self.member.write().write_without_waiting(&mut write))
+    /// The same for a write of any size. The position must be durable before the outcome is reported.
+    pub(crate) fn write_records(
+        &self,
+        mut run: impl FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
+    ) -> (Result<Reply, Error>, Option<Position>) {
+        let mut attempts = Attempts::default();
+        self.retry_write(|| {
+            let write = Write::deferrable(self.wall_ms(), self.seed(), &mut attempts);
+            let written = self.member.write().run_write(write, &mut run);
+            let Written::Long(mut write) = written else { return written };
+            crate::run_blocking(|| {
+                write.run(&mut run);
+                while self.commit_part(&mut write) {
+                    write.run(&mut run);
+                }
+            });
+            let mut member = self.member.write();
+            let written = member.finish_long_write(self.wall_ms(), &mut write);
+            self.release_after_slice(member);
+            attempts = write.take_attempts();
+            written
+        })
+    }
+
+    /// Repeats a write for as long as it has to wait.
+    pub(crate) fn retry_write(&self, mut write: impl FnMut() -> Written) -> (Result<Reply, Error>, Option<Position>) {
+        self.until_available(|| match write() {
+            Written::Wait(wait @ Wait::BucketRows(_)) => ((Err(RowError::Cold.into()), None), Some(wait)),
+            Written::Wait(wait) => ((Err(RowError::Locked.into()), None), Some(wait)),
+            written => (written.result_and_position(), None),
+        })
     }
 
     /// One step of [`Member::census`], which visits each row once.
@@ -33,21 +67,22 @@ impl Node {
         self.member.read().census(self.wall_ms(), with_elements, from, visit)
     }
 
-    fn until_available<T: Outcome>(&self, mut run: impl FnMut() -> (T, Vec<Fetch>)) -> T {
+    fn until_available<T>(&self, mut run: impl FnMut() -> (T, Option<Wait>)) -> T {
         let mut began = None;
         loop {
-            let (outcome, fetches) = run();
-            if fetches.is_empty() && !outcome.is_locked() {
-                return outcome;
-            }
-            let timeout = if fetches.is_empty() { LOCK_TIMEOUT } else { FETCH_TIMEOUT };
+            let unlocked = self.slices.unlocked.subscribe();
+            let (outcome, wait) = run();
+            let Some(wait) = wait else { return outcome };
+            let timeout = if matches!(wait, Wait::BucketRows(_)) { FETCH_TIMEOUT } else { LOCK_TIMEOUT };
             let deadline = *began.get_or_insert_with(|| self.now()) + timeout;
             if self.now() >= deadline || self.stopping.load(Ordering::Relaxed) {
                 return outcome;
             }
-            crate::run_blocking(|| match fetches.is_empty() {
-                true => lc_env::pause(LOCK_POLL),
-                false => fetches.iter().for_each(|fetch| fetch.wait_for(deadline.saturating_sub(self.now()))),
+            crate::run_blocking(|| match wait {
+                Wait::BucketRows(fetches) => {
+                    fetches.iter().for_each(|fetch| fetch.wait_for(deadline.saturating_sub(self.now())));
+                }
+                _ => self.slices.wait_for_unlock(&unlocked, UNLOCK_WAIT_MAX),
             });
         }
     }
@@ -59,9 +94,9 @@ pub(crate) trait Outcome {
     fn is_locked(&self) -> bool;
 }
 
-impl<T> Outcome for Result<T, lc_db::Error> {
+impl<T> Outcome for Result<T, Error> {
     fn is_locked(&self) -> bool {
-        self.as_ref().is_err_and(lc_db::Error::is_locked)
+        self.as_ref().is_err_and(Error::is_locked)
     }
 }
 
@@ -80,4 +115,5 @@ impl<T: Outcome, P> Outcome for (T, P) {
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
-const LOCK_POLL: Duration = Duration::from_millis(5);
+/// Nothing signals the node's stop, or the end of a flush that a snapshot waits for.
+const UNLOCK_WAIT_MAX: Duration = Duration::from_millis(500);

@@ -40,7 +40,7 @@ impl Member {
 
     /// Keeps the journal from `position` on for an archive, within the limits of journal retention.
     pub fn keep_journal_for_archive(&mut self, position: Position) {
-        self.upkeep.retention.archived = Some(position);
+        self.passes.retention.archived = Some(position);
     }
 }
 

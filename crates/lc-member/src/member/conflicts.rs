@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use lc_crdt::{Cell, Head, Kind, StoredHead, head_of, head_span};
-use lc_db::{Expiry, Reply};
-use lc_journal::Position;
+use lc_db::{Expiry, Reply, Txn};
 use lc_policy::KeyClass;
 
 use super::Member;
@@ -29,7 +28,7 @@ pub struct Collapse {
 pub struct Conflicts {
     /// The values that were found.
     pub found: Collapse,
-    /// Keys that [`Member::collapse`] would change.
+    /// Keys that [`Conflicts::collapse`] would change.
     pub keys: Vec<Bytes>,
     /// Where to go on; `None` at the end.
     pub next: Option<Vec<u8>>,
@@ -49,37 +48,6 @@ impl Member {
     /// The ledger's totals, by table.
     pub fn conflict_totals(&self) -> Vec<(String, Totals)> {
         self.ledger.totals()
-    }
-
-    /// Writes a value that lost once more, as a new write over the current value.
-    pub fn restore_conflict(
-        &mut self,
-        wall_ms: u64,
-        seed: u64,
-        id: LossId,
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        let record = match self.conflict(id) {
-            Ok(Some(record)) => record,
-            Ok(None) => {
-                return (
-                    Err(lc_db::Error::caller(format!(
-                        "no conflict {id}: it may have been evicted by the ledger's age or size limit"
-                    ))),
-                    None,
-                );
-            }
-            Err(error) => return (Err(lc_db::Error::Unavailable(error.to_string())), None),
-        };
-        let Some(value) = record.loser.value.clone() else {
-            return (Err(lc_db::Error::caller(format!("the value of conflict {id} was too large to be stored"))), None);
-        };
-        self.write(wall_ms, seed, &mut |txn| {
-            match record.kind {
-                Kind::String => txn.set_string(&record.key, &value, Expiry::Keep)?,
-                kind => drop(txn.put_element(&record.key, kind, &record.field, &value)?),
-            }
-            Ok(Reply::OK)
-        })
     }
 
     /// Searches up to `limit` keys of a table, from `from` on, for values that a rule for single values would make lose.
@@ -135,22 +103,6 @@ impl Member {
         present == table || !is_in_partition && lc_policy::names_table(key, table, false)
     }
 
-    /// Collapses each of these keys to one value, all of them in one write.
-    pub fn collapse(
-        &mut self,
-        wall_ms: u64,
-        seed: u64,
-        keys: &[Bytes],
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        self.write(wall_ms, seed, &mut |txn| {
-            let mut collapsed = 0;
-            for key in keys {
-                collapsed += i64::from(txn.collapse(key)?);
-            }
-            Ok(Reply::Int(collapsed))
-        })
-    }
-
     /// Writes losses that have just happened into the ledger, beside the rows that changed.
     pub(super) fn note_conflicts(&mut self) {
         if self.records.lost.is_empty() {
@@ -186,7 +138,26 @@ impl Member {
     }
 }
 
+impl LossRecord {
+    /// Writes the value that lost once more, as a new write over the current value.
+    pub fn restore(&self, txn: &mut Txn<'_>) -> Result<Reply, lc_db::Error> {
+        let Some(value) = &self.loser.value else {
+            return Err(lc_db::Error::caller(format!("the value of conflict {} was too large to be stored", self.id)));
+        };
+        match self.kind {
+            Kind::String => txn.set_string(&self.key, value, Expiry::Keep)?,
+            kind => drop(txn.put_element(&self.key, kind, &self.field, value)?),
+        }
+        Ok(Reply::OK)
+    }
+}
+
 impl Conflicts {
+    /// Collapses each of these keys to one value. Replies with the number of keys that have changed.
+    pub fn collapse(txn: &mut Txn<'_>, keys: &[Bytes]) -> Result<Reply, lc_db::Error> {
+        keys.iter().map(|key| txn.collapse(key).map(i64::from)).sum::<Result<_, _>>().map(Reply::Int)
+    }
+
     fn look_at(&mut self, key: &[u8], head: &Head) {
         let (values, increments) = (head.string.siblings.len(), head.string.counts.len());
         self.found.collections += u64::from(head.has_elements());

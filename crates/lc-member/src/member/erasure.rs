@@ -12,6 +12,7 @@ use lc_policy::{KeyClass, Tables, erasure_list_key};
 use super::Member;
 use super::forwarding::primary_lookup::Executor;
 use crate::placement::encoded;
+use crate::{Write, Written};
 
 /// What became of a stored reply that must be emptied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,15 +103,8 @@ impl Member {
         }
     }
 
-    /// Deletes a key if this node executes its writes, even if it has expired. Returns whether the key is gone.
-    pub fn delete_erased(&mut self, wall_ms: u64, key: &[u8]) -> Result<bool, Error> {
-        if self.executes_writes(key) && !self.is_write_locked(key) {
-            self.decide(wall_ms, 0, &mut |txn| match txn.view().exists(key)? {
-                true => keep_request_id(txn, key).map(|()| Reply::OK),
-                false => Ok(Reply::OK),
-            })?;
-            self.decide(wall_ms, 0, &mut |txn| txn.delete(key).map(|_| Reply::OK))?;
-        }
+    /// Whether a key has no rows, not even expired ones.
+    pub fn is_gone(&self, key: &[u8]) -> Result<bool, Error> {
         Ok(View::new(&self.records, 0, 0).stored_head(key)?.is_none())
     }
 
@@ -130,12 +124,12 @@ impl Member {
             let is_elsewhere = matches!(self.executor_of(&[key])?, Executor::There(..));
             return Ok(if is_elsewhere { Redaction::ByAnotherNode } else { Redaction::NotYet });
         }
-        self.decide(wall_ms, 0, &mut |txn| match txn.view().exists(key)? {
+        let written = self.run_write(Write::bounded(wall_ms, 0), &mut |txn| match txn.view().exists(key)? {
             true => txn.set_string(key, b"", Expiry::Keep).map(|()| Reply::OK),
             // It has expired.
             false => txn.delete(key).map(|_| Reply::OK),
-        })?;
-        Ok(Redaction::Done)
+        });
+        if let Written::Done(outcome, _) = written { outcome.map(|_| Redaction::Done) } else { Ok(Redaction::NotYet) }
     }
 
     /// Removes the ops on erased keys from a page of the stranded writes under `key`. Returns the cursor of the next page;
@@ -166,7 +160,7 @@ impl Member {
                 rest.ops.is_empty() || self.counts_after_all(&whole)? || self.was_retried_by_client(&whole)?;
             let is_erased = |key: &&Bytes| erased.covers(key) && self.tables.may_hold(&self.settings.region, key);
             let erased_keys: Vec<&Bytes> = whole.ops.iter().filter_map(Op::key).filter(is_erased).collect();
-            self.decide(wall_ms, 0, &mut |txn| {
+            self.run_write(Write::immediate(wall_ms, 0), &mut |txn| {
                 erased_keys.iter().try_for_each(|key| keep_request_id(txn, key))?;
                 txn.bound(Bounds { value_bytes_max: lc_core::limits::ENTRY_BYTES_MAX, ..Bounds::default() });
                 match is_done {
@@ -174,7 +168,8 @@ impl Member {
                     false => txn.put_element(key, Kind::Hash, &id, &bytes)?,
                 };
                 Ok(Reply::OK)
-            })?;
+            })
+            .result()?;
         }
         Ok(next)
     }
@@ -188,7 +183,7 @@ impl Member {
 
     /// Stops keeping the journal before `end` for change feeds, and for these absent nodes if they can get records instead.
     pub fn release_journal(&mut self, end: Position, absent: Vec<NodeId>) {
-        self.upkeep.retention.released = (end, absent);
+        self.passes.retention.released = (end, absent);
     }
 
     /// Starts a new journal segment with an empty entry, so that retention can drop everything that is durable now.

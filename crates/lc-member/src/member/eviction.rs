@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 
 use lc_core::NodeId;
 use lc_crdt::{Cell, Head, Kind, RowError, Rows, element_prefix, head_of, head_row, head_span};
-use lc_db::{Error, Reply, Txn, View};
-use lc_policy::{Cache, Table, Writers};
+use lc_db::{Error, Txn, View};
+use lc_policy::{Cache, Table, Tables, Writers};
 use lc_repl::Time;
 
 use super::Member;
-use super::slices::jobs::Task;
-use super::slices::long_write::{Attempts, Begun, LongWrite};
+use super::passes::Passes;
+use super::slices::jobs::Removal;
 use super::storage::records::Records;
 use super::storage::records::cache_index::{CacheIndex, Measurement, Victims};
 use crate::member::storage::records::DEAD_ROWS_AT_ONCE;
 use crate::wire::{self, CacheReport};
-use crate::{Label, Outgoing};
+use crate::{Label, Outgoing, Settings};
 
 #[derive(Default)]
 pub(super) struct Eviction {
@@ -27,6 +27,8 @@ pub(super) struct Eviction {
     deferred_at: BTreeMap<String, Time>,
     /// Whether a long write is evicting.
     is_running: bool,
+    /// Whether the last step has left keys that the index has not measured.
+    is_behind: bool,
     evicted_keys: u64,
 }
 
@@ -39,6 +41,57 @@ pub struct CacheSize {
     pub rule: Cache,
     /// Its live keys and their bytes; `None` while they are being counted.
     pub size: Option<(u64, u64)>,
+}
+
+impl Eviction {
+    pub(super) fn has_work(&self) -> bool {
+        self.is_behind
+    }
+
+    /// Continues building the index, and measures changed keys.
+    fn measure(&mut self, records: &mut Records, now_ms: u64) {
+        if records.cache_index.is_some() {
+            lc_store::without_waiting(|| {
+                records.search_cached_keys();
+                records.measure_cached_keys(now_ms);
+            });
+        }
+        let is_behind =
+            |it: &CacheIndex| it.search_from.is_some() || it.caches.values().any(|it| !it.lock().is_measured());
+        self.is_behind = records.cache_index.as_ref().is_some_and(is_behind);
+    }
+
+    fn report_accesses(
+        &mut self,
+        now: Time,
+        index: &CacheIndex,
+        settings: &Settings,
+        tables: &Tables,
+        out: &mut Vec<Outgoing>,
+    ) {
+        if now.saturating_sub(self.reported_at) < REPORT_EVERY {
+            return;
+        }
+        self.reported_at = now;
+        self.deferred_at.retain(|table, _| index.caches.contains_key(table));
+        for table in tables.iter() {
+            let Some(cache) = index.caches.get(&table.name) else { continue };
+            let (keys, frequencies) = cache.lock().take_accesses();
+            let frame = wire::encode_cache(&CacheReport { table: table.name.clone(), keys, frequencies });
+            let is_other = |peer: &&crate::Peer| peer.node != settings.node && table.is_held_in(&peer.region);
+            for peer in settings.peers.iter().filter(is_other) {
+                out.push(Outgoing { to: peer.node, frame: frame.clone(), label: Label::filtered_by(tables) });
+            }
+        }
+    }
+
+    fn is_evictor(&mut self, settings: &Settings, table: &Table, now: Time) -> bool {
+        let is_before = |peer: &crate::Peer| peer.node < settings.node && table.is_held_in(&peer.region);
+        if table.policy.writers != Writers::Any || !settings.peers.iter().any(is_before) {
+            return true;
+        }
+        now.saturating_sub(*self.deferred_at.entry(table.name.clone()).or_insert(now)) >= TAKE_OVER_AFTER
+    }
 }
 
 impl Member {
@@ -55,50 +108,22 @@ impl Member {
 
     /// The number of keys that this node has evicted since it started.
     pub fn evicted_keys(&self) -> u64 {
-        self.upkeep.eviction.evicted_keys
+        self.passes.eviction.evicted_keys
     }
 
     /// Measures changed keys and reports accesses. Evicts only if `may_write`, because a tick makes at most one entry.
     pub(super) fn tick_caches(&mut self, (now, wall_ms): (Time, u64), may_write: bool, out: &mut Vec<Outgoing>) {
-        if self.records.cache_index.is_none() {
+        let (now_ms, eviction) = (self.clocks.right(wall_ms), &mut self.passes.eviction);
+        eviction.measure(&mut self.records, now_ms);
+        let Some(index) = self.records.cache_index.as_ref().filter(|_| self.health.executes_writes().is_ok()) else {
             return;
-        }
-        let now_ms = self.clocks.right(wall_ms);
-        lc_store::without_waiting(|| {
-            self.records.search_cached_keys();
-            self.records.measure_cached_keys(now_ms);
-        });
-        if self.health.executes_writes().is_ok() {
-            self.report_accesses(now, out);
-            if may_write && !self.upkeep.eviction.is_running {
-                let keys = self.victims(now, now_ms);
-                self.evict(wall_ms, keys);
-            }
-        }
-    }
-
-    /// Whether the index is behind, so that ticks should not slow down.
-    pub(super) fn has_cache_work(&self) -> bool {
-        let is_behind =
-            |it: &CacheIndex| it.search_from.is_some() || it.caches.values().any(|it| !it.lock().is_measured());
-        self.records.cache_index.as_ref().is_some_and(is_behind)
-    }
-
-    fn report_accesses(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        let Some(index) = &self.records.cache_index else { return };
-        if now.saturating_sub(self.upkeep.eviction.reported_at) < REPORT_EVERY {
-            return;
-        }
-        self.upkeep.eviction.reported_at = now;
-        self.upkeep.eviction.deferred_at.retain(|table, _| index.caches.contains_key(table));
-        for table in self.tables.iter() {
-            let Some(cache) = index.caches.get(&table.name) else { continue };
-            let (keys, frequencies) = cache.lock().take_accesses();
-            let frame = wire::encode_cache(&CacheReport { table: table.name.clone(), keys, frequencies });
-            let is_other = |peer: &&crate::Peer| peer.node != self.settings.node && table.is_held_in(&peer.region);
-            for peer in self.settings.peers.iter().filter(is_other) {
-                out.push(Outgoing { to: peer.node, frame: frame.clone(), label: Label::filtered_by(&self.tables) });
-            }
+        };
+        eviction.report_accesses(now, index, &self.settings, &self.tables, out);
+        if may_write
+            && !eviction.is_running
+            && let Some(keys) = self.victims(now, now_ms)
+        {
+            self.remove_in_background(wall_ms, keys);
         }
     }
 
@@ -106,85 +131,43 @@ impl Member {
         let Some(cache) = self.records.cache_index.as_ref().and_then(|it| it.caches.get(&report.table)) else { return };
         cache.lock().add_accesses(report.keys.into_iter().zip(report.frequencies), self.clocks.right(wall_ms));
         if peer < self.settings.node {
-            self.upkeep.eviction.deferred_at.insert(report.table, now);
+            self.passes.eviction.deferred_at.insert(report.table, now);
         }
     }
 
-    fn is_evictor(&mut self, table: &Table, now: Time) -> bool {
-        let is_before = |peer: &crate::Peer| peer.node < self.settings.node && table.is_held_in(&peer.region);
-        if table.policy.writers != Writers::Any || !self.settings.peers.iter().any(is_before) {
-            return true;
-        }
-        now.saturating_sub(*self.upkeep.eviction.deferred_at.entry(table.name.clone()).or_insert(now))
-            >= TAKE_OVER_AFTER
-    }
-
-    fn victims(&mut self, now: Time, now_ms: u64) -> Victims {
-        let (tables, mut keys) = (self.tables.clone(), Victims::default());
-        for table in tables.iter().filter(|table| table.policy.cache != Cache::Off) {
-            if self.is_evictor(table, now)
-                && let Some(cache) = self.records.cache_index.as_ref().and_then(|index| index.caches.get(&table.name))
+    /// The next keys to evict. They are of one table, because tables can fail over separately.
+    fn victims(&mut self, now: Time, now_ms: u64) -> Option<Victims> {
+        for table in self.tables.iter().filter(|table| table.policy.cache != Cache::Off) {
+            if self.passes.eviction.is_evictor(&self.settings, table, now)
+                && let Some(cache) = self.records.cache_index.as_ref()?.caches.get(&table.name)
             {
                 // The checks read rows, which may report an access, so they run without the table's lock.
-                keys = cache.lock().victims(now_ms);
+                let mut keys = cache.lock().victims(now_ms);
                 for keys in [&mut keys.expired, &mut keys.live] {
-                    keys.retain(|key| self.executes_writes(key) && !self.is_write_locked(key));
+                    keys.retain(|key| self.may_write_in_background(key));
+                }
+                if !keys.is_empty() {
+                    return Some(keys);
                 }
             }
-            // One entry has one table, because tables can fail over separately.
-            if !keys.is_empty() {
-                break;
-            }
         }
-        keys
-    }
-
-    fn evict(&mut self, wall_ms: u64, mut keys: Victims) {
-        if keys.is_empty() {
-            return;
-        }
-        let mut outcome = self.within_budget(|member| member.decide(wall_ms, 0, &mut |txn| keys.run(txn)));
-        if outcome.as_ref().is_err_and(Error::is_over_budget) {
-            match self.begin_long_write((wall_ms, 0), &Attempts::default(), true) {
-                Begun::Long(write) => {
-                    self.upkeep.eviction.is_running = true;
-                    return self.add_long_job(write, Box::new(keys));
-                }
-                Begun::Blocking => outcome = self.decide(wall_ms, 0, &mut |txn| keys.run(txn)),
-                Begun::Wait | Begun::Refused(_) => {}
-            }
-        }
-        // After a refusal, a later tick chooses again.
-        if outcome.is_ok() {
-            self.record_evictions(&keys);
-        }
-    }
-
-    fn record_evictions(&mut self, keys: &Victims) {
-        self.counters.keys_expired += keys.expired.len() as u64;
-        self.upkeep.eviction.evicted_keys += keys.live.len() as u64;
-        self.notify(self.notices().of_evicted(&keys.live));
+        None
     }
 }
 
-impl Task for Victims {
-    fn run(&mut self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
-        self.expired.iter().chain(&self.live).try_for_each(|key| txn.evict(key).map(drop)).map(|()| Reply::OK)
+impl Removal for Victims {
+    fn remove(&self, txn: &mut Txn<'_>) -> Result<(), Error> {
+        self.expired.iter().chain(&self.live).try_for_each(|key| txn.evict(key).map(drop))
     }
 
-    fn finish(
-        self: Box<Self>,
-        member: &mut Member,
-        (_, wall_ms): (Time, u64),
-        mut write: Box<LongWrite>,
-        _out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>> {
-        if member.commit_long_write(wall_ms, &mut write, &[]).0.is_ok() {
-            member.record_evictions(&self);
-        }
-        member.end_long_write(&write);
-        member.upkeep.eviction.is_running = false;
-        Some(write)
+    fn committed(&self, member: &mut Member) {
+        member.counters.keys_expired += self.expired.len() as u64;
+        member.passes.eviction.evicted_keys += self.live.len() as u64;
+        member.notify(member.notices().of_evicted(&self.live));
+    }
+
+    fn set_running(passes: &mut Passes, is_running: bool) {
+        passes.eviction.is_running = is_running;
     }
 }
 

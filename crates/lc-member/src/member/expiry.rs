@@ -9,12 +9,17 @@ mod fields;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use lc_core::ReplicaId;
 use lc_crdt::{Rows, expiry_of, expiry_row, expiry_span};
-use lc_db::Reply;
+use lc_db::{Error, Txn};
+use lc_policy::Tables;
 use lc_repl::Time;
 
 use super::Member;
-use super::storage::records::expiry_owner;
+use super::passes::Passes;
+use super::slices::jobs::Removal;
+use super::storage::records::{Records, expiry_owner};
+use crate::Settings;
 
 /// The state that a member keeps between two searches for ended keys.
 #[derive(Debug, Default)]
@@ -22,6 +27,8 @@ pub(super) struct Expiring {
     looked_at: Option<Time>,
     /// Whether more keys may be removed right away.
     hurry: bool,
+    /// Whether a long write is removing keys.
+    is_running: bool,
     /// The end and the key after which the last look stopped, so that keys which other replicas are to remove do not use up this one's turn.
     place: Option<(u64, Bytes)>,
     /// Ends up to which keys could be removed, and since when; a second or more apart.
@@ -73,16 +80,24 @@ enum DuePart {
     EvictionMarker,
 }
 
+/// A search of the expiry index for keys that may be removed.
+struct Search<'a> {
+    records: &'a Records,
+    me: ReplicaId,
+    bounds: Bounds,
+    may_write: &'a dyn Fn(&[u8]) -> bool,
+}
+
 impl Member {
     /// Removes the rows of keys that have ended, once that cannot undo what another region has acknowledged. The replica that chose the end
     /// removes the key; another one only after a while, in case the first is away.
     pub(super) fn remove_expired(&mut self, now: Time, wall_ms: u64) {
-        let rested = self.upkeep.expiring.looked_at.is_none_or(|at| now.saturating_sub(at) >= LOOK_EVERY || now < at);
-        if !rested && !self.upkeep.expiring.hurry || self.is_removing_expired() {
+        let rested = self.passes.expiry.looked_at.is_none_or(|at| now.saturating_sub(at) >= LOOK_EVERY || now < at);
+        if !rested && !self.passes.expiry.hurry || self.passes.expiry.is_running {
             return;
         }
         let now_ms = self.clocks.right(wall_ms);
-        self.upkeep.expiring.looked_at = Some(now);
+        self.passes.expiry.looked_at = Some(now);
         self.counters.keys_removed_early += std::mem::take(&mut self.records.ended.replaced);
         lc_store::without_waiting(|| self.records.count_ends(LOOKED_AT_ONCE));
         lc_store::without_waiting(|| self.records.count_databases(LOOKED_AT_ONCE));
@@ -91,99 +106,65 @@ impl Member {
         let mut settled = self.replicator.ended_everywhere(peers.chain(self.remote_nodes())).unwrap_or_default();
         settled.ended_ms = settled.ended_ms.min(now_ms);
         self.records.ended.settled = settled;
-        let bounds = self.removal_bounds(now, now_ms);
-        if self.upkeep.expiring.rest.lasts(self.records.ends.known(), bounds.own_ms, (now, now_ms)) {
-            self.upkeep.expiring.hurry = false;
+        let (settled_ms, free_bytes) = (self.records.ended.settled.ended_ms, self.upkeep.room.free_bytes);
+        let bounds = self.passes.expiry.bounds((now, now_ms), settled_ms, free_bytes, &self.settings, &self.tables);
+        if self.passes.expiry.rest.lasts(self.records.ends.known(), bounds.own_ms, (now, now_ms)) {
+            self.passes.expiry.hurry = false;
             return;
         }
-        let (due, fetches) = lc_store::without_waiting(|| self.look(bounds, now, now_ms));
+        let (due, fetches) = lc_store::without_waiting(|| {
+            let (ended_before, mut place) = (self.records.ended.keys, self.passes.expiry.place.take());
+            self.records.count_ended(now_ms);
+            let may_write = &|key: &[u8]| self.may_write_in_background(key);
+            let (due, held_ms) = Search { records: &self.records, me: self.me, bounds, may_write }.due(&mut place);
+            let found = !due.is_empty() || place.is_some() || self.records.ended.keys != ended_before;
+            self.passes.expiry.place = place;
+            self.passes.expiry.rest.renew(&self.records, found, (bounds.own_ms, held_ms), (now, now_ms));
+            due
+        });
         if !fetches.is_empty() {
             // The next look finds the keys whose heads are being fetched.
-            self.upkeep.expiring.rest = Rest::default();
+            self.passes.expiry.rest = Rest::default();
         }
-        self.upkeep.expiring.hurry = due.iter().map(|due| due.rows).sum::<u64>() >= REMOVED_AT_ONCE;
+        self.passes.expiry.hurry = due.iter().map(|due| due.rows).sum::<u64>() >= REMOVED_AT_ONCE;
         let (hashes, due): (Vec<Due>, Vec<Due>) = due.into_iter().partition(|due| due.part == DuePart::Fields);
-        self.upkeep.expiring.hurry |= self.remove_expired_fields(wall_ms, &hashes, bounds);
+        self.passes.expiry.hurry |= self.remove_expired_fields(wall_ms, &hashes, bounds);
         if due.is_empty() || self.health.writable().is_err() {
             return;
         }
-        let expired = due.iter().filter(|due| due.part == DuePart::Key).count() as u64;
-        let early = due.iter().filter(|due| due.early).count() as u64;
         self.exchange.notifier.removes_ended = true;
-        let remove = &mut |txn: &mut lc_db::Txn<'_>| {
-            due.iter().try_for_each(|due| txn.remove_due(&due.key))?;
-            Ok(Reply::OK)
-        };
-        let mut outcome = self.within_budget(|member| member.decide(wall_ms, 0, remove));
-        if outcome.as_ref().is_err_and(lc_db::Error::is_over_budget) {
-            self.upkeep.expiring.hurry = false;
-            if !self.remove_expired_later(wall_ms, due.iter().map(|due| due.key.clone()).collect(), expired, early) {
-                outcome = self.decide(wall_ms, 0, remove);
-            }
-        }
+        self.passes.expiry.hurry &= !self.remove_in_background(wall_ms, due);
         self.exchange.notifier.removes_ended = false;
-        // Keys that this write removes are counted below, whatever they held.
+        // The keys that this write removes are counted at its commit, whatever they held.
         self.records.ended.replaced = 0;
-        // A refused removal is tried again at a later look; rows stay hidden from readers meanwhile.
-        if outcome.is_ok() {
-            self.counters.keys_expired += expired;
-            self.counters.keys_removed_early += early;
-        }
+    }
+}
+
+impl Removal for Vec<Due> {
+    fn remove(&self, txn: &mut Txn<'_>) -> Result<(), Error> {
+        self.iter().try_for_each(|due| txn.remove_due(&due.key))
     }
 
-    fn removal_bounds(&mut self, now: Time, now_ms: u64) -> Bounds {
-        if self.upkeep.room.free_bytes.is_some_and(|free| free < self.settings.disk.reserve_bytes.saturating_mul(2)) {
-            return Bounds { own_ms: now_ms, others_ms: now_ms, anyway_ms: now_ms, is_short_of_space: true };
-        }
-        let absences_ms = self.tables.remotes().values().map(|remote| remote.absence_max_ms);
-        let anyway_ms = now_ms.saturating_sub(absences_ms.fold(self.settings.disk.journal_retain_ms, u64::max));
-        let own_ms = self.records.ended.settled.ended_ms.max(anyway_ms);
-        // Ranked by node id, so that two replicas that stand in do not both write the same removal.
-        // High ids count by their position, or the wait would grow with every replaced machine.
-        let me = self.settings.node;
-        let position = || self.settings.peers.iter().filter(|peer| peer.node < me).count() as u32 + 1;
-        let patience = STAND_IN_AFTER * if me.0 <= lc_core::NodeId::SHORT_MAX { u32::from(me.0) } else { position() };
-        let others_ms = self.upkeep.expiring.bound_before(now, own_ms, patience);
-        Bounds { own_ms, others_ms, anyway_ms, is_short_of_space: false }
+    fn committed(&self, member: &mut Member) {
+        member.counters.keys_expired += self.iter().filter(|due| due.part == DuePart::Key).count() as u64;
+        member.counters.keys_removed_early += self.iter().filter(|due| due.early).count() as u64;
     }
 
-    /// Counts the keys that have ended, returns those that may be removed, and decides how long the index can be left alone afterwards.
-    fn look(&mut self, bounds: Bounds, now: Time, now_ms: u64) -> Vec<Due> {
-        let ended_before = self.records.ended.keys;
-        self.records.count_ended(now_ms);
-        let (due, held_ms) = self.due(bounds);
-        let found = !due.is_empty() || self.upkeep.expiring.place.is_some() || self.records.ended.keys != ended_before;
-        let ends = self.records.ends.known().filter(|_| !found);
-        let was = std::mem::take(&mut self.upkeep.expiring.rest);
-        let mut rest = Rest { ends, looked_at: now, looked_at_ms: now_ms, held_ms, ..Rest::default() };
-        // Where ends come and go all the time, a search for the next one would be wasted.
-        if ends.is_some() && ends == was.ends {
-            rest.next_ms = if was.next_ms > now_ms { was.next_ms } else { self.next_end(now_ms) };
-            let is_same = was.is_same(ends, bounds.own_ms, now_ms);
-            rest.wait = if is_same { (was.wait * 2).min(LOOK_SELDOM) } else { LOOK_EVERY };
-        }
-        self.upkeep.expiring.rest = rest;
-        due
+    fn set_running(passes: &mut Passes, is_running: bool) {
+        passes.expiry.is_running = is_running;
     }
+}
 
-    /// The first end of a key after a moment, Unix ms; 0 if rows cannot be read.
-    fn next_end(&self, after_ms: u64) -> u64 {
-        let mut next_ms = u64::MAX;
-        let (from, to) = (expiry_span(after_ms).1, expiry_span(u64::MAX).1);
-        let scanned = self.records.scan_briefly(&from, &to, &mut |row, _| {
-            next_ms = expiry_of(row).0;
-            false
-        });
-        scanned.map_or(0, |stopped_at| stopped_at.map_or(next_ms, |row| expiry_of(&row).0))
-    }
-
-    /// The keys that may be removed, and the first end after those that may; 0 if rows cannot be read.
-    fn due(&mut self, bounds: Bounds) -> (Vec<Due>, u64) {
+impl Search<'_> {
+    /// The keys that may be removed, and the first end after those that may; 0 if rows cannot be read. Continues
+    /// after `place`, and sets it if the search stops early.
+    fn due(&self, place: &mut Option<(u64, Bytes)>) -> (Vec<Due>, u64) {
+        let bounds = self.bounds;
         let (first, to) = expiry_span(bounds.own_ms);
         let after = |(end_ms, key): (u64, Bytes)| [expiry_row(end_ms, &key), vec![0]].concat();
-        let from = self.upkeep.expiring.place.take().map(after).filter(|from| *from < to).unwrap_or(first);
+        let from = place.take().map(after).filter(|from| *from < to).unwrap_or(first);
         let (mut due, mut looked, mut rows) = (Vec::new(), 0, 0);
-        let (mut place, mut held_ms, size_read) = (None, u64::MAX, self.records.size_read());
+        let (mut held_ms, size_read) = (u64::MAX, self.records.size_read());
         let scanned = self.records.scan_briefly(&from, &expiry_span(u64::MAX).1, &mut |row, _| {
             let (end_ms, key) = expiry_of(row);
             if end_ms > bounds.own_ms {
@@ -191,27 +172,27 @@ impl Member {
                 return false;
             }
             looked += 1;
-            due.extend(self.due_key(end_ms, key, bounds).inspect(|due| rows += due.rows));
+            due.extend(self.due_key(end_ms, key).inspect(|due| rows += due.rows));
             let more = rows + self.records.size_read() - size_read < REMOVED_AT_ONCE && looked < LOOKED_AT_ONCE;
             if !more {
-                place = Some((end_ms, Bytes::copy_from_slice(key)));
+                *place = Some((end_ms, Bytes::copy_from_slice(key)));
             }
             more
         });
         match scanned.as_ref().ok().and_then(Option::as_deref).map(expiry_of) {
             Some((end_ms, _)) if end_ms > bounds.own_ms => held_ms = end_ms,
-            Some((end_ms, key)) => place = Some((end_ms, Bytes::copy_from_slice(key))),
+            Some((end_ms, key)) => *place = Some((end_ms, Bytes::copy_from_slice(key))),
             None => {}
         }
-        self.upkeep.expiring.place = place;
         if scanned.is_ok() { (due, held_ms) } else { (Vec::new(), 0) }
     }
 
     /// `None`: the key has to wait, or another replica removes it.
-    fn due_key(&self, end_ms: u64, key: &[u8], bounds: Bounds) -> Option<Due> {
+    fn due_key(&self, end_ms: u64, key: &[u8]) -> Option<Due> {
+        let bounds = self.bounds;
         let head = lc_crdt::Head::decode(self.records.get(&lc_crdt::head_row(key)).ok()??).ok()?;
         if head.exists() && head.expires_ms() != Some(end_ms) {
-            return self.due_hash(key, &head, bounds);
+            return self.due_hash(key, &head);
         }
         let early = !self.records.ended.is_settled(&head);
         let is_own = expiry_owner(&head) == Some(self.me);
@@ -229,16 +210,36 @@ impl Member {
         let may = (end_ms <= bounds.others_ms || is_own)
             && (!early || end_ms.saturating_add(patience_ms) <= bounds.anyway_ms);
         // Where one node decides, only that one removes.
-        (may && self.executes_writes(key) && !self.is_write_locked(key)).then(|| Due {
-            key: Bytes::copy_from_slice(key),
-            early,
-            rows,
-            part,
-        })
+        (may && (self.may_write)(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows, part })
     }
 }
 
+/// The first end of a key after a moment, Unix ms; 0 if rows cannot be read.
+fn next_end(records: &Records, after_ms: u64) -> u64 {
+    let mut next_ms = u64::MAX;
+    let (from, to) = (expiry_span(after_ms).1, expiry_span(u64::MAX).1);
+    let scanned = records.scan_briefly(&from, &to, &mut |row, _| {
+        next_ms = expiry_of(row).0;
+        false
+    });
+    scanned.map_or(0, |stopped_at| stopped_at.map_or(next_ms, |row| expiry_of(&row).0))
+}
+
 impl Rest {
+    /// Sets how long the index can be left alone after a search.
+    fn renew(&mut self, records: &Records, found: bool, (own_ms, held_ms): (u64, u64), (now, now_ms): (Time, u64)) {
+        let ends = records.ends.known().filter(|_| !found);
+        let was = std::mem::take(self);
+        let mut rest = Rest { ends, looked_at: now, looked_at_ms: now_ms, held_ms, ..Rest::default() };
+        // Where ends come and go all the time, a search for the next one would be wasted.
+        if ends.is_some() && ends == was.ends {
+            rest.next_ms = if was.next_ms > now_ms { was.next_ms } else { next_end(records, now_ms) };
+            let is_same = was.is_same(ends, own_ms, now_ms);
+            rest.wait = if is_same { (was.wait * 2).min(LOOK_SELDOM) } else { LOOK_EVERY };
+        }
+        *self = rest;
+    }
+
     /// Whether a look now would find nothing new. `ends`: the number of keys with an end and their average end; `None`: not counted yet.
     fn lasts(&self, ends: Option<(u64, u64)>, own_ms: u64, (now, now_ms): (Time, u64)) -> bool {
         // A changed end can leave the average as it was, and a key may wait for more than its end: so there is a look now and then in any case.
@@ -254,6 +255,33 @@ impl Rest {
 }
 
 impl Expiring {
+    pub(super) fn has_work(&self) -> bool {
+        self.hurry
+    }
+
+    fn bounds(
+        &mut self,
+        (now, now_ms): (Time, u64),
+        settled_ms: u64,
+        free_bytes: Option<u64>,
+        settings: &Settings,
+        tables: &Tables,
+    ) -> Bounds {
+        if free_bytes.is_some_and(|free| free < settings.disk.reserve_bytes.saturating_mul(2)) {
+            return Bounds { own_ms: now_ms, others_ms: now_ms, anyway_ms: now_ms, is_short_of_space: true };
+        }
+        let absences_ms = tables.remotes().values().map(|remote| remote.absence_max_ms);
+        let anyway_ms = now_ms.saturating_sub(absences_ms.fold(settings.disk.journal_retain_ms, u64::max));
+        let own_ms = settled_ms.max(anyway_ms);
+        // Ranked by node id, so that two replicas that stand in do not both write the same removal.
+        // High ids count by their position, or the wait would grow with every replaced machine.
+        let me = settings.node;
+        let position = || settings.peers.iter().filter(|peer| peer.node < me).count() as u32 + 1;
+        let patience = STAND_IN_AFTER * if me.0 <= lc_core::NodeId::SHORT_MAX { u32::from(me.0) } else { position() };
+        let others_ms = self.bound_before(now, own_ms, patience);
+        Bounds { own_ms, others_ms, anyway_ms, is_short_of_space: false }
+    }
+
     /// The latest end up to which keys could be removed `ago` before now already.
     fn bound_before(&mut self, now: Time, bound_ms: u64, ago: Time) -> u64 {
         // The bound goes back when a clock does.
@@ -298,7 +326,7 @@ mod tests {
     use lc_store::{MemoryStore, RowChange, RowIter, Store};
 
     use super::{Expiring, Time};
-    use crate::{Member, Settings};
+    use crate::{Member, Settings, Write};
 
     const WALL_MS: u64 = 1_800_000_000_000;
 
@@ -349,9 +377,10 @@ mod tests {
             store.looks.load(Ordering::Relaxed) - before
         };
         let set = |member: &mut Member, at_s: u64, key: &[u8], end: Expiry| {
-            let wrote =
-                member.write(WALL_MS + at_s * 1000, 1, &mut |txn| txn.set_string(key, b"1", end).map(|()| Reply::OK));
-            wrote.0.expect("written");
+            let wrote = member.run_write(Write::immediate(WALL_MS + at_s * 1000, 1), &mut |txn| {
+                txn.set_string(key, b"1", end).map(|()| Reply::OK)
+            });
+            wrote.result().expect("written");
         };
         set(&mut member, 0, b"stays", Expiry::Never);
         assert_eq!(run(&mut member, 0, 60), 0, "no key ends");

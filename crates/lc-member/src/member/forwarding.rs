@@ -161,7 +161,9 @@ impl Member {
         }
         let bytes = frame.len();
         match wire::decode(frame)? {
-            Frame::Ask { id, ask: Ask::Write(request) } => self.on_request((now, wall_ms), from, id, &request, out),
+            Frame::Ask { id, ask: Ask::Write(request) } => {
+                self.on_request((now, wall_ms), (from, id), &request, Default::default(), out)
+            }
             Frame::Answer { id, answer: Answer::ForwardOutcome { by, outcome } } => {
                 self.on_outcome(now, (from.node, by), Ticket(id), (outcome, bytes));
             }

@@ -83,14 +83,14 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         broken: false,
         erasing: Default::default(),
         foreign_rows,
-        quotas: Default::default(),
+        passes: super::passes::Passes { retention: super::Retention::new(stored), ..Default::default() },
         slices: Default::default(),
         write_path: write_path(journal, standing.hlc, (last_seq, next_seq)),
         exchange: exchange(recently, settings.table.hash_seed),
         state_transfer,
         failover,
         commits: super::commit::Commits::of_process(settings.table.hash_seed),
-        upkeep: super::Upkeep { rollback, ..upkeep(super::Retention::new(stored), disk_repair) },
+        upkeep: upkeep(rollback, disk_repair),
         settings,
     };
     begin(&mut member, &recovery.damage, &held);
@@ -155,18 +155,14 @@ fn held(records: &Records, standing: &Standing) -> Held {
     Held { before: standing.position, upto }
 }
 
-fn upkeep(retention: super::Retention, disk_repair: super::DiskRepair) -> super::Upkeep {
+fn upkeep(rollback: Rollback, disk_repair: super::DiskRepair) -> super::Upkeep {
     super::Upkeep {
-        retention,
-        expiring: super::Expiring::default(),
-        scrub: super::Scrub::default(),
         disk_repair,
         room: super::Room::default(),
         flushes: super::Flushes::default(),
-        rollback: Rollback::default(),
+        rollback,
         remote: Default::default(),
         evicted_ms: 0,
-        eviction: super::eviction::Eviction::default(),
     }
 }
 

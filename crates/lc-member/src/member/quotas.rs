@@ -8,6 +8,7 @@ use lc_db::quotas::{Holder, QuotaContext, rebalance};
 use lc_db::{Reply, Txn};
 
 use super::Member;
+use super::slices::writes::Write;
 
 /// A member's state for quotas.
 #[derive(Default)]
@@ -23,14 +24,18 @@ impl Quotas {
     pub(super) fn context(&self) -> &Arc<QuotaContext> {
         &self.context
     }
+
+    pub(super) fn has_work(&self) -> bool {
+        self.context.has_work()
+    }
 }
 
 impl Member {
     /// Updates the lists of the nodes that can hold shares, and of the heirs.
     pub(super) fn update_quota_holders(&mut self) {
-        if self.quotas.heirs != self.tables.splits().heirs {
-            self.quotas.heirs.clone_from(&self.tables.splits().heirs);
-            self.quotas.context.set_heirs(self.quotas.heirs.clone());
+        if self.passes.quotas.heirs != self.tables.splits().heirs {
+            self.passes.quotas.heirs.clone_from(&self.tables.splits().heirs);
+            self.passes.quotas.context.set_heirs(self.passes.quotas.heirs.clone());
         }
         let latest = |node: NodeId| {
             let writers = self.replicator.applied().iter().map(|(replica, _)| replica).filter(|it| it.node() == node);
@@ -42,7 +47,13 @@ impl Member {
             (replica, &peer.region, rtt.map(|rtt| rtt.as_millis() as u64), self.replicator.is_read_only(peer.node))
         });
         let nodes = peers.chain([(self.me, &self.settings.region, Some(0), self.is_read_only())]);
-        if nodes.clone().eq(self.quotas.holders.iter().map(|it| (it.replica, &it.region, it.rtt_ms, it.is_read_only))) {
+        if nodes.clone().eq(self
+            .passes
+            .quotas
+            .holders
+            .iter()
+            .map(|it| (it.replica, &it.region, it.rtt_ms, it.is_read_only)))
+        {
             return;
         }
         let holders: Vec<Holder> = nodes
@@ -54,21 +65,19 @@ impl Member {
                 is_read_only,
             })
             .collect();
-        self.quotas.context.set_holders(holders.clone());
-        self.quotas.holders = holders;
+        self.passes.quotas.context.set_holders(holders.clone());
+        self.passes.quotas.holders = holders;
     }
 
     /// Rebalances queued quotas in one entry. A quota that fails is left out: its next change queues it again.
     pub(super) fn rebalance_quotas(&mut self, wall_ms: u64) {
-        if !self.quotas.context.has_work() {
+        if !self.passes.quotas.has_work() {
             return;
         }
         // The work of one quota grows with the square of the nodes.
-        let count = (KEYS_PER_TICK * 9 / self.quotas.holders.len().max(3).pow(2)).max(1);
-        let mut queued: Vec<_> = std::iter::from_fn(|| self.quotas.context.next_quota()).take(count).collect();
-        queued.retain(|(key, _)| {
-            self.check_read(&[key]).is_ok() && self.executes_writes(key) && !self.is_write_locked(key)
-        });
+        let count = (KEYS_PER_TICK * 9 / self.passes.quotas.holders.len().max(3).pow(2)).max(1);
+        let mut queued: Vec<_> = std::iter::from_fn(|| self.passes.quotas.context.next_quota()).take(count).collect();
+        queued.retain(|(key, _)| self.check_read(&[key]).is_ok() && self.may_write_in_background(key));
         if !self.state_transfer.is_even() || self.health.executes_writes().is_err() {
             return;
         }
@@ -83,11 +92,7 @@ impl Member {
             }
             Ok(Reply::OK)
         };
-        // The budget keeps the member from waiting for rows in a bucket.
-        let _ = match self.records.is_remote {
-            true => self.within_budget(|member| member.decide(wall_ms, 0, run)),
-            false => self.decide(wall_ms, 0, run),
-        };
+        let _ = self.run_write(Write::bounded(wall_ms, 0), run);
     }
 }
 

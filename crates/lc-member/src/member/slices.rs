@@ -7,7 +7,7 @@
 //!
 //! A large entry of another node takes only the last two steps. `docs/internals/long-writes.md` gives the reasons.
 //!
-//! Start at [`Member::within_budget`], then read `long_write.rs` and `backlog.rs`.
+//! Start at [`Member::run_write`], then read `long_write.rs` and `backlog.rs`.
 
 mod backlog;
 mod backlog_limits;
@@ -20,6 +20,7 @@ pub(crate) mod long_write;
 mod overlay;
 mod schedule;
 mod write_locks;
+pub(crate) mod writes;
 
 use bytes::Bytes;
 use lc_crdt::Op;
@@ -71,23 +72,12 @@ pub(super) struct Slices {
     last_id: u64,
     /// Long writes without a local client, until the node takes them. A job is not `Sync`, and the member has to be.
     jobs: Mutex<Vec<LongJob>>,
-    /// Whether one of them removes expired keys.
-    is_expiring: bool,
     /// How often keys were unlocked, and the count at the last [`Member::take_unlocked`].
     unlocks: u64,
     unlocks_taken: u64,
 }
 
 impl Member {
-    /// Runs writes under the work budget. One that exceeds it is undone, and fails with an error for which
-    /// [`lc_db::Error::is_over_budget`] holds. The caller continues with [`Member::begin_long_write`].
-    pub fn within_budget<T>(&mut self, run: impl FnOnce(&mut Member) -> T) -> T {
-        self.records.budget.set(self.settings.slices.map(|slices| slices.write_budget));
-        let outcome = run(self);
-        self.records.budget.set(None);
-        outcome
-    }
-
     /// Whether keys were unlocked since the last call. Commands that have met a locked key should run again then.
     pub fn take_unlocked(&mut self) -> bool {
         std::mem::replace(&mut self.slices.unlocks_taken, self.slices.unlocks) != self.slices.unlocks

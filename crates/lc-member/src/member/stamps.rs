@@ -7,10 +7,9 @@ use bytes::Bytes;
 use lc_core::{Dot, Hlc, HlcClock};
 use lc_crdt::{Address, Cell, Head, Kind, RowKind, Rows, element_of, element_prefix, head_of, head_row, key_of_row};
 use lc_db::Reply;
-use lc_journal::Position;
 
 use super::Member;
-use crate::Error;
+use crate::{Error, Write, Written};
 
 /// A value that wins by a stamp that lies ahead.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -84,13 +83,10 @@ impl Member {
 
     /// Writes these values once more as readers see them, in one entry that is stamped by this node's clock, even where later stamps are known here. The
     /// entry names the values that it replaces, so its stamp need not be later than theirs. Returns how many values there were.
-    pub fn rewrite_stamps(
-        &mut self,
-        wall_ms: u64,
-        seed: u64,
-        at: &[Address],
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        let decided = self.execute_stamped(HlcClock::of_wall, wall_ms, seed, &mut |txn| {
+    pub fn rewrite_stamps(&mut self, wall_ms: u64, seed: u64, at: &[Address]) -> Written {
+        let mut write = Write::bounded(wall_ms, seed);
+        write.stamp = HlcClock::of_wall;
+        self.run_write(write, &mut |txn| {
             let mut rewritten = 0;
             for at in at {
                 match txn.rewrite(at) {
@@ -101,11 +97,7 @@ impl Member {
                 }
             }
             Ok(Reply::Int(rewritten))
-        });
-        match decided {
-            Ok((reply, end)) => (Ok(reply), end),
-            Err(error) => (Err(error), None),
-        }
+        })
     }
 
     /// The time by which keys end: that of this node's clock, which shows `wall_ms`, corrected by its peers' clocks.

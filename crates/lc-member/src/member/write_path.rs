@@ -1,17 +1,17 @@
-//! The way of a local write: decided over the records, appended to the journal, made durable by a sync job.
+//! The way of a local write's entry: checked, appended to the journal, made durable by a sync job.
 
 use bytes::Bytes;
-use lc_core::{Dot, Fault, Hlc, HlcClock, VersionVector, limits};
-use lc_crdt::{Entry, Stamp};
-use lc_db::{Part, Reply, Txn, WatchStamp};
+use lc_core::{Dot, Fault, HlcClock, VersionVector, limits};
+use lc_crdt::Entry;
+use lc_db::{Part, WatchStamp};
 use lc_journal::{Journal, Position, SyncDone, SyncJob};
 use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
 use super::slices::key_set::Keys;
 use super::{Member, Outgoing};
+use crate::Error;
 use crate::unsynced::Unsynced;
-use crate::{Error, LongWrite};
 
 /// The journal, and what the next own entry needs.
 pub(super) struct WritePath {
@@ -38,44 +38,6 @@ pub(super) struct WritePath {
 }
 
 impl Member {
-    /// Runs a write as one entry. The position, if any, must be durable before the reply leaves. An error leaves
-    /// nothing behind.
-    pub fn write(
-        &mut self,
-        wall_ms: u64,
-        seed: u64,
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        // A command that decides not to write has still read rows. Waiting for all rows is simpler than knowing which.
-        let seen = self.write_path.unsynced.wait_for(&[]);
-        match self.decide(wall_ms, seed, run) {
-            Ok((reply, Some(end))) => (Ok(reply), Some(end)),
-            Ok((reply, None)) => (Ok(reply), seen),
-            // An error such as WRONGTYPE says something about the rows too.
-            Err(error) => {
-                let outcome = Err(error);
-                let seen = seen.filter(|_| crate::Dependency::applies_to(&outcome));
-                (outcome, seen)
-            }
-        }
-    }
-
-    /// Like [`Member::write`], but answers `None` without writing if a watched key has changed.
-    pub fn write_if_unchanged(
-        &mut self,
-        wall_ms: u64,
-        seed: u64,
-        watched: &[(Bytes, WatchStamp)],
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> (Result<Option<Reply>, lc_db::Error>, Option<Position>) {
-        watched.iter().for_each(|(key, _)| self.records.note_touched(|touched, tables| touched.key(tables, key)));
-        if !self.is_unchanged(wall_ms, watched) {
-            return (Ok(None), self.write_path.unsynced.wait_for(&[]));
-        }
-        let (outcome, wait) = self.write(wall_ms, seed, run);
-        (outcome.map(Some), wait)
-    }
-
     /// Whether none of these watched keys has changed here.
     pub fn is_unchanged(&self, wall_ms: u64, watched: &[(Bytes, WatchStamp)]) -> bool {
         let now_ms = self.clocks.right(wall_ms);
@@ -110,101 +72,6 @@ impl Member {
     /// Bytes of the last write's entry.
     pub fn last_entry_bytes(&self) -> usize {
         self.write_path.scratch.len()
-    }
-
-    /// Decides a write; one that needs several entries gets them one after another, with nothing between them.
-    pub(super) fn decide(
-        &mut self,
-        wall_ms: u64,
-        seed: u64,
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> Result<(Reply, Option<Position>), lc_db::Error> {
-        loop {
-            let (mut next, has_budget) = (None, self.records.budget.is_limited());
-            let outcome = self.execute_stamped(HlcClock::next, wall_ms, seed, &mut |txn| {
-                let reply = run(txn)?;
-                next = txn.next_part();
-                // A budget must not run out after the first entry.
-                if next.is_some() && has_budget { Err(lc_crdt::RowError::OverBudget.into()) } else { Ok(reply) }
-            });
-            let part = std::mem::replace(&mut self.write_path.part, next.filter(|_| outcome.is_ok()));
-            if self.write_path.part.is_none() {
-                return match outcome {
-                    // After a locked key the command runs again from its start.
-                    Err(error) if part.is_some() && !error.is_locked() => Err(LongWrite::interrupted(&error)),
-                    outcome => outcome,
-                };
-            }
-        }
-    }
-
-    pub(super) fn execute_stamped(
-        &mut self,
-        stamp: fn(&mut HlcClock, u64) -> Hlc,
-        wall_ms: u64,
-        seed: u64,
-        run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> Result<(Reply, Option<Position>), lc_db::Error> {
-        self.upkeep.remote.of_write.clear();
-        self.check_may_write()?;
-        let dot = Dot::new(self.me, self.write_path.next_seq);
-        let wall_ms = self.clocks.right(wall_ms);
-        let hlc = stamp(&mut self.write_path.clock, wall_ms);
-        let even = self.state_transfer.is_even();
-        let mut deps = self.of_others(self.replicator.applied());
-        for attempt in 0.. {
-            self.records.begin();
-            self.records.set_writer(self.has_exact_rows().then_some(dot));
-            let stamp = Stamp { dot, hlc, deps: &deps };
-            let part = self.write_path.part;
-            let must_not_wait =
-                self.records.is_remote && (self.records.budget.is_limited() || self.upkeep.remote.can_repeat);
-            let has_notices = self.notices().tell_anything();
-            let checks_sources = part.is_none() && self.has_unguarded_writes();
-            let txn = Txn::new(&mut self.records, stamp, wall_ms, seed).under(&self.tables).with_events(has_notices);
-            let mut txn = txn.in_region(&self.settings.region).with_quotas(self.quotas.context()).resume(part);
-            if checks_sources {
-                txn.record_key_uses();
-            }
-            let (mut outcome, fetches) = lc_store::without_waiting_if(must_not_wait, || run(&mut txn));
-            if !fetches.is_empty() {
-                (outcome, self.upkeep.remote.of_write) = (Err(lc_crdt::RowError::Cold.into()), fetches);
-            }
-            let (next, events, uses, ops) = (txn.next_part(), txn.take_events(), txn.take_key_uses(), txn.into_ops());
-            let is_over_budget = self.records.budget.is_exceeded();
-            let outcome = if is_over_budget { Err(lc_crdt::RowError::OverBudget.into()) } else { outcome };
-            // The member's own reads of rows are not part of the command's work.
-            self.records.budget.set(None);
-            let reply = match outcome {
-                Err(error) => {
-                    self.records.undo();
-                    return Err(error);
-                }
-                Ok(reply) if ops.is_empty() => {
-                    self.records.keep();
-                    return Ok((reply, None));
-                }
-                Ok(reply) => reply,
-            };
-            // The claim depends on the keys that the write touches, and these are only known once it is decided.
-            if !even && let Some(claim) = self.claims().instead_of(&deps, &ops, attempt) {
-                self.records.undo();
-                deps = claim;
-                continue;
-            }
-            let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops, (part, next)));
-            let checked = checked.and_then(|()| uses.map_or(Ok(()), |uses| self.check_sources(&ops, &uses)));
-            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, &ops)) {
-                self.records.undo();
-                return Err(error);
-            }
-            let entry = Entry { dot, prev_seq: self.write_path.last_seq, hlc, deps, ops };
-            self.exchange.notifier.events = events;
-            let appended = self.append_own(&entry);
-            self.exchange.notifier.events = None;
-            return appended.map(|end| (reply, Some(end)));
-        }
-        unreachable!("the last attempt claims the least of all and is kept")
     }
 
     /// The conditions for any write.

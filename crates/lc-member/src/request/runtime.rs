@@ -5,7 +5,7 @@ use std::ops::Deref;
 use lc_db::Error;
 use lc_repl::Time;
 
-use crate::{Begun, LongWrite, Member, Outgoing, Ticket};
+use crate::{LongWrite, Member, Outgoing, Ticket, Written};
 
 /// The member and the clocks, as one connection has them. The defaults suit a single thread.
 pub trait Runtime {
@@ -47,9 +47,10 @@ pub trait Runtime {
         run(self)
     }
 
-    /// Takes the snapshot of a long write.
-    fn take_snapshot(&mut self, begin: impl FnOnce(&mut Member) -> Begun) -> Begun {
-        self.exclusive(|member, _, _| (begin(member), None)).0
+    /// Begins an attempt of a write. The simulator lets time pass before a retry, and before a snapshot is used.
+    #[inline]
+    fn begin_write(&mut self, _is_retry: bool, begin: impl FnOnce(&mut Self) -> Written) -> Written {
+        begin(self)
     }
 
     /// Commits the part of a long write that has just run, unless it is the last one. True if another part has to run.

@@ -1,6 +1,7 @@
 //! A request's writes: within the budget on the member, otherwise on a snapshot. The result waits for its acknowledgements.
 
 use bytes::Bytes;
+use lc_crdt::RowError;
 use lc_db::{AckRequirement, Error, Message, Reply, Txn, WatchStamp};
 use lc_journal::Position;
 use lc_policy::{Ack, Copies};
@@ -8,11 +9,11 @@ use lc_repl::Time;
 
 use super::bucket_rows::{Next, Part};
 use super::{Last, Request, Runtime, Wait};
-use crate::{Begun, Dependency, Member, Ticket};
+use crate::{Attempts, Dependency, LongWrite, Member, Ticket, Write, Written};
 
-type Write<'a> = dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error> + 'a;
+type Run<'a> = dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error> + 'a;
 /// `None`: a watched key has changed.
-type Written = Result<Option<Reply>, Error>;
+type Outcome = Result<Option<Reply>, Error>;
 
 impl<T> Request<T> {
     /// Sets the acknowledgements that the next write waits for.
@@ -25,32 +26,59 @@ impl<T> Request<T> {
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
         watched: &[(Bytes, WatchStamp)],
-        run: &mut Write<'_>,
-    ) -> Written {
+        run: &mut Run<'_>,
+    ) -> Outcome {
         self.hold = None;
-        if self.attempts.is_none() && !self.is_long {
-            let mut fetches = Vec::new();
-            let outcome = self.commit(runtime, false, |member, (wall_ms, seed)| {
-                let written = member.within_budget(|member| member.write_if_unchanged(wall_ms, seed, watched, run));
-                if written.0.as_ref().is_err_and(Error::is_locked) {
-                    fetches = member.take_fetches();
+        if self.is_long {
+            self.attempts.expect_long();
+        }
+        let mut is_retry = false;
+        loop {
+            let outcome = match runtime.begin_write(is_retry, |runtime| self.begin_write(runtime, watched, run)) {
+                Written::Done(outcome, _) => outcome,
+                Written::Long(write) => match runtime.blocking(|it| self.write_long(it, write, watched, run)) {
+                    Err(error) if error.is_locked() => {
+                        is_retry = true;
+                        continue;
+                    }
+                    outcome => outcome,
+                },
+                Written::Wait(Wait::BucketRows(fetches)) if let Some(rows) = &mut self.bucket => {
+                    if let Next::Fail(error) = rows.after(Part::Write, fetches) {
+                        return self.wait_if_locked(Err(error));
+                    }
+                    self.attempts.expect_long();
+                    continue;
                 }
-                written
-            });
-            match self.bucket.as_mut().map_or(Next::Done, |rows| rows.after(Part::Write, fetches)) {
-                Next::Done if !outcome.as_ref().is_err_and(Error::is_over_budget) => {
-                    return self.wait_if_locked(outcome);
-                }
-                Next::Done | Next::Snapshot => {}
-                Next::Fail(error) => return self.wait_if_locked(Err(error)),
+                Written::Wait(_) => Err(self.wait_for_key()),
+            };
+            if let Some(rows) = &mut self.bucket {
+                rows.after(Part::Write, Vec::new());
             }
+            if self.attempts.is_long() && outcome != Err(Error::Later) {
+                self.attempts = Attempts::default();
+            }
+            return outcome;
         }
-        let outcome = runtime.blocking(|runtime| self.write_long(runtime, watched, run));
-        let outcome = self.wait_if_locked(outcome);
-        if outcome != Err(Error::Later) {
-            self.attempts = None;
-        }
-        outcome
+    }
+
+    /// Calls [`Member::run_write`]. The conditions of a complete write stay in the request.
+    #[inline]
+    fn begin_write(
+        &mut self,
+        runtime: &mut impl Runtime<Ticket = T>,
+        watched: &[(Bytes, WatchStamp)],
+        run: &mut Run<'_>,
+    ) -> Written {
+        let mut deferred = None;
+        let outcome = self.commit(runtime, false, |member, (wall_ms, seed), attempts| {
+            match member.run_write(Write::deferrable(wall_ms, seed, attempts).watching(watched), run) {
+                Written::Done(outcome, position) => return (outcome, position),
+                written => deferred = Some(written),
+            }
+            (Err(RowError::Locked.into()), None)
+        });
+        deferred.unwrap_or(Written::Done(outcome, None))
     }
 
     /// Runs to the end even if the client disconnects meanwhile.
@@ -58,33 +86,21 @@ impl<T> Request<T> {
     fn write_long(
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
+        mut write: Box<LongWrite>,
         watched: &[(Bytes, WatchStamp)],
-        run: &mut Write<'_>,
-    ) -> Written {
-        loop {
-            let (moment, attempts) = (runtime.moment(), self.attempts.get_or_insert_default());
-            let mut write = match runtime.take_snapshot(|member| member.begin_long_write(moment, attempts, true)) {
-                Begun::Long(write) => write,
-                Begun::Wait => return Err(self.wait_for_key()),
-                Begun::Refused(error) => return Err(error),
-                Begun::Blocking => {
-                    return self.commit(runtime, false, |member, (wall_ms, seed)| {
-                        member.write_if_unchanged(wall_ms, seed, watched, run)
-                    });
-                }
-            };
+        run: &mut Run<'_>,
+    ) -> Outcome {
+        write.run(run);
+        while runtime.commit_part(&mut write) {
             write.run(run);
-            while runtime.commit_part(&mut write) {
-                write.run(run);
-            }
-            let outcome = self
-                .commit(runtime, true, |member, (wall_ms, _)| member.commit_long_write(wall_ms, &mut write, watched));
-            runtime.end_long_write(&write);
-            if !outcome.as_ref().is_err_and(Error::is_locked) {
-                return outcome;
-            }
-            self.attempts = Some(Box::new(write.take_attempts()));
         }
+        let outcome = self
+            .commit(runtime, true, |member, (wall_ms, _), _| member.commit_long_write(wall_ms, &mut write, watched));
+        runtime.end_long_write(&write);
+        if outcome.as_ref().is_err_and(Error::is_locked) {
+            self.attempts = write.take_attempts();
+        }
+        outcome
     }
 
     /// Appends a write to the journal, or waits for space there.
@@ -92,11 +108,12 @@ impl<T> Request<T> {
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
         may_overtake: bool,
-        run: impl FnOnce(&mut Member, (u64, u64)) -> (Written, Option<Position>),
-    ) -> Written {
+        run: impl FnOnce(&mut Member, (u64, u64), &mut Attempts) -> (Outcome, Option<Position>),
+    ) -> Outcome {
         let moment = runtime.moment();
-        let (outcome, hold) = runtime
-            .commit((self.place, may_overtake), |member, now| self.execute(member, now, |member| run(member, moment)));
+        let (outcome, hold) = runtime.commit((self.place, may_overtake), |member, now| {
+            self.execute(member, now, |member, attempts| run(member, moment, attempts))
+        });
         self.hold = hold;
         if let Err(full @ Error::JournalFull { .. }) = &outcome {
             return Err(self.wait_for_journal(runtime, full));
@@ -109,15 +126,15 @@ impl<T> Request<T> {
         &mut self,
         member: &mut Member,
         now: Time,
-        run: impl FnOnce(&mut Member) -> (Written, Option<Position>),
-    ) -> (Written, Option<Ticket>) {
+        run: impl FnOnce(&mut Member, &mut Attempts) -> (Outcome, Option<Position>),
+    ) -> (Outcome, Option<Ticket>) {
         if let Err(error) = member.caught_up() {
             return (Err(error), None);
         }
         member.note_time(now);
         let before = member.last_dot();
-        let ((outcome, position), touched) = member.observe(run);
-        let runs_again = |it: &Error| it.is_over_budget() || it.is_locked() || matches!(it, Error::JournalFull { .. });
+        let ((outcome, position), touched) = member.observe(|member| run(member, &mut self.attempts));
+        let runs_again = |it: &Error| it.is_locked() || matches!(it, Error::JournalFull { .. });
         if outcome.as_ref().is_err_and(runs_again) {
             return (outcome, None);
         }

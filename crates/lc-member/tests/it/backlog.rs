@@ -157,7 +157,7 @@ fn large_values_count_against_the_budget_and_are_deleted_in_slices() {
     write(&mut cluster, WRITER, &format!("RPUSH big {value} {value} {value}")).unwrap();
     converge(&mut cluster);
     let (wall_ms, scan) = (cluster.wall_ms(), &mut |txn: &mut Txn<'_>| run(txn, "LREM big 0 absent"));
-    let (outcome, _) = cluster.members[0].within_budget(|member| member.write(wall_ms, 1, scan));
+    let outcome = cluster.members[0].dry_run(wall_ms, scan);
     assert!(outcome.is_err_and(|error| error.is_over_budget()));
     write(&mut cluster, WRITER, "DEL big").unwrap();
     let mut was_sliced = false;

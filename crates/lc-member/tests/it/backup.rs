@@ -10,7 +10,7 @@ use lc_db::{Expiry, Reply, Txn};
 use lc_env::{Disk, MemoryDisk};
 use lc_journal::Position;
 use lc_member::backup::{Item, items, put_entry};
-use lc_member::{BackupMoment, Elsewhere, Member, Restoring, Settings, frozen_rows};
+use lc_member::{BackupMoment, Elsewhere, Member, Restoring, Settings, Write, frozen_rows};
 use lc_store::{MemoryStore, Store};
 
 fn open(node: u16, disk: Arc<dyn Disk>, store: Arc<dyn Store>) -> Member {
@@ -142,7 +142,12 @@ fn what_is_restored_is_what_the_member_had_at_the_backup_s_end() {
 fn a_restore_drops_the_locks_of_transactions() {
     let mut member = open(1, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()));
     let locks = lc_policy::Tables::default().of_key(b"").locks_key();
-    member.write(1, 1, &mut |txn| txn.put_element(&locks, Kind::Hash, b"\0key", b"lock").map(|_| Reply::OK)).0.unwrap();
+    member
+        .run_write(Write::immediate(1, 1), &mut |txn| {
+            txn.put_element(&locks, Kind::Hash, b"\0key", b"lock").map(|_| Reply::OK)
+        })
+        .result()
+        .unwrap();
     let taken = backup(&mut member);
     let (store, disk) = (MemoryStore::new(), Arc::new(MemoryDisk::new()));
     let (_, moment) = restored(&store, &taken).unwrap().finish(disk.as_ref(), "test", NodeId(1), None).unwrap();

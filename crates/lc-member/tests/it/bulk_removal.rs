@@ -6,6 +6,7 @@ use std::sync::Arc;
 use lc_core::Level;
 use lc_db::{Error, Reply, Run};
 use lc_env::{Random, SeededRandom};
+use lc_member::Write;
 use lc_policy::{Placement, Policy, Table, Tables};
 
 use crate::repair::cluster::Cluster;
@@ -32,7 +33,7 @@ fn run(cluster: &mut Cluster, at: usize, lines: &[String], fails: bool) -> Resul
         }
         if fails { Err(Error::WrongType) } else { Ok(Reply::OK) }
     };
-    cluster.members[at].write(wall_ms, 1, &mut all).0
+    cluster.members[at].run_write(Write::immediate(wall_ms, 1), &mut all).result()
 }
 
 fn random_command(random: &SeededRandom, table: &str) -> String {

@@ -9,7 +9,7 @@ use lc_core::NodeId;
 use lc_crdt::{Address, Kind};
 use lc_db::{AckRequirement, Expiry, ReadRequirement, Reply, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{Frame, Member, Outgoing, Peer, Settings, Ticket, wire};
+use lc_member::{Frame, Member, Outgoing, Peer, Settings, Ticket, Write, wire};
 use lc_repl::Message;
 use lc_store::MemoryStore;
 
@@ -233,7 +233,7 @@ impl Cluster {
 
     pub fn rewrite(&mut self, index: usize, at: &[Address]) -> Result<i64, String> {
         let wall_ms = self.wall_ms(index);
-        let outcome = self.members[index].rewrite_stamps(wall_ms, 1, at).0;
+        let outcome = self.members[index].rewrite_stamps(wall_ms, 1, at).result();
         self.sync(index);
         match outcome.map_err(|error| error.to_string())? {
             Reply::Int(count) => Ok(count),
@@ -269,7 +269,9 @@ impl Cluster {
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<(), lc_db::Error>,
     ) -> Result<(), String> {
         let wall_ms = self.wall_ms(index);
-        let outcome = self.members[index].write(wall_ms, 1, &mut |txn| run(txn).map(|()| Reply::OK)).0;
+        let outcome = self.members[index]
+            .run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn).map(|()| Reply::OK))
+            .result();
         self.sync(index);
         outcome.map(drop).map_err(|error| error.to_string())
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lc_core::NodeId;
 use lc_db::{Expiry, Reply};
-use lc_member::Peer;
+use lc_member::{Peer, Write};
 use lc_policy::{Placement, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
@@ -32,12 +32,12 @@ fn written_last(count: usize) -> Cluster {
     cluster.pass(500);
     cluster.cut_off = Some(HOLDER);
     let wall_ms = cluster.true_ms();
-    let written = cluster.members[LOST].write(wall_ms, 1, &mut |txn| {
+    let written = cluster.members[LOST].run_write(Write::immediate(wall_ms, 1), &mut |txn| {
         txn.set_string(b"eu:last", b"secret", Expiry::Never)?;
         txn.set_string(b"open", b"for all", Expiry::Never)?;
         Ok(Reply::OK)
     });
-    written.0.unwrap();
+    written.result().unwrap();
     cluster.pass(500);
     assert_eq!(cluster.get(OUTSIDE, "open").as_deref(), Some("for all"));
     cluster

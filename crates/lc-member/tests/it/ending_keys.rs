@@ -6,7 +6,7 @@ use std::time::Duration;
 use lc_core::NodeId;
 use lc_db::{Error, Expiry, Reply, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{Member, Settings};
+use lc_member::{Member, Settings, Write};
 use lc_store::MemoryStore;
 
 const WALL_MS: u64 = 1_800_000_000_000;
@@ -16,7 +16,7 @@ fn opened(disk: &MemoryDisk, store: &MemoryStore) -> Member {
 }
 
 fn write(member: &mut Member, run: fn(&mut Txn<'_>) -> Result<(), Error>) -> Result<Reply, Error> {
-    member.write(WALL_MS, 1, &mut |txn| run(txn).map(|()| Reply::OK)).0
+    member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| run(txn).map(|()| Reply::OK)).result()
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn a_store_without_counts_is_counted_while_its_keys_change() {
         (0..count).try_for_each(|number| txn.set_string(format!("{prefix}{number}").as_bytes(), b"1", Expiry::Never))
     };
     let fill = &mut |txn: &mut Txn<'_>| set_all(txn, "db1:", 9000).and(set_all(txn, "", 10)).map(|()| Reply::OK);
-    member.write(WALL_MS, 1, fill).0.unwrap();
+    member.run_write(Write::immediate(WALL_MS, 1), fill).result().unwrap();
     let job = member.begin_sync().expect("something was written");
     member.finish_sync(Duration::ZERO, job.run(), &mut Vec::new()).unwrap();
     let (job, _) = member.begin_flush(true).expect("rows have changed");
@@ -75,7 +75,7 @@ fn a_store_without_counts_is_counted_while_its_keys_change() {
         (0..100).try_for_each(|number| txn.delete(format!("db1:{number}").as_bytes()).map(drop))?;
         set_all(txn, "db2:", 50).map(|()| Reply::OK)
     };
-    member.write(WALL_MS, 1, change).0.unwrap();
+    member.run_write(Write::immediate(WALL_MS, 1), change).result().unwrap();
     assert_eq!(
         member.read(WALL_MS, 1, &[], &mut |view| Ok(Reply::Int(view.key_count(1)? as i64))).0,
         Ok(Reply::Int(8900))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
 use lc_db::{Error, Forwardable, ForwardedWrite, Reply};
-use lc_member::{Redaction, Settled, Ticket};
+use lc_member::{Redaction, Settled, Ticket, Write};
 use lc_policy::{DiscardedRange, Homes, Placement, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
@@ -21,7 +21,7 @@ fn words(words: &[&str]) -> ForwardedWrite {
 /// Runs a write on the primary itself.
 fn run_at(cluster: &mut Cluster, primary: usize, write: &ForwardedWrite) -> Result<Reply, Error> {
     let wall_ms = cluster.true_ms();
-    cluster.members[primary].write(wall_ms, 1, &mut |txn| write.answer(txn, None, None)).0
+    cluster.members[primary].run_write(Write::immediate(wall_ms, 1), &mut |txn| write.answer(txn, None, None)).result()
 }
 
 fn read(cluster: &Cluster, index: usize, line: &str) -> Reply {
@@ -108,7 +108,7 @@ fn a_stored_reply_is_not_reported_as_redacted_while_its_primary_cannot_write() {
     Reply::bulk(b"secret").encode(&mut stored);
     let wall_ms = cluster.true_ms();
     let store = &mut |txn: &mut lc_db::Txn<'_>| txn.set_string(&key, &stored, lc_db::Expiry::Keep).map(|()| Reply::OK);
-    cluster.members[HOME].write(wall_ms, 1, store).0.unwrap();
+    cluster.members[HOME].run_write(Write::immediate(wall_ms, 1), store).result().unwrap();
     cluster.pass(300);
     // The new primary lacks writes of the old one.
     adopt(&mut cluster, tables(3, "home(region-2)", &[(1, 1000)]));

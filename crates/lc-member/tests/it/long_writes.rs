@@ -6,7 +6,7 @@ use std::sync::Arc;
 use lc_core::Level;
 use lc_db::{Bounds, Error, Notices, Reply, Run, Txn};
 use lc_env::{Random, SeededRandom};
-use lc_member::{Attempts, Begun, LongWrite, Member, Settings, SliceSettings};
+use lc_member::{Attempts, LongWrite, Member, Settings, SliceSettings, Wait, Write, Written};
 use lc_policy::Tables;
 
 use crate::repair::cluster::Cluster;
@@ -41,7 +41,7 @@ pub fn run(txn: &mut Txn<'_>, lines: &str) -> Result<Reply, Error> {
 
 pub fn write(cluster: &mut Cluster, at: usize, lines: &str) -> Result<Reply, Error> {
     let wall_ms = cluster.wall_ms();
-    cluster.members[at].write(wall_ms, 1, &mut |txn| run(txn, lines)).0
+    cluster.members[at].run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn, lines)).result()
 }
 
 pub fn read(cluster: &Cluster, at: usize, line: &str) -> Result<Reply, Error> {
@@ -60,47 +60,40 @@ pub fn numbers(count: u64) -> String {
 /// A client's write, which takes the same steps as on a node, one at a time.
 pub struct Client {
     lines: String,
-    attempts: Option<Attempts>,
+    attempts: Attempts,
     long: Option<(Box<LongWrite>, bool)>,
 }
 
 impl Client {
     pub fn new(lines: &str) -> Client {
-        Client { lines: lines.to_owned(), attempts: None, long: None }
+        Client { lines: lines.to_owned(), attempts: Attempts::default(), long: None }
     }
 
     /// Returns the outcome once there is one.
     pub fn step(&mut self, cluster: &mut Cluster, at: usize) -> Option<Result<Reply, Error>> {
         let (now, wall_ms, member) = (cluster.now(), cluster.wall_ms(), &mut cluster.members[at]);
         let run = &mut |txn: &mut Txn<'_>| run(txn, &self.lines);
-        let outcome = match (self.long.take(), &self.attempts) {
-            (None, None) => member.within_budget(|member| member.write(wall_ms, 1, run)).0,
-            (None, Some(attempts)) => match member.begin_long_write((wall_ms, 1), attempts, true) {
-                Begun::Long(write) => return self.goes_on(write, false),
-                Begun::Wait => return None,
-                Begun::Refused(error) => Err(error),
-                Begun::Blocking => member.write(wall_ms, 1, run).0,
-            },
-            (Some((mut write, false)), _) => {
+        let written = match self.long.take() {
+            None => member.run_write(Write::deferrable(wall_ms, 1, &mut self.attempts), run),
+            Some((mut write, false)) => {
                 write.run(run);
                 return self.goes_on(write, true);
             }
-            (Some((mut write, true)), _) if write.has_next_part() => {
+            Some((mut write, true)) if write.has_next_part() => {
                 let continues = member.commit_part(now, &mut write);
                 return self.goes_on(write, !continues);
             }
-            (Some((mut write, true)), _) => {
-                let outcome = member.commit_long_write(wall_ms, &mut write, &[]).0;
-                member.end_long_write(&write);
-                self.attempts = Some(write.take_attempts());
-                outcome.map(|reply| reply.unwrap_or(Reply::NilArray))
+            Some((mut write, true)) => {
+                let written = member.finish_long_write(wall_ms, &mut write);
+                self.attempts = write.take_attempts();
+                written
             }
         };
-        if outcome.as_ref().is_err_and(Error::is_over_budget) {
-            self.attempts = Some(Attempts::default());
+        match written {
+            Written::Long(write) => self.goes_on(write, false),
+            Written::Wait(_) => None,
+            done => Some(done.result()),
         }
-        Some(outcome)
-            .filter(|outcome| !outcome.as_ref().is_err_and(|error| error.is_locked() || error.is_over_budget()))
     }
 
     fn goes_on(&mut self, write: Box<LongWrite>, has_run: bool) -> Option<Result<Reply, Error>> {
@@ -111,7 +104,7 @@ impl Client {
     /// A client whose write has run on its snapshot, and is not committed yet.
     fn running(cluster: &mut Cluster, lines: &str) -> Client {
         let mut client = Client::new(lines);
-        (0..3).for_each(|_| assert_eq!(client.step(cluster, 0), None));
+        (0..2).for_each(|_| assert_eq!(client.step(cluster, 0), None));
         assert!(matches!(client.long, Some((_, true))), "{lines} is long");
         client
     }
@@ -256,8 +249,8 @@ fn with_removed_elements() -> Cluster {
 /// Executes a write, unless it exceeds its budget.
 fn is_long(cluster: &mut Cluster, line: &str) -> bool {
     let wall_ms = cluster.wall_ms();
-    let outcome = cluster.members[0].within_budget(|member| member.write(wall_ms, 1, &mut |txn| run(txn, line))).0;
-    outcome.is_err_and(|error| error.is_over_budget())
+    let outcome = cluster.members[0].dry_run(wall_ms, &mut |txn| run(txn, line));
+    outcome.and_then(|_| write(cluster, 0, line)).is_err_and(|error| error.is_over_budget())
 }
 
 #[test]
@@ -266,6 +259,25 @@ fn removed_rows_count_against_the_budget_until_a_scan_has_passed_them() {
     assert!(is_long(&mut cluster, "LINDEX big 0"));
     cluster.pass(200);
     assert!(!is_long(&mut cluster, "LINDEX big 0"));
+}
+
+#[test]
+fn only_a_deferrable_write_gets_a_snapshot_and_no_write_passes_its_locks() {
+    let mut cluster = with_large_set(1);
+    let (wall_ms, member, mut attempts) = (cluster.wall_ms(), &mut cluster.members[0], Attempts::default());
+    let copy = &mut |txn: &mut Txn<'_>| run(txn, "SUNIONSTORE copy big");
+    let others = || [Write::bounded(wall_ms, 1), Write::immediate(wall_ms, 1)];
+    for write in others() {
+        assert!(matches!(member.run_write(write, copy), Written::Done(Ok(_), Some(_))));
+    }
+    let Written::Long(mut long) = member.run_write(Write::deferrable(wall_ms, 1, &mut attempts), copy) else {
+        panic!("the copy exceeds the budget")
+    };
+    long.run(copy);
+    for write in others() {
+        assert!(matches!(member.run_write(write, copy), Written::Wait(Wait::LockedKey)));
+    }
+    assert!(attempts.is_long() && member.finish_long_write(wall_ms, &mut long).result().is_ok());
 }
 
 #[test]
@@ -382,7 +394,7 @@ fn flushdb_locks_its_database_and_spares_a_first_key_of_another_one() {
     fill(&mut cluster);
     // The argument is any key of database 0. The write has its snapshot, and has not locked anything yet.
     let mut client = Client::new("db:flush 0");
-    (0..2).for_each(|_| assert_eq!(client.step(&mut cluster, 0), None));
+    assert_eq!(client.step(&mut cluster, 0), None);
     write(&mut cluster, 0, "SET db1:first 1").unwrap();
     client.finish(&mut cluster).unwrap();
     cluster.pass(1000);
@@ -496,7 +508,7 @@ fn the_markers_of_a_copy_are_not_counted_as_duplicate_pops() {
     let mut write_on = |members: &[usize], line: &str| {
         let wall_ms = cluster.wall_ms();
         for &at in members {
-            cluster.members[at].write(wall_ms, 1, &mut |txn| run(txn, line)).0.unwrap();
+            cluster.members[at].run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn, line)).result().unwrap();
         }
         cluster.pass(1000);
         cluster.members[1].popped_twice().values().map(|popped| popped.elements).sum::<u64>()

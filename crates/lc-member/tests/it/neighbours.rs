@@ -6,7 +6,7 @@ use std::time::Duration;
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
 use lc_db::{Expiry, Reply};
 use lc_env::MemoryDisk;
-use lc_member::{Frame, Member, Outgoing, Peer, Settings, wire};
+use lc_member::{Frame, Member, Outgoing, Peer, Settings, Write, wire};
 use lc_policy::{Placement, Policy, Table, Tables};
 use lc_repl::{JournalState, Message, Time};
 use lc_store::MemoryStore;
@@ -27,8 +27,10 @@ fn receivers(level: Level) -> Vec<NodeId> {
         member.frame(Time::ZERO, 0, node, wire::encode(&hello), &mut out).unwrap();
     }
     out.clear();
-    let write = member.write(1, 1, &mut |txn| txn.set_string(b"key", b"value", Expiry::Never).map(|()| Reply::OK));
-    write.0.unwrap();
+    let write = member.run_write(Write::immediate(1, 1), &mut |txn| {
+        txn.set_string(b"key", b"value", Expiry::Never).map(|()| Reply::OK)
+    });
+    write.result().unwrap();
     let job = member.begin_sync().unwrap();
     member.finish_sync(Time::ZERO, job.run(), &mut out).unwrap();
     let entries = |frame: &Outgoing| matches!(wire::decode(frame.frame.clone()), Ok(Frame::Entries { .. }));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lc_core::{NodeId, ReplicaId};
 use lc_env::{Disk, MemoryDisk};
-use lc_member::{Member, Outgoing, Peer, Settings};
+use lc_member::{Member, Outgoing, Peer, Settings, Write};
 use town::Town;
 
 /// Two members that hear each other at once.
@@ -74,7 +74,7 @@ mod town {
             let write = |txn: &mut lc_db::Txn<'_>| {
                 txn.set_string(key.as_bytes(), b"value", lc_db::Expiry::Never).map(|()| lc_db::Reply::OK)
             };
-            self.members[at].write(wall_ms, 0, &mut { write }).0.map(drop)
+            self.members[at].run_write(Write::immediate(wall_ms, 0), &mut { write }).result().map(drop)
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_core::Level;
 use lc_crdt::head_row;
 use lc_env::{Random, SeededRandom};
-use lc_member::{RepairState, Settings, SliceSettings};
+use lc_member::{Attempts, RepairState, Settings, SliceSettings, Wait, Write, Written};
 use lc_policy::Tables;
 use lc_store::DelayedBackend;
 
@@ -18,11 +18,20 @@ fn cluster() -> Cluster {
     })
 }
 
-/// Runs a write as a connection does. False if it has to be repeated.
+/// Runs a write as a connection does, but drops a long one. Returns what it has to wait for.
+fn wait_of(cluster: &mut Cluster, at: usize, lines: &str) -> Option<Wait> {
+    let (wall_ms, member) = (cluster.wall_ms(), &mut cluster.members[at]);
+    match member.run_write(Write::deferrable(wall_ms, 1, &mut Attempts::default()), &mut |txn| run(txn, lines)) {
+        Written::Wait(wait) => return Some(wait),
+        Written::Long(write) => member.end_long_write(&write),
+        Written::Done(..) => {}
+    }
+    None
+}
+
+/// False if the write has to be repeated.
 fn try_write(cluster: &mut Cluster, at: usize, lines: &str) -> bool {
-    let wall_ms = cluster.wall_ms();
-    let written = cluster.members[at].within_budget(|member| member.write(wall_ms, 1, &mut |txn| run(txn, lines)));
-    !written.0.is_err_and(|error| error.is_locked())
+    wait_of(cluster, at, lines).is_none()
 }
 
 #[test]
@@ -33,8 +42,8 @@ fn concurrent_writes_converge_while_fetches_finish_at_random() {
         for _ in 0..8 {
             let backend = cluster.restart_remote(0);
             for _ in 0..30 {
-                try_write(&mut cluster, random.u64() as usize % 2, &random_write(&random));
-                cold_writes += cluster.members[0].take_fetches().len();
+                let wait = wait_of(&mut cluster, random.u64() as usize % 2, &random_write(&random));
+                cold_writes += if let Some(Wait::BucketRows(fetches)) = wait { fetches.len() } else { 0 };
                 cluster.pass(10);
                 if random.u64().is_multiple_of(3) {
                     backend.finish_loads();
@@ -107,7 +116,7 @@ fn finding_the_size_of_a_removal_does_not_wait_for_rows() {
     for removal in ["LTRIM list 0 11999", "FLUSHALL"] {
         let (backend, wall_ms) = (cluster.restart_remote(0), cluster.wall_ms());
         cluster.pass(500);
-        cluster.members[1].write(wall_ms, 1, &mut |txn| run(txn, removal)).0.unwrap();
+        cluster.members[1].run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn, removal)).result().unwrap();
         pass_until(&mut cluster, &backend, is_done);
         assert_eq!(cluster.members[0].blocking_fetches(), 0, "{removal}");
     }
@@ -117,7 +126,7 @@ fn finding_the_size_of_a_removal_does_not_wait_for_rows() {
 fn a_flush_of_another_region_does_not_wait_for_rows() {
     let (mut cluster, backend) = cold_cluster(|_| {});
     let wall_ms = cluster.wall_ms();
-    cluster.members[1].write(wall_ms, 1, &mut |txn| run(txn, "FLUSHALL")).0.unwrap();
+    cluster.members[1].run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn, "FLUSHALL")).result().unwrap();
     assert!(try_write(&mut cluster, 1, "HSET h7 c 1"));
     pass_until(&mut cluster, &backend, |cluster| {
         cluster.members.iter().all(|member| !member.is_digest_pending()) && cluster.is_settled()

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_db::{Error, Expiry, Reply};
 use lc_env::{Disk, MemoryDisk};
-use lc_member::{Member, Outgoing, Peer, Settings, open_records};
+use lc_member::{Member, Outgoing, Peer, Settings, Write, open_records};
 use lc_store::{FjallOptions, Store};
 
 const WALL_MS: u64 = 1_800_000_000_000;
@@ -134,7 +134,7 @@ impl Scene {
         id: u16,
         run: &mut dyn FnMut(&mut lc_db::Txn<'_>) -> Result<(), Error>,
     ) -> Result<Reply, Error> {
-        self.member(id).write(WALL_MS, 1, &mut |txn| run(txn).map(|()| Reply::OK)).0
+        self.member(id).run_write(Write::immediate(WALL_MS, 1), &mut |txn| run(txn).map(|()| Reply::OK)).result()
     }
 
     fn set(&mut self, id: u16, key: &[u8], value: &[u8]) -> Result<Reply, Error> {

@@ -8,7 +8,7 @@ use lc_core::NodeId;
 use lc_crdt::{Head, Kind, Number, Visible, head_row, place_of};
 use lc_db::{Error, Reply};
 use lc_env::MemoryDisk;
-use lc_member::{Member, Peer, Settings};
+use lc_member::{Member, Peer, Settings, Write};
 use lc_store::{MemoryStore, Store};
 
 const WALL_MS: u64 = 1_800_000_000_000;
@@ -49,11 +49,11 @@ impl Scene {
     }
 
     fn add(&mut self, key: &str, amount: i64) -> Result<Reply, Error> {
-        let add = self.member.write(WALL_MS, 1, &mut |txn| {
+        let add = self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| {
             txn.add_string(key.as_bytes(), Number::Int(amount))?;
             Ok(Reply::OK)
         });
-        add.0
+        add.result()
     }
 
     fn sync(&mut self) {

@@ -8,7 +8,7 @@ use lc_core::{Dot, Fault, Hlc, Level, NodeId, ReplicaId, VersionVector};
 use lc_crdt::{Address, Entry, Op};
 use lc_db::{Error, Expiry, Reply};
 use lc_env::{Disk, MemoryDisk};
-use lc_member::{DiskBounds, Frame, Kept, Member, Outgoing, Peer, Settings, wire};
+use lc_member::{DiskBounds, Frame, Kept, Member, Outgoing, Peer, Settings, Write, wire};
 use lc_policy::Tables;
 use lc_repl::Message;
 use lc_store::MemoryStore;
@@ -50,23 +50,23 @@ impl Scene {
     }
 
     fn set(&mut self, key: &str) -> Result<Reply, Error> {
-        let write = self.member.write(WALL_MS, 1, &mut |txn| {
+        let write = self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| {
             txn.set_string(key.as_bytes(), &[b'v'; 500], Expiry::Never)?;
             Ok(Reply::OK)
         });
-        write.0
+        write.result()
     }
 
     fn delete(&mut self, key: &str) -> Result<Reply, Error> {
-        let write = self.member.write(WALL_MS, 1, &mut |txn| {
+        let write = self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| {
             txn.delete(key.as_bytes())?;
             Ok(Reply::OK)
         });
-        write.0
+        write.result()
     }
 
     fn run(&mut self, line: &str) -> Result<Reply, Error> {
-        self.member.write(WALL_MS, 1, &mut |txn| run(txn, line)).0
+        self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| run(txn, line)).result()
     }
 
     fn sync(&mut self) -> Result<(), lc_member::Error> {
@@ -297,7 +297,7 @@ fn the_share_of_a_node_with_a_full_disk_is_frozen() {
     let reply = |cluster: &mut Cluster, line: &str| {
         cluster.pass(2000);
         let wall_ms = cluster.wall_ms();
-        format!("{:?}", cluster.members[0].write(wall_ms, 1, &mut |txn| run(txn, line)).0)
+        format!("{:?}", cluster.members[0].run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn, line)).result())
     };
     reply(&mut cluster, "QUOTA.CREATE stock 10");
     cluster.pass(1000);

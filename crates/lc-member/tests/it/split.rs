@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lc_core::{Level, VersionVector};
 use lc_db::Reply;
-use lc_member::Peer;
+use lc_member::{Peer, Write};
 use lc_policy::{Shard, SlotRange, SplitPause, Splits, Tables};
 
 use crate::cluster::{Cluster, node};
@@ -88,7 +88,7 @@ fn a_half_writes_no_global_copy_of_the_other_half() {
     let [own, foreign] = [LOWER, UPPER].map(|tag| {
         let copy = lc_policy::global_copy_key(tag.as_bytes());
         let repair = &mut |txn: &mut lc_db::Txn<'_>| txn.put_element(&copy, lc_crdt::Kind::Hash, b"plan", b"pro");
-        cluster.members[0].write(wall_ms, 1, &mut |txn| repair(txn).map(|_| Reply::OK)).0
+        cluster.members[0].run_write(Write::immediate(wall_ms, 1), &mut |txn| repair(txn).map(|_| Reply::OK)).result()
     });
     assert_eq!(own, Ok(Reply::OK));
     assert!(matches!(foreign, Err(lc_db::Error::Moved(_))), "{foreign:?}");

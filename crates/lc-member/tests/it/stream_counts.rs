@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use lc_core::Level;
 use lc_db::{Error, Reply};
+use lc_member::Write;
 use lc_policy::Tables;
 
 use crate::cluster::Cluster;
@@ -12,12 +13,14 @@ use crate::homes::{adopt, forwarded};
 /// Runs a write, and rolls it back unless `keeps`.
 fn write(cluster: &mut Cluster, index: usize, line: &str, keeps: bool) {
     let (wall_ms, write) = (cluster.true_ms(), forwarded(line));
-    let outcome = cluster.members[index].write(wall_ms, 1, &mut |txn| {
-        let reply = write.answer(txn, None, None)?;
-        // Counts rows that may be rolled back. It fails while there is no stream.
-        let _ = lc_db::read_command(&[b"XINFO", b"GROUPS", b"log"], &txn.view());
-        if keeps { Ok(reply) } else { Err(Error::Syntax) }
-    });
+    let outcome = cluster.members[index]
+        .run_write(Write::immediate(wall_ms, 1), &mut |txn| {
+            let reply = write.answer(txn, None, None)?;
+            // Counts rows that may be rolled back. It fails while there is no stream.
+            let _ = lc_db::read_command(&[b"XINFO", b"GROUPS", b"log"], &txn.view());
+            if keeps { Ok(reply) } else { Err(Error::Syntax) }
+        })
+        .result_and_position();
     assert!(outcome.0.is_ok() || !keeps || line.starts_with("DEL"), "{line}: {:?}", outcome.0);
 }
 

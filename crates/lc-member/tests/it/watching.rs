@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_core::NodeId;
 use lc_db::{Error, Reply, Run, WatchStamp};
 use lc_env::MemoryDisk;
-use lc_member::{Member, Settings};
+use lc_member::{Member, Settings, Write};
 use lc_store::MemoryStore;
 
 const START_MS: u64 = 1_800_000_000_000;
@@ -27,7 +27,7 @@ impl Scene {
         let Some((name, args)) = words.split_first() else { return };
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let Some(Run::Write(run)) = lc_db::find(name).map(|command| command.run) else { panic!("{line} is no write") };
-        self.member.write(self.now_ms, 1, &mut |txn| run(txn, &args)).0.unwrap();
+        self.member.run_write(Write::immediate(self.now_ms, 1), &mut |txn| run(txn, &args)).result().unwrap();
     }
 
     fn watch(&mut self) -> WatchStamp {
@@ -37,8 +37,8 @@ impl Scene {
     /// Whether `EXEC` is carried out.
     fn executes(&mut self, stamp: WatchStamp) -> bool {
         let watched = [(b"k".as_slice().into(), stamp)];
-        let (outcome, _) = self.member.write_if_unchanged(self.now_ms, 1, &watched, &mut |_| Ok::<_, Error>(Reply::OK));
-        outcome.unwrap().is_some()
+        let write = Write::immediate(self.now_ms, 1).watching(&watched);
+        self.member.run_write(write, &mut |_| Ok::<_, Error>(Reply::OK)).result().unwrap() == Reply::OK
     }
 }
 
@@ -81,11 +81,11 @@ fn a_write_that_is_refused_half_way_has_changed_nothing() {
     let mut scene = Scene::new();
     scene.run("SET k 1");
     let stamp = scene.watch();
-    let refused = scene.member.write(scene.now_ms, 1, &mut |txn| {
+    let refused = scene.member.run_write(Write::immediate(scene.now_ms, 1), &mut |txn| {
         txn.set_string(b"k", b"2", lc_db::Expiry::Never)?;
         Err(Error::Syntax)
     });
-    assert_eq!(refused.0, Err(Error::Syntax));
+    assert_eq!(refused.result(), Err(Error::Syntax));
     assert!(scene.executes(stamp));
 }
 

@@ -49,7 +49,7 @@ impl Node {
                 ),
             )
         })?;
-        let (outcome, wait) = self.write_records(|member| member.restore_conflict(self.wall_ms(), self.seed(), id));
+        let (outcome, wait) = self.write_records(|txn| record.restore(txn));
         self.wakeup.urgent();
         outcome.map_err(Refusal::invalid)?;
         if let Some(wait) = wait {

@@ -79,7 +79,7 @@ impl Node {
 
     fn rewrite_found(&self, found: Vec<AheadStamp>) -> Result<(u64, Option<Position>), Refusal> {
         let at: Vec<_> = found.into_iter().map(|ahead| ahead.at).collect();
-        let (outcome, end) = self.write_records(|member| member.rewrite_stamps(self.wall_ms(), self.seed(), &at));
+        let (outcome, end) = self.retry_write(|| self.member.write().rewrite_stamps(self.wall_ms(), self.seed(), &at));
         let reply = outcome.map_err(Refusal::unavailable)?;
         Ok((if let Reply::Int(count) = reply { count.unsigned_abs() } else { 0 }, end))
     }

@@ -433,7 +433,7 @@ impl Node {
     }
 
     async fn collapse_keys(&self, keys: &[Bytes]) -> Result<u64, Refusal> {
-        let (outcome, wait) = self.write_records(|member| member.collapse(self.wall_ms(), self.seed(), keys));
+        let (outcome, wait) = self.write_records(|txn| lc_member::Conflicts::collapse(txn, keys));
         self.wakeup.urgent();
         let reply = outcome.map_err(|error| match error {
             lc_db::Error::NoHome(_) => Refusal::unavailable(

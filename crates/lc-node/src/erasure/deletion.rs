@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
 use lc_core::ReplicaId;
-use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes};
+use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, keep_request_id};
+use lc_db::{Reply, Txn};
 use lc_member::Redaction;
 use lc_policy::{KeyClass, Quotes};
 
@@ -126,14 +127,22 @@ async fn sweep(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<
     }
     for key in &found {
         // The error's text may name the key, and monitors see why an erasure waits.
-        let is_gone = node
-            .write_records(|member| member.delete_erased(node.wall_ms(), key))
-            .map_err(|error| format!("cannot delete a key yet: {}", error.code()))?;
+        let is_gone = delete(node, key).map_err(|error| format!("cannot delete a key yet: {}", error.code()))?;
         left += usize::from(!is_gone);
         tokio::task::yield_now().await;
     }
     node.member.write().forget_erased_conflicts(erased).map_err(|error| error.to_string())?;
     node.sync_journal().await.map(|()| left)
+}
+
+/// Deletes a key if this node executes its writes, even if it has expired. Returns whether the key is gone.
+fn delete(node: &Node, key: &[u8]) -> Result<bool, lc_db::Error> {
+    if node.member.read().may_write_in_background(key) {
+        let keep_id = |txn: &mut Txn<'_>| if txn.view().exists(key)? { keep_request_id(txn, key) } else { Ok(()) };
+        node.write_records(|txn| keep_id(txn).map(|()| Reply::OK)).0?;
+        node.write_records(|txn| txn.delete(key).map(|_| Reply::OK)).0?;
+    }
+    node.read_records(|member| member.is_gone(key))
 }
 
 /// The keys that a sweep has to change.
@@ -180,7 +189,7 @@ fn redact(node: &Node, key: &[u8], erased: &KeyHashes, erasures: &[Erasure]) -> 
     let is_erased = |hash: &KeyHash| has_narrowing(erasures) || erased.contains(hash);
     let Some(write) = node.read_records(|member| member.reply_to_redact(key, &is_erased))? else { return Ok(false) };
     let includes_write = |&(replica, seq): &(u16, u64)| write.replica.0 == replica && write.seq <= seq;
-    Ok(match node.write_records(|member| member.redact_reply(node.wall_ms(), key))? {
+    Ok(match node.member.write().redact_reply(node.wall_ms(), key)? {
         Redaction::Done => false,
         Redaction::NotYet => true,
         // After a failover, this node may be the only one to do it. Newer replies arrive for as long as clients write.

@@ -47,7 +47,7 @@ pub(crate) trait Calls: Scenario {
             let mut out = Vec::new();
             let waits = &mut call.waits;
             let mut client = Client {
-                runtime: SimulatedRuntime { member, waits, out: &mut out, now, wall_ms, seed, has_attempted: false },
+                runtime: SimulatedRuntime { member, waits, out: &mut out, now, wall_ms, seed },
                 request: &mut call.request,
                 tables: machine.in_use.clone(),
                 settings: &machine.settings,

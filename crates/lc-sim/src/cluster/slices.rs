@@ -50,7 +50,10 @@ fn step(scenario: &mut impl Scenario, index: usize, Job(mut job, has_run): Job) 
     let before = Commits::of(member);
     let rest = match job.write.has_next_part() && member.commit_part(now, &mut job.write) {
         true => Some(Job(job, false)),
-        false => member.finish_long_job((now, wall_ms), job, &mut out).and(None),
+        false => {
+            drop(member.finish_long_job((now, wall_ms), job, &mut out));
+            None
+        }
     };
     scenario.note_job_commits(index, before);
     scenario.follow_up(index, out);

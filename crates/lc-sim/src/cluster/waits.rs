@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use lc_journal::Position;
-use lc_member::{Begun, LongWrite, Member, Outgoing, Runtime, Settled, Ticket, Wait};
+use lc_member::{LongWrite, Member, Outgoing, Runtime, Settled, Ticket, Wait, Written};
 
 #[derive(Default)]
 pub(crate) struct Waits {
@@ -54,8 +54,6 @@ pub(crate) struct SimulatedRuntime<'a> {
     pub now: Duration,
     pub wall_ms: u64,
     pub seed: u64,
-    /// Whether a long write has made an attempt. Its next one waits for a tick, because nothing else runs meanwhile.
-    pub has_attempted: bool,
 }
 
 impl Runtime for SimulatedRuntime<'_> {
@@ -82,17 +80,17 @@ impl Runtime for SimulatedRuntime<'_> {
         (outcome, ticket)
     }
 
-    fn take_snapshot(&mut self, begin: impl FnOnce(&mut Member) -> Begun) -> Begun {
-        if std::mem::replace(&mut self.has_attempted, true) {
-            return Begun::Wait;
+    fn begin_write(&mut self, is_retry: bool, begin: impl FnOnce(&mut Self) -> Written) -> Written {
+        // Nothing else runs until the next tick, so a retry before it would fail again.
+        if is_retry {
+            return Written::Wait(Wait::Snapshot);
         }
-        let is_first = !std::mem::replace(&mut self.waits.is_long_write, true);
-        match self.waits.snapshot.take().map_or_else(|| begin(self.member), Begun::Long) {
-            Begun::Long(write) if is_first => {
-                self.waits.snapshot = Some(write);
-                Begun::Wait
+        match self.waits.snapshot.take().map_or_else(|| begin(self), Written::Long) {
+            Written::Long(write) if !self.waits.is_long_write => {
+                (self.waits.snapshot, self.waits.is_long_write) = (Some(write), true);
+                Written::Wait(Wait::Snapshot)
             }
-            begun => begun,
+            written => written,
         }
     }
 }

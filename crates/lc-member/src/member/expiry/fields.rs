@@ -4,17 +4,20 @@ use bytes::Bytes;
 use lc_crdt::Head;
 use lc_db::{Removable, Reply};
 
-use super::{Bounds, Due, DuePart, Member, ROWS_OF_A_KEY};
+use super::{Bounds, Due, DuePart, Member, ROWS_OF_A_KEY, Search};
+use crate::Write;
+
+impl Search<'_> {
+    /// A hash whose field timer is due; `None` if another replica removes its fields.
+    pub(super) fn due_hash(&self, key: &[u8], head: &Head) -> Option<Due> {
+        let (at_ms, dot) = head.field_timer()?;
+        let is_ours = dot.replica == self.me || at_ms <= self.bounds.others_ms;
+        let due = || Due { key: Bytes::copy_from_slice(key), early: false, rows: ROWS_OF_A_KEY, part: DuePart::Fields };
+        (is_ours && (self.may_write)(key)).then(due)
+    }
+}
 
 impl Member {
-    /// A hash whose field timer is due; `None` if another replica removes its fields.
-    pub(super) fn due_hash(&self, key: &[u8], head: &Head, bounds: Bounds) -> Option<Due> {
-        let (at_ms, dot) = head.field_timer()?;
-        let is_ours = (dot.replica == self.me || at_ms <= bounds.others_ms) && self.executes_writes(key);
-        let due = || Due { key: Bytes::copy_from_slice(key), early: false, rows: ROWS_OF_A_KEY, part: DuePart::Fields };
-        (is_ours && !self.is_write_locked(key)).then(due)
-    }
-
     /// Returns whether more fields may be removed right away.
     pub(super) fn remove_expired_fields(&mut self, wall_ms: u64, hashes: &[Due], bounds: Bounds) -> bool {
         if hashes.is_empty() || self.health.writable().is_err() {
@@ -33,13 +36,8 @@ impl Member {
             has_more = left == 0 && txn.op_count() > 0;
             Ok(Reply::OK)
         };
-        let mut outcome = self.within_budget(|member| member.decide(wall_ms, 0, remove));
-        // The number of fields limits the work already.
-        if outcome.as_ref().is_err_and(lc_db::Error::is_over_budget) {
-            outcome = self.decide(wall_ms, 0, remove);
-        }
         // A refused removal is tried again later; readers do not see the fields meanwhile.
-        outcome.is_ok() && has_more
+        self.run_write(Write::bounded(wall_ms, 0), remove).result().is_ok() && has_more
     }
 }
 

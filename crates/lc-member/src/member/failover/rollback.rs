@@ -15,6 +15,7 @@ use lc_db::{Bounds, CopyMarker, Reply};
 use lc_policy::{DiscardedRange, KeyClass, stranded_key};
 use lc_repl::PeerView;
 
+use crate::Write;
 use crate::log::begins_after;
 use crate::member::Member;
 use crate::placement::encoded;
@@ -241,14 +242,14 @@ impl Member {
         writes: &[(&[u8], &[u8])],
     ) -> Result<(), lc_db::Error> {
         let key = stranded_key(table);
-        let added = self.decide(wall_ms, 0, &mut |txn| {
+        let added = self.run_write(Write::immediate(wall_ms, 0), &mut |txn| {
             txn.bound(Bounds { value_bytes_max: limits::ENTRY_BYTES_MAX, ..Bounds::default() });
             for (id, entry) in writes {
                 txn.put_element(&key, Kind::Hash, id, entry)?;
             }
             Ok(Reply::OK)
         });
-        added.map(drop)
+        added.result().map(drop)
     }
 
     /// Stores the stranded writes as records of their tables, which replicate to every region. Stores one batch per tick.

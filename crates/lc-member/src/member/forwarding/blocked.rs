@@ -155,7 +155,7 @@ impl Member {
         let is_confirmed = command.state == State::Confirmed;
         if self.is_free(Some(command.ticket), &keys) || !takes {
             if is_confirmed || !can_confirm {
-                let (again, attempts) = (command.again.as_ref(), Some(Attempts::locking(&keys)));
+                let (again, attempts) = (command.again.as_ref(), Attempts::locking(&keys));
                 let outcome =
                     self.execute_or_continue_later((now, wall_ms), &command.origin, (request, again), attempts);
                 let Some(executed) = outcome.transpose()? else { return Ok(Step::ContinuesLong) };
@@ -179,15 +179,9 @@ impl Member {
 
     /// Whether the command would return an element or an error now. It is run and rolled back.
     fn would_return(&mut self, wall_ms: u64, request: &WriteRequest) -> bool {
-        let mut finds_nothing = false;
         // A command that exceeds the budget has found many elements.
-        let _rolled_back = self.within_budget(|member| {
-            member.write(wall_ms, 0, &mut |txn| {
-                finds_nothing = request.write.waits(&request.write.answer(txn, None, None)?).is_some();
-                Err(Error::Later)
-            })
-        });
-        !finds_nothing
+        let reply = self.dry_run(wall_ms, &mut |txn| request.write.answer(txn, None, None));
+        !reply.is_ok_and(|reply| request.write.waits(&reply).is_some())
     }
 
     fn offer(&mut self, now: Time, command: &mut Command, out: &mut Vec<Outgoing>) {

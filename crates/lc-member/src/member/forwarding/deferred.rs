@@ -67,7 +67,7 @@ impl Member {
             && let Some(waiting) = self.exchange.forwarding.deferred.queue.pop_front()
         {
             self.exchange.forwarding.deferred.bytes -= waiting.bytes;
-            self.on_request((now, wall_ms), waiting.route, waiting.id, &waiting.request, out);
+            self.on_request((now, wall_ms), (waiting.route, waiting.id), &waiting.request, Default::default(), out);
         }
         self.exchange.forwarding.deferred.is_resuming = false;
     }

@@ -20,7 +20,7 @@ use super::routes::Route;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
 use crate::wire::{self, Answer, ForwardOutcome, Forwarding, Intent, Target, WriteRequest};
-use crate::{Label, MAX_FRAME_BYTES, Outgoing};
+use crate::{Attempts, Label, LongWrite, MAX_FRAME_BYTES, Outgoing, Write, Written};
 
 mod long_requests;
 
@@ -33,7 +33,7 @@ pub(super) struct Primary {
     unanswered: Vec<(Origin, Executed)>,
     pub(super) blocked: Blocked,
     pub(super) large_replies: LargeReplies,
-    pub(super) long: long_requests::LongRequests,
+    long: long_requests::LongRequests,
     /// Messages that the current forwarded script has published.
     messages: Vec<Message>,
     /// Nodes to which `process` has been sent.
@@ -68,6 +68,14 @@ pub(super) struct Origin {
     pub asker: u64,
     pub id: u64,
     label: Label,
+    /// What the request's earlier runs on this node have found out.
+    attempts: Attempts,
+}
+
+/// Whether a request begins, or has run on a snapshot.
+enum Stage<'a> {
+    Start(&'a mut Attempts),
+    Commit(&'a mut LongWrite, Execution),
 }
 
 /// The outcome of a write, with the conditions under which it may be sent.
@@ -230,15 +238,15 @@ impl Member {
         request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
-        self.on_request(moment, Route::direct(from), id, request, out);
+        self.on_request(moment, (Route::direct(from), id), request, Attempts::default(), out);
     }
 
     pub(super) fn on_request(
         &mut self,
         (now, wall_ms): (Time, u64),
-        route: Route,
-        id: u64,
+        (route, id): (Route, u64),
         request: &WriteRequest,
+        attempts: Attempts,
         out: &mut Vec<Outgoing>,
     ) {
         self.note_time(now);
@@ -251,7 +259,7 @@ impl Member {
             // An earlier process may have executed another copy of this attempt. The sender's retry will be marked as such.
             return self.send_identity(route, None, out);
         }
-        let origin = Origin { route, asker: request.asker, id, label: Label::of_write(&request.write) };
+        let origin = Origin { route, asker: request.asker, id, label: Label::of_write(&request.write), attempts };
         let sender = primary.sender(now, route.node, request);
         let is_accepted = |id| matches!(sender.requests.get(&id), Some(State::Accepted | State::Answered(..)));
         let is_in_order = request.after.is_none_or(is_accepted);
@@ -332,7 +340,7 @@ impl Member {
     pub(super) fn execute_request(
         &mut self,
         (now, wall_ms): (Time, u64),
-        origin: Origin,
+        mut origin: Origin,
         request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
@@ -360,7 +368,7 @@ impl Member {
         let outcome = match !was_executed && (must_confirm || request.intent == Intent::Cancel) {
             true => Some(Ok(Executed::without_write(Reply::NilArray))),
             false => {
-                let attempts = self.exchange.forwarding.primary.long.attempts.take();
+                let attempts = std::mem::take(&mut origin.attempts);
                 self.execute_or_continue_later((now, wall_ms), &origin, (request, again.as_ref()), attempts)
             }
         };
@@ -431,15 +439,17 @@ impl Member {
         if known.is_none() && !request.write.is_repeatable() { Err(UnknownOutcome) } else { Ok(known) }
     }
 
+    /// `None`: the request continues on a snapshot.
+    ///
     /// # Errors
     /// The write was not executed, and may be executed later or elsewhere.
-    pub(super) fn execute(
+    fn execute(
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: &Origin,
-        request: &WriteRequest,
-        again: Option<&Again>,
-    ) -> Result<Executed, Error> {
+        (request, again): (&WriteRequest, Option<&Again>),
+        stage: Stage<'_>,
+    ) -> Result<Option<Executed>, Error> {
         let write = &request.write;
         let keys = write.keys();
         self.note_time(now);
@@ -456,22 +466,22 @@ impl Member {
         let (regions, zones) = (self.region_count_of(&nodes), self.zone_count_of(&nodes));
         let ack_requirement = match write.ack_requirement(&self.tables, regions, &self.settings.region, zones) {
             Ok(ack_requirement) => ack_requirement,
-            Err(error) => return Ok(Executed::without_write(Reply::Error(error))),
+            Err(error) => return Ok(Some(Executed::without_write(Reply::Error(error)))),
         };
         let before = self.last_dot();
         let (outcome, touched) = self.observe(|member| {
             if needs_watch_check(again) && member.has_written_watched(request) {
                 write.watched.iter().for_each(|(key, _)| member.records.note_touched(|it, tables| it.key(tables, key)));
-                return Ok((Reply::NilArray, member.write_path.unsynced.wait_for(&keys)));
+                return Ok(Some((Reply::NilArray, member.write_path.unsynced.wait_for(&keys))));
             }
-            member.run_forwarded((now, wall_ms), origin, request, again)
+            member.run_forwarded((now, wall_ms), origin, (request, again), stage)
         });
-        let ((reply, wait), dot) = (outcome?, self.last_dot());
+        let (Some((reply, wait)), dot) = (outcome?, self.last_dot()) else { return Ok(None) };
         if write.lock.is_some() {
             // The coordinator waits for the commit of this entry itself, which saves a round trip.
             self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
             let entry = [(dot.replica, dot.seq)].into_iter().collect();
-            return Ok(Executed { entry, wait, ..Executed::without_write(reply) });
+            return Ok(Some(Executed { entry, wait, ..Executed::without_write(reply) }));
         }
         let dependency = self.dependency_of(&touched);
         let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
@@ -484,9 +494,9 @@ impl Member {
         if dot == before {
             // The connection's next read must not be older than the rows behind this reply.
             let entry = if write.is_read() { VersionVector::new() } else { self.last_writes_of(&touched) };
-            return Ok(Executed { entry, wait, ticket, ..Executed::without_write(reply) });
+            return Ok(Some(Executed { entry, wait, ticket, ..Executed::without_write(reply) }));
         }
-        Ok(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 })
+        Ok(Some(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 }))
     }
 
     /// Whether a watched key has been written since `WATCH`, even if it has its old value again.
@@ -515,11 +525,26 @@ impl Member {
         &mut self,
         (now, wall_ms): (Time, u64),
         origin: &Origin,
-        request: &WriteRequest,
-        again: Option<&Again>,
-    ) -> Result<(Reply, Option<Position>), Error> {
-        let mut execution = self.execution_of(origin, request);
-        let (outcome, wait) = self.write_forwarded(wall_ms, &mut execution, (request, again));
+        (request, again): (&WriteRequest, Option<&Again>),
+        stage: Stage<'_>,
+    ) -> Result<Option<(Reply, Option<Position>)>, Error> {
+        let (written, execution) = match stage {
+            Stage::Start(attempts) => {
+                let mut execution = self.execution_of(origin, request);
+                let mut write = Write::deferrable(wall_ms, execution.seed, attempts);
+                write.takes_locks = !request.write.is_read();
+                (self.run_write(write, &mut |txn| execution.run(txn, request, again)), execution)
+            }
+            Stage::Commit(write, execution) => {
+                let (outcome, position) = self.commit_long_write(wall_ms, write, &[]);
+                (Written::Done(outcome, position), execution)
+            }
+        };
+        if let Written::Long(write) = written {
+            self.start_long_request(write, origin, (request, again));
+            return Ok(None);
+        }
+        let (outcome, wait) = written.result_and_position();
         let primary = &mut self.exchange.forwarding.primary;
         match outcome {
             Ok(reply) => {
@@ -527,13 +552,13 @@ impl Member {
                 if let Some(bytes) = execution.large_bytes {
                     primary.large_replies.reserve(now, origin.request_id(), bytes);
                 }
-                Ok((reply, wait))
+                Ok(Some((reply, wait)))
             }
             Err(error @ (Error::JournalFull { .. } | Error::NoHome(_))) => Err(error),
             // A script accessed an undeclared key whose record is still being fetched.
             Err(error @ Error::Rows(_)) if self.awaits_records() => Err(error),
-            Err(error) if error.is_locked() || error.is_over_budget() => Err(error),
-            Err(error) => Ok((Reply::Error(error), wait)),
+            Err(error) if error.is_locked() => Err(error),
+            Err(error) => Ok(Some((Reply::Error(error), wait))),
         }
     }
 

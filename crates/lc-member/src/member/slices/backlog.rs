@@ -130,7 +130,7 @@ impl Member {
     }
 
     /// Applies the whole backlog, for work that needs all rows and cannot wait.
-    pub(crate) fn finish_backlog(&mut self) {
+    pub fn finish_backlog(&mut self) {
         self.apply_backlog(u64::MAX);
     }
 
@@ -167,7 +167,7 @@ impl Member {
         self.records.set_writer(None);
         self.count_popped_twice(entry);
         self.note_fresh(now, &entry.ops[..count]);
-        self.quotas.context().note_ops(&entry.ops[..count]);
+        self.passes.quotas.context().note_ops(&entry.ops[..count]);
         outcome.map(|()| Applied { is_complete: count == entry.ops.len(), ops: count, expired })
     }
 
@@ -347,7 +347,7 @@ impl Member {
         if !is_own {
             self.count_popped_twice(&pending.entry);
             self.note_fresh(self.last_time(), &pending.entry.ops[first..pending.next]);
-            self.quotas.context().note_ops(&pending.entry.ops[first..pending.next]);
+            self.passes.quotas.context().note_ops(&pending.entry.ops[first..pending.next]);
         }
         self.note_conflicts();
         if outcome.is_ok() && pending.next == pending.part.end {

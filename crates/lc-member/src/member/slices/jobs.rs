@@ -1,12 +1,12 @@
-//! Long writes that have no local connection to run them: forwarded writes, and the removal of expired keys.
+//! Long writes that have no local connection to run them: forwarded commands, expiry and eviction.
 
-use bytes::Bytes;
 use lc_db::{Error, Reply, Txn};
 use lc_repl::Time;
 
-use super::long_write::{Attempts, Begun, LongWrite};
-use crate::Outgoing;
+use super::long_write::{Attempts, LongWrite};
 use crate::member::Member;
+use crate::member::passes::Passes;
+use crate::{Outgoing, Write, Written};
 
 /// A long write for any thread. Run it, commit its parts, and hand it to [`Member::finish_long_job`].
 pub struct LongJob {
@@ -19,45 +19,36 @@ pub struct LongJob {
 pub(crate) trait Task: Send {
     fn run(&mut self, txn: &mut Txn<'_>) -> Result<Reply, Error>;
 
-    /// Commits and ends the write, and returns it.
+    /// Commits and ends the write.
     fn finish(
         self: Box<Self>,
         member: &mut Member,
         moment: (Time, u64),
-        write: Box<LongWrite>,
+        write: &mut LongWrite,
         out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>>;
+    );
 }
 
-struct RemoveExpired {
-    keys: Vec<Bytes>,
-    /// How many of them are more than an eviction marker.
-    expired: u64,
-    /// How many of them another region may still have extended.
-    early: u64,
+/// Keys that a background pass removes. If that is refused or has to wait, a later step finds them again.
+pub(crate) trait Removal: Send + 'static {
+    fn remove(&self, txn: &mut Txn<'_>) -> Result<(), Error>;
+
+    fn committed(&self, member: &mut Member);
+
+    /// Tells the pass whether its removal is running on a snapshot.
+    fn set_running(passes: &mut Passes, is_running: bool);
 }
 
-impl Task for RemoveExpired {
+impl<R: Removal> Task for R {
     fn run(&mut self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
-        self.keys.iter().try_for_each(|key| txn.remove_due(key))?;
-        Ok(Reply::OK)
+        self.remove(txn).map(|()| Reply::OK)
     }
 
-    fn finish(
-        self: Box<Self>,
-        member: &mut Member,
-        (_, wall_ms): (Time, u64),
-        mut write: Box<LongWrite>,
-        _out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>> {
-        // After a refusal the keys are found again by a later search.
-        if member.commit_long_write(wall_ms, &mut write, &[]).0.is_ok() {
-            member.counters.keys_expired += self.expired;
-            member.counters.keys_removed_early += self.early;
+    fn finish(self: Box<Self>, member: &mut Member, moment: (Time, u64), write: &mut LongWrite, _: &mut Vec<Outgoing>) {
+        if member.finish_long_write(moment.1, write).result().is_ok() {
+            self.committed(member);
         }
-        member.end_long_write(&write);
-        member.slices.is_expiring = false;
-        Some(write)
+        R::set_running(&mut member.passes, false);
     }
 }
 
@@ -79,40 +70,38 @@ impl Member {
     pub fn finish_long_job(
         &mut self,
         (now, wall_ms): (Time, u64),
-        LongJob { write, task }: LongJob,
+        LongJob { mut write, task }: LongJob,
         out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>> {
+    ) -> Box<LongWrite> {
         self.note_time(now);
-        let ended = task.finish(self, (now, wall_ms), write, out);
+        task.finish(self, (now, wall_ms), &mut write, out);
         self.advance_transactions(now, out);
-        ended
+        write
     }
 
     pub(in crate::member) fn add_long_job(&mut self, write: Box<LongWrite>, task: Box<dyn Task>) {
         self.slices.jobs.get_mut().push(LongJob { write, task });
     }
 
-    /// Removes expired keys whose removal has exceeded the budget. False if that has to be done holding the member.
-    pub(in crate::member) fn remove_expired_later(
-        &mut self,
-        wall_ms: u64,
-        keys: Vec<Bytes>,
-        expired: u64,
-        early: u64,
-    ) -> bool {
-        match self.begin_long_write((wall_ms, 0), &Attempts::default(), true) {
-            Begun::Long(write) => {
-                self.slices.is_expiring = true;
-                self.add_long_job(write, Box::new(RemoveExpired { keys, expired, early }));
-                true
-            }
-            Begun::Wait | Begun::Refused(_) => true,
-            Begun::Blocking => false,
-        }
+    /// Runs a task that only reads on a snapshot. False if none can be taken now.
+    pub(in crate::member) fn start_read_job(&mut self, wall_ms: u64, task: Box<dyn Task>) -> bool {
+        let begun = self.begin_long_write((wall_ms, wall_ms), &Attempts::default(), false);
+        let Some(Written::Long(snapshot)) = begun else { return false };
+        self.add_long_job(snapshot, task);
+        true
     }
 
-    /// Whether a job is removing expired keys.
-    pub(in crate::member) fn is_removing_expired(&self) -> bool {
-        self.slices.is_expiring
+    /// Runs a removal now, or as a job. Returns whether it has exceeded the budget.
+    pub(in crate::member) fn remove_in_background<R: Removal>(&mut self, wall_ms: u64, mut removal: R) -> bool {
+        let mut attempts = Attempts::default();
+        match self.run_write(Write::deferrable(wall_ms, 0, &mut attempts), &mut |txn| removal.run(txn)) {
+            Written::Done(Ok(_), _) => removal.committed(self),
+            Written::Long(write) => {
+                R::set_running(&mut self.passes, true);
+                self.add_long_job(write, Box::new(removal));
+            }
+            Written::Done(Err(_), _) | Written::Wait(_) => {}
+        }
+        attempts.is_long()
     }
 }

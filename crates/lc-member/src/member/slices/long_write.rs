@@ -1,7 +1,7 @@
 //! A write that runs on a snapshot, without the member.
 //!
 //! ```text
-//! begin_long_write ─► run ─► commit_part ─► run ─► ... ─► commit_long_write ─► end_long_write
+//! run_write ─► run ─► commit_part ─► run ─► ... ─► commit_long_write ─► end_long_write
 //! ```
 //!
 //! The entry has the timestamp and the dependencies of the snapshot, so entries that arrive meanwhile are concurrent
@@ -21,11 +21,11 @@ use super::backlog::Applied;
 use super::encoded_ops::EncodedOps;
 use super::key_set::{EntryKeys, KeySet, Keys, sample_ops};
 use super::overlay::Overlay;
-use crate::Outlines;
 use crate::member::Member;
 use crate::member::state_transfer::claims::Claims;
+use crate::{Outlines, Wait, Written};
 
-/// A long write between [`Member::begin_long_write`] and [`Member::end_long_write`].
+/// A long write between [`Member::run_write`] and [`Member::end_long_write`].
 #[must_use = "its keys stay locked until it is ended"]
 pub struct LongWrite {
     id: u64,
@@ -67,33 +67,33 @@ struct Executed {
     next: Option<Part>,
 }
 
-/// What the earlier attempts of a long write have found out.
-#[derive(Default)]
+/// What the earlier attempts of a write have found out.
+#[derive(Clone, Default)]
 pub struct Attempts {
+    is_long: bool,
     /// The keys that they have used. The next attempt locks them before it takes its snapshot.
     keys: KeySet,
     conflicts: u32,
 }
 
 impl Attempts {
+    /// Whether the next attempt starts on a snapshot.
+    #[inline]
+    pub fn is_long(&self) -> bool {
+        self.is_long
+    }
+
+    /// Skips the attempt within the budget, because it would be wasted.
+    pub(crate) fn expect_long(&mut self) {
+        self.is_long = true;
+    }
+
     /// For a first attempt that locks these keys before it takes its snapshot, so that no local write makes it repeat.
     pub(crate) fn locking(keys: &[&[u8]]) -> Attempts {
         let mut attempts = Attempts::default();
         keys.iter().for_each(|key| _ = attempts.keys.insert(Keys::One(key)));
         attempts
     }
-}
-
-/// How a write that is over its budget continues.
-pub enum Begun {
-    /// On a snapshot.
-    Long(Box<LongWrite>),
-    /// Later, once keys have been unlocked.
-    Wait,
-    /// Without a budget, holding the member, because the store cannot flush and so provides no more snapshots.
-    Blocking,
-    /// Not at all: it was repeated too often.
-    Refused(Error),
 }
 
 impl LongWrite {
@@ -164,31 +164,38 @@ impl LongWrite {
         if conflicts >= CONFLICTS_BEFORE_LOCKING_ALL {
             keys.insert(Keys::ALL);
         }
-        Attempts { keys, conflicts }
+        Attempts { is_long: true, keys, conflicts }
     }
 }
 
 impl Member {
     /// Takes the snapshot for a write that has exceeded its budget. A command that only reads needs no locks.
-    pub fn begin_long_write(&mut self, (wall_ms, seed): (u64, u64), attempts: &Attempts, takes_locks: bool) -> Begun {
+    /// `None`: the store cannot flush, and so provides no more snapshots.
+    pub(super) fn begin_long_write(
+        &mut self,
+        (wall_ms, seed): (u64, u64),
+        attempts: &Attempts,
+        takes_locks: bool,
+    ) -> Option<Written> {
         if attempts.conflicts >= CONFLICTS_MAX {
-            return Begun::Refused(Error::Unavailable(format!(
+            let why = format!(
                 "this long write was started {CONFLICTS_MAX} times, but tables or primaries kept changing; it was not \
                  applied, retry"
-            )));
+            );
+            return Some(Written::Done(Err(Error::Unavailable(why)), None));
         }
         if self.must_wait_to_begin(attempts) {
-            return Begun::Wait;
+            return Some(Written::Wait(Wait::Snapshot));
         }
         let table = &mut self.records.table;
         let Some(snapshot) = table.can_add_layer().then(|| table.snapshot().ok()).flatten() else {
             // A blocking write of several entries must not meet a locked key after its first entry.
-            return if self.slices.running > 0 { Begun::Wait } else { Begun::Blocking };
+            return (self.slices.running > 0).then_some(Written::Wait(Wait::Snapshot));
         };
         self.slices.last_id += 1;
         let id = self.slices.last_id;
         if takes_locks && !self.slices.locks.begin(id, &attempts.keys) {
-            return Begun::Wait;
+            return Some(Written::Wait(Wait::Snapshot));
         }
         self.slices.running += 1;
         self.slices.locking += usize::from(takes_locks);
@@ -197,14 +204,14 @@ impl Member {
         let mut rows =
             Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone());
         *rows.observed.get_mut() = self.new_touched();
-        Begun::Long(Box::new(LongWrite {
+        Some(Written::Long(Box::new(LongWrite {
             id,
             takes_locks,
             rows,
             tables: self.tables.clone(),
             outlines: self.outlines.clone(),
             region: self.settings.region.clone(),
-            quotas: self.quotas.context().clone(),
+            quotas: self.passes.quotas.context().clone(),
             dot: Dot::new(self.me, self.write_path.next_seq),
             hlc: self.write_path.clock.next(now_ms),
             deps: self.of_others(self.replicator.applied()),
@@ -217,10 +224,10 @@ impl Member {
             last_entry: None,
             outcome: Err(RowError::Locked.into()),
             conflicts: attempts.conflicts,
-        }))
+        })))
     }
 
-    /// Whether [`Member::begin_long_write`] is certain to return [`Begun::Wait`].
+    /// Whether a long write is certain to get [`Wait::Snapshot`].
     pub(crate) fn must_wait_to_begin(&self, attempts: &Attempts) -> bool {
         self.slices.running >= RUNNING_MAX
             || self.is_backlog_full()
@@ -256,7 +263,7 @@ impl Member {
         is_applied && !self.is_flush_behind() && !self.is_flush_waiting()
     }
 
-    /// Commits a long write, or its last part. The result is that of [`Member::write_if_unchanged`]. After an error for
+    /// Commits a long write, or its last part. The result is that of [`Written::Done`]. After an error for
     /// which [`Error::is_locked`] holds, the write can be tried again with [`LongWrite::take_attempts`].
     pub fn commit_long_write(
         &mut self,
@@ -265,13 +272,12 @@ impl Member {
         watched: &[(Bytes, WatchStamp)],
     ) -> (Result<Option<Reply>, Error>, Option<Position>) {
         let seen = self.write_path.unsynced.wait_for(&[]);
-        self.records.note_touched(|touched, tables| {
+        self.records.note_touched(|touched, _| {
             let observed = write.rows.observed.borrow();
             touched.is_all |= observed.is_all;
             touched.keys.extend(observed.keys.iter().cloned());
-            watched.iter().for_each(|(key, _)| touched.key(tables, key));
         });
-        if !self.is_unchanged(wall_ms, watched) {
+        if !self.observe_watched(wall_ms, watched) {
             return (Ok(None), seen);
         }
         match self.commit_executed(write) {
@@ -280,6 +286,16 @@ impl Member {
             // An error such as WRONGTYPE says something about the rows too.
             Err(error) if error.fault() == Fault::Caller => (Err(error), seen),
             Err(error) => (Err(error), None),
+        }
+    }
+
+    /// Commits and ends a long write that watches no keys.
+    pub fn finish_long_write(&mut self, wall_ms: u64, write: &mut LongWrite) -> Written {
+        let (outcome, position) = self.commit_long_write(wall_ms, write, &[]);
+        self.end_long_write(write);
+        match outcome {
+            Err(error) if error.is_locked() => Written::Wait(Wait::Snapshot),
+            outcome => Written::Done(outcome, position),
         }
     }
 

@@ -259,7 +259,7 @@ impl Member {
         if let Some(repair) = &mut self.state_transfer.repairs.repair {
             repair.state = RepairState::Counting;
         }
-        self.scrub_after_repair();
+        self.passes.scrub.restart_after_repair(&mut self.records);
     }
 
     pub(crate) fn end_repair(&mut self, outcome: Result<(), String>) {

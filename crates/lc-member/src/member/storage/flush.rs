@@ -29,8 +29,8 @@ impl Member {
         let enough = if even_if_small { 1 } else { self.settings.dirty_bytes_max };
         let wanted = self.records.table.dirty_bytes() >= enough
             || self.rows_want_flush()
-            || self.upkeep.retention.wants_flush(self.write_path.journal.appended())
-            || self.upkeep.retention.lacks(self.write_path.journal.current_key_since())
+            || self.passes.retention.wants_flush(self.write_path.journal.appended())
+            || self.passes.retention.lacks(self.write_path.journal.current_key_since())
             || self.state_transfer.wants_flush()
             || self.disk_repair_wants_flush()
             || self.upkeep.flushes.wish == FlushWish::Asked;
@@ -40,7 +40,7 @@ impl Member {
         }
         if let Some(job) = self.begin_disk_repair_job() {
             self.upkeep.flushes.under_way = true;
-            return Some((job, self.upkeep.retention.flushing()));
+            return Some((job, self.passes.retention.flushing()));
         }
         // A repeated flush has only rows from before the backlog.
         let waits = self.backlog_delays(Delayed::Flush, wanted && !again) || self.upkeep.disk_repair.blocks_flush;
@@ -52,7 +52,7 @@ impl Member {
         let job = self.records.table.begin_flush(standing.clone())?;
         if !again {
             self.upkeep.flushes.wish.begins(self.counters.flushes);
-            self.upkeep.retention.flush_begins(standing.position);
+            self.passes.retention.flush_begins(standing.position);
             self.state_transfer.flush_begins();
             if self.records.is_digest_pending() {
                 self.upkeep.flushes.freed_at = Some(self.last_time());
@@ -62,7 +62,7 @@ impl Member {
             }
         }
         self.upkeep.flushes.under_way = true;
-        Some((job, self.upkeep.retention.flushing()))
+        Some((job, self.passes.retention.flushing()))
     }
 
     /// Handles the outcome of a flush job. If the disk is full (`Fault::Unavailable`), the rows stay in memory and
@@ -82,7 +82,7 @@ impl Member {
             Ok(flushed) => {
                 self.records.settle_digests(&flushed.sums);
                 self.counters.flushes += 1;
-                self.upkeep.retention.flush_succeeded();
+                self.passes.retention.flush_succeeded();
                 self.state_transfer.flush_succeeded();
                 self.flush_waits(None);
                 self.advance_disk_repair()?;

@@ -18,10 +18,6 @@ use crate::member::conflicts::note_loss;
 /// Unused while the records are local.
 #[derive(Default)]
 pub(crate) struct RemoteRows {
-    /// The fetches that the last write has started.
-    pub of_write: Vec<Fetch>,
-    /// Whether the caller of the current write can run it again. A work budget implies this.
-    pub can_repeat: bool,
     ticks: u64,
     /// Losses that wait for rows of the conflict ledger. No flush begins meanwhile, so a restart finds them again.
     losses: VecDeque<Lost>,
@@ -38,20 +34,6 @@ impl RemoteRows {
 }
 
 impl Member {
-    /// Takes the fetches for which the last write has to wait.
-    pub fn take_fetches(&mut self) -> Vec<Fetch> {
-        std::mem::take(&mut self.upkeep.remote.of_write)
-    }
-
-    /// Runs writes of one entry each. A write that needs rows from a bucket is undone, and returns its fetches.
-    pub fn write_without_waiting<T>(&mut self, run: impl FnOnce(&mut Member) -> T) -> (T, Vec<Fetch>) {
-        self.upkeep.remote.of_write.clear();
-        self.upkeep.remote.can_repeat = true;
-        let outcome = run(self);
-        self.upkeep.remote.can_repeat = false;
-        (outcome, self.take_fetches())
-    }
-
     /// Reads the rows that the member needs where it cannot try again: its own metadata, and the locks of transactions.
     /// Their ranges stay in the store's cache for as long as they are read often.
     pub(crate) fn read_pinned_rows(&self) {

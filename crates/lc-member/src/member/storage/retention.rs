@@ -5,12 +5,15 @@ use std::ops::ControlFlow;
 
 use lc_core::{NodeId, ReplicaId, VersionVector};
 use lc_crdt::Entry;
-use lc_journal::{Position, Span, TruncateDone, TruncateJob};
-use lc_repl::{PeerView, Time};
+use lc_journal::{Journal, Position, Span, TruncateDone, TruncateJob};
+use lc_policy::Tables;
+use lc_repl::{PeerView, Replicator, Time};
 
+use super::records::Records;
 use crate::member::Member;
 use crate::member::changes::FeedRetention;
-use crate::settings::DiskBounds;
+use crate::member::slices::batches::Received;
+use crate::settings::{DiskBounds, Settings};
 
 /// A member's state of journal retention.
 #[derive(Debug, Default)]
@@ -106,74 +109,32 @@ impl Retention {
     pub(crate) fn wants_flush(&self, appended: Position) -> bool {
         appended.0.saturating_sub(self.flushed.0) > UNFLUSHED_BYTES_MAX
     }
-}
-
-impl Member {
-    /// The journal as operators see it.
-    pub fn journal_view(&self) -> JournalView {
-        let (first, appended) = (self.write_path.journal.first(), self.write_path.journal.appended());
-        JournalView {
-            bytes: appended.0 - first.0,
-            dropped_bytes: first.0,
-            unflushed_bytes: appended.0.saturating_sub(self.upkeep.retention.flushed.0),
-            oldest_ms: self.upkeep.retention.begun_ms.get(&first).copied(),
-            kept: self.upkeep.retention.kept,
-        }
-    }
-
-    /// Whether the journal has segments that are no longer needed. They cannot be read once their truncation has begun.
-    pub fn wants_truncate(&self) -> bool {
-        self.upkeep.retention.before > self.write_path.journal.first()
-    }
-
-    /// Journal segments that are no longer needed, to be dropped without holding the member; usually `None`.
-    pub fn begin_truncate(&mut self) -> Option<TruncateJob> {
-        if !self.wants_truncate() {
-            return None;
-        }
-        let journal = &mut self.write_path.journal;
-        let limit = Position(journal.spans().next()?.end.0 + TRUNCATED_BYTES_MAX);
-        let job = journal.begin_truncate(self.upkeep.retention.before.min(limit));
-        self.upkeep.retention.truncating = job.is_some();
-        job
-    }
-
-    /// Handles the outcome of a truncation. After an error the journal is unchanged, and the truncation is retried.
-    pub fn finish_truncate(&mut self, done: TruncateDone) -> Result<(), crate::Error> {
-        self.upkeep.retention.truncating = false;
-        self.report_placement();
-        let first = self.write_path.journal.finish_truncate(done)?;
-        self.counters.truncations += 1;
-        self.upkeep.retention.begun_ms.retain(|position, _| *position >= first);
-        self.report_journal(Time::ZERO);
-        Ok(())
-    }
 
     /// Checks every few seconds which part of the journal can be dropped.
-    pub(crate) fn look_at_retention(&mut self, now: Time, wall_ms: u64) {
-        if self.upkeep.retention.looked_at.is_some_and(|at| now.saturating_sub(at) < LOOK_EVERY && now >= at) {
+    pub(crate) fn step(&mut self, now: Time, wall_ms: u64, inputs: &RetentionInputs<'_>) {
+        let RetentionInputs { settings, tables, records, replicator, journal, is_disk_low } = *inputs;
+        if self.looked_at.is_some_and(|at| now.saturating_sub(at) < LOOK_EVERY && now >= at) {
             return;
         }
-        self.upkeep.retention.looked_at = Some(now);
-        if !self.settings.disk.journal_truncate {
-            self.upkeep.retention.kept = Some(Kept::Newcomers);
+        self.looked_at = Some(now);
+        if !settings.disk.journal_truncate {
+            self.kept = Some(Kept::Newcomers);
             return;
         }
-        let spans: Vec<Span> = self.write_path.journal.spans().collect();
-        self.note_ages(&spans, wall_ms);
-        let for_feeds = self.has_recent_consumer(wall_ms);
-        let heard: BTreeMap<NodeId, VersionVector> =
-            self.replicator.peers().map(|(node, peer)| (node, peer.have)).collect();
-        let here = self.replicator.durable();
-        let peers = self.settings.peers.iter().map(|peer| PeerFacts {
+        let spans: Vec<Span> = journal.spans().collect();
+        self.note_ages(journal, &spans, wall_ms);
+        let for_feeds = self.feeds.has_recent_consumer(records, wall_ms, settings.disk.changes_retain_ms);
+        let heard: BTreeMap<NodeId, VersionVector> = replicator.peers().map(|(node, peer)| (node, peer.have)).collect();
+        let here = replicator.durable();
+        let peers = settings.peers.iter().map(|peer| PeerFacts {
             node: peer.node,
             have: heard.get(&peer.node),
-            refill: self.refill(&peer.region, here, &heard),
+            refill: inputs.refill(&peer.region, here, &heard),
             absence_max_ms: 0,
         });
         // Remote nodes do not supply each other. Every other node can send a remote one a full bundle.
-        let remotes = self.tables.remotes().iter().filter(|_| self.as_remote().is_none());
-        let remotes: Vec<_> = remotes.map(|(node, it)| (*node, it.absence_max_ms, self.peer_view(*node))).collect();
+        let remotes = tables.remotes().iter().filter(|_| !inputs.is_remote());
+        let remotes: Vec<_> = remotes.map(|(node, it)| (*node, it.absence_max_ms, replicator.peer(*node))).collect();
         let peers = peers.chain(remotes.iter().map(|(node, absence_max_ms, view)| PeerFacts {
             node: *node,
             have: view.as_ref().map(|view| &view.have),
@@ -181,17 +142,50 @@ impl Member {
             absence_max_ms: *absence_max_ms,
         }));
         let facts = Facts {
-            flushed: self.upkeep.retention.flushed,
-            archived: self.upkeep.retention.archived,
+            flushed: self.flushed,
+            archived: self.archived,
             for_feeds,
-            released: (self.upkeep.retention.released.0, &self.upkeep.retention.released.1),
-            appended: self.write_path.journal.appended(),
+            released: (self.released.0, &self.released.1),
+            appended: journal.appended(),
             peers: peers.collect(),
-            begun_ms: &self.upkeep.retention.begun_ms,
+            begun_ms: &self.begun_ms,
             wall_ms,
-            bounds: bounds_with(self.settings.disk, self.upkeep.room.is_low()),
+            bounds: bounds_with(settings.disk, is_disk_low),
         };
-        (self.upkeep.retention.before, self.upkeep.retention.kept) = facts.decide(&spans);
+        (self.before, self.kept) = facts.decide(&spans);
+    }
+
+    /// Records when the first entry of each segment was executed. Reads each segment once.
+    fn note_ages(&mut self, journal: &Journal, spans: &[Span], wall_ms: u64) {
+        let starts = std::iter::once(journal.first()).chain(spans.iter().map(|span| span.end));
+        let unknown = starts.filter(|start| !self.begun_ms.contains_key(start));
+        for start in unknown.take(AGES_AT_ONCE).collect::<Vec<_>>() {
+            let mut decided_ms = None;
+            // An unreadable segment has no age. The error is reported when a peer requests it.
+            let _ = journal.read(start, 1, |record| {
+                decided_ms = Entry::decode_hlc(record.payload).ok().map(|hlc| hlc.ms());
+                ControlFlow::Break(())
+            });
+            if let Some(decided_ms) = decided_ms {
+                self.begun_ms.insert(start, decided_ms.min(wall_ms));
+            }
+        }
+    }
+}
+
+/// The parts of a member that retention reads.
+pub(crate) struct RetentionInputs<'a> {
+    pub settings: &'a Settings,
+    pub tables: &'a Tables,
+    pub records: &'a Records,
+    pub replicator: &'a Replicator<Received>,
+    pub journal: &'a Journal,
+    pub is_disk_low: bool,
+}
+
+impl RetentionInputs<'_> {
+    fn is_remote(&self) -> bool {
+        self.tables.remotes().contains_key(&self.settings.node)
     }
 
     /// The durable vectors of all nodes that can serve a state transfer to this region, both now and after pending
@@ -206,7 +200,49 @@ impl Member {
         let peers = self.settings.peers.iter().filter(|peer| able(&peer.region));
         let others = peers.filter_map(|peer| heard.get(&peer.node));
         // A remote node supplies no records, so it keeps its writes until another region has them.
-        (able(&self.settings.region) && self.as_remote().is_none()).then_some(here).into_iter().chain(others).collect()
+        (able(&self.settings.region) && !self.is_remote()).then_some(here).into_iter().chain(others).collect()
+    }
+}
+
+impl Member {
+    /// The journal as operators see it.
+    pub fn journal_view(&self) -> JournalView {
+        let (first, appended) = (self.write_path.journal.first(), self.write_path.journal.appended());
+        JournalView {
+            bytes: appended.0 - first.0,
+            dropped_bytes: first.0,
+            unflushed_bytes: appended.0.saturating_sub(self.passes.retention.flushed.0),
+            oldest_ms: self.passes.retention.begun_ms.get(&first).copied(),
+            kept: self.passes.retention.kept,
+        }
+    }
+
+    /// Whether the journal has segments that are no longer needed. They cannot be read once their truncation has begun.
+    pub fn wants_truncate(&self) -> bool {
+        self.passes.retention.before > self.write_path.journal.first()
+    }
+
+    /// Journal segments that are no longer needed, to be dropped without holding the member; usually `None`.
+    pub fn begin_truncate(&mut self) -> Option<TruncateJob> {
+        if !self.wants_truncate() {
+            return None;
+        }
+        let journal = &mut self.write_path.journal;
+        let limit = Position(journal.spans().next()?.end.0 + TRUNCATED_BYTES_MAX);
+        let job = journal.begin_truncate(self.passes.retention.before.min(limit));
+        self.passes.retention.truncating = job.is_some();
+        job
+    }
+
+    /// Handles the outcome of a truncation. After an error the journal is unchanged, and the truncation is retried.
+    pub fn finish_truncate(&mut self, done: TruncateDone) -> Result<(), crate::Error> {
+        self.passes.retention.truncating = false;
+        self.report_placement();
+        let first = self.write_path.journal.finish_truncate(done)?;
+        self.counters.truncations += 1;
+        self.passes.retention.begun_ms.retain(|position, _| *position >= first);
+        self.report_journal(Time::ZERO);
+        Ok(())
     }
 
     /// The version of the placement change that is being prepared, once this region is ready for it: the region lacks no entry that any journal has dropped,
@@ -227,7 +263,7 @@ impl Member {
             && !self.state_transfer.ranges.unfinished()
             && !self.state_transfer.ranges.is_catching_up()
             && self.records.missing.is_empty()
-            && !self.upkeep.retention.truncating;
+            && !self.passes.retention.truncating;
         (all && well).then_some(version)
     }
 
@@ -239,26 +275,9 @@ impl Member {
         if !self.knows_what_it_has() {
             return;
         }
-        let preparing = self.tables.preparing().filter(|_| !self.upkeep.retention.truncating);
+        let preparing = self.tables.preparing().filter(|_| !self.passes.retention.truncating);
         let version = preparing.map_or(0, |preparing| preparing.version).max(self.tables.placement_version());
         self.replicator.set_placement(version);
-    }
-
-    /// Records when the first entry of each segment was executed. Reads each segment once.
-    fn note_ages(&mut self, spans: &[Span], wall_ms: u64) {
-        let starts = std::iter::once(self.write_path.journal.first()).chain(spans.iter().map(|span| span.end));
-        let unknown = starts.filter(|start| !self.upkeep.retention.begun_ms.contains_key(start));
-        for start in unknown.take(AGES_AT_ONCE).collect::<Vec<_>>() {
-            let mut decided_ms = None;
-            // An unreadable segment has no age. The error is reported when a peer requests it.
-            let _ = self.write_path.journal.read(start, 1, |record| {
-                decided_ms = Entry::decode_hlc(record.payload).ok().map(|hlc| hlc.ms());
-                ControlFlow::Break(())
-            });
-            if let Some(decided_ms) = decided_ms {
-                self.upkeep.retention.begun_ms.insert(start, decided_ms.min(wall_ms));
-            }
-        }
     }
 }
 

@@ -1,10 +1,10 @@
 //! Scrubbing: when all rows are hashed again, how fast, and what happens with the result.
 
-use lc_crdt::Digest;
 use lc_repl::Time;
 
+use super::records::Records;
 use super::scrub_pass::{LAST_ROW, ScrubPass};
-use crate::member::Member;
+use crate::{Counters, Health, Settings};
 
 /// A member's state of scrubbing.
 #[derive(Default)]
@@ -26,105 +26,78 @@ enum Why {
     Repair,
 }
 
-impl Member {
-    /// Hashes some rows, if it is time.
-    pub(crate) fn tick_scrub(&mut self, now: Time) {
-        let per_second = self.settings.disk.recount_rows_per_second;
-        let routine = self.upkeep.scrub.why == Why::Routine;
-        let waits = routine && (per_second == 0 || now.saturating_sub(self.upkeep.scrub.stepped) < STEP_EVERY);
-        if self.broken || waits {
-            return;
-        }
-        self.upkeep.scrub.stepped = now;
-        if self.records.scrub_pass.is_none() {
-            let due = self.upkeep.scrub.begun.is_none_or(|begun| now.saturating_sub(begun) >= EVERY);
-            if routine && !due {
-                return;
-            }
-            self.upkeep.scrub.begun = Some(now);
-            self.records.scrub_pass = Some(ScrubPass::begin());
-        }
-        let rows = if routine { (per_second / STEPS_PER_SECOND).max(1) } else { ROWS_AT_ONCE };
-        if let Some(sums) = self.scrub_some(rows) {
-            self.scrubbed(now, sums);
-        }
-    }
-
-    /// Whether a repair is waiting for the current scrub.
-    pub(crate) fn scrubs_at_once(&self) -> bool {
-        self.upkeep.scrub.why != Why::Routine
+impl Scrub {
+    /// Whether a repair or a suspicion of corruption is waiting for the current scrub.
+    pub(crate) fn has_work(&self) -> bool {
+        self.why != Why::Routine
     }
 
     /// Starts a scrub at once and at full speed. The repair that requests it ends with it.
-    pub(crate) fn scrub_after_repair(&mut self) {
-        self.records.scrub_pass = None;
-        self.upkeep.scrub.why = Why::Repair;
+    pub(crate) fn restart_after_repair(&mut self, records: &mut Records) {
+        (records.scrub_pass, self.why) = (None, Why::Repair);
     }
 
-    /// Hashes some more rows; returns the digest and key count once all rows are hashed.
-    fn scrub_some(&mut self, rows: u64) -> Option<(Digest, u64)> {
-        let mut recount = self.records.scrub_pass.take()?;
-        let (from, mut left, mut size) = (recount.place().to_vec(), rows, 0);
-        let mut add = |row: &[u8], value: &bytes::Bytes| {
-            recount.add(row, value);
-            size += lc_crdt::size_cost(value);
-            left = if size < SIZE_AT_ONCE { left - 1 } else { 0 };
-            left > 0
-        };
-        let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan_briefly(&from, LAST_ROW, &mut add));
-        if scanned.is_err() && fetches.is_empty() {
+    /// Hashes some rows, if it is time. Returns the outcome of a repair that ends with this step.
+    pub(crate) fn step(
+        &mut self,
+        now: Time,
+        settings: &Settings,
+        records: &mut Records,
+        health: &mut Health,
+        counters: &mut Counters,
+    ) -> Option<Result<(), String>> {
+        let (per_second, routine) = (settings.disk.recount_rows_per_second, self.why == Why::Routine);
+        if routine && (per_second == 0 || now.saturating_sub(self.stepped) < STEP_EVERY) {
+            return None;
+        }
+        self.stepped = now;
+        let mut pass = records.scrub_pass.take().or_else(|| {
+            let is_due = !routine || self.begun.is_none_or(|begun| now.saturating_sub(begun) >= EVERY);
+            is_due.then(ScrubPass::begin).inspect(|_| self.begun = Some(now))
+        })?;
+        let rows = if routine { (per_second / STEPS_PER_SECOND).max(1) } else { ROWS_AT_ONCE };
+        let Some(is_complete) = hash_rows(records, &mut pass, rows) else {
             // The store reports unreadable rows. A later scrub scans them again.
-            if std::mem::take(&mut self.upkeep.scrub.why) == Why::Repair {
-                self.end_repair(Err("some rows of this node cannot be read".to_owned()));
-            }
+            let ends_repair = std::mem::take(&mut self.why) == Why::Repair;
+            return ends_repair.then(|| Err("some rows of this node cannot be read".to_owned()));
+        };
+        if !is_complete {
+            records.scrub_pass = Some(pass);
             return None;
         }
-        if let Ok(Some(next)) = scanned
-            && fetches.is_empty()
-        {
-            recount.skip_to(next);
-            left = 0;
+        let (why, differs) = (std::mem::take(&mut self.why), pass.sums() != (records.digest, records.keys));
+        counters.recounts += 1;
+        self.begun = Some(now);
+        if differs && why == Why::Routine {
+            // Cached rows may be intact while their copy on disk is corrupt.
+            records.table.forget_clean();
+            self.why = Why::Again;
+        } else if differs {
+            // With the digest of the actual rows, peers notice the corrupt ones.
+            records.scrubbed(&settings.region, pass.sums());
+            counters.recounts_differed += 1;
+            counters.alarms += u64::from(why == Why::Again && health.rot(CORRUPT.to_owned()));
         }
-        if left == 0 || !fetches.is_empty() || self.records.is_digest_pending() {
-            self.records.scrub_pass = Some(recount);
-            return None;
-        }
-        Some(recount.sums())
+        (why == Why::Repair).then(|| health.forget_corruption()).map(Ok)
     }
+}
 
-    fn scrubbed(&mut self, now: Time, sums: (Digest, u64)) {
-        let same = sums == (self.records.digest, self.records.keys);
-        self.counters.recounts += 1;
-        let why = std::mem::take(&mut self.upkeep.scrub.why);
-        self.upkeep.scrub.begun = Some(now);
-        match (why, same) {
-            (Why::Routine, false) => {
-                // Cached rows may be intact while their copy on disk is corrupt.
-                self.records.table.forget_clean();
-                self.upkeep.scrub.why = Why::Again;
-            }
-            (Why::Again, false) => {
-                self.adopt_sums(sums);
-                self.counters.recounts_differed += 1;
-                self.counters.alarms += u64::from(self.health.rot(CORRUPT.to_owned()));
-            }
-            (Why::Repair, _) => {
-                if !same {
-                    self.counters.recounts_differed += 1;
-                    self.adopt_sums(sums);
-                }
-                self.health.forget_corruption();
-                self.end_repair(Ok(()));
-            }
-            (Why::Routine | Why::Again, true) => {}
-        }
+/// Hashes up to `left` more rows. Returns whether the pass is complete; `None`: some rows cannot be read.
+fn hash_rows(records: &Records, pass: &mut ScrubPass, mut left: u64) -> Option<bool> {
+    let (from, mut size) = (pass.place().to_vec(), 0);
+    let mut add = |row: &[u8], value: &bytes::Bytes| {
+        pass.add(row, value);
+        size += lc_crdt::size_cost(value);
+        left = if size < SIZE_AT_ONCE { left - 1 } else { 0 };
+        left > 0
+    };
+    let (scanned, fetches) = lc_store::without_waiting(|| records.scan_briefly(&from, LAST_ROW, &mut add));
+    if !fetches.is_empty() {
+        return Some(false);
     }
-
-    /// Adopts the digest of the actual rows, so that peers notice the corrupt ones.
-    fn adopt_sums(&mut self, sums: (Digest, u64)) {
-        let region = self.settings.region.clone();
-        self.records.scrubbed(&region, sums);
-    }
+    let Some(next) = scanned.ok()? else { return Some(left > 0 && !records.is_digest_pending()) };
+    pass.skip_to(next);
+    Some(false)
 }
 
 const CORRUPT: &str = "some records on this node's disk are corrupt; `diverged` lists the differences from other \

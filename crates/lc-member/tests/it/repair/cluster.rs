@@ -8,7 +8,7 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_db::{Expiry, Reply, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{DiskBounds, Member, Outgoing, Peer, Settings};
+use lc_member::{DiskBounds, Member, Outgoing, Peer, Settings, Write};
 use lc_policy::Tables;
 use lc_store::{DelayedBackend, MemoryStore, RemoteStore, Store};
 
@@ -178,7 +178,10 @@ impl Cluster {
 
     pub fn write(&mut self, at: usize, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<(), lc_db::Error>) {
         let wall_ms = self.wall_ms();
-        self.members[at].write(wall_ms, 1, &mut |txn| run(txn).map(|()| Reply::OK)).0.unwrap();
+        self.members[at]
+            .run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn).map(|()| Reply::OK))
+            .result()
+            .unwrap();
     }
 
     pub fn set(&mut self, at: usize, key: &str, value: &str) {

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::{Head, RowKind, head_of};
+use lc_db::{Error, Reply, Txn};
+use lc_member::{Attempts, Conflicts, Member, Write, Written};
 use lc_policy::table_of;
 
 use super::{Event, ReplicationScenario};
@@ -101,7 +103,7 @@ impl ReplicationScenario {
             };
             if !found.keys.is_empty() {
                 let decided = member.snapshot().counters.entries_decided;
-                let (reply, _) = member.collapse(wall_ms, 1, &found.keys);
+                let reply = collapse_keys(member, wall_ms, &found.keys);
                 self.report.collapsed += found.found.keys;
                 self.sim.note(format_args!("{index} collapses {:?}: {reply:?}", found.keys));
                 let dot = self.note_decided(index, decided);
@@ -147,4 +149,19 @@ fn losers(head: &Head) -> BTreeSet<Dot> {
     let latest = siblings.iter().max_by_key(|sibling| (sibling.hlc, sibling.dot));
     let lost = siblings.iter().filter(|sibling| latest.is_some_and(|latest| latest.value != sibling.value));
     lost.map(|sibling| sibling.dot).collect()
+}
+
+/// Collapses keys as an admin request does. No time passes, so it cannot wait for a snapshot or for slices.
+fn collapse_keys(member: &mut Member, wall_ms: u64, keys: &[Bytes]) -> Result<Reply, Error> {
+    let run = &mut |txn: &mut Txn<'_>| Conflicts::collapse(txn, keys);
+    match member.run_write(Write::deferrable(wall_ms, 1, &mut Attempts::default()), run) {
+        Written::Long(mut write) => {
+            write.run(run);
+            let written = member.finish_long_write(wall_ms, &mut write);
+            member.finish_backlog();
+            written.result()
+        }
+        Written::Wait(_) => member.run_write(Write::immediate(wall_ms, 1), run).result(),
+        done => done.result(),
+    }
 }

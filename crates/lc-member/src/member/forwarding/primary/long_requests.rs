@@ -10,11 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::NodeId;
 use lc_db::{Again, Error, Reply, Txn};
-use lc_journal::Position;
 use lc_repl::Time;
-use parking_lot::Mutex;
 
-use super::{Executed, Execution, Origin};
+use super::{Executed, Execution, Origin, Stage};
 use crate::Outgoing;
 use crate::member::Member;
 use crate::member::failover::heartbeats::Delays;
@@ -22,7 +20,7 @@ use crate::member::forwarding::routes::Route;
 use crate::member::forwarding::sender::request_bytes;
 use crate::member::slices::jobs::Task;
 use crate::member::slices::key_set::Keys;
-use crate::member::slices::long_write::{Attempts, Begun, LongWrite};
+use crate::member::slices::long_write::{Attempts, LongWrite};
 use crate::wire::WriteRequest;
 
 /// The sending node, its process, and the request's number, which gives the order of a pipeline.
@@ -37,28 +35,15 @@ pub(in crate::member::forwarding) struct LongRequests {
     passed: (u64, Time),
     /// The request at which an unfinished pass continues.
     next: Option<RequestId>,
-    /// The earlier attempts of the parked request that is being handled.
-    pub attempts: Option<Attempts>,
-    mode: Mode,
     /// The time of the last look at these requests, if there were any.
     busy_at: Option<Time>,
-}
-
-/// How [`Member::write_forwarded`] executes the current request.
-#[derive(Default)]
-enum Mode {
-    #[default]
-    Blocking,
-    Budgeted,
-    /// It has run on a snapshot, and is committed. The mutex only keeps the member `Sync`.
-    Commit(Mutex<Box<LongWrite>>, Execution),
 }
 
 struct Parked {
     route: Route,
     request: WriteRequest,
     bytes: usize,
-    attempts: Option<Attempts>,
+    attempts: Attempts,
 }
 
 /// A forwarded write that runs on a snapshot.
@@ -78,10 +63,10 @@ impl Task for LongRequest {
         self: Box<Self>,
         member: &mut Member,
         moment: (Time, u64),
-        write: Box<LongWrite>,
+        write: &mut LongWrite,
         out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>> {
-        member.finish_long_request(moment, write, *self, out)
+    ) {
+        member.finish_long_request(moment, write, *self, out);
     }
 }
 
@@ -95,7 +80,7 @@ impl LongRequests {
     }
 
     /// False if there is no room.
-    fn park(&mut self, route: Route, id: u64, request: &WriteRequest, attempts: Option<Attempts>) -> bool {
+    fn park(&mut self, route: Route, id: u64, request: &WriteRequest, attempts: Attempts) -> bool {
         let bytes = request_bytes(&request.write) + size_of::<Parked>();
         let fits = self.parked_bytes + bytes <= PARKED_BYTES_MAX;
         if fits {
@@ -135,7 +120,7 @@ impl Member {
             return true;
         }
         let follows = request.after.is_some_and(|after| long.has(&of_sender(after)));
-        long.running.contains(&of_sender(id)) || follows && long.park(route, id, request, None)
+        long.running.contains(&of_sender(id)) || follows && long.park(route, id, request, Attempts::default())
     }
 
     /// Like [`Member::execute`]. `None`: the request is running on a snapshot, or is parked.
@@ -144,47 +129,42 @@ impl Member {
         (now, wall_ms): (Time, u64),
         origin: &Origin,
         (request, again): (&WriteRequest, Option<&Again>),
-        attempts: Option<Attempts>,
+        mut attempts: Attempts,
     ) -> Option<Result<Executed, Error>> {
         let is_locked = |(key, _): &(bytes::Bytes, u128)| self.records.locked.has_any(Keys::One(key));
         if request.write.watched.iter().any(is_locked) {
             return self.park_or_refuse(origin, request, attempts);
         }
-        self.exchange.forwarding.primary.long.mode = Mode::Budgeted;
-        let outcome = self.execute((now, wall_ms), origin, request, again);
-        self.exchange.forwarding.primary.long.mode = Mode::Blocking;
-        match outcome {
+        match self.execute((now, wall_ms), origin, (request, again), Stage::Start(&mut attempts)) {
             Err(error) if error.is_locked() => {
                 if self.records.is_remote {
                     self.fetch_heads(&request.write.keys());
                 }
-                return self.park_or_refuse(origin, request, attempts);
+                self.park_or_refuse(origin, request, attempts)
             }
-            Err(error) if error.is_over_budget() => {}
-            outcome => return Some(outcome),
+            outcome => outcome.transpose(),
         }
-        let (attempts, execution) = (attempts.unwrap_or_default(), self.execution_of(origin, request));
-        match self.begin_long_write((wall_ms, execution.seed), &attempts, !request.write.is_read()) {
-            Begun::Long(mut write) => {
-                write.attempt = execution.attempt;
-                self.exchange.forwarding.primary.forget_state(origin);
-                self.exchange.forwarding.primary.long.running.insert(origin.request_id());
-                let request =
-                    LongRequest { origin: origin.clone(), request: request.clone(), again: again.cloned(), execution };
-                self.add_long_job(write, Box::new(request));
-                None
-            }
-            Begun::Wait => self.park_or_refuse(origin, request, Some(attempts)),
-            Begun::Refused(error) => Some(Ok(Executed::without_write(Reply::Error(error)))),
-            Begun::Blocking => Some(self.execute((now, wall_ms), origin, request, again)),
-        }
+    }
+
+    pub(super) fn start_long_request(
+        &mut self,
+        mut write: Box<LongWrite>,
+        origin: &Origin,
+        (request, again): (&WriteRequest, Option<&Again>),
+    ) {
+        let execution = self.execution_of(origin, request);
+        write.attempt = execution.attempt;
+        self.exchange.forwarding.primary.forget_state(origin);
+        self.exchange.forwarding.primary.long.running.insert(origin.request_id());
+        let task = LongRequest { origin: origin.clone(), request: request.clone(), again: again.cloned(), execution };
+        self.add_long_job(write, Box::new(task));
     }
 
     fn park_or_refuse(
         &mut self,
         origin: &Origin,
         request: &WriteRequest,
-        attempts: Option<Attempts>,
+        attempts: Attempts,
     ) -> Option<Result<Executed, Error>> {
         let is_parked = self.exchange.forwarding.primary.long.park(origin.route, origin.id, request, attempts);
         if is_parked {
@@ -193,52 +173,26 @@ impl Member {
         (!is_parked).then(|| Err(lc_crdt::RowError::Locked.into()))
     }
 
-    /// Like [`Member::write`], for a forwarded write.
-    pub(super) fn write_forwarded(
-        &mut self,
-        wall_ms: u64,
-        execution: &mut Execution,
-        (request, again): (&WriteRequest, Option<&Again>),
-    ) -> (Result<Reply, Error>, Option<Position>) {
-        let seed = execution.seed;
-        match std::mem::take(&mut self.exchange.forwarding.primary.long.mode) {
-            Mode::Blocking => self.write(wall_ms, seed, &mut |txn| execution.run(txn, request, again)),
-            Mode::Budgeted => {
-                self.within_budget(|member| member.write(wall_ms, seed, &mut |txn| execution.run(txn, request, again)))
-            }
-            Mode::Commit(mut write, mut finished) => {
-                std::mem::swap(execution, &mut finished);
-                let (outcome, wait) = self.commit_long_write(wall_ms, write.get_mut(), &[]);
-                self.exchange.forwarding.primary.long.mode = Mode::Commit(write, finished);
-                (outcome.map(|reply| reply.unwrap_or(Reply::NilArray)), wait)
-            }
-        }
-    }
-
     /// Commits and answers a request that has run on a snapshot. All conditions for executing it are checked again.
     fn finish_long_request(
         &mut self,
         moment: (Time, u64),
-        write: Box<LongWrite>,
+        write: &mut LongWrite,
         LongRequest { origin, request, again, execution }: LongRequest,
         out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>> {
+    ) {
         self.exchange.forwarding.primary.long.running.remove(&origin.request_id());
         let (attempt, before) = (write.attempt, self.last_dot());
-        self.exchange.forwarding.primary.long.mode = Mode::Commit(Mutex::new(write), execution);
-        let outcome =
-            self.commit_within(moment.0, attempt, |member| member.execute(moment, &origin, &request, again.as_ref()));
-        let Mode::Commit(write, _) = std::mem::take(&mut self.exchange.forwarding.primary.long.mode) else {
-            return None;
-        };
-        let mut write = write.into_inner();
-        self.end_long_write(&write);
+        let outcome = self.commit_within(moment.0, attempt, |member| {
+            member.execute(moment, &origin, (&request, again.as_ref()), Stage::Commit(write, execution))
+        });
+        self.end_long_write(write);
         let outcome = match outcome {
             Err(error) if write.is_partly_committed() => {
                 Some(Ok(Executed::without_write(Reply::Error(LongWrite::interrupted(&error)))))
             }
-            Err(error) if error.is_locked() => self.park_or_refuse(&origin, &request, Some(write.take_attempts())),
-            outcome => Some(outcome),
+            Err(error) if error.is_locked() => self.park_or_refuse(&origin, &request, write.take_attempts()),
+            outcome => outcome.transpose(),
         };
         match outcome {
             Some(Ok(executed)) => self.exchange.forwarding.primary.finish(origin, executed),
@@ -248,7 +202,6 @@ impl Member {
         self.finish_long_attempt(moment.0, attempt, self.last_dot() != before || write.is_partly_committed(), out);
         self.send_outcomes(out);
         self.resume_parked(moment, out);
-        Some(write)
     }
 
     /// Stops the timeouts of requests to this node while any of them runs long, also of those that it has sent to itself.
@@ -282,18 +235,16 @@ impl Member {
                 self.exchange.forwarding.primary.long.next = Some(id);
                 return;
             }
-            let attempts =
-                self.exchange.forwarding.primary.long.parked.get(&id).and_then(|parked| parked.attempts.as_ref());
-            if attempts.is_some_and(|attempts| self.must_wait_to_begin(attempts)) {
+            let parked = self.exchange.forwarding.primary.long.parked.get(&id);
+            if parked.is_some_and(|parked| parked.attempts.is_long() && self.must_wait_to_begin(&parked.attempts)) {
                 continue;
             }
             let long = &mut self.exchange.forwarding.primary.long;
             let Some(Parked { route, mut request, bytes, attempts }) = long.parked.remove(&id) else { continue };
             // Its client may be gone by now, so a blocking command pops only after a confirmation.
             request.write.has_waited |= request.write.is_blocking();
-            (long.parked_bytes, long.attempts) = (long.parked_bytes - bytes, attempts);
-            self.on_request((now, wall_ms), route, id.2, &request, out);
-            self.exchange.forwarding.primary.long.attempts = None;
+            long.parked_bytes -= bytes;
+            self.on_request((now, wall_ms), (route, id.2), &request, attempts, out);
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::member::Member;
 use crate::member::commit::CommitState;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::wire::Forwarding as Message;
-use crate::{Label, Outgoing};
+use crate::{Label, Outgoing, Write};
 
 /// The attempts that hold locks here. The rows are the truth, and this is rebuilt from them.
 #[derive(Default)]
@@ -187,7 +187,7 @@ impl Member {
             Ok(Reply::OK)
         };
         // After an error the next tick tries again.
-        if unlocked.is_empty() || self.decide(wall_ms, 0, unlock).is_ok() {
+        if unlocked.is_empty() || self.run_write(Write::immediate(wall_ms, 0), unlock).result().is_ok() {
             let transactions = &mut self.exchange.forwarding.transactions;
             for attempt in ended {
                 transactions.participant.holders.remove(&attempt);

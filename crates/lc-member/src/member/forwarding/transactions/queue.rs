@@ -9,7 +9,6 @@ use lc_repl::Time;
 use super::coordinator::Attempt;
 use crate::member::commit::AwaitedWrites;
 use crate::member::forwarding::primary::Origin;
-use crate::member::slices::long_write::Attempts;
 use crate::unsynced::key_hash;
 use crate::wire::WriteRequest;
 
@@ -51,8 +50,6 @@ pub(super) struct Waiter {
     pub attempt: Option<Attempt>,
     /// Set until the uncommitted writes that it has met in `writers=any` keys are final.
     pub awaited: Option<AwaitedWrites>,
-    /// What its earlier runs on a snapshot have found out.
-    pub long_attempts: Option<Attempts>,
     /// When the next attempt may start.
     pub not_before: Time,
     pub since: Time,

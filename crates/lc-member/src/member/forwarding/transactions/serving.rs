@@ -79,7 +79,6 @@ impl Member {
             keys,
             attempt: None,
             awaited,
-            long_attempts: self.exchange.forwarding.primary.long.attempts.take(),
             not_before: now,
             since: now,
             deadline,
@@ -164,7 +163,6 @@ impl Member {
         }
         if matches!(next, Next::Execute) {
             waiter.request.asked_ms += now.saturating_sub(waiter.since).as_millis() as u64;
-            self.exchange.forwarding.primary.long.attempts = waiter.long_attempts.take();
             match waiter.attempt.take() {
                 Some(attempt) => self.commit((now, wall_ms), waiter, attempt, out),
                 None => {
@@ -172,7 +170,6 @@ impl Member {
                     self.execute_request((now, wall_ms), waiter.origin, &waiter.request, out);
                 }
             }
-            self.exchange.forwarding.primary.long.attempts = None;
             return;
         }
         self.abort_attempt(now, &mut waiter, out);

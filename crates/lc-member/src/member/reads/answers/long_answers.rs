@@ -7,7 +7,7 @@ use lc_repl::Time;
 use super::{Deferred, ReadState, Waiting};
 use crate::member::Member;
 use crate::member::slices::jobs::Task;
-use crate::member::slices::long_write::{Attempts, Begun, LongWrite};
+use crate::member::slices::long_write::LongWrite;
 use crate::wire::{self, Answer, Ask};
 use crate::{Dependency, Label, Outgoing};
 
@@ -35,10 +35,10 @@ impl Task for LongAnswer {
         self: Box<Self>,
         member: &mut Member,
         (now, _): (Time, u64),
-        write: Box<LongWrite>,
+        write: &mut LongWrite,
         out: &mut Vec<Outgoing>,
-    ) -> Option<Box<LongWrite>> {
-        member.end_long_write(&write);
+    ) {
+        member.end_long_write(write);
         member.exchange.answers.long -= 1;
         let LongAnswer { question, dependency, position, placement, answer, .. } = *self;
         // The time for the commit begins now.
@@ -48,7 +48,6 @@ impl Task for LongAnswer {
             Some(answer) if dependency.is_empty() && position <= member.durable() => out.push(answer),
             Some(answer) => member.send_later(dependency, Waiting { position, answer, question: Some(question) }),
         }
-        Some(write)
     }
 }
 
@@ -60,19 +59,16 @@ impl Member {
 
     /// Starts a job that answers a long read. If no snapshot can be taken now, the peer turns to another region.
     pub(super) fn answer_on_snapshot(&mut self, question: Deferred, state: ReadState, out: &mut Vec<Outgoing>) {
-        let Deferred { to, id, ask: Ask::Read { work, .. }, since_wall_ms, .. } = &question else { return };
-        let Begun::Long(write) = self.begin_long_write((*since_wall_ms, *since_wall_ms), &Attempts::default(), false)
-        else {
-            let refusal = Answer::Refused { why: "it is busy with other long commands".to_owned() };
-            return out.push(Outgoing::metadata(*to, wire::encode_answer(*id, &refusal)));
-        };
+        let Deferred { to, id, ask: Ask::Read { ref work, .. }, since_wall_ms, .. } = question else { return };
         let dependency = self.dependency_on_tables(&work.commands().sample_keys(&self.tables));
         let position = self.write_path.unsynced.wait_for(&[]).unwrap_or_default();
         let placement = self.tables.placement_version();
-        self.exchange.answers.long += 1;
-        self.add_long_job(
-            write,
-            Box::new(LongAnswer { question, state, dependency, position, placement, answer: None }),
-        );
+        let task = LongAnswer { question, state, dependency, position, placement, answer: None };
+        if self.start_read_job(since_wall_ms, Box::new(task)) {
+            self.exchange.answers.long += 1;
+        } else {
+            let refusal = Answer::Refused { why: "it is busy with other long commands".to_owned() };
+            out.push(Outgoing::metadata(to, wire::encode_answer(id, &refusal)));
+        }
     }
 }

@@ -1,7 +1,5 @@
 //! A new node of a region that has others answers no client before it has what was there when it came.
 
-use std::time::Duration;
-
 use lc_core::NodeId;
 use lc_member::Peer;
 

@@ -1,4 +1,4 @@
-//! Size limits for the writes and reads of clients, and the room that a command has for the data that it gathers.
+//! Size limits for the writes and reads of clients, and the memory budget that a command has for the data that it gathers.
 
 use std::cell::Cell;
 
@@ -48,7 +48,7 @@ impl Bounds {
     }
 }
 
-/// The room left for data that a command gathers. Room is taken before each piece is kept, so that no oversized result
+/// The remaining budget for data that a command gathers. It is charged before each piece is kept, so that no oversized result
 /// is built in vain.
 #[derive(Clone, Debug)]
 pub struct Room {
@@ -59,18 +59,18 @@ pub struct Room {
 }
 
 impl Room {
-    /// Room for one reply.
+    /// The budget for one reply.
     pub fn for_reply(bounds: Bounds) -> Room {
         let (elements, bytes) = (Cell::new(bounds.reply_elements_max), Cell::new(bounds.reply_bytes_max));
         Room { elements, bytes, reply: Some(bounds) }
     }
 
-    /// Room for one entry, which will contain every gathered piece.
+    /// The budget for one entry, which will contain every gathered piece.
     pub fn for_entry() -> Room {
         Room { elements: Cell::new(usize::MAX), bytes: Cell::new(limits::ENTRY_BYTES_MAX), reply: None }
     }
 
-    /// The limits for one page of a scan, in elements and bytes. They leave room for the last element, because a full
+    /// The limits for one page of a scan, in elements and bytes. They leave space for the last element, because a full
     /// page is no error.
     pub fn page(&self) -> (usize, usize) {
         // An element of a hash takes two elements of the reply, and the cursor takes one.
@@ -78,12 +78,12 @@ impl Room {
         ((bounds.reply_elements_max / 2).saturating_sub(2).max(1), bounds.reply_bytes_max / 2)
     }
 
-    /// Takes room for one element of `bytes` bytes, or fails if there is none.
+    /// Charges the budget for one element of `bytes` bytes, or fails if the budget is used up.
     pub fn take(&self, bytes: usize) -> Result<(), Error> {
         self.take_all(Size { elements: 1, bytes })
     }
 
-    /// Takes room for a whole reply whose parts have not taken any.
+    /// Charges the budget for a whole reply whose parts have not been charged.
     pub fn take_reply(&self, reply: &Reply) -> Result<(), Error> {
         self.take_all(Size::of(reply))
     }

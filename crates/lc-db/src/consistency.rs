@@ -64,7 +64,7 @@ impl Work {
         self.0.first().map_or(&[], Vec::as_slice)
     }
 
-    /// Does the work for another region. Whether its dials allow that is decided by the other region.
+    /// Does the work for another region. That region checks whether its dials allow it.
     pub fn run(&self, view: &View<'_>) -> Result<Reply, Error> {
         let Work(command) = self;
         command.charge(view)?;
@@ -107,7 +107,7 @@ impl ReadRequirement {
 pub struct AckRequirement {
     /// The `ack` setting.
     pub ack: Ack,
-    /// The copies, including that of the deciding node.
+    /// The copies, including that of the node that executed the write.
     pub copies: Copies,
     /// The longest wait, ms.
     pub timeout_ms: u64,
@@ -264,7 +264,7 @@ impl Dials {
         if writes || self.read != Read::Eventual {
             requirement.covers = required.clone();
         }
-        // A write is decided over the local records, so the freshness of reads does not apply to it.
+        // A write is executed over the local records, so the freshness of reads does not apply to it.
         match self.read {
             _ if writes => {}
             Read::Eventual | Read::Causal | Read::Session => {}
@@ -274,7 +274,7 @@ impl Dials {
             }
             Read::Bounded(ms) => requirement.fresh_ms = Some(ms),
             Read::Quorum(regions) => requirement.quorum = self.quorum(usize::from(regions), keys)?,
-            // Such a read runs where the keys' writes are decided.
+            // Such a read runs on the keys' primary.
             Read::Strong => {}
         }
         Ok(requirement)

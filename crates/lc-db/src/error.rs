@@ -78,7 +78,7 @@ pub enum Error {
     /// The node cannot take writes now; with the reason.
     #[error("{0}")]
     Unavailable(String),
-    /// The disk has no room for this write; with the reason. Reads still work.
+    /// The disk has no space for this write; with the reason. Reads still work.
     #[error("{0}")]
     DiskFull(String),
     /// The command has no reply yet, because the data that it needs is on its way. This value never leaves the node.
@@ -92,7 +92,7 @@ pub enum Error {
         places = if ack.starts_with("zones") { "zones" } else { "regions" }
     )]
     NoAck {
-        /// Regions or zones that have the write, including the deciding one.
+        /// Regions or zones that have the write, including the one that executed it.
         have: u16,
         /// Regions or zones that should have the write.
         need: u16,
@@ -138,13 +138,13 @@ pub enum Error {
         /// The region that was asked, followed by the residency rules that apply, if there are any.
         here: Box<str>,
     },
-    /// The node that decides the key's writes cannot be asked now, or is another one by now. Nothing was done.
+    /// The key's primary is unreachable, or has changed. Nothing was done.
     #[error("{0}")]
     NoHome(String),
     /// The write was forwarded, and no answer says whether it was applied.
     #[error("{0}")]
     Unknown(String),
-    /// One write to keys that different regions decide.
+    /// One write to keys whose primaries are in different regions.
     #[error("{0}")]
     CrossHome(String),
     /// A key in this slot belongs to another shard. Nothing was done.

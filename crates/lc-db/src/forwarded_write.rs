@@ -1,4 +1,4 @@
-//! Writes that another node decides: where they go, and how they run there.
+//! Writes that another node executes: where they go, and how they run there.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::request_id::{RequestId, earlier_reply, run_once, run_queue_once};
 use crate::session::{FORWARDED, Queued};
 use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
 
-/// One write, as it goes to the node that decides it.
+/// One write, as it is forwarded to the primary.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ForwardedWrite {
     /// Its commands.
@@ -109,7 +109,7 @@ impl ForwardedWrite {
         self.lock.is_none() && self.commands.iter().all(|words| only_reads(words))
     }
 
-    /// How long it waits where it is decided, if it is a command that waits and this reply says that there was nothing.
+    /// How long it waits on the primary, if it is a command that waits and this reply says that there was nothing.
     pub fn waits(&self, reply: &Reply) -> Option<Duration> {
         (matches!(reply, Reply::Nil | Reply::NilArray) && !self.is_transaction).then(|| self.commands.wait())?
     }
@@ -126,7 +126,7 @@ impl ForwardedWrite {
         self.id.is_some() && self.watched.is_empty() || self.lock.is_some() || self.is_read()
     }
 
-    /// Runs the write where it is decided, and notes the reply for whoever decides next. `mark` is the key of that note; `None`: not every node can read it.
+    /// Runs the write on the primary, and stores the reply for the next primary. `mark` is the key of the stored reply; `None`: not every node can read it.
     pub fn answer(&self, txn: &mut Txn<'_>, mark: Option<&[u8]>, again: Option<&Again>) -> Result<Reply, Error> {
         if let Some(lock) = &self.lock {
             return lock.run(txn);
@@ -345,7 +345,7 @@ pub fn split_home(tables: &Tables, keys: &[&[u8]]) -> Option<Error> {
     )))
 }
 
-/// Whether writes of these keys go to another node than `me`, or wait until it is clear which one decides.
+/// Whether writes of these keys go to another node than `me`, or wait until it is clear which node is the primary.
 pub(crate) fn goes_elsewhere(tables: &Tables, me: NodeId, keys: &[&[u8]]) -> Result<bool, Error> {
     if needs_coordinator(tables, keys) {
         return Ok(true);

@@ -54,7 +54,7 @@ pub(crate) fn between(left: &[u8], right: &[u8], dot: Dot, index: usize) -> Opti
 /// stand, and its number there.
 fn free_number(left: &[u8], right: &[u8]) -> (Vec<u8>, u64) {
     if !right.starts_with(left) {
-        // Beside the left neighbour there is usually room, and a place there is not longer.
+        // Beside the left neighbour there is usually space, and a place there is not longer.
         if let Some(end) = left.len().checked_sub(INSERTED_BYTES).filter(|&end| end >= PUSHED_BYTES) {
             let (above, low) = (&left[..end], number_at(left, end));
             let high = if right.starts_with(above) { number_at(right, end) } else { NUMBERS };
@@ -65,7 +65,7 @@ fn free_number(left: &[u8], right: &[u8]) -> (Vec<u8>, u64) {
         }
         return (left.to_vec(), NUMBERS / 2);
     }
-    // The right neighbour stands below the left one. Number 0 is nobody's, so that there is always room below it.
+    // The right neighbour stands below the left one. Number 0 is nobody's, so that there is always space below it.
     let mut above = left.to_vec();
     loop {
         let high = if right.starts_with(&above) { number_at(right, above.len()) } else { NUMBERS };
@@ -87,7 +87,7 @@ const PUSHED_BYTES: usize = 13;
 const INSERTED_BYTES: usize = 16;
 /// Numbers are below this.
 const NUMBERS: u64 = 1 << 40;
-/// The room left between two insertions in a row.
+/// The gap left between two insertions in a row.
 const STRIDE: u64 = 1 << 16;
 const PLACE_BYTES_MAX: usize = 1024;
 /// A name behind every place.

@@ -9,9 +9,9 @@ use crate::Reply;
 pub struct Receipt {
     /// For a write: the `ack` setting that applied.
     pub ack: Option<Ack>,
-    /// For a write: the number of regions known to hold it durably, including the deciding one; with `ack=zones(n)` the number of zones.
+    /// For a write: the number of regions known to hold it durably, including the one that executed it; with `ack=zones(n)` the number of zones.
     pub held_by: usize,
-    /// For a write that another region decided: its name.
+    /// For a write that another region executed: its name.
     pub decided_by: Option<String>,
     /// For a read: the source of its answer.
     pub read: Source,

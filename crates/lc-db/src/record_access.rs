@@ -56,7 +56,7 @@ pub trait RecordAccess {
     /// This node.
     fn node(&self) -> NodeId;
 
-    /// Whether this node decides writes of these keys, and nobody can have taken its place. A write that changes nothing would not find out otherwise.
+    /// Whether this node is the primary of these keys, and no other node can have replaced it. A write that changes nothing would not find out otherwise.
     fn check_primary(&mut self, keys: &[&[u8]]) -> Result<(), Error>;
 
     /// The vector of everything that is applied here.

@@ -619,7 +619,7 @@ pub fn may_answer(work: &Work, tables: &Tables, region: &str) -> Result<(), Erro
     }
 }
 
-/// Runs a reading command for another region. Whether its dials allow that is decided by the other region.
+/// Runs a reading command for another region. That region checks whether its dials allow it.
 pub fn read_command(words: &[&[u8]], view: &View<'_>) -> Result<Reply, Error> {
     let (name, args) = words.split_first().ok_or(Error::Syntax)?;
     let command = commands::offered(name, args)?;

@@ -97,7 +97,7 @@ pub struct Replica {
     pub rows: MapRows,
     /// The version vector of its applied entries.
     pub vector: VersionVector,
-    /// Every entry it has decided.
+    /// Every entry that this replica has committed.
     pub journal: Vec<Entry>,
     /// Its clock, Unix ms.
     pub now_ms: u64,
@@ -113,9 +113,9 @@ pub struct Replica {
     pub bounds: Bounds,
     /// How far the records that it reads are ahead of `vector`.
     pub ahead: Option<Beyond>,
-    /// The number of writes that the journal still has no room for, and that must be executed again.
+    /// The number of writes that the journal still has no space for, and that must be executed again.
     pub crowded: u32,
-    /// The number of writes that still find the lease run out when they are decided.
+    /// The number of writes that still find the lease run out when they are executed.
     pub without_lease: u32,
     /// The outcomes of the next forwarded writes, the last one first.
     pub forwarded: Vec<Result<Option<Reply>, Error>>,
@@ -220,7 +220,7 @@ impl Replica {
         tables
     }
 
-    /// Applies the entries that `other` has decided and this replica lacks.
+    /// Applies the entries that `other` has committed and this replica lacks.
     pub fn pull(&mut self, other: &Replica) {
         let missing: Vec<Entry> =
             other.journal.iter().filter(|entry| !self.vector.covers(entry.dot)).cloned().collect();

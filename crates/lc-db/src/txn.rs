@@ -36,7 +36,7 @@ pub use key_uses::KeyUses;
 pub use parts::{CopyMarker, Part};
 pub(crate) use streams::Kept;
 
-/// One entry being decided. If it fails, its owner restores the rows, so a command takes effect as a whole or not at
+/// One entry being built. If it fails, its owner restores the rows, so a command takes effect as a whole or not at
 /// all.
 pub struct Txn<'a> {
     rows: &'a mut dyn Rows,
@@ -49,12 +49,12 @@ pub struct Txn<'a> {
     pub(crate) catalogue: Option<&'a Tables>,
     level: Level,
     bounds: Bounds,
-    /// The room for data that its commands gather from existing records.
+    /// The budget for data that its commands gather from existing records.
     room: Room,
     parts: parts::Parts,
     lookups: StdCell<Lookups>,
     messages: Vec<Message>,
-    /// The region in which it is decided; empty: unknown.
+    /// The region that executes the write; empty: unknown.
     region: &'a str,
     /// True if any table has ever had a restricted placement.
     pub(crate) has_placements: bool,
@@ -85,7 +85,7 @@ pub enum Expiry {
 }
 
 impl<'a> Txn<'a> {
-    /// An entry with this stamp, decided at `now_ms` over `rows`.
+    /// An entry with this stamp, executed at `now_ms` over `rows`.
     #[inline]
     pub fn new(rows: &'a mut dyn Rows, stamp: Stamp<'a>, now_ms: u64, seed: u64) -> Txn<'a> {
         let (bounds, room) = (Bounds::default(), Room::for_entry());
@@ -727,7 +727,7 @@ impl<'a> Txn<'a> {
         if self.has_write_rules {
             return self.push_under_rules(&op);
         }
-        // Most entries have a single op, so reserve room for exactly one; a second op moves it once.
+        // Most entries have a single op, so reserve space for exactly one; a second op moves it once.
         if self.ops.is_empty() {
             self.ops.reserve_exact(1);
         }
@@ -735,7 +735,7 @@ impl<'a> Txn<'a> {
         Ok(())
     }
 
-    /// Notes the reply to another node's question, for whoever decides next.
+    /// Stores the reply to a forwarded write, for the next primary.
     pub(crate) fn note_answer(&mut self, mark: &[u8], reply: &Reply) -> Result<(), Error> {
         self.emit(Op::Answered { key: Bytes::copy_from_slice(mark), reply: kept(self, reply).into() })
     }

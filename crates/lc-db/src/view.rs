@@ -50,7 +50,7 @@ pub struct View<'a> {
     tables: Option<&'a Tables>,
     /// Tables whose keys are left out of key listings.
     unlisted: &'a [String],
-    /// The room for gathered data; `None`: the caller limits it.
+    /// The budget for gathered data; `None`: the caller limits it.
     room: Option<&'a Room>,
     beyond: Option<Box<Beyond>>,
     attempt: Option<&'a AttemptId>,
@@ -122,7 +122,7 @@ impl<'a> View<'a> {
         View { tables: tables.affect_views().then_some(tables), ..self }
     }
 
-    /// The same view, with this room for gathered data.
+    /// The same view, with this budget for gathered data.
     pub fn within<'b>(&'b self, room: &'b Room) -> View<'b> {
         View { room: Some(room), ..self.leaving_out(self.unlisted) }
     }
@@ -178,7 +178,7 @@ impl<'a> View<'a> {
         self.tables
     }
 
-    /// Limits gathered data to this room.
+    /// Limits gathered data to this budget.
     pub(crate) fn roomy(self, room: &'a Room) -> View<'a> {
         View { room: Some(room), ..self }
     }
@@ -188,7 +188,7 @@ impl<'a> View<'a> {
         self.room.map_or((usize::MAX, usize::MAX), Room::page)
     }
 
-    /// Takes room for one more element of `bytes` bytes. To be called before the element is kept.
+    /// Charges the budget for one more element of `bytes` bytes. To be called before the element is kept.
     pub fn take(&self, bytes: usize) -> Result<(), Error> {
         self.room.map_or(Ok(()), |room| room.take(bytes))
     }

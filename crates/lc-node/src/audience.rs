@@ -1,7 +1,7 @@
 //! How many clients of other nodes have subscribed to what. Programs take these numbers for the number of servers that listen.
 //!
 //! ```text
-//! 19  begins anew byte  then, again and again:  topic byte  count varint  name: length varint, bytes
+//! 19  reset byte  then, again and again:  topic byte  count varint  name: length varint, bytes
 //! ```
 //!
 //! A node says all of its subscriptions when a link comes up, and each change from then on. A peer is not told names that may reveal keys of a table
@@ -122,7 +122,7 @@ impl Node {
     /// `tables` are the ones by which the frame's names were filtered.
     fn send_audience(&self, peer: u16, frame: Vec<u8>, tables: &Tables) {
         if self.links.speaks(peer, Level::LISTS) {
-            // A peer for which there is no room hears everything when its link comes up again.
+            // A peer whose queue is full receives everything when its link comes up again.
             self.send_frame(Outgoing { to: NodeId(peer), frame: frame.into(), label: Label::filtered_by(tables) });
         }
     }

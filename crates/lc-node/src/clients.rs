@@ -20,7 +20,7 @@ pub(crate) use rate::Rate;
 
 use crate::inbox::Inbox;
 
-/// A client's details, as known by its door.
+/// A client's details, as known by its listener.
 #[derive(Clone, Debug, Default)]
 pub struct ClientInfo {
     /// Its address, as text.
@@ -59,7 +59,7 @@ pub(crate) struct Clients {
     pub refused: AtomicU64,
     /// Clients stopped by a bound, since start, by [`ClientExcess`].
     pub exceeded: [AtomicU64; ClientExcess::ALL.len()],
-    /// Bytes that clients occupy of the shared room for large requests and replies.
+    /// Bytes that clients occupy of the shared buffer budget for large requests and replies.
     pub buffer_bytes: AtomicU64,
 }
 
@@ -70,9 +70,9 @@ pub enum ClientExcess {
     Unread,
     /// The client sent a part of a large request and then too little; closed.
     Unfinished,
-    /// The client's large request found no room beside others; closed.
+    /// The client's large request exceeded the shared buffer budget; closed.
     NoRoomToRead,
-    /// The client's large reply found no room beside others; replaced by an error.
+    /// The client's large reply exceeded the shared buffer budget; replaced by an error.
     NoRoomToReply,
     /// The client did not read its answer over HTTP; closed.
     HttpUnread,

@@ -58,7 +58,7 @@ pub struct Config {
     pub queues: Queues,
     /// Size limits for clients' requests and replies.
     pub bounds: lc_db::Bounds,
-    /// Settings of the doors, as `CONFIG GET` shows them.
+    /// Settings of the listeners, as `CONFIG GET` shows them.
     pub shown: Vec<(String, String)>,
     /// Shared memory for clients' large requests and replies, beyond the buffer that each connection has of its own, bytes.
     pub client_buffers_bytes_max: usize,
@@ -116,7 +116,7 @@ pub struct RemoteConfig {
 pub struct Queues {
     /// Own writes in the journal that are not durable yet, bytes.
     pub journal_pending_bytes_max: usize,
-    /// How long a write waits for room there before it is refused; zero: not at all.
+    /// How long a write waits for space there before it is refused; zero: not at all.
     pub journal_wait: Duration,
     /// Newest journal kept in memory for peers, bytes.
     pub journal_tail_bytes: usize,

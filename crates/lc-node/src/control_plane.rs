@@ -170,7 +170,7 @@ impl Known {
 
 /// The consensus group, and the catalogue as it was last applied here.
 pub(crate) struct ControlPlane {
-    /// This node's member of the group. Replaced when the group is begun anew.
+    /// This node's member of the group. Replaced when the group is reinitialized.
     group: RwLock<Group>,
     node_id: u16,
     kin: Kin,
@@ -197,7 +197,7 @@ pub(crate) struct ControlPlane {
 }
 
 impl ControlPlane {
-    /// Opens the control plane's files. When it returns, everything that was decided and known here before is known again.
+    /// Opens the control plane's files. When it returns, everything that was committed and known here before is known again.
     pub(crate) async fn start(config: &Config, disk: Arc<dyn Disk>) -> Result<ControlPlane, Error> {
         let directory = Directory::open(disk.as_ref(), &config.data_dir)?;
         let (publish, published) = watch::channel(Arc::new(Catalogue::default()));
@@ -252,7 +252,7 @@ impl ControlPlane {
         self.links.instance.load(Ordering::Relaxed)
     }
 
-    /// Whether the data directory may be a clone of another one, so that this node decides no write and does not vote.
+    /// Whether the data directory may be a clone of another one, so that this node executes no write and does not vote.
     pub(crate) fn is_doubtful(&self) -> bool {
         self.links.doubt.lock().is_some()
     }
@@ -262,7 +262,7 @@ impl ControlPlane {
         self.published.borrow().clone()
     }
 
-    /// Proposes a change. If the future is dropped, the change may still be decided.
+    /// Proposes a change. If the future is dropped, the change may still be committed.
     pub(crate) async fn propose(&self, at_ms: u64, actor: String, change: Change) -> Result<Answer, admin::Refusal> {
         if let Some(remote) = &self.remote {
             return remote.propose(&self.catalogue(), Command { at_ms, actor, change });
@@ -276,7 +276,7 @@ impl ControlPlane {
             // The others do not answer a node that they have removed.
             answer = removal::confirmed(self, leaves) => return Ok(answer),
         };
-        // An unreadable answer does not tell whether the change was decided.
+        // An unreadable answer does not tell whether the change was committed.
         let answer = decode_answer(&answer).map_err(|error| {
             admin::Refusal::new(admin::RefusalKind::Unknown, format!("cannot decode the catalogue's response: {error}"))
         })?;
@@ -369,7 +369,7 @@ pub(crate) fn farewell(node: &Arc<Node>) -> Arc<dyn lc_net::Farewell> {
     Arc::new(removal::Words(Arc::downgrade(node)))
 }
 
-/// Whether this node reaches a majority of the group, and the group can decide something.
+/// Whether this node reaches a majority of the group, and the group can commit changes.
 async fn has_majority(node: &Node) -> bool {
     let group = node.control_plane.group();
     let voters = group.status().voters;
@@ -429,7 +429,7 @@ fn apply(node: &Node, catalogue: &Catalogue) {
     node.control_plane.followed.send_replace(catalogue.version());
 }
 
-/// Continues as the incarnation in the catalogue, once the catalogue knows this data directory. Until then the node decides no write, because another
+/// Continues as the incarnation in the catalogue, once the catalogue knows this data directory. Until then the node executes no write, because another
 /// directory may have used the same dots.
 fn follow_incarnation(node: &Node, catalogue: &Catalogue) {
     let Some(known) = catalogue.node(NodeId(node.config.node_id)) else { return };

@@ -184,7 +184,7 @@ fn flush_once(node: &Node, even_if_small: bool) -> bool {
     let mut has_flushed = false;
     if let Some((job, position)) = begun {
         node.wakeup.urgent();
-        // Do not wait on a full disk: this thread also truncates the journal, which gives room back.
+        // Do not wait on a full disk: this thread also truncates the journal, which frees space.
         let goes = wait_durable(node, position) && has_room_for(node, job.bytes());
         let done = if goes { lc_env::run_in_background(|| job.run()) } else { job.put_off(why_put_off(node)) };
         // Bound to a name, so that the flushed rows are dropped after the lock is released.
@@ -202,7 +202,7 @@ fn flush_once(node: &Node, even_if_small: bool) -> bool {
     has_flushed
 }
 
-/// The reason for putting a flush off: the journal waits for the disk, or the rows found no room.
+/// The reason for putting a flush off: the journal waits for the disk, or the rows found no space.
 fn why_put_off(node: &Node) -> lc_store::Error {
     let doing = "commit rows";
     match &node.durable.borrow().waits {
@@ -211,16 +211,16 @@ fn why_put_off(node: &Node) -> lc_store::Error {
     }
 }
 
-/// A commit that fails half-way leaves its files behind, so a large commit that would run out of room is not begun. A small one is tried on the fullest
+/// A commit that fails half-way leaves its files behind, so a large commit that would run out of space is not begun. A small one is tried on the fullest
 /// disk: a compaction may have taken the last byte, the store removes its files just before the commit, and removals have to reach the store before the next
-/// compaction takes that room again.
+/// compaction takes that space again.
 fn has_room_for(node: &Node, bytes: usize) -> bool {
     let free = node.member.read().room().free_bytes;
     bytes <= SMALL_FLUSH_BYTES || free.is_none_or(|free| free > (bytes as u64).saturating_add(FLUSH_ROOM_BYTES))
 }
 
-/// Waits a little, and lets the store repair the damage of a full disk. The repair needs no room and gives some back: a commit or a compaction that ran
-/// out of room has left files behind, which may be all that fills the disk, and only opening the store again removes them.
+/// Waits a little, and lets the store repair the damage of a full disk. The repair needs no space and frees some: a commit or a compaction that ran
+/// out of space has left files behind, which may be all that fills the disk, and only opening the store again removes them.
 fn flush_waits(node: &Node) {
     if let Err(error) = node.store.mend() {
         tracing::error!(%error, "the record store has not recovered from the full disk");
@@ -275,12 +275,12 @@ fn wait_durable(node: &Node, position: lc_journal::Position) -> bool {
 const IDLE: Duration = Duration::from_secs(1);
 /// How long peers' entries wait to share a sync; acknowledgements go out every 10 ms anyway.
 const SOON: Duration = Duration::from_millis(5);
-/// Interval between checks for free room.
+/// Interval between checks for free space.
 const ROOM_LOOK: Duration = Duration::from_millis(200);
 const TRUNCATE_PAUSE_MS: u64 = 5_000;
 const FLUSH_WAIT_LOOKS: u32 = 5;
-/// Room that a commit needs beyond its rows, for tables, the manifest and the store's own files. Kept small, because flushing removals, which gives room
-/// back, needs some room itself.
+/// Disk space that a commit needs beyond its rows, for tables, the manifest and the store's own files. Kept small, because flushing removals, which gives space
+/// back, needs some space itself.
 const FLUSH_ROOM_BYTES: u64 = 512 << 10;
 const SMALL_FLUSH_BYTES: usize = 4 << 20;
 const FLUSH_LOOK: Duration = Duration::from_millis(20);

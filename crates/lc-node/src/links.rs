@@ -66,7 +66,7 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
     if node.links.0.set(Wired { links, wan, heartbeats: leases.clone(), _runtime: runtime }).is_err() {
         unreachable!("links are started once, by Node::start");
     }
-    // The first tick measures the room on the disk, so that a started node knows whether it takes writes.
+    // The first tick measures the free disk space, so that a started node knows whether it takes writes.
     tick_once(node, false, 0);
     tokio::spawn(take_events(node.clone(), events));
     tokio::spawn(tick(node.clone()));
@@ -173,7 +173,7 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
 
 /// Peers' reports of another process with this node's id: the last report of each peer.
 ///
-/// Writes wait while there is such a report: the other process decides writes too, and two writes with the same dot cannot both reach the other regions.
+/// Writes wait while there is such a report: the other process executes writes too, and two writes with the same dot cannot both reach the other regions.
 #[derive(Default)]
 struct Double {
     said: BTreeMap<u16, String>,

@@ -33,7 +33,7 @@ pub struct CommandCounts {
 pub struct TableTraffic {
     /// The table's name.
     pub table: String,
-    /// Writes decided here.
+    /// Writes executed here.
     pub writes: u64,
     /// Their bytes before compression, once for each other region that holds the table now: an estimate.
     pub sent_bytes: u64,
@@ -72,7 +72,7 @@ impl Node {
     }
 
     /// For every table, the number of writes that this node has ever seen lose a conflict. A table with a merge
-    /// function is left out: its ledger lists the function's inputs, and the function decides what is lost.
+    /// function is left out: its ledger lists the function's inputs, and the function determines what is lost.
     pub fn conflict_counts(&self) -> BTreeMap<String, u64> {
         let mut counts = self.for_each_table();
         let totals = self.member.read().conflict_totals();

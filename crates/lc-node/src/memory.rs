@@ -28,7 +28,7 @@ pub struct MemoryStatus {
     pub journal_pending_bytes: u64,
     /// Above this, own writes wait.
     pub journal_pending_bytes_max: u64,
-    /// Writes that wait for room in the journal now.
+    /// Writes that wait for space in the journal now.
     pub writes_waiting: usize,
     /// Entries of other replicas that wait for their dependencies.
     pub inbox_bytes: u64,

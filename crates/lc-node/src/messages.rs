@@ -4,7 +4,7 @@
 //! 18  replica varint  sequence varint  sharded byte  channel: length varint, bytes  payload: the rest
 //! ```
 //!
-//! A message names the last write that its node had decided. Whoever receives it holds it back until that write is applied, so that a reader who hears "done" finds
+//! A message names the last write that its node had committed. Whoever receives it holds it back until that write is applied, so that a reader who hears "done" finds
 //! the result. Nothing of this is kept on a disk, and nothing is sent twice: a cut loses what is published meanwhile, as Redis does for a subscriber who is away.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -47,7 +47,7 @@ pub(crate) struct Messages {
     sent: Mutex<BTreeMap<u16, u64>>,
     /// For each node the messages that have come or are known to be lost.
     received: Mutex<BTreeMap<u16, Tally>>,
-    /// Messages of writes that this node has decided for others, to be published once the member is not locked.
+    /// Messages of writes that this node has executed for others, to be published once the member is not locked.
     pub decided: Mutex<Vec<Message>>,
     /// Messages about keys that have changed, for this node's subscribers alone.
     pub changes: Mutex<Vec<Message>>,
@@ -55,7 +55,7 @@ pub(crate) struct Messages {
     pub published: AtomicU64,
     /// Messages handed to subscribers.
     pub delivered: AtomicU64,
-    /// Messages that found no link or no room, or were on a link that broke; once for each node or subscriber that misses them.
+    /// Messages that found no link or a full queue, or were on a link that broke; once for each node or subscriber that misses them.
     pub dropped: AtomicU64,
 }
 

@@ -104,7 +104,7 @@ impl Node {
         let disk = open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?;
         let disk = crate::encryption::with_keys(disk, config.keys.as_ref());
         let (store, is_clone) = open_store(&config, &disk)?;
-        // Opened first, because the tables' rules decide which writes lose while the journal is replayed.
+        // Opened first, because the tables' rules determine which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         control_plane.catalogue().numbering().adopt();
         let known = Arc::new(Known::of(&control_plane.catalogue(), &config, &control_plane));
@@ -229,7 +229,7 @@ impl Node {
         };
         drop(joined);
         if !reached {
-            // Boxed, because it is rare: otherwise the future of every waiting client would reserve room for it.
+            // Boxed, because it is rare: otherwise the future of every waiting client would reserve space for it.
             Box::pin(self.durable_late(durable, position, waits)).await?;
         }
         self.wait_for_flush(written_bytes).await;
@@ -471,7 +471,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
     }
 }
 
-/// The error for a write that was decided and may or may not survive: the journal still waits for room.
+/// The error for a write that was executed and may or may not survive: the journal still waits for space.
 fn in_doubt(Waits { why, for_room }: &Waits) -> lc_db::Error {
     let ms = ROOM_PATIENCE.as_millis();
     let doubt = format!(
@@ -484,5 +484,5 @@ fn in_doubt(Waits { why, for_room }: &Waits) -> lc_db::Error {
     }
 }
 
-/// A write that was decided just before the journal had to wait for the disk waits this long before its client is told.
+/// A write that was executed just before the journal had to wait for the disk waits this long before its client is told.
 const ROOM_PATIENCE: Duration = Duration::from_secs(2);

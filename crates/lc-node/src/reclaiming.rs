@@ -1,4 +1,4 @@
-//! Gives the room of removed records back at once while the disk is nearly full: a flush writes the removals to the record store, and a compaction there
+//! Frees the space of removed records at once while the disk is nearly full: a flush writes the removals to the record store, and a compaction there
 //! rewrites the rows without the removed ones. Otherwise both wait until enough has changed, and clients that may only remove never change
 //! enough.
 
@@ -12,17 +12,17 @@ use lc_store::Store;
 
 use crate::Node;
 
-/// The state that the flushing thread keeps for reclaiming room.
+/// The state that the flushing thread keeps for reclaiming space.
 pub(crate) struct Reclaiming {
     /// Sends the thread the number of bytes that a compaction may use.
     orders: SyncSender<u64>,
     busy: Arc<AtomicBool>,
     flush_at: Duration,
-    /// Reclaiming continues until this time after room was short: otherwise the next writes would be refused again.
+    /// Reclaiming continues until this time after space was short: otherwise the next writes would be refused again.
     short_until: Duration,
     /// Rows were flushed since the last order.
     is_due: bool,
-    /// Time of the next attempt without a flush: even if nothing can be flushed any more, there may be room for a compaction by then.
+    /// Time of the next attempt without a flush: even if nothing can be flushed any more, there may be space for a compaction by then.
     again_at: Duration,
 }
 
@@ -74,7 +74,7 @@ impl Reclaiming {
         self.is_due = true;
     }
 
-    /// Orders a compaction, if it may give room back.
+    /// Orders a compaction, if it may free space.
     pub(crate) fn look(&mut self, node: &Node) {
         let now = node.now();
         let is_due = self.is_due || now >= self.again_at;
@@ -83,7 +83,7 @@ impl Reclaiming {
         }
         self.again_at = now + AGAIN_EVERY;
         let free = node.member.read().room().free_bytes.unwrap_or(0);
-        // Other writers need some room meanwhile.
+        // Other writers need some space meanwhile.
         let room = free.saturating_sub(KEPT_BYTES) / 4 * 3;
         self.busy.store(true, Ordering::Release);
         self.is_due = self.orders.try_send(room).is_err();

@@ -201,7 +201,7 @@ fn shown_reply(reply: &Reply) -> Value {
 
 /// A person waits for the reply. A blocking command ends before, or is given up.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Two ways around the Earth, and some room.
+/// Two ways around the Earth, plus a margin.
 const ON_THE_WAY: Duration = Duration::from_secs(2);
 /// People send these; more at once are a program, which should connect to the region itself.
 const RUNNING_MAX: u64 = 64;

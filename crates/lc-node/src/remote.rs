@@ -73,7 +73,7 @@ impl<T> Default for Sessions<T> {
 }
 
 impl<T> Sessions<T> {
-    /// Adds a session. The one that has been idle longest makes room, because its client may have been killed.
+    /// Adds a session. The one that has been idle longest is evicted, because its client may have been killed.
     fn add(&self, now: Duration, session: T) -> String {
         let (id, mut all) = (format!("{:016x}", RealRandom.u64()), self.0.lock());
         let oldest = all.iter().min_by_key(|(_, (used, _))| *used).map(|(id, _)| id.clone());

@@ -33,7 +33,7 @@ pub(crate) struct Link {
     pub rtt_ms: Option<f64>,
     /// Upper bound for the age of the other node's writes that are missing at this end.
     pub lag_ms: Option<u64>,
-    /// Writes decided at this end that the other one has not confirmed.
+    /// Writes executed at this end that the other one has not confirmed.
     pub unconfirmed: u64,
     pub sent_bytes: u64,
 }

@@ -28,7 +28,7 @@ pub struct Status {
     pub zone: String,
     /// The node's id.
     pub node_id: u16,
-    /// The replica that decides writes here.
+    /// The replica that executes writes here.
     pub replica: String,
     /// Seconds since start.
     pub uptime_s: u64,
@@ -65,7 +65,7 @@ pub struct Status {
     /// Set if the records are in a bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bucket: Option<crate::BucketStatus>,
-    /// Room on the disk, and corruption.
+    /// Disk space, and corruption.
     pub disk: DiskStatus,
     /// Clients connected.
     pub clients: usize,
@@ -85,7 +85,7 @@ pub struct Status {
     pub links_refused: LinksRefused,
     /// This node's clock.
     pub clock: ClockStatus,
-    /// Deciding for tables with a home; null: no table needs this node to know.
+    /// The state of this node as primary of tables with a home; null: no table needs this node to know.
     pub homes: Option<HomesStatus>,
     /// The running state transfer; null: none.
     pub filling: Option<FillingStatus>,
@@ -106,16 +106,16 @@ pub struct ClockStatus {
     pub stamps_ahead_ms: u64,
 }
 
-/// Deciding for tables with a home, where another region takes the place of a lost one.
+/// The state of this node as primary of tables with a home, where another region takes the place of a lost one.
 #[derive(Clone, Debug, Serialize)]
 pub struct HomesStatus {
-    /// Whether this node may decide: it holds its lease.
+    /// Whether this node may execute writes: it holds its lease.
     pub may_decide: bool,
     /// Regions, with their nodes, whose place is being taken, because most regions do not hear them.
     pub lost: Vec<String>,
     /// Times that another region took the place of a table's home.
     pub take_overs: u64,
-    /// Writes that were given back at this node since its start, because another one had taken the place of whoever decided them.
+    /// Writes that were given back at this node since its start, because another one had replaced the primary that executed them.
     pub writes_stranded: u64,
     /// Nodes that stand in for the usual primary of a home.
     pub temporary_primaries: Vec<TemporaryPrimaryStatus>,
@@ -147,7 +147,7 @@ pub struct JournalStatus {
     pub kept_for: Option<String>,
 }
 
-/// Room on the disk, and corruption.
+/// Disk space, and corruption.
 #[derive(Clone, Debug, Serialize)]
 pub struct DiskStatus {
     /// Bytes that may still be written where the data directory lies; null: unknown.
@@ -158,7 +158,7 @@ pub struct DiskStatus {
     pub refuses: Option<String>,
     /// The error or stall because of which the disk takes no writes; null: there is none.
     pub failure: Option<String>,
-    /// Writes refused because the disk was short of room, since start.
+    /// Writes refused because the disk was short of space, since start.
     pub writes_refused: u64,
     /// Reads of records that found corrupt bytes, since start.
     pub corrupt_reads: u64,
@@ -269,7 +269,7 @@ pub struct PeerStatus {
     pub have: BTreeMap<String, u64>,
     /// Upper bound for the age of that node's writes that are missing here, ms; null: unknown.
     pub staleness_ms: Option<u64>,
-    /// Entries decided here that the node has not confirmed. They would be lost if this region vanished now and only that node were left.
+    /// Entries committed here that the node has not confirmed. They would be lost if this region vanished now and only that node were left.
     pub unconfirmed_entries: u64,
     /// Bytes sent to the node, UDP payload.
     pub wire_sent_bytes: u64,

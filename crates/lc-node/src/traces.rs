@@ -67,7 +67,7 @@ pub(crate) struct Traces {
 
 struct Step {
     write: Traced,
-    /// When the request began that the write belongs to; `None`: another node decided it.
+    /// When the request began that the write belongs to; `None`: another node executed it.
     asked: Option<Duration>,
     taken: Duration,
 }

@@ -1,7 +1,7 @@
-//! The queue of writes for which the journal has no room yet: first come, first served.
+//! The queue of writes for which the journal has no space yet: first come, first served.
 //!
 //! The member refuses such a write and keeps nothing of it. Its command is executed again once a part of the journal has become durable, just like a command
-//! that waited for another region, so the commands of a connection stay in order. [`lc_member::Request`] decides how long a command may wait.
+//! that waited for another region, so the commands of a connection stay in order. [`lc_member::Request`] determines how long a command may wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

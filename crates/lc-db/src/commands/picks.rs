@@ -117,7 +117,7 @@ fn collect(
     let (mut at, mut full) = (0, Ok(()));
     view.each_element(key, kind, 0, &mut |_, field, cell| {
         if wanted.contains(&at) {
-            // Repeated picks take their room when they are repeated.
+            // Repeated picks are charged to the budget when they are repeated.
             full = if repeats { Ok(()) } else { view.take(field.len() + cell_bytes(&cell)) };
             found.insert(at, (Bytes::copy_from_slice(field), cell));
         }

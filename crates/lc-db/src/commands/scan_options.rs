@@ -88,7 +88,7 @@ pub(super) fn cursor(text: &[u8]) -> Result<Option<u32>, Error> {
     Ok(u32::try_from(number).ok().filter(|&number| number == 0 || digits.len() == text.len()))
 }
 
-/// Decides where a page ends: after `COUNT` elements, or once the page's bytes are used up. Names with the same hash
+/// Determines where a page ends: after `COUNT` elements, or once the page's bytes are used up. Names with the same hash
 /// are never separated, because the next page starts at a hash.
 pub(super) struct Page {
     left: usize,
@@ -114,7 +114,7 @@ impl Page {
         true
     }
 
-    /// Takes room for an element that the page returns.
+    /// Charges the budget for an element that the page returns.
     pub(super) fn found(&mut self, bytes: usize) {
         self.left_bytes = self.left_bytes.saturating_sub(bytes);
     }

@@ -21,7 +21,7 @@ pub struct Call<'a> {
     database: u8,
 }
 
-/// The words of a command, shortened and without secrets, and the keys that decide who may see them.
+/// The words of a command, shortened and without secrets, and the keys that determine who may see them.
 #[derive(Clone, Debug)]
 pub struct Excerpt {
     pub(crate) words: Vec<Bytes>,

@@ -1,4 +1,4 @@
-//! Writes that another node decides: a session passes them on instead of running them.
+//! Writes that another node executes: a session passes them on instead of running them.
 
 use bytes::Bytes;
 use lc_policy::{Ack, Primary, Read};
@@ -20,7 +20,7 @@ use crate::session::transaction::Queued;
 use crate::{Error, ForwardedWrite, Reply, View};
 
 impl Session {
-    /// Runs a read where its keys' writes are decided, so that it shows the latest of them.
+    /// Runs a read on its keys' primary, so that it sees the latest write.
     pub(super) fn read_latest(
         &mut self,
         engine: &mut dyn Engine,
@@ -52,7 +52,7 @@ impl Session {
         }
         let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
         match engine.read_latest(keys, ack_requirement, run) {
-            // This node decides, but cannot be sure of it now, or the tables have changed this moment.
+            // This node is the primary, but cannot be sure of it now, or the tables have changed this moment.
             Err(Error::NoHome(why)) => {
                 self.forward(engine, asked(), dials.ack_timeout_ms)?.map(only).ok_or(Error::NoHome(why))
             }
@@ -60,7 +60,7 @@ impl Session {
         }
     }
 
-    /// Asks the node that decides a write for its reply; `None`: that is this node.
+    /// Asks a write's primary for the reply; `None`: that is this node.
     pub(super) fn forward(
         &mut self,
         engine: &mut dyn Engine,
@@ -127,7 +127,7 @@ impl Session {
         forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.caller.routing.forward_ahead(engine, write))
     }
 
-    /// The queued transaction, if another node decides it. Commands about the connection stay here. `keys` are those of the queued commands.
+    /// The queued transaction, if another node executes it. Commands about the connection stay here. `keys` are those of the queued commands.
     ///
     /// # Errors
     /// The keys, including the watched ones, have several primaries, and no coordinator can run the transaction.
@@ -150,7 +150,7 @@ impl Session {
         }
         let mut watched = self.watched_with_home(&tables);
         let keys = &[keys, &watched].concat();
-        // A home that cannot decide at the moment waits for that as for another one, and so does its transaction.
+        // A home that cannot execute writes at the moment waits as it would for a remote primary, and so does its transaction.
         let is_local = match writes {
             _ if was_refused || self.caller.routing.may_have_run() => false,
             true => {
@@ -205,7 +205,7 @@ pub(super) fn has_latest(engine: &mut dyn Engine, keys: &[&[u8]]) -> Result<bool
     }
 }
 
-/// A transaction that another node decides.
+/// A transaction that another node executes.
 pub(super) enum Elsewhere {
     Write(Box<ForwardedWrite>),
     /// A watched key has changed already.
@@ -221,7 +221,7 @@ pub(crate) fn is_of_records(queued: &Queued) -> bool {
     matches!(queued.command.run, Run::Read(_) | Run::Write(_)) || queued.command.name == "dbsize"
 }
 
-/// One command as it goes to the node that decides it.
+/// One command as it is forwarded to the primary.
 pub(super) fn forwarded(command: &Command, args: Args<'_>) -> ForwardedWrite {
     ForwardedWrite { commands: vec![words(command, args)].into(), ..ForwardedWrite::default() }
 }

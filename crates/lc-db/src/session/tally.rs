@@ -196,7 +196,7 @@ impl Tally {
         }
     }
 
-    /// Passes on every count that is not 0, with the text that its keys begin with, and begins anew; returns how many writes failed without their clients'
+    /// Passes on every count that is not 0, with the text that its keys begin with, and resets the counts; returns how many writes failed without their clients'
     /// fault.
     pub fn take(&mut self, mut each: impl FnMut(&[u8], Outcome, u32)) -> u64 {
         for count in &mut self.counts {

@@ -97,7 +97,7 @@ fn reply_of(outcome: Result<Reply, Error>) -> Result<Option<Reply>, Error> {
 pub(super) enum Prepared {
     /// It runs here, and its reply waits for these acknowledgements.
     Here(Option<AckRequirement>, Isolation),
-    /// Another node decides such writes, and has run it.
+    /// Another node is the primary, and has executed the transaction.
     Done(Reply),
 }
 
@@ -216,7 +216,7 @@ impl Session {
         ack_requirement.into_iter().for_each(|ack_requirement| engine.ack_requirement(ack_requirement));
         let outcome = if broken { Err(Error::ExecAbort) } else { self.exec_queue(engine, &watched, &queue, isolation) };
         if outcome == Err(Error::Later) {
-            // Nothing was decided, and the same EXEC is executed again.
+            // Nothing was committed, and the same EXEC is executed again.
             (self.queue, self.watched) = (Some(queue), watched);
             return outcome;
         }
@@ -332,7 +332,7 @@ impl Session {
         queue: &[Queued],
         isolation: Isolation,
     ) -> Result<Reply, Error> {
-        // Commands about the connection do not touch records, so they are answered after the entry is decided.
+        // Commands about the connection do not touch records, so they are answered after the entry is committed.
         let (mut replies, mut lookups, mut messages) = (Vec::new(), Lookups::default(), Vec::new());
         let (bounds, is_limited) = (engine.host().bounds(), self.has_limited_id(engine));
         let id = self.caller.request_id.as_deref().map(|id| RequestId { id, is_limited });

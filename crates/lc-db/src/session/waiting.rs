@@ -117,7 +117,7 @@ impl Session {
         }
     }
 
-    /// The words with which a command that waits goes to the node that decides it.
+    /// The arguments with which a blocking command is forwarded to the primary.
     pub(super) fn waiting_words(&self, command: &Command, args: Args<'_>, now_ms: u64) -> Vec<Bytes> {
         let until_ms = self.waiting.as_ref().and_then(|waiting| waiting.until_ms);
         let left_ms = until_ms.map_or(WAIT_ELSEWHERE_MS, |until_ms| until_ms.saturating_sub(now_ms)).max(1);

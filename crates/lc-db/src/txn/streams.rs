@@ -20,7 +20,7 @@ pub(crate) enum Kept {
 }
 
 impl<'a> Txn<'a> {
-    /// The region in which the write is decided.
+    /// The region in which the write is executed.
     #[inline]
     pub fn in_region(mut self, region: &'a str) -> Txn<'a> {
         self.region = region;

@@ -208,7 +208,7 @@ fn pull(to: &mut Replica, journal: &[lc_crdt::Entry]) {
 proptest! {
     #![proptest_config(Config::with_cases(300))]
 
-    /// Regions learn of tables at different times, so different rules may decide writes to the same key at once.
+    /// Regions learn of tables at different times, so different rules may apply to writes to the same key at once.
     #[test]
     fn regions_end_equal_and_show_the_same_whatever_the_rules_and_whenever_they_heard_of_them(steps in steps()) {
         let mut regions = [1, 2, 3].map(Replica::new);
@@ -226,7 +226,7 @@ proptest! {
                 }
                 Step::Pull { .. } => {}
                 Step::Declare { region } => {
-                    // Switch back and forth, so that no rule can rely on having decided the existing values.
+                    // Switch back and forth, so that no rule can rely on having written the existing values.
                     regions[region].tables = if at % 2 == 0 { merging(RULES) } else { Default::default() };
                 }
             }

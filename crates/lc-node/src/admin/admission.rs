@@ -199,7 +199,7 @@ fn neighbour(other: Neighbour) -> Value {
     shown
 }
 
-/// The host name or IP address of a node's machine, for its certificate. `None` if another node has the same host: a door must not pass for another node's.
+/// The host name or IP address of a node's machine, for its certificate. `None` if another node has the same host: a listener must not pass for another node's.
 fn host_alone(address: &Address, others: &[Neighbour]) -> Option<String> {
     let host = |address: &Address| match address {
         Address::Ip(address) => address.ip().to_string(),

@@ -33,7 +33,7 @@ struct Running {
     begin: BackupMoment,
     /// Journal position of the first entry.
     position: Position,
-    /// The version of the catalogue whose placements decided which rows are here.
+    /// The version of the catalogue whose placements determined which rows are here.
     placement_version: u64,
     /// As they were before the rows were flushed.
     unlogged: UnloggedChanges,
@@ -96,7 +96,7 @@ impl Node {
         self.wakeup.urgent();
         self.durable(end.position).await.map_err(Refusal::unavailable)?;
         let mut end = moment(&end);
-        // Read after the last entry was decided, so no entry needs a higher level.
+        // Read after the last entry was committed, so no entry needs a higher level.
         end["level"] = control_plane::of_records(self).0.into();
         if Numbering::of_process() == Numbering::Legacy {
             end["legacy_numbering"] = true.into();
@@ -112,7 +112,7 @@ impl Node {
             end.ok_or_else(|| Refusal::invalid("request the backup's end position first: POST /v1/backups/{id}/end"))?;
         let mut from = Position(from).max(running.position);
         let mut out = Vec::new();
-        // A stretch of the journal may hold no wanted entry, so go on until one is found.
+        // A range of the journal may hold no wanted entry, so go on until one is found.
         while out.is_empty() && from < end.position {
             let job = self.member.read().prepare_backup_read(from, PIECE_BYTES).map_err(again)?;
             let (covered, upto) = (running.begin.vector.clone(), end.position);
@@ -133,7 +133,7 @@ impl Node {
         Ok(json!({ "id": id }))
     }
 
-    /// Ends a backup for which no request has come for a while: frozen rows take room on the disk.
+    /// Ends a backup for which no request has come for a while: frozen rows use disk space.
     pub(crate) fn forget_idle_backup(&self) {
         let now = self.now();
         let mut running = self.backups.running.lock();
@@ -290,7 +290,7 @@ impl Node {
     }
 }
 
-/// Records of a stretch of the journal, without entries that are covered or come after `upto`, and the position of the next stretch.
+/// Records of a range of the journal, without entries that are covered or come after `upto`, and the position of the next range.
 fn stretch(
     job: lc_journal::ReadJob,
     covered: &VersionVector,

@@ -11,7 +11,7 @@ use super::{Refusal, RefusalKind};
 use crate::Node;
 
 impl Node {
-    /// Lets a region decide a table's writes in place of a lost one. `body`: `{"to", "from"?, "accept_loss"?}`.
+    /// Lets a region execute a table's writes in place of a lost one. `body`: `{"to", "from"?, "accept_loss"?}`.
     pub async fn take_home(&self, name: &str, body: &Value) -> Result<Value, Refusal> {
         let text = |field: &str| body[field].as_str().map(str::to_owned);
         let to = text("to").ok_or_else(|| Refusal::invalid("to: required; name the new home region"))?;
@@ -80,7 +80,7 @@ impl Node {
     }
 }
 
-/// The only region that decides the table's writes.
+/// The only region that executes the table's writes.
 fn home_of(table: &Table) -> Result<String, Refusal> {
     match &table.policy.writers {
         Writers::Home(Home::Region(name)) => Ok(name.clone()),

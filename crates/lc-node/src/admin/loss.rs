@@ -17,7 +17,7 @@ struct Lost<'a> {
     region: &'a str,
     /// Only this node of the region is lost. `None`: the whole region.
     node: Option<u16>,
-    /// The region in which tables that the lost region alone held begin anew.
+    /// The region in which tables that the lost region alone held are recreated.
     anew_in: Option<&'a str>,
 }
 
@@ -172,7 +172,7 @@ impl Node {
         Ok(())
     }
 
-    /// Describes the possible loss in words, for the operator who has to decide.
+    /// Describes the possible loss in words, for the operator who has to accept it.
     fn may_be_lost(&self, part: &Lost<'_>, peers: &[PeerStatus]) -> Vec<String> {
         let nodes = || peers.iter().filter(|peer| part.has(peer));
         let heard = match nodes().filter_map(|peer| peer.silent_ms).min() {

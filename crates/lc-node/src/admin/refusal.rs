@@ -6,13 +6,13 @@ use lc_catalogue::Refused;
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct Refusal {
-    /// The kind, by which doors choose their status.
+    /// The kind, from which the HTTP API derives its status code.
     pub kind: RefusalKind,
     /// The reason, and the remedy if there is one.
     pub text: String,
 }
 
-/// Kinds of refusals, as doors tell them apart.
+/// Kinds of refusals, as the HTTP API distinguishes them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RefusalKind {
     /// The request is wrong and stays wrong.

@@ -239,7 +239,7 @@ impl Node {
         Ok(with_still_voting(json!({ "node_id": node_id, "region": region.unwrap_or_default() }), &still_voting))
     }
 
-    /// Lets a node's data begin anew, as another incarnation.
+    /// Allows a node's data to be reinitialized, as a new incarnation.
     pub async fn renew_node(&self, node_id: u16) -> Result<Value, Refusal> {
         let catalogue = self.control_plane.catalogue();
         // During an upgrade the catalogue itself allows a 512th incarnation, which would rule out node ids above 63.

@@ -13,7 +13,7 @@ use super::conflicts::text_or_base64;
 use crate::Node;
 
 impl Node {
-    /// Values stamped more than `ahead_ms` in the future, in row order, after `next` of the previous page. Scans the records in stretches, so that clients
+    /// Values stamped more than `ahead_ms` in the future, in row order, after `next` of the previous page. Scans the records in batches, so that clients
     /// are served in between. Dropping the future stops the scan.
     pub async fn stamps(
         &self,

@@ -394,7 +394,7 @@ impl Node {
         }
     }
 
-    /// Scans the whole table in stretches, so that clients are served in between.
+    /// Scans the whole table in batches, so that clients are served in between.
     async fn count_collapsible(&self, table: &str, hash_tags: bool) -> Result<Collapse, Refusal> {
         let (mut total, mut from) = (Collapse::default(), None);
         let search = if hash_tags { Member::collapsible_with_tags } else { Member::collapsible };

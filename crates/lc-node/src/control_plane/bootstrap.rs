@@ -133,7 +133,7 @@ async fn register(node: &Node, is_founder: &mut bool) -> bool {
     }
 }
 
-/// Asks the members to propose this node's registration. A node that is out of the group, because its data begins anew, hears no leader.
+/// Asks the members to propose this node's registration. A node that is out of the group, because its data is being reinitialized, hears no leader.
 fn ask_to_register(node: &Node) {
     let change = Change::RegisterNode(own_claim(node));
     let mut frame = vec![Tag::Register as u8];
@@ -142,7 +142,7 @@ fn ask_to_register(node: &Node) {
     node.known().peers.iter().for_each(|peer| relay::send(node, peer.node_id, frame.clone()));
 }
 
-/// A node asks for its registration. Only a node whose data begins anew needs help with that, and it may only register itself. It must be out of the
+/// A node asks for its registration. Only a node whose data is being reinitialized needs help with that, and it may only register itself. It must be out of the
 /// group before it is added again, which the leader knows best.
 pub(crate) fn on_register(node: &Arc<Node>, from: u16, frame: &Bytes) {
     let Ok(Command { change: Change::RegisterNode(claim), .. }) = decode_command(&frame[1..]) else { return };
@@ -189,7 +189,7 @@ pub(crate) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
         node.config.node_id,
         node.control_plane.instance()
     );
-    // An empty directory has decided nothing, and waits for the catalogue anyway, so it need not be started again once its data may begin anew.
+    // An empty directory has committed no write, and waits for the catalogue anyway, so it need not be started again once its data may be reinitialized.
     let control_plane = &node.control_plane;
     let waits = control_plane.catalogue().cluster().is_none() && !control_plane.founds_alone(&node.config);
     if waits && node.member.read().last_dot().seq == 0 {
@@ -210,7 +210,7 @@ pub(super) fn is_anothers(catalogue: &Catalogue, node: u16, instance: u64) -> bo
     catalogue.node(NodeId(node)).and_then(|node| node.instance).is_some_and(|known| known != instance)
 }
 
-/// Whether this node's data begins anew and the catalogue does not know the new data directory yet.
+/// Whether this node's data is being reinitialized and the catalogue does not know the new data directory yet.
 pub(super) fn is_awaited(catalogue: &Catalogue, node: u16) -> bool {
     catalogue.node(NodeId(node)).is_some_and(|node| node.incarnation > 0 && node.instance.is_none())
 }

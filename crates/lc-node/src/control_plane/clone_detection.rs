@@ -1,7 +1,7 @@
 //! Whether a node may take writes although its data directory may be a clone.
 //!
 //! After a reboot the files lie on another device number than before, and a clone of their volume looks just the same. If somebody wrote with a clone, its
-//! peers know. So this node decides no write until every reachable peer has reported that it has no more of this node's writes than the directory.
+//! peers know. So this node executes no write until every reachable peer has reported that it has no more of this node's writes than the directory.
 //! If no peer can be asked, the operator can declare that there is no other copy. Consensus waits as well, since an older clone has forgotten votes.
 
 use std::collections::BTreeSet;

@@ -38,7 +38,7 @@ impl Newcomer {
         Ok(Newcomer { founds, ..Newcomer::default() })
     }
 
-    /// Notes the objection of a peer, which may only not have heard yet that this node's data begins anew. Returns whether it is the first one.
+    /// Notes the objection of a peer, which may only not have heard yet that this node's data is being reinitialized. Returns whether it is the first one.
     pub(super) fn object(&self, why: String) -> bool {
         self.objection.lock().replace(why).is_none()
     }

@@ -1,4 +1,4 @@
-//! Begins the control plane anew after most of its nodes are lost, and lets the remaining nodes follow.
+//! Reinitializes the control plane after most of its nodes are lost, and lets the remaining nodes follow.
 //!
 //! A group's lineage lists its beginnings. When two nodes notice that their groups began differently, they exchange lineages. The node with the earlier
 //! group receives the beginning of the later one and continues from there, unless its own group still has a majority: then the other node was
@@ -45,11 +45,11 @@ pub(crate) struct Word {
 pub(crate) enum Kinship {
     /// The same group.
     Same,
-    /// The other group is the one from which this group was begun anew.
+    /// The other group is the one from which this group was reinitialized.
     Earlier,
-    /// The other group was begun anew from this one.
+    /// The other group was reinitialized from this one.
     Later,
-    /// Both groups were begun anew, independently of each other.
+    /// Both groups were reinitialized, independently of each other.
     Apart,
 }
 
@@ -220,7 +220,7 @@ impl ControlPlane {
         }
     }
 
-    /// Begins the group anew with this node alone, from everything that it knows. If the future is dropped half-way, the node has to be restarted.
+    /// Reinitializes the group with this node alone, from everything that it knows. If the future is dropped half-way, the node has to be restarted.
     pub(crate) async fn begin_anew(&self) -> Result<(), lc_raft::Error> {
         let _turn = self.kin.turn.lock().await;
         let machine = Box::new(LastCopy(Catalogue::default()));
@@ -262,7 +262,7 @@ impl Machine for LastCopy {
     fn applied(&mut self, _index: u64) {}
 }
 
-/// The first link version whose releases know groups that were begun anew.
+/// The first link version whose releases know groups that were reinitialized.
 pub(crate) const LINK_VERSION: u32 = 5;
 /// The same bound as in `lc-raft`.
 const BEGINNINGS_MAX: u64 = 1000;

@@ -1,5 +1,5 @@
 //! Moves the homes of tables with `rehome=auto` to the regions that write them. Each primary watches its own tables,
-//! and [`Trend`] decides.
+//! and [`Trend`] chooses when to move.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

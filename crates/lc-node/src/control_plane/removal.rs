@@ -326,7 +326,7 @@ mod tests {
         assert!(notice.why().contains("(reported by us-east, oslo)"), "{}", notice.why());
     }
 
-    /// A node of the removed region answered "not decided" after five seconds, because the others had stopped talking to it.
+    /// A node of the removed region reported an unknown outcome after five seconds, because the others had stopped talking to it.
     #[test]
     fn a_node_knows_which_removals_include_it() {
         let claim = |(node, region)| NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"));

@@ -35,7 +35,7 @@ impl Reach {
     }
 }
 
-/// The nodes that should vote, given the present voters. They stay as they are while a majority of the new ones would not answer: the group could then decide
+/// The nodes that should vote, given the present voters. They stay as they are while a majority of the new ones would not answer: the group could then commit
 /// nothing in the middle of the change.
 fn choose(catalogue: &Catalogue, voters: &BTreeSet<u16>, reach: &Reach, leader: u16) -> BTreeSet<u16> {
     let mut regions: BTreeMap<&str, Vec<u16>> = BTreeMap::new();
@@ -83,7 +83,7 @@ impl Electorate {
             return;
         }
         let led_for = node.now().saturating_sub(*self.leads_since.get_or_insert(node.now()));
-        // A node whose data begins anew has forgotten its votes, so it must leave the group before it is added again.
+        // A node whose data is being reinitialized has forgotten its votes, so it must leave the group before it is added again.
         let seated = catalogue.active_nodes().map(|node| node.id.0).filter(|id| !is_awaited(&catalogue, *id));
         let seated: BTreeSet<u16> = seated.collect();
         if seated.is_empty() {

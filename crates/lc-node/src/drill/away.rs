@@ -1,6 +1,6 @@
 //! A node that acts as if it were lost, because one of another region wants to see what then happens.
 //!
-//! It returns by itself when the time is up, whatever has become of the node that asked for it, and a node that starts anew knows nothing of it.
+//! It returns by itself when the time is up, whatever has become of the node that asked for it, and a node that restarts knows nothing of it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::peers::Tag;
 pub(super) enum Phase {
     /// All of it.
     Here = 0,
-    /// It answers no client and decides nothing, and the other nodes can get what it has.
+    /// It answers no client and executes no write, and the other nodes can get what it has.
     Quiet = 1,
     /// It sends and takes nothing.
     Away = 2,

@@ -273,7 +273,7 @@ async fn give_back_together(node: &Node, planned: &[Planned], region: &str) {
     let _ = node.move_homes(changes.collect()).await;
 }
 
-/// Lets the region decide the table's writes as before. Returns whether it does.
+/// Lets the region execute the table's writes as before. Returns whether it does.
 async fn give_back(node: &Arc<Node>, planned: &Planned, region: &str) -> bool {
     let began = node.now();
     loop {

@@ -109,7 +109,7 @@ fn why_it_stops(table: &Table) -> String {
     }
 }
 
-/// A key of the table that this region decides; `None`: it decides none of them.
+/// A key of the table whose primary is in this region; `None`: there is no such key.
 fn key_decided_in(tables: &Tables, table: &Table, region: &str) -> Option<String> {
     let Writers::Home(home) = &table.policy.writers else { return None };
     let first = if table.name == DEFAULT_TABLE { NAME } else { &table.name };
@@ -125,7 +125,7 @@ fn key_decided_in(tables: &Tables, table: &Table, region: &str) -> Option<String
     }
 }
 
-/// Whether a node of this region decides writes of the key.
+/// Whether a node of this region is the key's primary.
 pub(super) fn is_decided_in(tables: &Tables, key: &str, region: &str) -> bool {
     matches!(tables.primary(key.as_bytes()), Ok(Primary::Node(_, at)) if at == region)
 }

@@ -38,7 +38,7 @@ impl Probe {
         Probe { key, stopped: AtomicBool::new(false), seen: Mutex::default() }
     }
 
-    /// The region is away from now on, so that whatever is acknowledged was decided elsewhere.
+    /// The region is away from now on, so that whatever is acknowledged was executed elsewhere.
     pub(super) fn region_went(&self, now: Duration) {
         self.seen.lock().gone = Some(now);
     }

@@ -1,4 +1,4 @@
-//! The report of a drill, as the HTTP door shows it.
+//! The report of a drill, as the HTTP API shows it.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ pub(crate) struct Drill {
     pub would_have_lost: Value,
     /// The commands of all clients on all nodes that failed during the drill, by table; `None`: unknown.
     pub failed_commands: Option<BTreeMap<String, u64>>,
-    /// Tables whose writes the region decides.
+    /// Tables whose writes the region executes.
     pub tables: Vec<OfTable>,
     /// Promises that were not kept; none is good.
     pub missed: Vec<String>,
@@ -59,7 +59,7 @@ pub(crate) struct OfTable {
     pub table: String,
     /// Whether another region takes over by itself.
     pub takes_over: bool,
-    /// The region that decided while the first one was away.
+    /// The region that was the primary while the first one was away.
     pub decided_by: Option<String>,
     /// From the region's going until the first write was acknowledged elsewhere, ms.
     pub first_write_ms: Option<u64>,
@@ -79,6 +79,6 @@ pub(crate) struct OfTable {
     pub reads: u64,
     /// Reads among them that did not show it.
     pub stale_reads: u64,
-    /// Whether the region decides again.
+    /// Whether the region is the primary again.
     pub is_back: bool,
 }

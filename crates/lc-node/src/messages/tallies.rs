@@ -18,7 +18,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// How many messages are lost, by the sender's tally. Another process has begun to count anew.
+    /// How many messages are lost, by the sender's tally. A new process counts from zero.
     pub(super) fn missing(self, sent: Tally) -> u64 {
         if self.process == sent.process { sent.messages.saturating_sub(self.messages) } else { 0 }
     }

@@ -239,7 +239,7 @@ impl Page {
 
     fn put(self, txn: &mut Txn<'_>, key: &[u8], kind: Kind) -> Result<(), Error> {
         self.elements.into_iter().try_for_each(|(field, value)| match kind {
-            // Elements of a list are placed anew, so that their places are short again.
+            // Elements of a list get new positions, which are short again.
             Kind::List => txn.push_copied(key, value),
             _ => txn.put_copied(key, kind, &field, value),
         })

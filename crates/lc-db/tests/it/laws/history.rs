@@ -21,7 +21,7 @@ pub enum Step {
     Sweep { at: usize },
 }
 
-/// Three regions and every entry that they decided.
+/// Three regions and every entry that they committed.
 pub struct World {
     /// The regions.
     pub replicas: Vec<Replica>,

@@ -10,7 +10,7 @@ use proptest::prelude::{BoxedStrategy, Strategy, prop_oneof};
 
 use super::history::line;
 
-/// All decided writes.
+/// All committed writes.
 #[derive(Default)]
 pub struct Intents {
     writes: Vec<Write>,
@@ -129,7 +129,7 @@ fn ends(writes: &[&Write]) -> String {
     choices.max().filter(|&ms| ms != NEVER).map_or("-1".to_owned(), |ms| ms.to_string())
 }
 
-/// Whether an increment created its key anew, so that the key does not inherit an earlier expiry.
+/// Whether an increment recreated its key, so that the key does not inherit an earlier expiry.
 fn revives(write: &Write, writes: &[&Write]) -> bool {
     let seen: Vec<&Write> = writes.iter().copied().filter(|other| write.saw(other)).collect();
     matches!(write.what, What::Add(_)) && values(&seen).is_empty()

@@ -187,7 +187,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
                 End::Right => words(&[b"RPUSH", &at.key, value]),
             },
             Kind::Stream => entry_command(at, value),
-            // Entries that a group has given out are not given out anew.
+            // Entries that a group has given out are not given out again.
             Kind::Group | Kind::Quota => None,
             Kind::Bits | Kind::Registers | Kind::FieldExpiry => lc_db::command_of_patch(op),
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),

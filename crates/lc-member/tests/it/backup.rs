@@ -38,7 +38,7 @@ fn write(member: &mut Member, number: u64) {
         }
         Ok(Reply::OK)
     };
-    member.write(1000 + number, number, &mut run).0.unwrap();
+    member.run_write(Write::immediate(1000 + number, number), &mut run).result().unwrap();
 }
 
 fn sync_and_flush(member: &mut Member) {

@@ -11,7 +11,7 @@ use town::Town;
 
 /// Two members that hear each other at once.
 mod town {
-    use super::{Arc, Disk, Duration, Member, NodeId, Outgoing, Peer, Settings};
+    use super::{Arc, Disk, Duration, Member, NodeId, Outgoing, Peer, Settings, Write};
     use lc_store::MemoryStore;
 
     pub struct Town {

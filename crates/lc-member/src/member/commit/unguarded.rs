@@ -76,7 +76,7 @@ impl Member {
             return;
         };
         let writes = &mut self.commits.unguarded.writes;
-        for ops in entry.ops.chunk_by(|one, other| one.key() == other.key()) {
+        for ops in lc_crdt::key_runs(&entry.ops) {
             let Some(key) = ops[0].key().filter(|_| !matches!(ops, [Op::Answered { .. }])) else { continue };
             let table = self.tables.of_key(key);
             if table.policy.writers != Writers::Any || KeyClass::of(key).is_global() {

@@ -101,7 +101,7 @@ struct Bench {
 pub fn run(options: &Options) -> Result<String, Failure> {
     let (port, rtt_ms) = (u16::try_from(options.or("port", 21_000))?, options.or("rtt-ms", 80));
     if port > u16::MAX - 100 || rtt_ms > 400 || options.or("seconds", 5) == 0 {
-        return Err("--port must leave room for 100 ports, --rtt-ms is at most 400, and --seconds at least 1".into());
+        return Err("--port must be the first of 100 ports, --rtt-ms is at most 400, and --seconds at least 1".into());
     }
     let background = Builder::new_multi_thread().enable_all().build()?;
     let clusters = Clusters::start(&background, port, Duration::from_millis(rtt_ms))?;

@@ -32,7 +32,7 @@ interface Page {
   show: ComponentType<{ rest: string[] }>;
   /** Left out where nothing can be broken on purpose. */
   devOnly?: boolean;
-  /** Left out for those who may only look, because the door takes nothing from them. */
+  /** Hidden from read-only users, because the HTTP API rejects their changes. */
   fullOnly?: boolean;
 }
 

@@ -29,7 +29,7 @@ export function duration(ms: number | null | undefined): string {
   return `${Math.round(ms / size)} ${unit}`;
 }
 
-/** A duration that is measured anew all the time, without the digits that would never rest. */
+/** A continuously measured duration, without the digits that would flicker. */
 export function about(ms: number | null): string {
   return duration(ms === null ? null : Number(ms.toPrecision(2)));
 }

@@ -1,5 +1,5 @@
-//! HTTP: raw bytes of a connection, through the door's own connection handling and routes, to the commands of a replica.
-//! No request panics, hangs, or makes the door say that it is to blame.
+//! HTTP: raw bytes of a connection, through the server's own connection handling and routes, to the commands of a replica.
+//! No request panics, hangs, or makes the server report an internal error.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 /// Bytes as a client sends them, before it closes its side.
 ///
 /// # Panics
-/// If the door answers 500, or does not end the connection.
+/// If the server answers 500, or does not end the connection.
 pub fn run(data: &[u8]) {
     WORLD.with(|World { runtime, node, door }| {
         *node.replica.lock().expect("no panic before") = furnished();
@@ -31,7 +31,7 @@ async fn converse(door: &Doorway, data: &[u8]) -> Vec<u8> {
     let serving = door.serve(theirs);
     let (mut from, mut to) = tokio::io::split(ours);
     let sending = async {
-        // The door may have had enough before it has read everything.
+        // The server may close the connection before it has read everything.
         let _ = to.write_all(data).await;
         let _ = to.shutdown().await;
     };
@@ -41,7 +41,7 @@ async fn converse(door: &Doorway, data: &[u8]) -> Vec<u8> {
     answer
 }
 
-/// One replica behind the door, and no node: operators' actions are read and then refused.
+/// One replica behind the HTTP API, and no node: operators' actions are read and then refused.
 struct Node {
     replica: Mutex<Replica>,
 }
@@ -103,6 +103,6 @@ thread_local! {
     };
 }
 
-/// Beyond every bound of the door's own.
+/// Longer than every limit of the server.
 const PATIENCE: Duration = Duration::from_secs(600);
 const BUFFER_BYTES: usize = 64 * 1024;

@@ -26,7 +26,7 @@ pub fn run(data: &[u8]) {
         by_hand(&disk, &mut lots);
     }
     let Ok(journal) = open(&disk) else { return };
-    // A disk that rots while it is read is an error, too.
+    // Corruption that appears during a read is an error, too.
     let Ok(found) = read(&journal) else { return };
     drop(journal);
     match written {
@@ -57,7 +57,7 @@ fn beside(disk: &MemoryDisk, written: &[Record], count: usize) {
     }
     let end = journal.appended();
     assert!(end >= held.before, "a position is used twice");
-    journal.append(9, 1, b"new").expect("there is room");
+    journal.append(9, 1, b"new").expect("there is space");
     sync(&mut journal);
     let (journal, _) = open().expect("what was opened once is opened again");
     assert_eq!(first_from(&journal, end).expect("what was just written").payload.as_ref(), b"new");
@@ -72,7 +72,7 @@ fn go_on(disk: &MemoryDisk, found: Vec<Record>) {
     let mut journal = open(disk).expect("what was opened once is opened again");
     let room = u64::MAX - journal.appended().0 > 1 << 40;
     if room {
-        journal.append(9, 1, b"new").expect("there is room");
+        journal.append(9, 1, b"new").expect("there is space");
         sync(&mut journal);
         assert_eq!(read(&journal).expect("what was just written"), read(&open(disk).expect("again")).expect("again"));
     }
@@ -113,7 +113,7 @@ fn write(disk: &MemoryDisk, lots: &mut Lots<'_>) -> Vec<Record> {
     for seq in 0..u64::from(lots.byte() % 16) {
         let choice = lots.byte();
         let payload = vec![choice; usize::from(choice) * 3];
-        journal.append(u16::from(choice & 3), seq, &payload).expect("there is room");
+        journal.append(u16::from(choice & 3), seq, &payload).expect("there is space");
         match choice >> 5 {
             0 => {}
             1 => journal = closed(disk, journal),

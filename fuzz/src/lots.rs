@@ -1,4 +1,4 @@
-//! Choices out of bytes, for targets whose input is a story rather than one format.
+//! Choices out of bytes, for targets whose input is a sequence of steps rather than one format.
 
 /// Gives the input piece by piece, from the front; zeros once it has ended.
 pub struct Lots<'a> {

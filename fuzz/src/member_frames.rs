@@ -13,7 +13,7 @@ use lc_store::{MemoryStore, TableOptions};
 
 use crate::lots::Lots;
 
-/// A story of steps: a frame from a peer, a link up or down, time, a write of its own, a sync, a flush.
+/// A sequence of steps: a frame from a peer, a link up or down, time, a write of its own, a sync, a flush.
 ///
 /// # Panics
 /// If the member does, or has other rows after a restart.

@@ -95,5 +95,5 @@ const TABLES: &[(&str, &str)] = &[
     ("u", "union"),
     ("j", "json(items: union by sku (qty: max), total: max, tags: union)"),
 ];
-/// Every write copies all rows in this replica, so long stories cost much and show little.
+/// Every write copies all rows in this replica, so long inputs cost much and show little.
 const COMMANDS_MAX: usize = 64;

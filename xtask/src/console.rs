@@ -9,7 +9,7 @@ use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
 use crate::{cargo, process, workspace};
 
-/// Builds the files that the server contains anew. With `--pictures` also the server, and the pictures of the documentation.
+/// Rebuilds the files that the server embeds. With `--pictures` also the server, and the pictures of the documentation.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let pictures = match arguments {
         [] => false,

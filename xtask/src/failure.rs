@@ -1,4 +1,4 @@
-//! Why a chore stopped: a sentence for the person at the terminal. Nobody branches on it.
+//! Why a task failed, as a message for the user. No code branches on it.
 
 use std::fmt;
 

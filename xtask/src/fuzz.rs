@@ -21,7 +21,7 @@ struct Report {
     features: u64,
 }
 
-/// Runs all targets, or those that are named, a minute each or as long as asked. `--seeds` writes the seeds anew instead.
+/// Runs all targets, or those that are named, a minute each or as long as asked. `--seeds` regenerates the seeds instead.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let mut seconds = SECONDS;
     let mut named = Vec::new();

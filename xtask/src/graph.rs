@@ -1,7 +1,7 @@
 //! The crate graph, as `ARCHITECTURE.md` draws it. An edge that is not here is a change of the drawing: make it here
 //! and there, with the reason.
 //!
-//! Rules: imports go down only; chains are at most seven steps; a vendor is named by the crate that owns it; pure rooms
+//! Rules: imports go down only; chains are at most seven steps; a vendor is named by the crate that owns it; pure crates
 //! name no vendor that could reach the world.
 
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ struct Room {
     below: &'static [&'static str],
 }
 
-/// The drawing, from the ground up: a room may only import rooms that stand before it.
+/// The crates from the lowest layer up: a crate may only import those listed before it.
 const ROOMS: &[Room] = &[
     Room { name: "lc-core", ring: Ring::Decide, below: &[] },
     Room { name: "lc-crdt", ring: Ring::Decide, below: &["lc-core"] },
@@ -213,7 +213,7 @@ const OWNERS: &[(&str, &str)] = &[
     ("instant-acme", "lc-acme"),
 ];
 
-/// The crates that a pure room may import: memory, hashing, a keyed hash, text forms, errors. Nothing that opens, waits, or draws lots.
+/// The crates that a pure crate may import: memory, hashing, a keyed hash, text forms, errors. Nothing that does I/O, waits, or is random.
 const PURE_VENDORS: &[&str] = &[
     "base64",
     "bytes",
@@ -237,7 +237,7 @@ const PURE_VENDORS: &[&str] = &[
 /// Imports that would let an engine reach the world past `lc-env`.
 const WORLDLY_VENDORS: &[&str] = &["tokio", "socket2", "rand", "getrandom", "tempfile", "mio"];
 
-/// Steps from the binary to the ground: the HTTP door is one, because its routes call the node.
+/// The longest chain of imports from the binary. The HTTP API is one step, because its routes call the node.
 const DEPTH_MAX: usize = 7;
 
 /// The imports of each crate of the workspace, without those of its tests.

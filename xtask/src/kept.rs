@@ -3,7 +3,7 @@
 //! Each archive is named by what its content depends on, so an old one is never taken for a new one. Only compiled dependencies fall back to an older
 //! archive, because cargo checks each crate in it. It is unpacked into the target directory of a checkout
 //! that lacks its content, and nothing is ever built in the place where it is kept: two checkouts cannot meet there. Whatever is wrong with an archive,
-//! the content is made anew, as on a machine that has none.
+//! the content is recreated, as on a machine that has none.
 
 mod dependencies;
 
@@ -81,7 +81,7 @@ impl Archive {
             let _ = std::fs::remove_dir_all(&new);
         }
         moved?;
-        // For whoever makes room: this one is of use.
+        // Marks this entry as in use, so that a cleanup keeps it.
         let _ = std::fs::File::open(&self.file).and_then(|file| file.set_modified(SystemTime::now()));
         Ok(())
     }

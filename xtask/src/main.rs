@@ -1,4 +1,4 @@
-//! The project's chores: `cargo xtask dev` starts a world, `cargo xtask check` does everything CI does.
+//! The project's tasks: `cargo xtask dev` starts a dev cluster, `cargo xtask check` does everything CI does.
 //!
 //! In:    the workspace, and what is already installed on the machine.
 //! Out:   a running world, a verdict with a table, or a page of numbers.
@@ -6,7 +6,7 @@
 //! Proof: CI runs `cargo xtask check`; the rules that judge code have tests beside them.
 //! Start: `COMMANDS` below and `suites::SUITES`, then `check::steps::STEPS`.
 
-// Chores measure and wait in real time; the seams of lc-env are for the database.
+// Tasks measure and wait in real time; the seams of lc-env are for the database.
 #![allow(clippy::disallowed_methods)]
 
 mod bench;
@@ -37,7 +37,7 @@ use std::process::ExitCode;
 
 use failure::Failure;
 
-/// A chore: its name, what it is for, and the function that does it with the remaining arguments.
+/// A task: its name, what it is for, and the function that does it with the remaining arguments.
 type Chore = (&'static str, &'static str, fn(&[String]) -> Result<(), Failure>);
 
 const COMMANDS: &[Chore] = &[

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-/// Tells chores that chores start which profile of Cargo.toml the programs are built by.
+/// Tells subtasks which profile of Cargo.toml builds the programs.
 pub const PROFILE_VARIABLE: &str = "LIGHTCONE_PROFILE";
 
 static PROFILE: OnceLock<String> = OnceLock::new();
@@ -19,7 +19,7 @@ pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
-/// How the programs that chores start are built: for release, as users have them, unless the whole run has chosen otherwise.
+/// How the programs that tasks start are built: for release, as users have them, unless the whole run has chosen otherwise.
 pub fn profile() -> &'static str {
     PROFILE.get_or_init(|| std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| "release".to_owned()))
 }

@@ -20,7 +20,7 @@ impl Client {
     pub async fn connect(port: u16) -> Result<Client, Failure> {
         let stream = TcpStream::connect(("127.0.0.1", port)).await?;
         stream.set_nodelay(true)?;
-        // The default window has no room for the replies to hundreds of concurrent requests.
+        // The default window is too small for the replies to hundreds of concurrent requests.
         let handshake = h2::client::Builder::new().initial_connection_window_size(16 << 20).handshake(stream);
         let (sender, connection) = handshake.await?;
         // The requests report the connection's failure.

@@ -34,7 +34,7 @@ export async function ask<Answer>(verb: Verb, path: string, body?: unknown, term
   }
 }
 
-/** A path of the door, with each name encoded. */
+/** A path of the HTTP API, with each name encoded. */
 export function path(parts: TemplateStringsArray, ...names: (string | number)[]): string {
   return parts.reduce((whole, part, at) => whole + encodeURIComponent(names[at - 1] ?? "") + part);
 }

@@ -1,4 +1,4 @@
-// The JSON of the HTTP door, as docs/reference/http-api.md describes it; only the members that the console reads.
+// The JSON of the HTTP API, as docs/reference/http-api.md describes it; only the members that the console reads.
 
 /** Bytes: text where they are UTF-8. */
 export type Value = string | { base64: string };
@@ -370,7 +370,7 @@ export interface Replayed {
 export interface Receipt {
   /** Empty for a read. */
   level: string;
-  /** For a write that another region decided. */
+  /** For a write that another region executed. */
   "decided-by"?: string;
   read: string;
   regions: string[];

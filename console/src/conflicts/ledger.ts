@@ -14,7 +14,7 @@ export interface Ledger {
 
 const NOTHING: Ledger = { conflicts: null, seen: 0, problem: null };
 
-/** Follows the conflict ledger. The door lists it from its oldest conflict on, so each turn reads on from the last one that came. */
+/** Follows the conflict ledger. The HTTP API lists it from its oldest conflict on, so each poll continues after the last one received. */
 export function useLedger(table: string | null): Ledger {
   const [ledger, setLedger] = useState(NOTHING);
   useEffect(() => {

@@ -6,7 +6,7 @@ interface Properties {
   set: (dollars: number) => void;
 }
 
-/** The price of a gigabyte. A number that is being typed stays as it is, while those around it are drawn anew. */
+/** The price of a gigabyte. A number that is being typed stays as it is, while those around it are redrawn. */
 export function PriceField({ to, dollars, set }: Properties) {
   const [draft, setDraft] = useState<string | null>(null);
   const type = (text: string) => {

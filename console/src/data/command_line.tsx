@@ -18,7 +18,7 @@ export function CommandLine({ changed }: { changed: () => void }) {
     changed();
     return answered;
   });
-  // The door cannot tell whether a command only reads, so it takes none from those who may change nothing.
+  // The HTTP API cannot tell whether a command only reads, so it rejects all commands from read-only users.
   if (!useMayChange()) return null;
   const submit = (event: Event) => {
     event.preventDefault();

@@ -51,5 +51,5 @@ function literal(name: string): string {
 }
 
 const PAGE_KEYS = 200;
-/** Each request examines 250,000 keys at most. After five million, the visitor decides whether to continue. */
+/** Each request examines 250,000 keys at most. After five million, the visitor chooses whether to continue. */
 const REQUESTS_MAX = 20;

@@ -98,7 +98,7 @@ function Writers({ context }: { context: string }) {
   );
 }
 
-/** The region of a write's name: `66-5` is the fifth write of node 2, whose data began anew once. */
+/** The region of a write's name: `66-5` is the fifth write of node 2, whose data was reinitialized once. */
 function region(dot: string, { regions }: Overview): string {
   const node = Number(dot.split("-")[0]) % INCARNATION;
   return regions.find(({ nodes }) => nodes.some((other) => other.node === node))?.name ?? "a removed region";

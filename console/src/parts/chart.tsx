@@ -69,7 +69,7 @@ function shown(value: number | null | undefined, show: (number: number) => strin
   return value === null || value === undefined ? UNKNOWN : show(value);
 }
 
-/** The drawing area knows no style sheets, so it is drawn anew when the colours change. */
+/** The canvas ignores style sheets, so it is redrawn when the colours change. */
 function useDark(): boolean {
   const [dark, setDark] = useState(DARK.matches);
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** The door's texts are for terminals as well, and put commands between backticks. */
+/** The HTTP API's texts are for terminals as well, and put commands between backticks. */
 export function Prose({ text }: { text: string }) {
   const parts = text.split("`");
   // Only a text whose backticks come in pairs has commands.
@@ -8,7 +8,7 @@ export function Prose({ text }: { text: string }) {
   );
 }
 
-/** The door's details begin in lower case, because logs put something before them, and have no full stop. */
+/** The HTTP API's details begin in lower case, because logs put something before them, and have no full stop. */
 export function sentence(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -54,7 +54,7 @@ function Planner({ initial }: { initial: string }) {
           <button type="submit" class="main" disabled={reckon.running}>
             Calculate
           </button>
-          {/* The door answers an empty plan with its example, which names every setting. */}
+          {/* The HTTP API answers an empty plan with its example, which names every setting. */}
           <button type="button" onClick={() => reckon.start("")} disabled={reckon.running}>
             Show an example
           </button>

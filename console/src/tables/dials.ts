@@ -1,4 +1,4 @@
-// The five dials in plain words. The node decides which settings it can keep; these are the ones that a person is likely to want.
+// The five dials in plain words. The node determines which settings it can keep; these are the ones that a person is likely to want.
 import type { Placement, Policy } from "../api/bodies.ts";
 import { listed } from "../format.ts";
 
@@ -130,7 +130,7 @@ export function placementText(placement: Placement): string {
   return typeof placement === "string" ? placement : placement.join(", ");
 }
 
-/** A setting as the door takes it: a placement other than `everywhere` is a list. */
+/** A setting as the HTTP API takes it: a placement other than `everywhere` is a list. */
 export function sent(name: DialName, setting: string): Placement {
   return name === "placement" && setting !== "everywhere" ? setting.split(",").map((region) => region.trim()) : setting;
 }

@@ -46,7 +46,7 @@ pub enum Outcome {
         /// The table's version that records the end.
         version: u64,
     },
-    /// The node's data may begin anew.
+    /// The node's data may be reinitialized.
     Renewed {
         /// The node's id.
         #[serde(with = "crate::node_id")]
@@ -91,15 +91,15 @@ pub enum Outcome {
         #[serde(with = "crate::node_id::list")]
         nodes: Vec<NodeId>,
     },
-    /// An attempt to replace a node that decides goes on or has ended.
+    /// A failover is in progress or has ended.
     Round {
         /// The node's present round.
         round: u64,
     },
-    /// Other nodes decide in place of one.
+    /// Other nodes have replaced a primary.
     #[serde(rename = "TakenOver")]
     Promoted {
-        /// The tables whose writes they decide.
+        /// The tables that failed over to them.
         tables: Vec<String>,
     },
     /// A step that a node proposed about itself was applied, or was out of date.

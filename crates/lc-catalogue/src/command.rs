@@ -166,11 +166,11 @@ pub enum Change {
         /// The region's name.
         region: String,
     },
-    /// Removes a region that is lost. Tables that only it held do not prevent this: they begin anew in another region, without records.
+    /// Removes a region that is lost. Tables that only it held do not prevent this: they are reinitialized in another region, without records.
     LoseRegion {
         /// The lost region's name.
         region: String,
-        /// The region in which such tables begin anew.
+        /// The region in which such tables are reinitialized.
         anew_in: String,
     },
     /// Removes a node for good. A region is removed with its last node.
@@ -186,7 +186,7 @@ pub enum Change {
         /// All its jurisdictions.
         jurisdictions: BTreeSet<String>,
     },
-    /// Lets a node's data begin anew: the next data directory that registers with its id gets it, as a new incarnation.
+    /// Reinitializes a node: the next data directory that registers with its id gets it, as a new incarnation.
     RenewNode {
         /// The node's id.
         #[serde(with = "crate::node_id")]
@@ -201,7 +201,7 @@ pub enum Change {
         /// Id of the key to be replaced. Of two concurrent rotations, only one succeeds.
         replaces: u64,
     },
-    /// Asks all other nodes to take no more entries of this one, so that another can decide in its place. Proposed for an operator.
+    /// Asks all other nodes to fence this one, so that another can become the primary. Proposed for an operator.
     Depose {
         /// The node to be replaced.
         #[serde(with = "crate::node_id")]
@@ -365,7 +365,7 @@ pub struct FencedAt {
     pub version: u64,
 }
 
-/// The order to replace a node that decides.
+/// The order to replace a primary.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Promotion {
@@ -377,7 +377,7 @@ pub struct Promotion {
     /// The table that an operator names; `None`: every table that allows it without one.
     #[serde(default)]
     pub table: Option<String>,
-    /// The region that is to decide; `None`: the best one.
+    /// The new home region; `None`: the best one.
     #[serde(default)]
     pub to: Option<String>,
     /// Whether writes may be lost that had been acknowledged by other regions, too.
@@ -399,7 +399,7 @@ pub struct NodeClaim {
     /// Random number of the node's data directory; `None` when another node makes the claim, which cannot know it.
     #[serde(default)]
     pub instance: Option<u64>,
-    /// How often the node's data began anew, by its data directory. The catalogue never goes back to a lower number.
+    /// How often the node's data was reinitialized, by its data directory. The catalogue never goes back to a lower number.
     #[serde(default, skip_serializing_if = "crate::node::is_zero")]
     pub incarnation: u16,
     /// The node's location; `None`: unchanged.

@@ -28,7 +28,7 @@ pub(crate) fn topology_of(regions: &BTreeMap<String, Region>, nodes: &BTreeMap<u
     Topology { regions: regions.values().map(region).collect(), ..Topology::default() }
 }
 
-/// The regions without their locations. Members must reach the same decisions, so they decide by this: distances are computed from sines and cosines,
+/// The regions without their locations. Members must reach the same results, so they use this: distances are computed from sines and cosines,
 /// whose last digits differ from machine to machine.
 pub(crate) fn placeless_topology_of(
     regions: &BTreeMap<String, Region>,

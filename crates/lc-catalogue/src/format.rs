@@ -116,7 +116,7 @@ const ANSWER_VERSION: u8 = 7;
 /// 2: tables' versions have the version of their last placement change, and invitations the time of their revocation. A snapshot of format 1 means 0 and
 /// never: no table excluded a region then. 3: tables have target placements. 4: a preparation is running. 5: the cluster has another level than
 /// the first. 6: nodes have zones, and some of a region's nodes have a table that arrives there. 7: tables have homes. 8: nodes that
-/// decide can be replaced. 12: handovers, temporary primaries and witnesses. 13: consensus tables.
+/// are primaries can be replaced. 12: handovers, temporary primaries and witnesses. 13: consensus tables.
 /// 14: the cluster has reached [`Level::LIFECYCLE`].
 const SNAPSHOT_VERSION: u8 = 14;
 

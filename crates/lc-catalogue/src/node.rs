@@ -16,7 +16,7 @@ pub struct Node {
     pub address: String,
     /// Random number of the node's data directory; `None`: the node has not registered yet, so the first directory that does gets the id.
     pub instance: Option<u64>,
-    /// How often the node's data began anew. If a data directory was lost, or is older than writes that it had acknowledged, none of its
+    /// How often the node's data was reinitialized. If a data directory was lost, or is older than writes that it had acknowledged, none of its
     /// dots may be used again.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub incarnation: u16,

@@ -225,10 +225,10 @@ pub enum Refused {
         /// The table.
         table: String,
     },
-    /// The catalogue has no room.
+    /// The catalogue is full.
     #[error("the catalogue has no space for {what}: {right}")]
     Full {
-        /// The kind of content that found no room.
+        /// The kind of content that did not fit.
         what: String,
         /// The bound, and what to do.
         right: String,

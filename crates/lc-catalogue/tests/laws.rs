@@ -190,7 +190,7 @@ fn has_arrived(catalogue: &Catalogue, command: &Command, who: &str) -> bool {
     }
 }
 
-/// Whether this command may let a table begin anew, without records, in this region.
+/// Whether this command may reinitialize a table, without records, in this region.
 fn may_begin_anew(command: &Command, who: &str) -> bool {
     matches!(&command.change, Change::LoseRegion { anew_in, .. } if anew_in == who)
 }

@@ -7,7 +7,7 @@ use crate::ReplicaId;
 /// (replica, sequence number): the unique name of one write. Sequence numbers start at 1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Dot {
-    /// The replica that decided the write.
+    /// The replica that committed the write.
     pub replica: ReplicaId,
     /// The write's sequence number at that replica. It grows, with gaps only after a crash.
     pub seq: u64,

@@ -1,11 +1,11 @@
-//! The remedy that a caller has for an error; every door maps these in one table.
+//! How a caller can recover from an error. Each client protocol maps these in one table.
 
 /// The caller's remedies for an error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
     /// Try the same again in a moment.
     Retry,
-    /// Another write was first: read again, then decide.
+    /// Another write came first: read again before retrying.
     Conflict,
     /// This node cannot serve the request now; another node may.
     Unavailable,

@@ -15,9 +15,9 @@ impl Level {
     pub const DECIMALS: Level = Level(5);
     /// The catalogue names the zone of a node, and tables can wait for zones.
     pub const ZONES: Level = Level(6);
-    /// One region may decide for a table, and nodes pass writes on to it.
+    /// A table may have a home region, to which nodes forward writes.
     pub const HOMES: Level = Level(7);
-    /// A node that decides for its region can be replaced by another one, and homes hold leases.
+    /// A region's primary can fail over to another node, and homes hold leases.
     pub const FAILOVER: Level = Level(8);
     /// Keys hold lists and streams.
     pub const LISTS: Level = Level(9);

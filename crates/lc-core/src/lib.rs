@@ -1,4 +1,4 @@
-//! The nouns that every room shares: replicas, dots, version vectors, time stamps and limits.
+//! The types that all crates share: replicas, dots, version vectors, timestamps and limits.
 //!
 //! In:    nothing; these are plain values.
 //! Out:   [`ReplicaId`], [`Dot`], [`VersionVector`], [`Hlc`], [`Level`], [`Slot`], the byte reader and writer, the limits.

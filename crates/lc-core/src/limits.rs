@@ -6,7 +6,7 @@ pub const KEY_BYTES_MAX: usize = 16 * 1024;
 pub const MARK_BYTES_MAX: usize = 64;
 /// Largest field or member of a collection.
 pub const FIELD_BYTES_MAX: usize = 32 * 1024;
-/// Largest value. Redis allows 512 MB; a value must fit a link frame and a journal record with room to spare.
+/// Largest value. Redis allows 512 MB; a value must fit a link frame and a journal record with space to spare.
 pub const VALUE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Largest entry: one write or one transaction, encoded.
 pub const ENTRY_BYTES_MAX: usize = 12 * 1024 * 1024;

@@ -65,7 +65,7 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
     }
 }
 
-/// A key's head row, read once for deciding and applying.
+/// A key's head row, read once to execute a write and apply it.
 #[derive(Clone, Debug)]
 pub struct StoredHead {
     row: Vec<u8>,

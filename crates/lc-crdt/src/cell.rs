@@ -11,7 +11,7 @@ use crate::{Added, Count, Merge, Number, Reset, Stamp, counter};
 pub struct Sibling {
     /// The write.
     pub dot: Dot,
-    /// When it was decided.
+    /// When it was committed.
     pub hlc: Hlc,
     /// The written value.
     pub value: Bytes,

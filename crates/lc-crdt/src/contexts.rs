@@ -189,7 +189,7 @@ impl Contexts {
     }
 
     /// Called after a crash: marks ranges as torn that this entry touched, if the entries that it saw there are
-    /// missing. Call it for every entry decided here that the journal has beyond the rows, in their order. `applied` is
+    /// missing. Call it for every entry committed here that the journal has beyond the rows, in their order. `applied` is
     /// the replica's vector before the entry.
     pub fn tear(&mut self, rows: &mut dyn Rows, entry: &Entry, applied: &VersionVector) -> Result<(), RowError> {
         let of_others = entry.deps.iter().filter(|(replica, _)| *replica != entry.dot.replica);

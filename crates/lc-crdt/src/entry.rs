@@ -1,4 +1,4 @@
-//! One decided write: its dot, its stamp, its dependencies and its ops. An entry is applied as a whole or not at all.
+//! One committed write: its dot, its stamp, its dependencies and its ops. An entry is applied as a whole or not at all.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ pub struct Entry {
     pub dot: Dot,
     /// The origin's sequence before this one: `dot.seq - 1`, or lower over a gap left by a crash.
     pub prev_seq: u64,
-    /// When it was decided.
+    /// When it was committed.
     pub hlc: Hlc,
     /// The entries that the origin had applied; its own earlier entries are implied and not named.
     pub deps: VersionVector,
@@ -28,7 +28,7 @@ pub struct Entry {
 pub struct Stamp<'a> {
     /// Its identity.
     pub dot: Dot,
-    /// When it was decided.
+    /// When it was committed.
     pub hlc: Hlc,
     /// The entries that the origin had applied.
     pub deps: &'a VersionVector,

@@ -13,7 +13,7 @@ use crate::{Cell, EvictionMarker, FieldTimer, Kind, Rows, Stamp};
 pub struct ExpirySibling {
     /// The write.
     pub dot: Dot,
-    /// When it was decided.
+    /// When it was committed.
     pub hlc: Hlc,
     /// When the key ends, Unix ms; `None`: never.
     pub at_ms: Option<u64>,
@@ -181,7 +181,7 @@ impl Head {
         match (before, after) {
             (false, true) => *length += 1,
             // Rows and lengths change together. A disk that kept only one of the two must not stop the process: digests
-            // reveal the error, and records that a state transfer installs are counted anew.
+            // reveal the error, and records that a state transfer installs are counted again.
             (true, false) => *length = length.saturating_sub(1),
             _ => {}
         }

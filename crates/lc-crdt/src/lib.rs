@@ -2,7 +2,7 @@
 //!
 //! In:    an [`Entry`] (stamp and ops) and the rows it touches, through [`Rows`].
 //! Out:   changed rows. The same set of entries, in any causal order, leaves the same rows.
-//! Never: a clock, a socket, a disk; which replica may decide a write; how commands read.
+//! Never: a clock, a socket, a disk; which replica may execute a write; how commands read.
 //! Proof: lc-db/tests/it/laws (every causal order of random commands ends in equal rows), lc-db/tests/it/truth_tables.
 //! Start: [`apply()`] in apply.rs, then [`Cell`] in cell.rs.
 //!

@@ -195,7 +195,7 @@ pub enum Op {
         /// Increments that the value replaces.
         resets: Vec<Reset>,
     },
-    /// Sets a string, replacing exactly the named writes: the writer decided by the values that it was shown, which may
+    /// Sets a string, replacing exactly the named writes: the writer acted on the values that it was shown, which may
     /// be fewer than its replica had applied. Increments stay.
     PutOver {
         /// The cell; a string.
@@ -270,7 +270,7 @@ pub enum Op {
         /// The catalogue's version that withheld the ops.
         version: u64,
     },
-    /// The reply to the node that had passed the write on: should this replica be lost, the next one that decides answers the same question
+    /// The reply to the node that forwarded the write: if this replica fails, the next primary answers the same request
     /// with it. Changes nothing.
     Answered {
         /// The key of the note by which the question is known, beside the first record of the write.

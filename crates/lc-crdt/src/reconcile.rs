@@ -9,7 +9,7 @@
 //! - Each side has entries that the other cannot get by journal any more ([`merge`]). Then cells are joined as for a
 //!   quorum read: a value that one side has stands unless the other side covers its write. If one side has seen
 //!   increments reset of which the other only knows a later total, rows do not hold enough information. Such a cell is
-//!   *doubtful*: it keeps more increments rather than fewer, and has to be written anew ([`settling`]) so that all
+//!   *doubtful*: it keeps more increments rather than fewer, and has to be rewritten ([`settling`]) so that all
 //!   replicas end equal.
 
 use std::borrow::Cow;
@@ -146,7 +146,7 @@ impl Incoming<'_> {
     }
 
     fn takes_string(&self, row: &[u8]) -> bool {
-        // If `same` is empty, the hash alone nearly always decides.
+        // If `same` is empty, the hash alone nearly always suffices.
         holds_head(self.span, row)
             && (self.same.is_empty() || !self.same.contains(&*place_of(head_of(row), Kind::String, b"")))
     }

@@ -66,7 +66,7 @@ impl SpanRows {
     pub fn decode(bytes: Bytes) -> Result<SpanRows, Malformed> {
         let mut reader = Reader::new(bytes);
         let same = reader.bytes(reader.remaining(), "cells that are the same")?.to_vec();
-        let count = reader.bounded(reader.remaining() as u64, "keys of a stretch")?;
+        let count = reader.bounded(reader.remaining() as u64, "keys of a range")?;
         // Beyond this capacity the vector grows only as bytes arrive.
         let mut held = Vec::with_capacity(KEYS_AT_ONCE.min(count as usize));
         let (mut rows, mut last) = (Vec::with_capacity(HEADS_BYTES_AT_ONCE.min(reader.remaining())), 0..0);
@@ -79,7 +79,7 @@ impl SpanRows {
             last = from..rows.len();
             held.push((last.clone(), KeyRows::decode(&mut reader)?));
         }
-        reader.end("rows of a stretch")?;
+        reader.end("rows of a range")?;
         // All rows share one buffer, because installed rows are freed together.
         let rows = Bytes::from(rows);
         let keys = held.into_iter().map(|(place, held)| (rows.slice(place), held)).collect();

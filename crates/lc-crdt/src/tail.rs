@@ -60,7 +60,7 @@ impl Tail {
     }
 
     /// The entries after a mark that `vector` does not cover. `None` if some entries after the mark were dropped, or if
-    /// an entry does not follow from `vector`: it was decided over records that came from another sender in between,
+    /// an entry does not follow from `vector`: it was committed on top of records that came from another sender in between,
     /// and the entries that it saw there would be applied after it. Ops outside `span` may be left out.
     pub fn since(&self, mark: u64, vector: &VersionVector, span: &Span) -> Option<Vec<Cow<'_, Entry>>> {
         let skip = mark.checked_sub(self.first)? as usize;

@@ -143,7 +143,7 @@ impl State {
             (Some(Cached::Filled(answer)), Some(ttl)) => {
                 let is_too_old = answer.complete_at_ms.is_none_or(|at_ms| is_over(at_ms, settings.max_age));
                 let is_due = is_too_old || is_over(answer.filled_at_ms, ttl);
-                // Without a node, the age alone decides whether the old answer is served.
+                // Without a node, the age alone determines whether the old answer is served.
                 (!is_due || !self.is_connected).then(|| answer.clone())
             }
             (None, _) => None,

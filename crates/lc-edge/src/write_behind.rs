@@ -282,7 +282,7 @@ mod tests {
     fn an_ended_segment_is_removed_once_its_writes_have_left_the_queue() {
         let (disk, ann) = (Arc::new(MemoryDisk::new()), origin("ann", true));
         let mut queue = Queue::open(disk.clone(), 1000).expect("empty");
-        queue.append(b"erased", b"1", &ann, 1000).expect("there is room");
+        queue.append(b"erased", b"1", &ann, 1000).expect("there is space");
         queue.finish(&queue.writes[0].clone());
         queue.journal.close_clean().expect("synced");
         let end = queue.journal.durable();
@@ -298,7 +298,7 @@ mod tests {
     fn writes_behind_a_refused_one_are_sent_only_once() {
         let mut queue = Queue::open(Arc::new(MemoryDisk::new()), 10_000).expect("empty");
         for key in ["refused", "a", "b", "a"] {
-            queue.append(key.as_bytes(), b"1", &origin("ann", true), 10_000).expect("there is room");
+            queue.append(key.as_bytes(), b"1", &origin("ann", true), 10_000).expect("there is space");
         }
         let (writes, numbers) =
             (queue.unfinished(4), |queue: &Queue| queue.unfinished(4).iter().map(|it| it.number).collect::<Vec<_>>());
@@ -314,7 +314,7 @@ mod tests {
         let mut queue = Queue::open(disk.clone(), 1000).expect("empty");
         let (ann, default) = (origin("ann", true), origin("default", false));
         for (key, value, origin) in [("a", "1", &ann), ("b", "", &default), ("a", "3", &ann)] {
-            queue.append(key.as_bytes(), value.as_bytes(), origin, 1000).expect("there is room");
+            queue.append(key.as_bytes(), value.as_bytes(), origin, 1000).expect("there is space");
         }
         assert!(queue.append(b"c", b"4", &ann, 1000).is_err_and(|why| why.contains("full")));
         assert_eq!(queue.finish(&queue.writes[0].clone()), Some(1));

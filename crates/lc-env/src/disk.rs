@@ -75,7 +75,7 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Writes all of `bytes` at `offset`; a gap before it reads as zeros.
     ///
     /// # Errors
-    /// After [`crate::Error::Full`] any part of `bytes` may be written. Writing the same bytes again, once there is room,
+    /// After [`crate::Error::Full`] any part of `bytes` may be written. Writing the same bytes again, once there is space,
     /// is safe.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<()>;
 

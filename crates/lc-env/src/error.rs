@@ -4,7 +4,7 @@ use std::io;
 
 use rustix::io::Errno;
 
-/// Shorthand for results of this room.
+/// This crate's result type.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// The reason why a disk operation failed. All errors but [`Error::InUse`], [`Error::Full`] and [`Error::Passing`] (of
@@ -21,7 +21,7 @@ pub enum Error {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// No room left; nothing that was written before is harmed.
+    /// No space left; nothing that was written before is harmed.
     #[error("{doing} {file}: the disk is full")]
     Full {
         /// The operation that failed, as a verb.

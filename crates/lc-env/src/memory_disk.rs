@@ -1,4 +1,4 @@
-//! A disk in memory that can crash: unsynced changes survive only as far as the test decides.
+//! A disk in memory that can crash: unsynced changes survive only as far as the test allows.
 //!
 //! Each file has two contents, the visible one and the synced one, and between them the changes not yet synced, in
 //! order. The directory is kept the same way.
@@ -63,7 +63,7 @@ impl MemoryDisk {
 
     /// Makes power fail during a later sync, after `syncs` more have succeeded. The failing sync makes nothing safe,
     /// and from then on every handle answers [`Error::Crashed`]. [`MemoryDisk::crash`] or
-    /// [`MemoryDisk::crash_scattered`] must follow, and decides which changes survive.
+    /// [`MemoryDisk::crash_scattered`] must follow, and determines which changes survive.
     pub fn fail_power_after(&self, syncs: u64) {
         self.owner.world.lock().power_fails_after = Some(syncs);
     }
@@ -80,12 +80,12 @@ impl MemoryDisk {
     }
 
     /// Limits the total size of all files from here on; `None`: no limit. A write that exceeds the limit stores only
-    /// the bytes that fit, and fails with [`Error::Full`]. A removed file takes no room.
+    /// the bytes that fit, and fails with [`Error::Full`]. A removed file takes no space.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.owner.world.lock().capacity = bytes;
     }
 
-    /// Flips bits of a stored byte, synced or not: the medium rots.
+    /// Flips bits of a stored byte, synced or not, to simulate corruption.
     ///
     /// # Panics
     /// If there is no such file or it is shorter.

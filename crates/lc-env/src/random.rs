@@ -1,4 +1,4 @@
-//! Random bytes: unpredictable ones, or a sequence that a seed decides.
+//! Random bytes: unpredictable ones, or a sequence that a seed determines.
 
 use parking_lot::Mutex;
 
@@ -25,7 +25,7 @@ impl Random for RealRandom {
     }
 }
 
-/// A generator that a seed decides (xoshiro256++, its state filled by SplitMix64). Not fit for keys.
+/// A seeded generator (xoshiro256++, its state filled by SplitMix64). Not fit for keys.
 pub struct SeededRandom {
     state: Mutex<[u64; 4]>,
 }

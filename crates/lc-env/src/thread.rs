@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 #[allow(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn spawn_thread<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     let thread = std::thread::Builder::new().name(name.to_owned());
-    thread.spawn(run).expect("the system has room for a thread")
+    thread.spawn(run).expect("the system can start a thread")
 }
 
 /// Makes the calling thread, and the threads that it starts, give way to those that serve clients. It cannot be undone.

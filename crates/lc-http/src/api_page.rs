@@ -1,4 +1,4 @@
-//! Generates the page about the HTTP door from the same list of routes as the router.
+//! Generates the page about the HTTP API from the same list of routes as the router.
 
 use std::fmt::Write;
 

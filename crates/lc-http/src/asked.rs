@@ -23,7 +23,7 @@ use crate::parameter::{Parameter, places};
 use crate::room::{Room, Share, held};
 use crate::{Database, Inside, Problem, percent};
 
-/// The services behind the door.
+/// The services behind the HTTP API.
 pub(crate) struct Behind {
     pub inside: Arc<dyn Inside>,
     pub database: Option<Arc<dyn Database>>,
@@ -250,7 +250,7 @@ impl Asked {
     ) -> Result<Response, Problem> {
         let mut share = self.behind.room.share();
         share.grow(bytes.len())?;
-        // Clients choose the stored content, so a browser must not interpret it as a page of this door.
+        // Clients choose the stored content, so a browser must not interpret it as a page from this origin.
         let headers = [
             (header::CONTENT_TYPE, kind),
             (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
@@ -294,7 +294,7 @@ fn query(known: &[Parameter], text: &str) -> Result<Vec<(String, String)>, Probl
     Ok(read)
 }
 
-/// The media type for values whose format the door does not know.
+/// The media type for values whose format the HTTP API does not know.
 pub(crate) const OCTETS: &str = "application/octet-stream";
 /// JSON of the largest value: base64 takes 4/3 of its size, and text with some escapes fits too.
 const RECORD_JSON_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;

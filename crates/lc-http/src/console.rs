@@ -1,4 +1,4 @@
-//! The web console: the files that browsers load, compiled into the program. Its data comes from the door's other routes, with their guard.
+//! The web console: the files that browsers load, compiled into the program. Its data comes from the HTTP API's other routes, with their guard.
 
 use axum::Router;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::{Problem, guard};
 
-/// The process behind such a door.
+/// The process behind a control endpoint.
 pub trait Control: Send + Sync + 'static {
     /// The state.
     type View: Serialize + Send;

@@ -1,4 +1,4 @@
-//! The door's interface to the node's records, and to the node itself.
+//! The HTTP API's interface to the node's records, and to the node itself.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// A future behind a trait object.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// The records behind the door, and the node that carries out operators' actions.
+/// The records behind the HTTP API, and the node that carries out operators' actions.
 pub trait Database: Send + Sync + 'static {
     /// Executes one command as on a connection of its own, with the request's options.
     ///
@@ -56,11 +56,11 @@ impl Database for Arc<Node> {
 pub struct Call {
     /// The command's name and its arguments.
     pub words: Vec<Bytes>,
-    /// Token of the command's session; `None`: a new session. Not checked by the door.
+    /// Token of the command's session; `None`: a new session. Not checked by the HTTP API.
     pub session: Option<String>,
-    /// Replaces the table's `ack`, such as `regions(2)`. Not checked by the door.
+    /// Replaces the table's `ack`, such as `regions(2)`. Not checked by the HTTP API.
     pub ack: Option<String>,
-    /// Replaces the table's `read`, such as `quorum(2)`. Not checked by the door.
+    /// Replaces the table's `read`, such as `quorum(2)`. Not checked by the HTTP API.
     pub read: Option<String>,
     /// The caller's `traceparent`. An invalid value is ignored.
     pub parent: Option<String>,
@@ -103,7 +103,7 @@ pub struct Receipt {
     pub read: String,
     /// Upper bound for the age of the answer, ms; `None`: unknown.
     pub staleness_ms: Option<u64>,
-    /// For a write that another region decided: its name.
+    /// For a write that another region executed: its name.
     #[serde(rename = "decided-by", default, skip_serializing_if = "Option::is_none")]
     pub decided_by: Option<String>,
     /// Regions that took part.

@@ -28,7 +28,7 @@ use crate::room::Room;
 use crate::routes::{self, router};
 use crate::{Database, Error, Inside, openapi};
 
-/// The settings of a door.
+/// The settings of a listener.
 #[derive(Clone)]
 pub struct Settings {
     /// The token that every request except `/health` must present; `None`: no token.
@@ -58,7 +58,7 @@ impl Default for Settings {
     }
 }
 
-/// A listening door.
+/// A listening listener.
 pub struct Door {
     listener: TcpListener,
     settings: Settings,
@@ -76,12 +76,12 @@ impl Door {
         Ok(Door { listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
     }
 
-    /// The address on which the door listens.
+    /// The address on which the listener listens.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// The token that requests must present. It can be replaced while the door is open.
+    /// The token that requests must present. It can be replaced while the listener is open.
     pub fn token(&self) -> Option<Credential> {
         self.tokens.full.clone()
     }
@@ -124,13 +124,13 @@ fn description() -> Value {
     openapi::description(routes::all())
 }
 
-/// A door without a listener, for connections opened elsewhere, such as in-memory ones.
+/// A server without a listener, for connections opened elsewhere, such as in-memory ones.
 pub struct Doorway {
     router: Router,
 }
 
 impl Doorway {
-    /// Takes the services behind the door, and the token that every request except `/health` must present.
+    /// Takes the services behind the server, and the token that every request except `/health` must present.
     pub fn new(inside: Arc<dyn Inside>, database: Option<Arc<dyn Database>>, token: Option<&str>) -> Doorway {
         let behind = Behind { inside, database, room: Room::new(BODIES_BYTES_MAX), description };
         let full = token.map(|token| Credential::new(token.to_owned()));
@@ -147,7 +147,7 @@ impl Doorway {
     }
 }
 
-/// Serves any router to a few programs at a time, with this door's time limit for a request's head.
+/// Serves any router to a few programs at a time, with this server's time limit for a request's head.
 pub async fn serve_router(listener: TcpListener, router: Router, stop: impl Future<Output = ()>) {
     Served { listener, tls: None, connections_max: OPERATORS_MAX, router, patience: Patience::usual() }
         .until(stop)
@@ -271,7 +271,7 @@ async fn serve_connection(
     }
 }
 
-/// Default bound for concurrent connections: an application's clients, as many as on the RESP door.
+/// Default limit of concurrent connections, the same as for the RESP listener.
 const CONNECTIONS_MAX: usize = 10_000;
 /// Bound for concurrent connections where only operators connect.
 const OPERATORS_MAX: usize = 256;

@@ -1,4 +1,4 @@
-//! Errors of this door, and the only place where they become a status and a problem document.
+//! Errors of the HTTP API, and the only place where they become a status and a problem document.
 
 use std::io;
 use std::net::SocketAddr;
@@ -173,7 +173,7 @@ impl From<Refusal> for Problem {
     fn from(Refusal { kind, text }: Refusal) -> Problem {
         let kind = match kind {
             RefusalKind::Invalid => Kind::INVALID,
-            // The door itself checks the table of a record's path. A table that the node misses may be named elsewhere in the request, and the text says so.
+            // The HTTP API checks the table in a record's path. If the node lacks a table, the request may name it elsewhere, and the message says so.
             RefusalKind::NotFound | RefusalKind::NoSuchTable => Kind::NOT_FOUND,
             RefusalKind::Exists => Kind::ALREADY_EXISTS,
             RefusalKind::Conflict => Kind::CONFLICT,
@@ -226,10 +226,10 @@ pub(crate) fn etag(context: &str) -> Option<HeaderValue> {
     HeaderValue::from_str(&format!("\"{context}\"")).ok()
 }
 
-/// Why the door could not open.
+/// Why the listener could not open.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The door cannot listen on the address.
+    /// The listener cannot listen on the address.
     #[error("listen on {address}: {source}")]
     Listen {
         /// The address.
@@ -240,7 +240,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The remedy that the door's owner has.
+    /// How the caller can recover.
     pub fn fault(&self) -> Fault {
         match self {
             Error::Listen { .. } => Fault::Stop,

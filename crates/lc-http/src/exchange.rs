@@ -68,12 +68,12 @@ impl Exchange {
         })
     }
 
-    /// The database behind the door. Without one, the router has no path that gets here.
+    /// The database behind the HTTP API. Without one, the router has no path that gets here.
     pub(crate) fn database(&self) -> Result<Arc<dyn Database>, Problem> {
         self.database.clone().ok_or_else(|| Problem::unavailable("this endpoint has no database"))
     }
 
-    /// The node behind the door, for operators' actions.
+    /// The node behind the HTTP API, for operators' actions.
     pub(crate) fn node(&self) -> Result<Arc<Node>, Problem> {
         if self.only_runs_commands {
             return Err(lc_db::Error::NoPerm("this request needs the node's token".to_owned()).into());

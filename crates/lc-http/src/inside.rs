@@ -1,11 +1,11 @@
-//! The door's interface to its node: health, status, metrics, and the link shapes of a development world.
+//! The HTTP API's interface to its node: health, status, metrics, and the link shapes of a dev cluster.
 
 use lc_node::Sample;
 use serde::{Deserialize, Serialize};
 
 use crate::{BoxFuture, Problem, WatchRequest};
 
-/// The node behind the door.
+/// The node behind the HTTP API.
 pub trait Inside: Send + Sync + 'static {
     /// Called when a connection was closed because its client did not read the response.
     fn left_unread(&self) {}

@@ -33,7 +33,7 @@ impl Turns {
 pub(crate) struct KeepAlive<S> {
     stream: S,
     turns: Turns,
-    /// Whether all connections that the door allows are in use.
+    /// Whether all connections that the listener allows are in use.
     crowded: Arc<AtomicBool>,
     /// The turn in which `waits` began.
     turn: u64,

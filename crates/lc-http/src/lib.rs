@@ -1,8 +1,8 @@
-//! The HTTP door: records, tables and regions as JSON; the node's state for people, load balancers and Prometheus.
+//! The HTTP API: records, tables and regions as JSON; the node's state for people, load balancers and Prometheus.
 //!
-//! In:    HTTP/1.1 requests over TCP or TLS; the node behind the door through [`Inside`] and [`Database`].
+//! In:    HTTP/1.1 requests over TCP or TLS; the node behind the HTTP API through [`Inside`] and [`Database`].
 //! Out:   typed records, policies, health, status as JSON, metrics as text; a description of itself; problems with stable codes.
-//! Never: the effect of a command (lc-db), the meaning of a policy (lc-policy), certificates (lc-net), another door.
+//! Never: the effect of a command (lc-db), the meaning of a policy (lc-policy), certificates (lc-net), another client protocol.
 //! Proof: unit tests beside each file; tests/door/ over real TCP, with each answer checked against the description.
 //! Start: `all` in routes.rs, the list of routes; then `handle` in route.rs.
 

@@ -1,4 +1,4 @@
-//! The door's description in OpenAPI 3.1, generated from the same list of routes as the router.
+//! The HTTP API's description in OpenAPI 3.1, generated from the same list of routes as the router.
 
 use axum::http::StatusCode;
 use lc_api::schemas::{self, reference};

@@ -57,6 +57,6 @@ mod tests {
         let mut at = |ms: u64| bucket.take(Duration::from_millis(ms));
         assert_eq!((0..20).filter(|_| at(0)).count(), 10);
         assert_eq!((1..=5000).filter(|ms| at(*ms)).count(), 5);
-        assert_eq!((0..20).filter(|_| at(3_600_000)).count(), 10, "patience is not saved up");
+        assert_eq!((0..20).filter(|_| at(3_600_000)).count(), 10, "idle time does not raise the burst limit");
     }
 }

@@ -13,13 +13,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::Problem;
 use crate::errors::Kind;
 
-/// The memory of one door.
+/// The memory budget of one listener.
 #[derive(Clone)]
 pub(crate) struct Room {
     units: Arc<Semaphore>,
 }
 
-/// A share of the room, given back when dropped.
+/// A share of the budget, released when dropped.
 pub(crate) struct Share {
     units: Arc<Semaphore>,
     held: Option<OwnedSemaphorePermit>,
@@ -27,7 +27,7 @@ pub(crate) struct Share {
 }
 
 impl Room {
-    /// Creates room for `bytes` of bodies at a time.
+    /// Creates a budget of `bytes` for concurrent bodies.
     pub(crate) fn new(bytes: usize) -> Room {
         Room { units: Arc::new(Semaphore::new(bytes / UNIT_BYTES)) }
     }
@@ -39,7 +39,7 @@ impl Room {
 }
 
 impl Share {
-    /// Enlarges the share by `bytes`, or returns an error if there is no room at the moment.
+    /// Enlarges the share by `bytes`, or returns an error if there is no memory at the moment.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
         let before = self.bytes.div_ceil(UNIT_BYTES);
         let more = (self.bytes + bytes).div_ceil(UNIT_BYTES) - before;

@@ -16,7 +16,7 @@ use crate::rights::Needs;
 use crate::shard_scope::Scope;
 use crate::{BoxFuture, Problem};
 
-/// One operation of the door. Router, description and page are generated from these definitions, so they cannot diverge.
+/// One operation of the HTTP API. Router, description and page are generated from these definitions, so they cannot diverge.
 pub(crate) struct Route {
     pub verb: Verb,
     /// The path, with named segments such as `{table}`.
@@ -192,7 +192,7 @@ impl Route {
         }
     }
 
-    /// Whether the route needs a database behind the door.
+    /// Whether the route needs a database behind the HTTP API.
     pub(crate) fn needs_database(&self) -> bool {
         self.group != Group::Operations
     }

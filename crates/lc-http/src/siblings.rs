@@ -19,7 +19,7 @@ pub(crate) struct Sibling {
     pub value: Bytes,
     /// The dot of the write that made the value.
     dot: String,
-    /// Time of the write, Unix ms by the deciding region's clock.
+    /// Time of the write, Unix ms by the executing region's clock.
     time_ms: i64,
 }
 

@@ -1,9 +1,9 @@
-//! The door's interface to what people watch: the cluster at a glance, alarms, figures, costs.
+//! The HTTP API's interface to monitoring: the cluster overview, alarms, metrics, costs.
 
 use lc_api::backups::BackupReport;
 use serde_json::Value;
 
-/// A request about how the cluster is. The answers are plain JSON, made behind the door.
+/// A request for the cluster's state. The node answers in plain JSON.
 #[derive(Clone, PartialEq, Debug)]
 pub enum WatchRequest {
     /// Regions, nodes, links and rates.

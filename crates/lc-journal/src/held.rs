@@ -1,4 +1,4 @@
-//! The part of a journal that is held elsewhere, too: rot in it is no reason not to start.
+//! The part of a journal that is also stored elsewhere. Corruption there does not prevent a start.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -50,7 +50,7 @@ pub struct Journal {
     in_flight_bytes: Option<usize>,
     /// A buffer to fill while the other one is being written.
     spare: Vec<u8>,
-    /// The job that found no room on the disk, to be run again before anything else.
+    /// The job that found no space on the disk, to be run again before anything else.
     again: Option<SyncJob>,
     /// For the records that were dropped.
     dropped: Highest,
@@ -82,7 +82,7 @@ impl Journal {
         Journal::open_beside(disk, options, &Held::default())
     }
 
-    /// As [`Journal::open`], for an owner that has some of the records elsewhere. Where these have rotted they are passed over, and [`Recovery`] says so.
+    /// As [`Journal::open`], for an owner that has some of the records elsewhere. Those are skipped if they are corrupt, and [`Recovery`] says so.
     /// Reads of them fail, and a segment with such damage that is dropped later counts as if it had had all of `held.upto`.
     pub fn open_beside(disk: Arc<dyn Disk>, options: Options, held: &Held) -> Result<(Journal, Recovery), Error> {
         let found = recovery::recover(disk.as_ref(), held)?;
@@ -286,7 +286,7 @@ impl Journal {
     ///
     /// # Errors
     /// [`Error::Gone`] before [`Journal::first`], and in segments that are being dropped; [`Error::NotARecord`] or, when read from the disk,
-    /// [`Error::Corrupt`] if no record begins at `from`; [`Error::Corrupt`], too, if the disk rots, perhaps after some records were shown.
+    /// [`Error::Corrupt`] if no record begins at `from`; [`Error::Corrupt`], too, if a record is corrupt, perhaps after some records were shown.
     pub fn read(
         &self,
         from: Position,

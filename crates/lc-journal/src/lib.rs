@@ -2,12 +2,12 @@
 //!
 //! In:    entries as (replica, sequence, bytes); a [`lc_env::Disk`] with a directory of its own.
 //! Out:   positions, the durable position, records from any position on.
-//! Never: what an entry means; a clock, a thread, a lock; retrying a failed sync (a write that found no room is another matter).
+//! Never: what an entry means; a clock, a thread, a lock; retrying a failed sync (a write to a full disk may be retried).
 //! Proof: tests/it/crashes.rs (no acknowledged record is lost, none is half read), tests/it/garbage.rs (no bytes on disk make it panic),
 //!        tests/it/full_disk.rs (a full disk loses nothing), tests/it/golden.rs (bytes of earlier releases are read).
 //! Start: [`Journal`] in journal.rs; the bytes are in docs/formats/journal.md.
 //!
-//! Plain segment files and not an existing log engine: they run in the simulator byte for byte, tell a torn tail from rot, and are read in the order in which
+//! Plain segment files, not a log engine: they run in the simulator byte for byte, tell a torn tail from corruption, and are read in the order in which
 //! things became durable. docs/internals/storage.md has the comparison with raft-engine.
 
 mod afresh;

@@ -19,7 +19,7 @@ pub struct Record {
     pub position: Position,
     /// Where the record ends and the next one begins.
     pub next: Position,
-    /// The replica that decided the entry.
+    /// The replica that committed the entry.
     pub replica: u16,
     /// The entry's sequence number.
     pub seq: u64,

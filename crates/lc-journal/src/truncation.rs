@@ -50,12 +50,12 @@ impl TruncateJob {
 
     fn drop_files(&self) -> Result<(), lc_env::Error> {
         remove_all(self.disk.as_ref(), &self.files)?;
-        // The next note is written over these zeros. Without them it only needs some room.
+        // The next note is written over these zeros. Without them it only needs some space.
         let _ = self.disk.open(DRAFT_FILE).and_then(|draft| draft.preallocate(DRAFT_BYTES));
         Ok(())
     }
 
-    /// Replaces the note. The last truncation left room for the new one, so that a full disk can drop segments, too.
+    /// Replaces the note. The last truncation left space for the new one, so that a full disk can drop segments, too.
     fn note(&self) -> Result<(), lc_env::Error> {
         let (draft, bytes) = (self.disk.open(DRAFT_FILE)?, self.beginning.encode());
         draft.write_at(0, &bytes)?;

@@ -1,4 +1,4 @@
-//! Progress: once the faults stop, or only one region stays lost, some region decides again.
+//! Progress: once the faults stop, or only one region stays lost, some region accepts writes again.
 //!
 //! This is one fair schedule, not a search: each round every message between healthy regions arrives, then a tick passes.
 
@@ -16,10 +16,10 @@ pub enum Lost {
     Deaf(usize),
 }
 
-/// Rounds within which some region has to decide.
+/// Rounds within which some region has to accept writes.
 const ROUNDS: usize = 24;
 
-/// A loss after which no region decides again, if there is one.
+/// A loss after which no region accepts writes again, if there is one.
 pub fn stuck<const N: usize>(rules: &Rules, w: &World<N>) -> Option<Lost> {
     let one = (0..N).flat_map(|region| [Lost::Dead(region), Lost::Deaf(region)]);
     std::iter::once(Lost::Nobody).chain(one).find(|lost| !recovers(rules, w, *lost))
@@ -41,7 +41,7 @@ struct Schedule<'a, const N: usize> {
 }
 
 impl<const N: usize> Schedule<'_, N> {
-    /// Plays one round. Returns whether some region may decide.
+    /// Plays one round. Returns whether some region may accept writes.
     fn round(&mut self) -> bool {
         (self.w.left.unfences, self.w.left.abdications) = (9, 0);
         self.spread_news();
@@ -73,14 +73,14 @@ impl<const N: usize> Schedule<'_, N> {
         for region in self.healthy.clone() {
             while self.go(|rules, w| rules.learn(w, region)) {}
         }
-        // The lost region acts no more; to count it as informed only makes room in the history.
+        // The failed region takes no more steps; counting it as informed only frees space in the history.
         for region in (0..N).filter(|region| !self.healthy.contains(region)) {
             self.w.regions[region].seen = self.w.versions - 1;
         }
         self.w = self.w.clone().tidied();
     }
 
-    /// Every healthy region gets all entries that one of them has, and answers the pulses of the others.
+    /// Every healthy region gets all entries that one of them has, and answers the lease heartbeats of the others.
     fn spread_entries(&mut self) {
         let held = self.healthy.iter().fold(0, |set, region| set | self.w.regions[*region].rows);
         for region in self.healthy.clone() {
@@ -92,7 +92,7 @@ impl<const N: usize> Schedule<'_, N> {
         }
     }
 
-    /// R4 with its majority, R5, and R8 for fences that led to nothing while the regions that may decide are back.
+    /// R4 with its majority, R5, and R8 for fences that led to nothing while the regions that may accept writes are back.
     fn replace_home(&mut self) {
         let (home, to) = (self.w.latest().home, self.w.latest().to);
         if self.is_lost(home) || self.is_lost(to) {

@@ -138,7 +138,7 @@ fn search(words: &[&str], mistake: Option<Mistake>) -> Result<Seen, String> {
     let requests = parameters.text("requests").unwrap_or("XY,y").split(',').map(Request::parse);
     let requests: Vec<Request> = requests.collect::<Result<_, _>>()?;
     if requests.len() > state::REQUESTS_MAX {
-        return Err(format!("the model has room for {} requests", state::REQUESTS_MAX));
+        return Err(format!("the model supports at most {} requests", state::REQUESTS_MAX));
     }
     let budget = Budget {
         failovers: parameters.number("failovers", 1)?,

@@ -32,7 +32,7 @@ pub enum Mistake {
     RewindWithoutCopy,
     /// R6: a rewind leaves the tail in the rows
     TailKept,
-    /// Request ids: they are known only where they were decided
+    /// Request ids: they are known only where they were executed
     MarksNotReplicated,
     /// Request ids: those of stranded entries count
     StrandedMarksCount,
@@ -48,7 +48,7 @@ pub enum Mistake {
     MoveWaitsForOne,
     /// R9: a take-over during a planned switch-over skips no epoch
     MoveSkipsNoEpoch,
-    /// R1: a home decides although it fenced the epoch itself
+    /// R1: a home commits writes although it fenced the epoch itself
     OwnFenceIgnored,
     /// R6: a later, lower end leaves the earlier ends as they were
     EndsNotLowered,
@@ -64,11 +64,11 @@ pub enum Mistake {
     ReadNotHeld,
     /// R8: a fence on disk does not say its round, and old news reopens the region
     RoundForgotten,
-    /// R8: a region reopens before the catalogue has decided it
+    /// R8: a region reopens before the catalogue has committed it
     ReopensAtOnce,
     /// R8: an unfence counts although another epoch or round has begun
     UnfenceLate,
-    /// R1: a region decides in an epoch below that of its last entry
+    /// R1: a region commits in an epoch below that of its last entry
     BehindItsRows,
     /// R8: an unfence does not wait for its fence; fences are counted
     UnfenceEarly,

@@ -8,7 +8,7 @@ pub const NONE: u8 = u8::MAX;
 /// Epochs for which the model has numbers.
 pub const EPOCHS: u8 = 4;
 
-/// Entries that one epoch has room for, its opening entry among them.
+/// The most entries in one epoch, including its opening entry.
 pub const PER_EPOCH: u8 = 4;
 
 /// All entries of all epochs.

@@ -14,14 +14,14 @@ pub fn broken<const N: usize>(rules: &Rules, w: &World<N>) -> Option<&'static st
     let lost = rules.acknowledged(w) & closed & !settled;
     let forgotten = |number: u8| w.regions[w.primary(number) as usize].held() & bit(number) == 0;
     let checks = [
-        (primaries > 1 && !rules.manual, "two regions may decide at the same time"),
+        (primaries > 1 && !rules.manual, "two regions may commit at the same time"),
         (lost != 0 && rules.ack > 1, "an acknowledged write is not on the chain"),
         (
             numbers(settled).any(|number| !latest.counts(number)),
             "a number on the chain is cut off, so no region sends it",
         ),
         (w.regions.iter().any(|region| region.rows != w.chain(region.last())), "equal vectors, other rows"),
-        (numbers(w.decided()).any(forgotten), "a decided write is neither in the rows nor listed as stranded"),
+        (numbers(w.decided()).any(forgotten), "a committed write is neither in the rows nor listed as stranded"),
         (w.regions.iter().any(|region| region.stranded & settled != 0), "a write on the chain is listed as stranded"),
         (w.regions.iter().any(|region| has_request_twice(w, region.rows)), "a request id is on the chain twice"),
     ];

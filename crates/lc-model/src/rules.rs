@@ -91,8 +91,8 @@ impl Rules {
         add("moving to", None, self.moving(w, r));
         add("learn", None, self.learn(w, r));
         add("strong read begins", None, self.read_rows(w, r));
-        (0..N).for_each(|to| add("pulse", Some(to as u8), self.pulse(w, r, to)));
-        (0..self.ids).for_each(|id| add("decide", Some(id), self.decide(w, r, Op::Write(id))));
+        (0..N).for_each(|to| add("heartbeat", Some(to as u8), self.pulse(w, r, to)));
+        (0..self.ids).for_each(|id| add("commit", Some(id), self.decide(w, r, Op::Write(id))));
         (0..=w.regions[r].seen).for_each(|seen| add("restart", Some(seen), self.restart(w, r, seen)));
         for number in numbers(w.decided()) {
             add("take entry", Some(number), self.take(w, r, number));

@@ -12,7 +12,7 @@ pub const VERSIONS: usize = 4;
 /// The content of an entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
 pub enum Op {
-    /// Nothing was decided under this number.
+    /// Nothing was committed under this number.
     #[default]
     Nothing,
     /// The first entry of an epoch, which changes no row.
@@ -39,7 +39,7 @@ pub struct Catalogue {
     pub to: u8,
     /// For each epoch, the last number that counts.
     pub ends: [u8; EPOCHS as usize],
-    /// Fences of an earlier round are void. A planned switch-over begins a new one, and so does every unfence.
+    /// Fences of an earlier round are discarded. A planned switch-over begins a new one, and so does every unfence.
     pub round: u8,
 }
 
@@ -68,7 +68,7 @@ impl Proposal {
     pub const NONE: Proposal = Proposal { epoch: 0, round: 0, last: NONE };
 }
 
-/// Another region's answer to a pulse, as the home remembers it.
+/// Another region's answer to a heartbeat, as the home remembers it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
 pub struct Grant {
     /// Ticks for which the answer still counts.
@@ -144,7 +144,7 @@ pub struct Budget {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct World<const N: usize> {
     pub entries: [Entry; ENTRIES as usize],
-    /// The region that decided in each epoch.
+    /// The region that committed in each epoch.
     pub primaries: [u8; EPOCHS as usize],
     pub regions: [Region<N>; N],
     /// The versions of the catalogue that some region may still have, oldest first. Places after the latest one repeat it.
@@ -191,7 +191,7 @@ impl<const N: usize> World<N> {
         new
     }
 
-    /// The catalogue as it was decided last.
+    /// The latest committed catalogue.
     pub fn latest(&self) -> &Catalogue {
         &self.history[self.versions as usize - 1]
     }
@@ -201,7 +201,7 @@ impl<const N: usize> World<N> {
         &self.history[self.regions[region].seen as usize]
     }
 
-    /// The region that decided this number.
+    /// The region that committed this number.
     pub fn primary(&self, number: u8) -> u8 {
         self.primaries[epoch_of(number) as usize - 1]
     }
@@ -246,7 +246,7 @@ impl<const N: usize> World<N> {
         Some(next)
     }
 
-    /// The catalogue decides a change, and no region knows of it yet. A new epoch or round voids all fences. `None` if a region would be too far behind
+    /// The catalogue commits a change, and no region knows of it yet. A new epoch or round discards all fences. `None` if a region would be too far behind
     /// for the model.
     pub fn changed(&self, edit: impl FnOnce(&mut Catalogue)) -> Option<Self> {
         let (mut next, mut new) = (self.clone(), *self.latest());

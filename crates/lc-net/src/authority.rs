@@ -14,7 +14,7 @@ use crate::certificate::{NodeCertificate, NodeName, certificates, each_pem, is_u
 use crate::error::Error;
 use crate::signing_request;
 
-/// A certificate authority, generated or loaded from its files. Whoever holds its key decides which nodes belong to the cluster.
+/// A certificate authority, generated or loaded from its files. Whoever holds its key determines which nodes belong to the cluster.
 ///
 /// Its certificates carry no real expiry: a link must not fail because a node's clock is wrong.
 pub struct Authority {
@@ -94,7 +94,7 @@ impl Authority {
 
     /// Signs a node's request, and returns the certificate as PEM. Only the public key is taken from the request: names, usages and validity are set
     /// here, whatever the request asks for. With `host`, the IP address or name of the node's machine, the certificate is also valid for the node's
-    /// doors.
+    /// listeners.
     ///
     /// # Errors
     /// `Request` if the text is no request, is too long, has another kind of key than [`crate::SigningRequest`] makes, or is not signed with its own

@@ -67,7 +67,7 @@ impl NodeName {
         (name.node_id.to_string() == node).then_some(name)
     }
 
-    /// The one node that a certificate names. The TLS handshake decides whether to trust the certificate.
+    /// The one node that a certificate names. The TLS handshake determines whether to trust the certificate.
     pub(crate) fn of_certificate(certificate: &CertificateDer<'_>) -> Result<NodeName, Error> {
         let broken = |reason: String| Error::Certificate { what: "read the node's name", reason };
         let parsed = EndEntityCert::try_from(certificate).map_err(|e| broken(e.to_string()))?;

@@ -1,4 +1,4 @@
-//! TLS for the doors: encrypts clients' connections when a node listens beyond loopback.
+//! TLS for the listeners: encrypts clients' connections when a node listens beyond loopback.
 //!
 //! Nodes' listeners accept only TLS 1.3, as links do. It is implemented here so that no listener depends on the TLS library.
 
@@ -24,12 +24,12 @@ mod public;
 
 pub use self::public::PublicTls;
 
-/// A door's TLS stream at the node's end.
+/// A listener's TLS stream at the node's end.
 pub type DoorStream = tokio_rustls::server::TlsStream<TcpStream>;
-/// A door's TLS stream at the end of an operator's command.
+/// A listener's TLS stream at the end of an operator's command.
 pub type VisitorStream = tokio_rustls::client::TlsStream<TcpStream>;
 
-/// The node's end of TLS at a door. Cheap to clone; all clones present the same certificate, also after a renewal.
+/// The node's end of TLS at a listener. Cheap to clone; all clones present the same certificate, also after a renewal.
 #[derive(Clone)]
 pub struct DoorTls {
     shown: Arc<RwLock<Shown>>,
@@ -224,7 +224,7 @@ mod tests {
 
     fn files() -> (tempfile::TempDir, [std::path::PathBuf; 3]) {
         let dir = tempfile::tempdir().unwrap();
-        let paths = ["ca.pem", "door.pem", "door.key"].map(|name| dir.path().join(name));
+        let paths = ["ca.pem", "listener.pem", "listener.key"].map(|name| dir.path().join(name));
         let authority = Authority::generate("test").unwrap();
         fs::write(&paths[0], authority.certificate_pem()).unwrap();
         let name = NodeName::new("oslo", 1).unwrap();

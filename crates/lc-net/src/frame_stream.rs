@@ -321,7 +321,7 @@ pub(crate) const TUNING: Tuning = Tuning { level: 1, hash_log: 16, match_bytes_m
 const WINDOW_LOG: u32 = 18;
 /// The decoder allows a little more, so that a later release may raise the window.
 const WINDOW_LOG_MAX: u32 = 20;
-/// Room made before each compression step; a flushed small burst needs less.
+/// Space reserved before each compression step; a small flushed burst needs less.
 const OUTPUT_STEP_BYTES: usize = 1024;
 const PLAIN_BYTES: usize = 64 * 1024;
 /// The head is a varint of a length below 2^34 and one bit.

@@ -82,13 +82,13 @@ impl Hello {
 
 /// Most bytes of a hello that are read from anyone.
 pub(crate) const HELLO_BYTES_MAX: usize = 4096;
-/// Longest cluster id that fits a hello with room to grow.
+/// Longest cluster id that fits a hello with space to grow.
 pub(crate) const CLUSTER_ID_BYTES_MAX: usize = 128;
 pub(crate) const VERSION_MIN: u32 = 1;
 /// Version 2 adds tables that are on their way to regions. The link itself is as in 1.
 /// Version 3 sends everything after the hello in pieces.
 /// Version 4 adds placements for which all nodes get ready first.
-/// Version 5 adds control planes that were begun anew, host names in the catalogue's addresses, and levels.
+/// Version 5 adds control planes that were reinitialized, host names in the catalogue's addresses, and levels.
 const VERSION_MAX: u32 = Level::NEWEST.0;
 /// The first version with pieces.
 pub(crate) const VERSION_WITH_PIECES: u32 = 3;

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The room for one peer's frames.
+/// The memory budget for one peer's frames.
 #[derive(Debug)]
 pub(crate) struct Inbox {
     room: Arc<Semaphore>,
     limit_bytes: usize,
 }
 
-/// The room that a received frame takes. Keep it until the frame has been handled; dropping it frees the room. If a part of the frame is kept longer,
+/// The memory that a received frame takes. Keep it until the frame has been handled; dropping it frees the memory. If a part of the frame is kept longer,
 /// its owner has to bound it.
 #[derive(Debug)]
 pub struct Unread {
-    /// `None` only for a frame that took no room.
+    /// `None` only for a frame that took no memory.
     _room: Option<OwnedSemaphorePermit>,
 }
 
@@ -25,7 +25,7 @@ impl Inbox {
         Inbox { room: Arc::new(Semaphore::new(limit_bytes)), limit_bytes }
     }
 
-    /// Waits for room for a frame of this many bytes. A frame larger than all the room takes all of it. Safe to drop.
+    /// Waits until a frame of this size fits. A frame larger than the budget takes all of it. Safe to drop.
     pub(crate) async fn enter(&self, frame_bytes: usize) -> Unread {
         let wanted = (frame_bytes + FRAME_COST_BYTES).min(self.limit_bytes);
         let wanted = u32::try_from(wanted).expect("the limit is checked to fit");

@@ -137,7 +137,7 @@ pub enum LinkEvent {
         peer: u16,
         /// The frame's bytes.
         frame: Bytes,
-        /// The room that the frame takes until it has been handled.
+        /// The memory that the frame takes until it has been handled.
         unread: Unread,
     },
 }
@@ -196,7 +196,7 @@ impl Links {
     }
 
     /// Replaces the set of peers. Links to peers that stay in their region stay up, even if their address changes: the new address is dialled once the link
-    /// is lost. Other links are ended, started, or started anew.
+    /// is lost. Other links are ended, started, or restarted.
     ///
     /// # Errors
     /// `Setting` or `RegionName` if an entry is wrong; then nothing changes.

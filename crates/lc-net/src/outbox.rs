@@ -93,7 +93,7 @@ impl Outbox {
         !state.frames.is_empty()
     }
 
-    /// Frees the room of frames that the transport has accepted.
+    /// Frees the memory of frames that the transport has accepted.
     pub(crate) fn release(&self, burst: &[Bytes]) {
         let freed: usize = burst.iter().map(cost).sum();
         let mut state = self.state.lock();

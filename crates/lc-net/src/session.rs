@@ -207,7 +207,7 @@ async fn write_frames(
 struct Writer {
     encoder: FrameEncoder,
     out: SendStream,
-    /// Compressed output. With pieces it begins with room for a head.
+    /// Compressed output. With pieces it begins with space for a head.
     compressed: Vec<u8>,
     head_bytes: usize,
     /// Present only for a peer that supports pieces.
@@ -280,7 +280,7 @@ impl Writer {
         self.write_compressed(peer, connection).await
     }
 
-    /// Reserves room for the head of a piece.
+    /// Reserves space for the head of a piece.
     fn leave_room(&mut self) {
         if self.compressed.is_empty() {
             self.compressed.reserve(WRITTEN_BYTES_USUAL);

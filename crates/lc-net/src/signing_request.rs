@@ -9,7 +9,7 @@ use rcgen::{
 
 use crate::error::Error;
 
-/// A new key, and a request for its certificate (PKCS #10). The request names no node: the authority decides on the name.
+/// A new key, and a request for its certificate (PKCS #10). The request names no node: the authority chooses the name.
 pub struct SigningRequest {
     key: KeyPair,
     request_pem: String,

@@ -1,4 +1,4 @@
-//! Decides which large frames are compressed, and which are sent uncompressed.
+//! Determines which large frames are compressed, and which are sent uncompressed.
 
 /// The recent benefit of compression.
 ///

@@ -19,7 +19,7 @@ pub struct Advice {
     pub table: String,
     /// The preset; `custom` for a running table whose dials match none.
     pub preset: &'static str,
-    /// The region that decides for the whole table, if one does.
+    /// The home region of the whole table, if it has one.
     pub home: Option<String>,
     /// The reasons, the most important one first.
     pub why: Vec<String>,
@@ -114,7 +114,7 @@ fn kept(plan: &Plan, table: &Table, distances: &Distances) -> (Choice, Vec<NotYe
     (choice, vec![not_yet])
 }
 
-/// The available preset that shares most promises with another one. The freshness of reads and a single decider count double: applications rely on them.
+/// The available preset that shares most promises with another one. The freshness of reads and a single primary count double: applications rely on them.
 fn nearest(asked: &'static Preset, topology: &Topology) -> &'static Preset {
     let asked = asked.policy(topology);
     let has_primary = |policy: &Policy| policy.writers != Writers::Any;

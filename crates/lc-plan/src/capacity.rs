@@ -20,7 +20,7 @@ pub struct Capacity {
     pub taken_per_s: f64,
     /// Everything, with growth.
     pub needed_per_s: f64,
-    /// Requests that its machines can answer; `None`: not decided yet.
+    /// Requests that its machines can answer; `None`: not chosen yet.
     pub capacity_per_s: Option<f64>,
     /// Requests beyond that; `None`: unknown.
     pub missing_per_s: Option<f64>,
@@ -83,7 +83,7 @@ pub(crate) fn growth(plan: &Plan) -> f64 {
     1.0 + plan.figures.growth_percent / 100.0
 }
 
-/// The regions that take a lost one's load, with today's requests of each: by the given shares, or the nearest ones that have room.
+/// The regions that take a lost one's load, with today's requests of each: by the given shares, or the nearest ones that have capacity.
 fn taken_over(plan: &Plan, lost: &Region, distances: &Distances) -> Vec<(String, f64)> {
     if !lost.lost_to.is_empty() {
         let share = |(name, percent): &(String, f64)| (name.clone(), lost.requests_per_s * percent / 100.0);
@@ -97,7 +97,7 @@ fn taken_over(plan: &Plan, lost: &Region, distances: &Distances) -> Vec<(String,
         takers.push((name.to_owned(), load));
         left -= load;
     }
-    // The rest has no room anywhere. It shows as missing where most users would go.
+    // The rest fits nowhere. It shows as missing where most users would go.
     if let Some((_, load)) = takers.first_mut() {
         *load += left;
     }
@@ -151,7 +151,7 @@ mod tests {
         let needed: Vec<f64> = three_equal(1500).iter().map(|each| each.needed_per_s).collect();
         assert_eq!(needed, [1500.0; 3]);
         assert!(three_equal(1500).iter().all(|each| each.missing_per_s == Some(0.0)));
-        // With 1,400 each: 400 + 400 of the 1,000 find room, and 200 are missing where most users would go.
+        // With 1,400 each: 400 + 400 of the 1,000 fit, and 200 are missing where most users would go.
         let missing: f64 = three_equal(1400).iter().filter_map(|each| each.missing_per_s).sum();
         assert!(missing >= 200.0, "{missing}");
     }

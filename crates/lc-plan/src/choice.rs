@@ -28,7 +28,7 @@ impl Choice {
         self
     }
 
-    /// The region that decides for the whole table.
+    /// The home region of the whole table.
     pub fn home(&self) -> Option<&str> {
         match &self.dials.writers {
             Some(Writers::Home(Home::Region(home))) => Some(home),
@@ -183,7 +183,7 @@ fn latest(table: &Table, mut choice: Choice) -> Choice {
     choice
 }
 
-/// Every region decides, and concurrent writes meet by a rule.
+/// Every region accepts writes, and a rule merges concurrent ones.
 fn merged(table: &Table) -> Choice {
     match table.conflicts_percent {
         Some(percent) if percent < RARE_PERCENT => {

@@ -25,7 +25,7 @@ pub struct Cluster {
     pub staleness_ms: BTreeMap<String, f64>,
     /// Writes of each region during the sample, per second.
     pub writes_per_s: BTreeMap<String, f64>,
-    /// A write as it travels, before compression; `None`: the node has decided none.
+    /// A write as it travels, before compression; `None`: the node has committed none.
     pub entry_bytes: Option<f64>,
     /// The share of bytes that compression saves; `None`: too little was sent.
     pub compression_percent: Option<f64>,

@@ -259,7 +259,7 @@ fn is_number(whole: &str, fraction: &str) -> bool {
     digits(whole.trim_start_matches(['-', '+'])) && digits(fraction)
 }
 
-/// A further sentence for a line that has a decimal comma where it cannot be mended.
+/// An extra hint for a line whose decimal comma cannot be corrected.
 fn decimal_comma(text: &str, line: usize) -> &'static str {
     let line = text.lines().nth(line - 1).unwrap_or_default().as_bytes();
     let has_one = line.windows(3).any(|part| part[0].is_ascii_digit() && part[1] == b',' && part[2].is_ascii_digit());

@@ -13,7 +13,7 @@ pub enum Error {
         /// The mistake, and a correct line.
         what: String,
     },
-    /// The plan lacks something that no single line could mend.
+    /// The plan lacks something that no single line could repair.
     #[error("{0}")]
     Whole(String),
     /// No known region has this name.

@@ -79,7 +79,7 @@ fn phases(policy: &Policy, explained: &Explanation, plan: &Plan) -> Vec<Phase> {
     } else if is_decided_by_one {
         phases.push(phase("the home's failure is detected", HOME_NOTICED_S));
     }
-    // Where every region decides already, only the clients have to move.
+    // Where every region already accepts writes, only the clients have to move.
     if is_decided_by_one {
         phases.push(phase("the table fails over", HOME_REPLACED_S));
     }

@@ -131,7 +131,7 @@ fn in_region(region: &str, policy: &Policy, floors: &[Latency], distances: &Dist
 }
 
 /// The policy as it acts on the records of a region's own users. Where each record has its home, theirs is here: it waits for the same copies as if every
-/// region decided, and knows the latest write by itself.
+/// region accepted writes, and knows the latest write by itself.
 fn at_home(policy: &Policy) -> Policy {
     match (&policy.writers, policy.read) {
         (Writers::Home(Home::Segment(_) | Home::Hash(_) | Home::Unsaid), read) => {

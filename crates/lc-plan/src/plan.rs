@@ -37,7 +37,7 @@ pub struct Region {
     pub jurisdictions: Vec<String>,
     /// Requests when it is busy.
     pub requests_per_s: f64,
-    /// Requests that its machines can answer; `None`: not decided yet.
+    /// Requests that its machines can answer; `None`: not chosen yet.
     pub capacity_per_s: Option<f64>,
     /// Shares of its load, in percent, that other regions take if it is lost; empty: the nearest take it.
     pub lost_to: Vec<(String, f64)>,
@@ -58,7 +58,7 @@ pub struct Table {
     pub records: Option<f64>,
     /// Where one record is written from.
     pub written_from: WrittenFrom,
-    /// Whether nothing may be decided twice: money, stock, unique names.
+    /// Whether nothing may be executed twice: money, stock, unique names.
     pub exact: bool,
     /// Whether every read must show the latest acknowledged write.
     pub read_latest: bool,
@@ -68,7 +68,7 @@ pub struct Table {
     pub stays_in: Vec<String>,
     /// The preset that was asked for.
     pub preset: Option<&'static lc_policy::Preset>,
-    /// The region that is to decide.
+    /// The requested home region.
     pub home: Option<String>,
     /// Budgets and bounds.
     pub wishes: Wishes,

@@ -46,7 +46,7 @@ pub(crate) fn scale(plan: &Plan, capacities: &[Capacity]) -> Option<Scale> {
 }
 
 const REGIONS_MEASURED: f64 = 10.0;
-/// With room for compaction this needs a disk of 6 TB.
+/// With space for compaction this needs a disk of 6 TB.
 const DISK_DATA_BYTES: f64 = 2e12;
 /// Their filters take about 1.3 GB of a node's memory.
 const BUCKET_RECORDS: f64 = 1e9;

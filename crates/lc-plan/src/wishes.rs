@@ -70,7 +70,7 @@ fn a_copy_elsewhere_takes_a_round_trip(plan: &Plan, table: &Table, distances: &D
     ))
 }
 
-/// Money and unique names have one region that decides, and everybody else is a round trip away.
+/// Money and unique names have one home region, and all other regions are a round trip away.
 fn one_decider_is_far_from_somebody(plan: &Plan, table: &Table, distances: &Distances) -> Result<(), Error> {
     let Some(write) = table.wishes.write_ms.as_ref().filter(|_| table.exact) else { return Ok(()) };
     let holders = holders(plan, table);

@@ -8,15 +8,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::text::{self, Words};
 use crate::{Dial, Error};
 
-/// The `ack` dial. Regions are counted with the deciding one, zones with that of the deciding node. As text: `local`, `zones(2)`, `regions(2)`, `majority`, `all`, `leases`.
+/// The `ack` dial. Counts include the region and zone that execute the write. As text: `local`, `zones(2)`, `regions(2)`, `majority`, `all`, `leases`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Ack {
     /// This node's disk.
     #[default]
     Local,
-    /// The disks of nodes in this many zones of the deciding region, the deciding node's zone among them.
+    /// The disks of nodes in this many zones of the executing region, the executing node's zone among them.
     Zones(u8),
-    /// The disks of this many regions, the deciding one among them.
+    /// The disks of this many regions, the executing one among them.
     Regions(u8),
     /// More than half of the table's regions.
     Majority,
@@ -30,14 +30,14 @@ pub enum Ack {
 /// zones survive.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Copies {
-    /// In this many zones of the deciding region.
+    /// In this many zones of the executing region.
     Zones(usize),
     /// In this many regions.
     Regions(usize),
 }
 
 impl Copies {
-    /// The disk of the deciding node.
+    /// The disk of the executing node.
     pub const ONE: Copies = Copies::Zones(1);
 
     /// How many regions must have a copy.
@@ -62,7 +62,7 @@ impl Ack {
         }
     }
 
-    /// How many zones of the deciding region must hold the write.
+    /// How many zones of the executing region must hold the write.
     pub fn zones(self) -> u8 {
         if let Ack::Zones(zones) = self { zones.max(1) } else { 1 }
     }

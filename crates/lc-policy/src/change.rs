@@ -17,7 +17,7 @@ use crate::{
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PolicyChange {
-    /// Where a write may be decided.
+    /// Where a write may be executed.
     pub writers: Option<Writers>,
     /// Whether `writers` was given as `consensus`.
     pub consensus: bool,

@@ -1,4 +1,4 @@
-//! The rules that a policy must not break, each with the smallest change that mends it.
+//! The rules that a policy must not break, each with the smallest change that repairs it.
 
 use std::cmp::Reverse;
 
@@ -17,13 +17,13 @@ pub(crate) struct Problem {
     pub dial: Dial,
     pub reason: String,
     pub why: Why,
-    /// The policy after mending this problem; it may have others.
+    /// The policy after repairing this problem; it may have others.
     pub instead: Policy,
 }
 
 type Rule = fn(&Policy, &Topology) -> Option<Problem>;
 
-/// The first rule that the policy breaks. Placement rules stand first, because the number of regions decides the next
+/// The first rule that the policy breaks. Placement rules stand first, because the number of regions determines the next
 /// ones.
 pub(crate) fn first_problem(policy: &Policy, topology: &Topology) -> Option<Problem> {
     RULES.iter().find_map(|rule| rule(policy, topology))
@@ -203,7 +203,7 @@ fn ack_finds_enough_regions(policy: &Policy, topology: &Topology) -> Option<Prob
     (policy.ack.needed(count) > count).then(|| contradiction(Dial::Ack, reason(), instead()))?
 }
 
-/// Zones are counted in the deciding region. A region with fewer zones refuses the table's writes, so at least one region must have enough.
+/// Zones are counted in the executing region. A region with fewer zones refuses the table's writes, so at least one region must have enough.
 fn ack_finds_enough_zones(policy: &Policy, topology: &Topology) -> Option<Problem> {
     let Ack::Zones(wanted) = policy.ack else { return None };
     let regions = policy.regions(topology);
@@ -366,7 +366,7 @@ fn slowest<'a>(
     floors.min_by_key(|&(_, ms)| Reverse(ms))
 }
 
-/// Real ways are longer than the shortest one and carry other traffic: three times the floor leaves room.
+/// Real routes are longer than the shortest one and carry other traffic: three times the minimum leaves a margin.
 fn practical(least: u64, most: u64) -> u64 {
     (least * 3).min(most)
 }

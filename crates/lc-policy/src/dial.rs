@@ -12,7 +12,7 @@ use crate::text::clipped;
 /// One key of a policy.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Dial {
-    /// Where a write may be decided.
+    /// Where a write may be executed.
     Writers,
     /// The regions that hold a write before the client hears OK.
     Ack,

@@ -36,7 +36,7 @@ pub struct Explanation {
     pub pacelc: String,
     /// The meaning of the class for this policy.
     pub pacelc_words: String,
-    /// The region or regions that decide a write.
+    /// The region or regions that execute a write.
     pub decides: String,
     /// N: regions that hold the table's records.
     pub regions: usize,
@@ -45,13 +45,13 @@ pub struct Explanation {
     /// Regions that are receiving the table's records: they refuse clients, and count for no promise yet.
     #[serde(skip)]
     pub arriving: Vec<String>,
-    /// W: regions that hold a write before the client hears OK, the deciding one among them.
+    /// W: regions that hold a write before the client hears OK, the executing one among them.
     pub write_acks: usize,
     /// R: regions whose answers make a read, including the region that the client asked.
     pub read_answers: usize,
     /// W + R > N: at least one answer of a read comes from a region that holds the last acknowledged write.
     pub overlap: bool,
-    /// Whether a read sees every acknowledged write: by overlap, or by asking the region that decides.
+    /// Whether a read sees every acknowledged write: by overlap, or by asking the home region.
     pub sees_every_write: bool,
     /// The number of other regions that may be lost while writes are still acknowledged.
     pub failures_write: usize,

@@ -9,10 +9,10 @@ use crate::{Dial, Error};
 /// The `failover` dial. As text: `manual`, `auto`, `auto(eu-north, us-east)`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Failover {
-    /// The home goes on deciding when it is cut off, and only an operator gives its place to another region.
+    /// The home keeps accepting writes during a network partition, and only an operator starts a failover.
     #[default]
     Manual,
-    /// A home that reaches no majority of regions stops deciding, and another region takes its place: the first of these that can, then any other.
+    /// A home that reaches no majority of regions rejects writes and fails over to another region: the first of these that can, then any other.
     Auto(Vec<String>),
 }
 

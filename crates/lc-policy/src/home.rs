@@ -1,4 +1,4 @@
-//! Which region is a record's home, and so decides its writes.
+//! Which region is a record's home, and so executes its writes.
 
 mod shares;
 

@@ -1,4 +1,4 @@
-//! The nodes that decide for home regions, as the data path sees them, and how one of them loses its place.
+//! The primaries of home regions, as the data path sees them, and their failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,18 +8,18 @@ use crate::{
     DEFAULT_TABLE, Handover, Home, Moving, Policy, RemoteCutoff, TemporaryPrimary, Witnesses, Writers, parent_of,
 };
 
-/// The nodes that decide for home regions, and from when on.
+/// The primaries of home regions, and the entries at which they start.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Homes {
-    /// For each region the node that decides there.
+    /// The primary of each region.
     pub nodes: BTreeMap<String, NodeId>,
-    /// For a table and a region: the node that decides there since the region's first one was replaced.
+    /// For a table and a region: the primary that replaced the region's first one.
     pub seats: BTreeMap<String, BTreeMap<String, NodeId>>,
-    /// For tables whose keys name their home: the regions that decide in place of others, which are lost or have left the cluster.
+    /// For tables whose keys name their home: the regions that replace others, which have failed or left the cluster.
     pub heirs: BTreeMap<String, BTreeMap<String, String>>,
-    /// For tables with homes: whoever decides must have applied what others had decided before. Where every region decides again, late writes are merged.
+    /// For tables with homes: a primary must have applied what its predecessors committed. Where every region accepts writes again, late writes are merged.
     pub floors: BTreeMap<String, VersionVector>,
-    /// For each table the writes that nodes decided after they had lost their place.
+    /// For each table, the writes that former primaries committed after a failover.
     pub discards: BTreeMap<String, Vec<DiscardedRange>>,
     /// For each table how many of its first `discards` are from before it had hash tags, and so do not concern tagged keys.
     pub untagged_discards: BTreeMap<String, usize>,
@@ -47,10 +47,10 @@ pub struct Homes {
     pub waiting: BTreeMap<String, String>,
 }
 
-/// Writes that do not count, because another node had taken the place of the one that decided them.
+/// Writes that are discarded, because the primary that committed them had been replaced.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DiscardedRange {
-    /// The replica that decided them.
+    /// The replica that executed them.
     pub replica: ReplicaId,
     /// Its last write that counts.
     pub after: u64,
@@ -65,7 +65,7 @@ impl DiscardedRange {
     }
 }
 
-/// One attempt to replace a node that decides.
+/// One attempt to replace a primary.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Round {
     /// Grows with each attempt.
@@ -84,7 +84,7 @@ impl Homes {
         ReplicaId::new(node, self.incarnations.get(&node).copied().unwrap_or(0))
     }
 
-    /// The node that decides in a region for a table.
+    /// A table's primary in a region.
     pub fn node_in<'a>(&'a self, table: &str, region: &str) -> Option<(&'a str, NodeId)> {
         let (region, first) = self.nodes.get_key_value(region)?;
         let seat = self.seats.get(table).and_then(|seats| seats.get(region));

@@ -14,7 +14,7 @@ use crate::{
 /// One setting of each dial, and limits for the data kept beside the records.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Policy {
-    /// Where a write may be decided.
+    /// Where a write may be executed.
     pub writers: Writers,
     /// True for `writers=consensus`: a table with a home whose every write is committed by a majority of regions.
     pub consensus: bool,

@@ -169,7 +169,7 @@ impl Preset {
         self.policy(&topology)
     }
 
-    /// Its dials in this cluster. Which region is home is left open where one region decides for the whole table.
+    /// Its dials in this cluster. If the whole table has one home region, the choice of that region is left open.
     pub fn policy(&self, topology: &Topology) -> Policy {
         let majority = (topology.regions.len() / 2 + 1).min(usize::from(u8::MAX)).to_string();
         let dials = [("writers", self.writers), ("ack", self.ack), ("merge", self.merge), ("read", self.read)];

@@ -58,7 +58,7 @@ impl Policy {
     }
 }
 
-/// Mends one problem after the other, because mending one dial may reveal the next problem.
+/// Repairs one problem after the other, because repairing one dial may reveal the next problem.
 fn keepable(mut policy: Policy, topology: &Topology) -> Policy {
     for _ in 0..MENDS_MAX {
         match first_problem(&policy, topology) {
@@ -95,5 +95,5 @@ impl Serialize for Why {
     }
 }
 
-/// An upper bound: there are fewer rules than this, and no mend undoes an earlier one.
+/// An upper bound: there are fewer rules than this, and no repair undoes an earlier one.
 const MENDS_MAX: usize = 32;

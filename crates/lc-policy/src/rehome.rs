@@ -1,4 +1,4 @@
-//! The `rehome` dial: whether a table's home follows its writes. `rehome/trend.rs` decides when it moves.
+//! The `rehome` dial: whether a table's home follows its writes. `rehome/trend.rs` determines when it moves.
 
 pub(crate) mod trend;
 

@@ -110,7 +110,7 @@ pub struct Tables {
 
 type ByName = HashMap<Vec<u8>, Arc<Table>, RandomState>;
 
-/// The node that decides a write.
+/// The node that executes a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Primary<'a> {
     /// The node that is asked, whichever it is.
@@ -245,12 +245,12 @@ impl Tables {
         !self.plain || self.shard.is_some()
     }
 
-    /// The same tables, decided by these nodes.
+    /// The same tables with these primaries.
     pub fn decided_by(self, homes: Homes) -> Tables {
         Tables { homes, ..self }
     }
 
-    /// The node that decides writes of this key.
+    /// The node that executes writes of this key.
     ///
     /// # Errors
     /// The key has no home.
@@ -316,12 +316,12 @@ impl Tables {
         if KeyClass::test(key, KeyClass::follows_merge_dial) { &self.of_key(key).policy.merge } else { &Merge::Typed }
     }
 
-    /// The nodes that decide for home regions.
+    /// The primaries of home regions.
     pub fn homes(&self) -> &Homes {
         &self.homes
     }
 
-    /// Whether a write of this key does not count, because another node had taken the place of the one that decided it.
+    /// Whether a write of this key is discarded, because the primary that committed it had been replaced.
     pub fn is_discarded(&self, key: &[u8], dot: Dot) -> bool {
         if self.homes.discards.is_empty() {
             return false;
@@ -357,7 +357,7 @@ impl Tables {
             && self.declared.values().chain([&self.default]).any(|table| needs(&table))
     }
 
-    /// The entries that whoever decides writes of this key must have applied.
+    /// The entries that this key's primary must have applied.
     pub fn floor(&self, key: &[u8]) -> Option<&VersionVector> {
         self.homes.floors.get(&self.of_key(key).name)
     }
@@ -533,7 +533,7 @@ pub fn mark_of_question(key: &[u8], asker: u64, number: u64) -> Vec<u8> {
 }
 
 /// The key of the hash in which the stranded writes of a table stand: they were acknowledged, and do not count. It belongs to the table, so it lies in the same
-/// regions. Every region may write it, whoever decides the table's records.
+/// regions. Every region may write it, wherever the table's home is.
 pub fn stranded_key(table: &str) -> Vec<u8> {
     hidden_key(table, STRANDED)
 }

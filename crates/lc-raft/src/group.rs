@@ -181,7 +181,7 @@ impl Group {
         Ok(())
     }
 
-    /// Tells the other members at once what is decided, if this one leads. Otherwise they hear of the last decision with the next entry or heartbeat.
+    /// Sends the commit index to the other members at once, if this one leads. Otherwise they receive it with the next entry or heartbeat.
     ///
     /// # Errors
     /// [`Error::Stopped`].
@@ -200,8 +200,8 @@ impl Group {
         self.member.core.is_initialized().await.map_err(|fatal| self.member.stopped(fatal))
     }
 
-    /// Begins the group whose files are on `disk` anew, with this member alone, because most of the others are lost for good. Everything in its log
-    /// counts, decided or not. `machine` must be empty, `id` random and not 0. The member must not be running; start it afterwards.
+    /// Reinitializes the group whose files are on `disk`, with this member alone, because most of the others are lost for good. Everything in its log
+    /// counts, committed or not. `machine` must be empty, `id` random and not 0. The member must not be running; start it afterwards.
     ///
     /// Other remaining members [follow](Group::follow). Members that do not hear of the new group continue in the old one, and the two
     /// groups ignore each other's frames.
@@ -233,16 +233,16 @@ impl Group {
         Box::pin(async move { beginning::begin_with(&settings, files(disk), voters, (1, state), id).await })
     }
 
-    /// Moves the member whose files are on `disk` to the group that a peer began anew; `beginning` comes from that peer's [`Group::beginning`].
+    /// Moves the member whose files are on `disk` to the group that a peer reinitialized; `beginning` comes from that peer's [`Group::beginning`].
     /// Decisions that only the old group knows are lost. The member must not be running; start it afterwards.
     ///
     /// # Errors
-    /// [`Error::Refused`] if that group was not begun anew from this one, [`Error::Corrupt`], [`Error::Disk`]. After an error nothing has changed.
+    /// [`Error::Refused`] if that group was not reinitialized from this one, [`Error::Corrupt`], [`Error::Disk`]. After an error nothing has changed.
     pub async fn follow(settings: &Settings, disk: Arc<dyn Disk>, beginning: Bytes) -> Result<(), Error> {
         beginning::follow(settings, files(disk), beginning).await
     }
 
-    /// The beginning of a group that was begun anew, for members that remain in the old one; `None`: the group was never begun anew.
+    /// The beginning of a group that was reinitialized, for members that remain in the old one; `None`: the group was never reinitialized.
     ///
     /// # Errors
     /// [`Error::Disk`], [`Error::Corrupt`].
@@ -251,8 +251,8 @@ impl Group {
         in_turn(&self.member.settings, move || beginning::bytes(files.as_ref())).await
     }
 
-    /// The random numbers of the group's new beginnings, the latest last; empty if the group was never begun anew. If one group's lineage is the beginning of
-    /// another's, the other group was begun anew from it.
+    /// The random numbers of the group's new beginnings, the latest last; empty if it was never reinitialized. If one group's lineage is the beginning of
+    /// another's, the other group was reinitialized from it.
     pub fn lineage(&self) -> &[u64] {
         &self.member.lineage
     }
@@ -263,7 +263,7 @@ impl Group {
     }
 
     /// Term and index of the last entry here. Of two members of one group, the member with the higher pair has everything that the other
-    /// one knows to be decided.
+    /// one knows to be committed.
     pub async fn last_entry(&self) -> Option<(u64, u64)> {
         let state = self.member.log.clone().get_log_state().await.ok()?;
         state.last_log_id.map(|id| (id.leader_id.term, id.index))
@@ -281,7 +281,7 @@ impl Group {
     }
 
     /// Proposes a command, through the leader if that is another member. Returns the machine's answer, once the leader has applied the command. If
-    /// the future is dropped, the command may still be decided.
+    /// the future is dropped, the command may still be committed.
     ///
     /// # Errors
     /// [`Error::NoLeader`], [`Error::NoQuorum`], [`Error::TooLarge`], [`Error::Full`]: nothing was proposed. [`Error::OutcomeUnknown`]: read

@@ -39,7 +39,7 @@ impl Snapshots {
             return Ok(());
         }
         let bytes = Bytes::from(encode(&snapshot));
-        // An error would stop the group on this member for good, so wait for room if the disk is only full. The log is longer meanwhile.
+        // An error would stop the group on this member for good, so wait for space if the disk is only full. The log is longer meanwhile.
         while let Err(error) = self.write(bytes.clone()).await? {
             if !error.is_worth_waiting() {
                 return Err(io::Error::other(error));

@@ -1,4 +1,4 @@
-//! A watch channel. tokio has one too, but wakes its receivers in an order drawn from a generator that cannot be seeded, and that would decide the
+//! A watch channel. tokio has one too, but wakes its receivers in an order drawn from a generator that cannot be seeded, and that would determine the
 //! order in which a leader writes to its followers. Here receivers wake in the order in which they began to wait.
 
 use std::pin::pin;

@@ -17,7 +17,7 @@ pub(crate) struct Wire {
     carrier: Arc<dyn Carrier>,
     /// The number of the group.
     group: u64,
-    /// The number of the group's last beginning; 0: the group was never begun anew.
+    /// The number of the group's last beginning; 0: the group was never reinitialized.
     beginning: u64,
     calls: Mutex<Calls>,
 }
@@ -27,7 +27,7 @@ pub(crate) struct Wire {
 pub(crate) enum Heard {
     /// The frame without its marks.
     Own(Bytes),
-    /// The sender's group was begun anew at another time than this one.
+    /// The sender's group was reinitialized at another time than this one.
     OtherBeginning,
     /// The frame is for another group of the sender.
     OtherGroup,
@@ -94,7 +94,7 @@ impl Wire {
         (group == self.group && group != 0).then(|| reader.rest())
     }
 
-    /// Registers a request to `peer` under a new id, with room for `answers` answers; further answers are dropped as if lost.
+    /// Registers a request to `peer` under a new id, with capacity for `answers` answers; further answers are dropped as if lost.
     pub(crate) fn call(self: &Arc<Wire>, peer: u16, answers: usize) -> Call {
         let (sender, receiver) = mpsc::channel(answers);
         let mut calls = self.calls.lock();
@@ -140,7 +140,7 @@ impl Drop for Call {
     }
 }
 
-/// Precedes each frame of a group that was begun anew, with the number of its beginning. Releases that do not know such groups drop the frame.
+/// Precedes each frame of a group that was reinitialized, with the number of its beginning. Releases that do not know such groups drop the frame.
 const ANEW_FRAME: u8 = 14;
 const MARK_BYTES: usize = 9;
 /// Precedes each frame of a group other than 0, with the group's number.

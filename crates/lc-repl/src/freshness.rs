@@ -27,7 +27,7 @@ pub struct Pulse {
 /// Freshness of an origin, as one replica reports it to another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Known {
-    /// The replica that decided the writes.
+    /// The replica that committed the writes.
     pub origin: ReplicaId,
     /// The highest sequence number that the origin had acknowledged...
     pub seq: u64,
@@ -127,8 +127,8 @@ impl Freshness {
         self.origins.get(&origin)?.newest.map(|(_, at)| at)
     }
 
-    /// The replica as which a node decides writes, by the claims. After the node has lost its data, it continues as a
-    /// new one, and the old one decides nothing more.
+    /// The replica as which a node commits writes, by the claims. After the node has lost its data, it continues as a
+    /// new one, and the old one commits nothing more.
     pub(crate) fn latest(&self, node: NodeId) -> Option<ReplicaId> {
         self.origins.keys().copied().filter(|replica| replica.node() == node).max()
     }
@@ -152,7 +152,7 @@ pub(crate) struct Pulses {
 }
 
 impl Pulses {
-    /// The pulse of a message that leaves now, while our wall clock shows `wall_ms`; 0: not given.
+    /// The heartbeat of a message that leaves now, while our wall clock shows `wall_ms`; 0: not given.
     pub(crate) fn next(&mut self, now: Time, wall_ms: u64) -> Pulse {
         let now_ns = now.as_nanos() as u64;
         // Messages in quick succession share a time stamp, so that the queue covers the same period however many are
@@ -170,7 +170,7 @@ impl Pulses {
         Pulse { sent_ns, echo, wall_ms, standing: None }
     }
 
-    /// Takes a peer's pulse. Returns a moment of our own clock at or before which the peer made the message.
+    /// Takes a peer's heartbeat. Returns a moment of our own clock at or before which the peer made the message.
     pub(crate) fn heard(&mut self, now: Time, pulse: &Pulse) -> Option<Time> {
         // A late or doubled message must not make the next echo older than it is. But a restarted peer begins with a
         // lower time. So a time stamp that no higher one follows for a while belongs to an earlier run of the peer. An

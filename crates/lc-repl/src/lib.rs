@@ -3,7 +3,7 @@
 //! In:    links that come and go, messages, entries that became durable here, ticks.
 //! Out:   messages to send, entries to apply, alarms.
 //! Never: sockets, clocks, disk; the effect of an entry (that is `lc-crdt`).
-//! Proof: tests/it/stories/ over scripts/, and `lc-sim` for chaos.
+//! Proof: tests/it/ runs scripts/, and `lc-sim` for chaos.
 //! Start: [`Replicator::step`] in replicator.rs, then inbox.rs (receiving) and stream.rs (sending).
 //!
 //! The receiver drives: it reports its version vector, and each origin streams its own later entries. When these do not

@@ -79,7 +79,7 @@ pub enum Message {
     /// Asks for an origin's entries, because they do not reach the speaker. The request holds for a while, so it is
     /// repeated.
     Want {
-        /// The replica that decided the entries.
+        /// The replica that committed the entries.
         origin: ReplicaId,
         /// The sequence number before the first wanted entry.
         after: u64,

@@ -1,4 +1,4 @@
-//! Decides which messages go to which peer, and which entries may be applied.
+//! Determines which messages go to which peer, and which entries may be applied.
 
 mod backpressure;
 mod relay;
@@ -134,7 +134,7 @@ impl<P> Replicator<P> {
     }
 
     /// Suspends the promise of the last [`Replicator::set_ended`] until the next one, because a write that began earlier
-    /// is not decided yet. Peers keep the promise that they had before.
+    /// is not committed yet. Peers keep the promise that they had before.
     pub fn suspend_ended(&mut self) {
         // A watermark counts once its sequence number is applied, or is replaced by the next watermark.
         self.watermark.seq = u64::MAX;
@@ -150,7 +150,7 @@ impl<P> Replicator<P> {
             settled = self.watermarks.settled(settled, replica);
             present.push(replica);
         }
-        // Replicas that decide nothing more send no watermarks either. Their last entries may still arrive from other
+        // Replicas that commit nothing more send no watermarks either. Their last entries may still arrive from other
         // replicas.
         let lacks = |(origin, seq): (ReplicaId, u64)| {
             origin != self.me && seq > self.applied.get(origin) && !present.contains(&origin)
@@ -180,7 +180,7 @@ impl<P> Replicator<P> {
         self.tell_at_once
     }
 
-    /// Continues as another replica, which has decided nothing yet. Peers are greeted anew.
+    /// Continues as another replica, which has committed nothing yet. Peers are greeted again.
     pub fn begin_incarnation(&mut self, me: ReplicaId) {
         self.me = me;
         self.watermark = Watermark::unknown(me);
@@ -258,7 +258,7 @@ impl<P> Replicator<P> {
         self.counted().map(|(&node, peer)| (node, peer.view()))
     }
 
-    /// This replica decided an entry and applied it. Not a [`Replicator::step`]: it happens at every write, and nothing
+    /// This replica committed an entry and applied it. Not a [`Replicator::step`]: it happens at every write, and nothing
     /// follows from it before the entry is durable.
     pub fn decided(&mut self, dot: Dot) {
         self.applied.raise(dot.replica, dot.seq);

@@ -1,7 +1,7 @@
 //! The moment up to which keys have ended for every replica: no replica will prolong such a key any more, and every earlier
 //! prolongation is applied here.
 //!
-//! A replica reports the moment up to which keys have ended there, the last write that it had decided, and the version
+//! A replica reports the moment up to which keys have ended there, the last write that it had committed, and the version
 //! vector that it had. All its later decisions use a later time. So once that write is applied here, no prolongation of
 //! a key that ended up to that moment can still arrive from that replica, provided that it knew of that end. Clocks are
 //! never compared: the end of a key is one number for all replicas.
@@ -18,7 +18,7 @@ use crate::Report;
 pub struct Watermark {
     /// The replica.
     pub origin: ReplicaId,
-    /// The highest sequence that the replica had decided when it made this statement.
+    /// The highest sequence that the replica had committed when it made this statement.
     pub seq: u64,
     /// All later decisions of the replica treat keys that end up to this moment, Unix ms, as ended.
     pub ended_ms: u64,
@@ -31,7 +31,7 @@ impl Watermark {
     }
 
     /// Estimates the watermark of a replica whose release sends none. Such a replica goes by its wall clock, and has
-    /// decided no more than its durable entries, except for writes that wait for its disk.
+    /// committed no more than its durable entries, except for writes that wait for its disk.
     pub(crate) fn guessed(origin: ReplicaId, durable: &VersionVector, wall_ms: u64) -> Vec<Watermark> {
         let mark = Watermark { origin, seq: durable.get(origin), ended_ms: wall_ms.saturating_sub(SYNC_MS_MAX) };
         if wall_ms > 0 { vec![mark] } else { Vec::new() }

@@ -1,16 +1,16 @@
-//! Memory for clients' requests and replies: a little for each connection, and shared room for larger ones.
+//! Memory for clients' requests and replies: a little for each connection, and a shared budget for larger ones.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The shared room of one door.
+/// The shared budget of one listener.
 #[derive(Clone)]
 pub(crate) struct Buffers {
     units: Arc<Semaphore>,
 }
 
-/// A buffer's share of the room; given back when dropped.
+/// A buffer's share of the budget; released when dropped.
 pub(crate) struct Share {
     units: Arc<Semaphore>,
     held: Option<OwnedSemaphorePermit>,
@@ -28,7 +28,7 @@ impl Buffers {
 }
 
 impl Share {
-    /// Makes room for a buffer of `bytes` in total. Returns false, and leaves the share unchanged, if there is no room at the moment.
+    /// Reserves `bytes` in total for a buffer. Returns false, and leaves the share unchanged, if that much is not free.
     #[inline]
     pub(crate) fn try_hold(&mut self, bytes: usize) -> bool {
         bytes <= OWN_BYTES && self.held.is_none() || self.try_hold_more(bytes)
@@ -39,7 +39,7 @@ impl Share {
         self.units.clone().try_acquire_many_owned(more).map(|added| self.add(added)).is_ok()
     }
 
-    /// Like [`Share::try_hold`], but waits for room. Safe to drop.
+    /// Like [`Share::try_hold`], but waits for memory. Safe to drop.
     pub(crate) async fn hold(&mut self, bytes: usize) {
         let Some(more) = self.lacking(bytes) else { return };
         // An error would mean that the semaphore is closed, which never happens.
@@ -48,7 +48,7 @@ impl Share {
         }
     }
 
-    /// Gives back the room that a buffer of `bytes` does not need.
+    /// Releases the memory that a buffer of `bytes` does not need.
     pub(crate) fn shrink(&mut self, bytes: usize) {
         let Some(held) = &mut self.held else { return };
         match held.num_permits().saturating_sub(units(bytes)) {
@@ -57,7 +57,7 @@ impl Share {
         }
     }
 
-    /// Bytes of the shared room that this share holds.
+    /// Bytes of the shared budget that this share holds.
     pub(crate) fn bytes(&self) -> usize {
         self.held.as_ref().map_or(0, |held| held.num_permits() * UNIT_BYTES)
     }

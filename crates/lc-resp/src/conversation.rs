@@ -16,7 +16,7 @@ use crate::buffers::{Buffers, OWN_BYTES, Share};
 use crate::request::likely_keys;
 use crate::{Error, Limits, Parser, Protocol, Settings, encode, errors};
 
-/// The node behind the door, as one connection needs it.
+/// The node behind the listener, as one connection needs it.
 pub trait Client: Send + 'static {
     /// The acknowledgements of other regions that a reply waits for.
     type Hold: Send;
@@ -100,7 +100,7 @@ pub trait Client: Send + 'static {
         let _ = (read, written);
     }
 
-    /// Called when the connection's part of the shared room changes, in bytes.
+    /// Called when the connection's part of the shared budget changes, in bytes.
     fn count_buffers(&mut self, before: usize, after: usize) {
         let _ = (before, after);
     }
@@ -138,9 +138,9 @@ pub enum Excess {
     Unread,
     /// The client sent a part of a large request and then too little; closed.
     Unfinished,
-    /// The client's large request found no room beside others; closed.
+    /// The client's large request exceeded the shared budget; closed.
     NoRoomToRead,
-    /// The client's large reply found no room beside others; replaced by an error.
+    /// The client's large reply exceeded the shared budget; replaced by an error.
     NoRoomToReply,
 }
 
@@ -180,13 +180,13 @@ pub(crate) struct Conversation<S, C: Client> {
     came_bytes: usize,
     /// Size of the replies in `held`, bytes.
     held_bytes: usize,
-    /// There is no room for more replies in this batch.
+    /// This batch of replies is full.
     crowded: bool,
     /// Bytes read since the last answer.
     read_bytes: u64,
 }
 
-/// The connection's parts of the shared room.
+/// The connection's parts of the shared budget.
 struct Shares {
     input: Share,
     output: Share,
@@ -335,7 +335,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     async fn settle(&mut self) -> Result<bool, Error> {
         let mut settled = pin!(self.client.wait());
         loop {
-            // Requests that the client sends meanwhile wait for their turn, up to the room that each connection has.
+            // Requests that the client sends meanwhile wait for their turn, up to the connection's buffer limit.
             let has_room = self.session.is_waiting() && self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
             self.input.reserve(if has_room { READ_BYTES_MIN } else { 0 });
             tokio::select! {
@@ -488,7 +488,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         Ok(())
     }
 
-    /// Gives back the room of a previous large request.
+    /// Releases the memory of a previous large request.
     fn let_go(&mut self) {
         if self.input.capacity() > OWN_BYTES {
             self.input = BytesMut::from(&self.input[..]);
@@ -497,7 +497,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         self.tell_shares();
     }
 
-    /// Reads more of a large request. The client may occupy the room only while it keeps sending.
+    /// Reads more of a large request. The client may occupy the memory only while it keeps sending.
     async fn read_large(&mut self, more: usize) -> Result<bool, Error> {
         let room = self.shares.input.hold(self.input.len() + more);
         let limit = self.settings.stall_timeout.or(self.settings.idle_timeout);
@@ -582,7 +582,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         next
     }
 
-    /// The first command of the input waits for the node that decides it. The writes behind it in the pipeline are sent after it at once, so that all of
+    /// The first command of the input waits for its primary. The writes behind it in the pipeline are sent after it at once, so that all of
     /// them together take one round trip.
     fn forward_ahead(&mut self) {
         self.read_ahead();
@@ -676,10 +676,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         (self.replies, self.held_bytes) = (self.replies + 1, self.held_bytes + request_bytes);
     }
 
-    /// The reply for lack of room: a small reply unchanged, otherwise an error.
+    /// The reply for lack of memory: a small reply unchanged, otherwise an error.
     fn without_room(&mut self, reply: Reply, bytes: usize, only_read: bool) -> Reply {
         if bytes <= OWN_BYTES {
-            // A small reply is sent, and there may be room again by the next batch.
+            // A small reply is sent, and there may be memory again by the next batch.
             self.crowded = true;
             return reply;
         }
@@ -892,7 +892,7 @@ const LONG_INPUT_BYTES: usize = 1024 * 1024;
 const READ_BYTES_MIN: usize = 8 * 1024;
 /// Largest buffer that is added for one read.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// A pipeline of writes that another node decides is read so far before the first one is answered.
+/// How far a pipeline of forwarded writes is read ahead before the first one is answered.
 const AHEAD_BYTES_MAX: usize = 256 * 1024;
 /// The first write of a batch is synced only after the last turn, so more turns would delay its acknowledgement.
 const TURNS_PER_ROUND_TRIP: usize = 8;

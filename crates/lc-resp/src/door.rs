@@ -67,7 +67,7 @@ impl Secure for Plain {
     }
 }
 
-/// The settings of a door.
+/// The settings of a listener.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Bound for concurrent connections; further ones are refused.
@@ -104,7 +104,7 @@ impl Default for Settings {
     }
 }
 
-/// A listening door.
+/// A listening listener.
 pub struct Door<S> {
     listener: TcpListener,
     secure: Arc<S>,
@@ -125,7 +125,7 @@ impl<S: Secure> Door<S> {
         self.buffers = other.buffers.clone();
     }
 
-    /// The address on which the door listens.
+    /// The address on which the listener listens.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }

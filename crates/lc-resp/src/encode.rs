@@ -127,7 +127,7 @@ fn push_number(kind: u8, value: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(&text[at..]);
 }
 
-/// Room for the kind, a sign, 19 digits and the line end.
+/// Memory for the kind, a sign, 19 digits and the line end.
 const NUMBER_BYTES_MAX: usize = 24;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Errors of this door, and the only place where a refused command becomes `-CODE text`.
+//! Errors of this listener, and the only place where a refused command becomes `-CODE text`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -65,10 +65,10 @@ pub enum Malformed {
     LongRequest(usize),
 }
 
-/// Why the door could not open, or why a connection ended early.
+/// Why the listener could not open, or why a connection ended early.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The door cannot listen on the address.
+    /// The listener cannot listen on the address.
     #[error("listen on {address}: {source}")]
     Listen {
         /// The address.
@@ -88,7 +88,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The remedy that the door's owner has.
+    /// How the caller can recover.
     pub fn fault(&self) -> lc_core::Fault {
         match self {
             Error::Listen { .. } => lc_core::Fault::Stop,

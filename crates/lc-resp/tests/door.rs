@@ -1,4 +1,4 @@
-//! The door over real TCP, with in-memory replicas behind it.
+//! The server over real TCP, with in-memory replicas behind it.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 
-/// The node behind the door, as the tests observe and control it.
+/// The node behind the listener, as the tests observe and control it.
 struct World {
     connected: AtomicU64,
     executed: AtomicU64,
@@ -30,7 +30,7 @@ struct World {
     durable: watch::Sender<bool>,
     /// The behaviour of the other regions: no answer yet, as requested, or failure.
     others: watch::Sender<Others>,
-    /// Bytes in use of the shared room.
+    /// Bytes in use of the shared budget.
     buffers: AtomicU64,
     exceeded: Mutex<Vec<Excess>>,
     prefetched: Mutex<Vec<Vec<u8>>>,
@@ -45,7 +45,7 @@ enum Others {
     Lost,
 }
 
-/// A client with a replica of its own, because only the door is tested.
+/// A client with a replica of its own, because only the server is tested.
 struct Visitor {
     world: Arc<World>,
     id: u64,
@@ -77,7 +77,7 @@ impl Client for Visitor {
     async fn held(&mut self, (): ()) -> Result<(), Error> {
         match self.answered().await {
             Others::Answering => Ok(()),
-            Others::Lost => Err(Error::Unknown("it may be void".to_owned())),
+            Others::Lost => Err(Error::Unknown("it may be discarded".to_owned())),
             _ => Err(Error::NoAck { have: 1, need: 2, ack: "majority".into(), waited_ms: 50 }),
         }
     }
@@ -254,23 +254,23 @@ fn settings() -> Settings {
 }
 
 async fn connect(address: SocketAddr) -> TcpStream {
-    TcpStream::connect(address).await.expect("the door is open")
+    TcpStream::connect(address).await.expect("the listener is open")
 }
 
 /// Sends `sent`, and expects exactly `expected` in return.
 async fn talk(stream: &mut TcpStream, sent: &[u8], expected: &str) {
-    stream.write_all(sent).await.expect("the door reads");
+    stream.write_all(sent).await.expect("the server reads");
     let mut back = vec![0; expected.len()];
     let read = tokio::time::timeout(PATIENCE, stream.read_exact(&mut back)).await;
     read.expect("an answer in time").expect("an answer");
     assert_eq!(String::from_utf8_lossy(&back), expected);
 }
 
-/// Everything that the door sends until it closes the connection.
+/// Everything that the server sends until it closes the connection.
 async fn rest(stream: &mut TcpStream) -> String {
     let mut back = Vec::new();
     let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut back)).await;
-    read.expect("the door closes in time").expect("a clean end");
+    read.expect("the server closes in time").expect("a clean end");
     String::from_utf8_lossy(&back).into_owned()
 }
 
@@ -300,8 +300,8 @@ async fn a_long_pipeline_is_answered_in_order() {
     let count = 10_000;
     let send = async {
         for number in 0..count {
-            writer.write_all(&request(&[b"SET", b"k", number.to_string().as_bytes()])).await.expect("the door reads");
-            writer.write_all(b"*2\r\n$3\r\nget\r\n$1\r\nk\r\n").await.expect("the door reads");
+            writer.write_all(&request(&[b"SET", b"k", number.to_string().as_bytes()])).await.expect("the server reads");
+            writer.write_all(b"*2\r\n$3\r\nget\r\n$1\r\nk\r\n").await.expect("the server reads");
         }
     };
     let receive = async {
@@ -320,8 +320,8 @@ async fn a_request_may_come_one_byte_at_a_time() {
     let (address, _) = open(settings()).await;
     let mut stream = connect(address).await;
     for byte in request(&[b"SET", b"k", b"slow"]) {
-        stream.write_all(&[byte]).await.expect("the door reads");
-        stream.flush().await.expect("the door reads");
+        stream.write_all(&[byte]).await.expect("the server reads");
+        stream.flush().await.expect("the server reads");
         tokio::task::yield_now().await;
     }
     talk(&mut stream, b"get k\r\n", "+OK\r\n$4\r\nslow\r\n").await;
@@ -339,8 +339,8 @@ async fn a_malformed_request_ends_its_own_connection_and_no_other() {
         (b"get \"k\r\n", "-ERR Protocol error: unbalanced quotes in request\r\n"),
     ] {
         let mut bad = connect(address).await;
-        bad.write_all(bytes).await.expect("the door reads");
-        bad.write_all(&[b'x'; 100_000]).await.expect("the door still reads");
+        bad.write_all(bytes).await.expect("the server reads");
+        bad.write_all(&[b'x'; 100_000]).await.expect("the server still reads");
         assert_eq!(rest(&mut bad).await, answer);
         talk(&mut good, b"get k\r\n", "$1\r\n1\r\n").await;
     }
@@ -362,7 +362,7 @@ async fn a_client_that_never_reads_is_not_worked_for() {
     let mut deaf = connect(address).await;
     let value = vec![b'v'; 1024 * 1024];
     talk(&mut deaf, &request(&[b"SET", b"k", &value]), "+OK\r\n").await;
-    // The replies would take 20 GB, if the door produced them all.
+    // The replies would take 20 GB, if the server produced them all.
     let asked = 20_000;
     let _ = tokio::time::timeout(Duration::from_millis(500), deaf.write_all(&b"get k\r\n".repeat(asked))).await;
     let mut stalled_at = u64::MAX;
@@ -384,7 +384,7 @@ async fn no_reply_leaves_before_what_it_claims_is_durable() {
     let (address, world) = open(settings()).await;
     world.durable.send_replace(false);
     let mut stream = connect(address).await;
-    stream.write_all(&request(&[b"SET", b"k", b"1"])).await.expect("the door reads");
+    stream.write_all(&request(&[b"SET", b"k", b"1"])).await.expect("the server reads");
     let mut byte = [0];
     let early = tokio::time::timeout(Duration::from_millis(200), stream.read(&mut byte)).await;
     assert!(early.is_err(), "answered before it was durable");
@@ -397,7 +397,7 @@ async fn replies_whose_writes_did_not_become_durable_are_taken_back() {
     let (address, world) = open(settings()).await;
     world.journal_fails.store(true, Ordering::SeqCst);
     let mut stream = connect(address).await;
-    stream.write_all(b"set k 1\r\nset k 2\r\n").await.expect("the door reads");
+    stream.write_all(b"set k 1\r\nset k 2\r\n").await.expect("the server reads");
     assert_eq!(rest(&mut stream).await, "-UNAVAILABLE the journal failed\r\n".repeat(2));
 }
 
@@ -467,7 +467,7 @@ async fn a_client_may_ask_for_no_replies() {
 async fn a_web_page_cannot_send_commands() {
     let (address, world) = open(settings()).await;
     let mut stream = connect(address).await;
-    stream.write_all(b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\nget k\r\n").await.expect("the door reads");
+    stream.write_all(b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\nget k\r\n").await.expect("the server reads");
     stream.shutdown().await.expect("half closed");
     assert_eq!((rest(&mut stream).await, world.executed.load(Ordering::SeqCst)), (String::new(), 0));
 }
@@ -476,7 +476,7 @@ async fn a_web_page_cannot_send_commands() {
 async fn an_end_of_input_is_not_the_end_of_output() {
     let (address, _) = open(settings()).await;
     let mut stream = connect(address).await;
-    stream.write_all(b"set k 1\r\nget k\r\n").await.expect("the door reads");
+    stream.write_all(b"set k 1\r\nget k\r\n").await.expect("the server reads");
     stream.shutdown().await.expect("half closed");
     assert_eq!(rest(&mut stream).await, "+OK\r\n$1\r\n1\r\n");
 }
@@ -503,7 +503,7 @@ async fn replies_keep_their_order_around_those_that_wait_for_other_regions() {
     let (address, world) = open(settings()).await;
     let mut stream = connect(address).await;
     let pipeline = b"SET a 1\r\nSET held:b 2\r\nGET a\r\nGET asked:c\r\nSET held:d 3\r\nPING\r\n";
-    stream.write_all(pipeline).await.expect("the door reads");
+    stream.write_all(pipeline).await.expect("the server reads");
     let mut byte = [0; 1];
     let early = tokio::time::timeout(Duration::from_millis(100), stream.read(&mut byte)).await;
     assert!(early.is_err(), "a reply left before other regions held what it claims");
@@ -530,12 +530,12 @@ async fn a_write_of_which_nobody_knows_whether_it_was_done_ends_the_connection()
         world.others.send_replace(Others::Lost);
         let mut stream = connect(address).await;
         let sent = format!("set plain:a 1\r\n{write}\r\nget plain:a\r\n");
-        stream.write_all(sent.as_bytes()).await.expect("the door reads");
+        stream.write_all(sent.as_bytes()).await.expect("the server reads");
         assert_eq!(rest(&mut stream).await, "+OK\r\n", "{write}");
         // A program that says how its write is to be made knows this error.
         let mut stream = connect(address).await;
         let (how, said) = match write.starts_with("set") {
-            true => ("id x", "it may be void"),
+            true => ("id x", "it may be discarded"),
             false => ("read quorum(2)", "it may have been done"),
         };
         let sent = format!("with {how} {write}\r\nget plain:a\r\n");
@@ -564,8 +564,8 @@ async fn a_client_that_takes_no_replies_is_closed_in_time_and_its_memory_given_b
     let (mut deaf, mut good) = (connect(address).await, connect(address).await);
     let value = vec![b'v'; 8 << 20];
     talk(&mut deaf, &request(&[b"SET", b"k", &value]), "+OK\r\n").await;
-    deaf.write_all(&b"get k\r\n".repeat(4)).await.expect("the door reads");
-    until("its reply takes room", || world.buffers.load(Ordering::SeqCst) > 7 << 20).await;
+    deaf.write_all(&b"get k\r\n".repeat(4)).await.expect("the server reads");
+    until("its reply takes memory", || world.buffers.load(Ordering::SeqCst) > 7 << 20).await;
     talk(&mut good, b"ping\r\n", "+PONG\r\n").await;
     until("it is closed", || *world.exceeded.lock().expect("no panic") == [Excess::Unread]).await;
     until("all is given back", || world.buffers.load(Ordering::SeqCst) == 0).await;
@@ -578,7 +578,7 @@ async fn a_client_that_takes_its_replies_slowly_but_takes_them_stays() {
     let mut slow = connect(address).await;
     let value = vec![b'v'; 8 << 20];
     talk(&mut slow, &request(&[b"SET", b"k", &value]), "+OK\r\n").await;
-    slow.write_all(b"get k\r\n").await.expect("the door reads");
+    slow.write_all(b"get k\r\n").await.expect("the server reads");
     let (mut taken, mut piece) = (0, vec![0; 1 << 16]);
     let whole = value.len() + "$8388608\r\n\r\n".len();
     // At least 128 reads, which together take longer than the stall timeout.
@@ -594,10 +594,10 @@ async fn a_client_that_takes_its_replies_slowly_but_takes_them_stays() {
 async fn half_a_large_request_is_waited_for_only_so_long_and_half_a_small_one_for_ever() {
     let (address, world) = open(impatient()).await;
     let (mut large, mut small) = (connect(address).await, connect(address).await);
-    small.write_all(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nab").await.expect("the door reads");
-    large.write_all(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$8000000\r\n").await.expect("the door reads");
-    large.write_all(&vec![b'x'; 4_000_000]).await.expect("the door reads");
-    until("it takes room", || world.buffers.load(Ordering::SeqCst) > 4_000_000).await;
+    small.write_all(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nab").await.expect("the server reads");
+    large.write_all(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$8000000\r\n").await.expect("the server reads");
+    large.write_all(&vec![b'x'; 4_000_000]).await.expect("the server reads");
+    until("it takes memory", || world.buffers.load(Ordering::SeqCst) > 4_000_000).await;
     until("it is closed", || *world.exceeded.lock().expect("no panic") == [Excess::Unfinished]).await;
     until("all is given back", || world.buffers.load(Ordering::SeqCst) == 0).await;
     talk(&mut small, b"cde\r\n", "+OK\r\n").await;
@@ -608,9 +608,9 @@ async fn large_requests_share_a_room_and_small_ones_need_none() {
     let (address, world) = open(Settings { buffers_bytes_max: 6 << 20, ..impatient() }).await;
     let half = |length: usize| [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$8000000\r\n".as_slice(), &vec![b'x'; length]].concat();
     let (mut first, mut second, mut third) = (connect(address).await, connect(address).await, connect(address).await);
-    first.write_all(&half(2_000_000)).await.expect("the door reads");
-    until("the first takes room", || world.buffers.load(Ordering::SeqCst) > 2_000_000).await;
-    // The door reads no more of the request than there is room for; the rest waits in the socket.
+    first.write_all(&half(2_000_000)).await.expect("the server reads");
+    until("the first takes memory", || world.buffers.load(Ordering::SeqCst) > 2_000_000).await;
+    // The server reads no more of the request than there is memory for; the rest waits in the socket.
     let _ = tokio::time::timeout(Duration::from_millis(100), second.write_all(&half(7_000_000))).await;
     talk(&mut third, &request(&[b"SET", b"k", b"small"]), "+OK\r\n").await;
     assert!(world.buffers.load(Ordering::SeqCst) <= 6 << 20);
@@ -628,8 +628,8 @@ async fn a_large_reply_without_room_is_told_so_and_the_connection_goes_on() {
     for stream in [&mut deaf, &mut other] {
         talk(stream, &request(&[b"SET", b"k", &value]), "+OK\r\n").await;
     }
-    deaf.write_all(b"get k\r\n").await.expect("the door reads");
-    until("its reply takes room", || world.buffers.load(Ordering::SeqCst) > 6 << 20).await;
+    deaf.write_all(b"get k\r\n").await.expect("the server reads");
+    until("its reply takes memory", || world.buffers.load(Ordering::SeqCst) > 6 << 20).await;
     let refused = "-UNAVAILABLE there is no buffer space for the reply of 7340032 bytes: unread replies of other clients fill the buffers (resp.buffers_bytes_max)\r\n";
     talk(&mut other, b"get k\r\n", refused).await;
     let taken = refused.replace(

@@ -2,7 +2,7 @@
 //!
 //! 1. Regions that the key's placement or the service forbids are removed. This is never relaxed.
 //! 2. Better health comes first, so a request has an answer even if no region is healthy. Where the service is down, the
-//!    health of the region itself decides: failing probes may be wrong, but a dead region serves nobody.
+//!    health of the region itself takes precedence: failing probes may be wrong, but a dead region serves nobody.
 //! 3. At equal health, the primary of a written key comes first, then the client's affinity region.
 //! 4. The rest follows the service's rules, weights and policy.
 

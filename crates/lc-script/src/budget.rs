@@ -177,7 +177,7 @@ const STEPS_PER_LOOK: u64 = 4;
 const COUNTED_STEPS_PER_LOOK: u64 = 32;
 /// About a second of an empty loop.
 const STEPS_WITHOUT_CLOCK: u64 = 50_000_000;
-/// The stack of Lua 5.1 has room for so many.
+/// The capacity of Lua 5.1's stack.
 const RESULTS_MAX: usize = 7999;
 /// Threads have 2 MiB.
 const STACK_BYTES_MAX: usize = 1280 << 10;

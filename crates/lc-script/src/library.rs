@@ -13,7 +13,7 @@ pub fn sha1_of(text: &[u8]) -> String {
     Sha1::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Texts within one memory limit. The oldest one that has not been used lately makes room.
+/// Texts within one memory limit. The oldest one that has not been used lately is evicted.
 #[derive(Default)]
 struct Pool {
     /// Each text, and whether it was used since it last came up for eviction.

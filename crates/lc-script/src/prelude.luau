@@ -44,7 +44,7 @@ local redis = table.freeze({
     REDIS_VERSION = "7.0.15", REDIS_VERSION_NUM = 0x07000f,
 })
 
--- As in Lua 5.1, whose stack has room for so many: some scripts look for the bound.
+-- The capacity of Lua 5.1's stack: some scripts probe for this limit.
 local unpack_all = table.unpack
 local function unpack(values, from, to)
     from, to = from or 1, to or #values

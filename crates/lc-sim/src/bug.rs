@@ -34,13 +34,13 @@ pub enum Bug {
     ShownTakenForStored,
     /// The directory is not synced when a file was made or renamed.
     DirectoryNotSynced,
-    /// A write for which there was no room is taken for written.
+    /// A write that failed on a full disk is treated as written.
     FullTakenForWritten,
     /// A block that cannot be read is taken for the end of its file.
     UnreadableTakenForEnd,
     /// A torn record at the end of the journal is taken for whole.
     TornTailTaken,
-    /// A record that rotted is taken as it is.
+    /// A corrupt record is accepted.
     RotTaken,
     /// A start after a crash takes the journal's end for one in good order, and uses dots again.
     CrashUnnoticed,
@@ -92,7 +92,7 @@ pub enum Bug {
     PeerClaimsMore,
     /// A client that is refused an acknowledgement is told of one region too many.
     RefusalClaimsMore,
-    /// A session that comes from elsewhere begins anew.
+    /// A session that comes from elsewhere is reset.
     SessionForgottenAtMove,
     /// Writes that another region's answer showed are not part of the session.
     SeenForgotten,

@@ -53,17 +53,17 @@ impl SimDisk {
         SimDisk::on(Arc::new(Mutex::new(self.owner.medium.lock().copy(seed))))
     }
 
-    /// The machine loses power: chance decides which unsynced changes are kept. All handles are void.
+    /// The machine loses power: chance determines which unsynced changes are kept. All handles are invalid.
     pub(crate) fn power_loss(&self) {
         self.owner.medium.lock().power_loss();
     }
 
-    /// The process ends, the machine does not: the page cache stays. All handles are void.
+    /// The process ends, the machine does not: the page cache stays. All handles are invalid.
     pub(crate) fn kill(&self) {
         self.owner.medium.lock().kill();
     }
 
-    /// After this many more changes and syncs every handle is void, in the middle of a write perhaps.
+    /// After this many more changes and syncs every handle is invalid, in the middle of a write perhaps.
     pub(crate) fn stop_after(&self, operations: Option<u64>) {
         self.owner.medium.lock().stops_after = operations;
     }
@@ -84,14 +84,14 @@ impl SimDisk {
         self.owner.medium.lock().spoil_block();
     }
 
-    /// A bit of the journal rots, before the last write that was synced or before the position `held`.
+    /// Corrupts a bit of the journal, before the last write that was synced or before the position `held`.
     ///
-    /// A last write that rots cannot be told from one that was torn, so it is left alone unless the store has it.
+    /// A corrupt last write looks like a torn one, so it is left alone unless the store has it.
     pub(crate) fn rot_bit(&self, held: u64) {
         self.owner.medium.lock().rot_bit(held);
     }
 
-    /// Unreadable and rotten bytes are as they were written, there is room, and syncs pass.
+    /// Restores unreadable and corrupt bytes, frees space, and lets syncs succeed.
     pub(crate) fn mend(&self) {
         self.owner.medium.lock().mend();
     }

@@ -86,7 +86,7 @@ impl Kind for Failovers {
             ("blocked nodes", sum.blocks),
             ("outages", sum.outages),
             ("faults", sum.faults),
-            ("seals", sum.fences),
+            ("fences", sum.fences),
             ("take-overs", sum.take_overs),
             ("homes back", sum.reopened),
             ("handovers", sum.handovers),

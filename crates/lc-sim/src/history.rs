@@ -15,13 +15,13 @@ use crate::silences::Silences;
 pub(crate) struct History {
     /// How many regions the world has.
     pub regions: usize,
-    /// Every entry ever decided.
+    /// Every entry ever committed.
     pub entries: BTreeMap<Dot, Entry>,
     /// Entries by which regions removed ended keys whose end was certain everywhere.
     pub removals: BTreeSet<Dot>,
     /// Writes whose client heard OK, or heard that too few regions had reported in time that they have the write.
     pub acknowledged: Vec<Dot>,
-    /// Every entry ever decided, with a hash of its bytes, lost ones too.
+    /// Every entry ever committed, with a hash of its bytes, lost ones too.
     pub decided: BTreeMap<Dot, u128>,
     /// Highest value of each pure counter that a client of a region was told since the region last started.
     pub counters_told: BTreeMap<(usize, Vec<u8>), i64>,
@@ -90,7 +90,7 @@ pub(crate) struct Removal {
 /// An event of a numbered key. One session writes the key, each time a higher number.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Step {
-    /// A region decided a write. `lost`: with the only machine that had it.
+    /// A region committed a write. `lost`: with the only machine that had it.
     Decided { session: usize, key: String, number: u64, removes: bool, dot: Dot, lost: bool },
     /// The write's client was answered at `at`: OK if at least `held_by` regions, one or more, have the write; 0: the client heard that too few
     /// have it.

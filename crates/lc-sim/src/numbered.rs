@@ -21,7 +21,7 @@ impl Removals {
     }
 
     /// The lowest number from `floor` on that can have been shown; `None` if there is none. `made` is the highest
-    /// number that was decided by then.
+    /// number that was committed by then.
     pub(crate) fn least(&self, key: &str, shown: Option<u64>, floor: u64, made: u64) -> Option<u64> {
         match shown {
             Some(number) => (number >= floor && number <= made).then_some(number),

@@ -37,7 +37,7 @@ pub struct Report {
     pub given_up: u64,
     /// Starts that a broken disk prevented, or a crash interrupted.
     pub failed_starts: u64,
-    /// Starts with a journal that had rotted only where the rows contain its entries.
+    /// Starts with a journal that was corrupt only where the rows contain its entries.
     pub rotten_starts: u64,
     /// Regions in the world.
     pub regions: usize,

@@ -113,7 +113,7 @@ impl Roamer {
         Doing::Write { table, key: key(table, letter, own, self.generation), number, removes }
     }
 
-    /// A region decided the write, and the client was answered.
+    /// A region committed the write, and the client was answered.
     pub(crate) fn wrote(&mut self, table: usize, number: u64, removes: bool) {
         let written = self.written.entry(table).or_default();
         if written.a_only {

@@ -30,7 +30,7 @@ pub(crate) enum Commit {
     Made,
     /// The commit fails; the member does not know whether the rows are there, and here they are or are not.
     Fails { made: bool },
-    /// There is no room for the commit.
+    /// There is no space for the commit.
     Full,
     /// The power fails in the middle of the commit and half of the rows are there: a seeded bug.
     Half,

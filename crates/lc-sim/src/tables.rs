@@ -50,7 +50,7 @@ impl Plan {
         self.last().version > 0
     }
 
-    /// One more version: some dials of one table are set anew.
+    /// One more version: some dials of one table are changed.
     pub(crate) fn change(&mut self, rng: &Rng) -> String {
         let name = NAMES[rng.below(NAMES.len() as u64) as usize];
         let merge = if rng.chance(50.0) { merge_later(rng, name) } else { None };
@@ -91,7 +91,7 @@ impl Plan {
     }
 }
 
-/// In each region the first node decides.
+/// The first node of each region is its primary.
 fn homes(layout: Layout) -> Homes {
     let mut nodes = BTreeMap::new();
     for index in (0..layout.node_count()).rev() {

@@ -13,7 +13,7 @@ pub enum Error {
         /// The engine's message.
         why: String,
     },
-    /// The disk is full. Whether the rows were written does not matter: the same commit is right again once there is room.
+    /// The disk is full. Whether the rows were written does not matter: the same commit can be retried once there is space.
     #[error("{doing}: the disk is full")]
     Full {
         /// The operation, as a verb phrase.
@@ -28,7 +28,7 @@ pub enum Error {
         /// The system's message.
         why: String,
     },
-    /// Stored bytes are not what was written: the medium rots. Other rows can still be read.
+    /// Stored bytes are corrupt. Other rows can still be read.
     #[error("{doing}: the stored data is corrupt ({why})")]
     Corrupt {
         /// The operation, as a verb phrase.

@@ -4,7 +4,7 @@
 //! place, makes all of them visible. Until that renaming the rows are not there, after it they are; fjall's own journal stays empty, since
 //! the journal of a node already holds what is not yet in the store.
 //!
-//! A block that rotted stays where it is: fjall can neither rewrite nor drop it. So the rows that can be read are put into a keyspace of their own, in
+//! A corrupt block stays where it is: fjall can neither rewrite nor drop it. So the rows that can be read are put into a keyspace of their own, in
 //! one commit, and of several keyspaces the newest that holds rows counts.
 
 mod aside;
@@ -57,7 +57,7 @@ pub struct FjallStore {
     options: FjallOptions,
     /// `None` only if the database could not be opened again.
     open: RwLock<Option<Open>>,
-    /// Whether a commit found no room, or the system lacked another resource.
+    /// Whether a commit found no space, or the system lacked another resource.
     unwell: AtomicBool,
     corrupt_reads: Arc<AtomicU64>,
     suspicions: AtomicU64,
@@ -106,7 +106,7 @@ impl FjallStore {
         }
     }
 
-    /// The database for as long as the guard lives. The lock is recursive: a thread that scans also reads rows, and another one that waits to mend
+    /// The database for as long as the guard lives. The lock is recursive: a thread that scans also reads rows, and another one that waits to repair the store
     /// must not come between.
     fn now(&self, doing: &'static str) -> Result<RwLockReadGuard<'_, Option<Open>>, Error> {
         let open = self.open.read_recursive();
@@ -122,7 +122,7 @@ impl FjallStore {
         }
         let poisoned = self.open.read_recursive().as_ref().is_none_or(Open::is_poisoned);
         if poisoned {
-            // No commit found the disk full, so compaction has met a full disk or rot.
+            // No commit found the disk full, so compaction has met a full disk or corruption.
             self.suspicions.fetch_add(1, Ordering::Relaxed);
         }
         poisoned
@@ -498,7 +498,7 @@ fn rows_of(open: &Option<Open>) -> &Keyspace {
 /// Compaction may fall behind commits; beyond some tables every read would pay for it, so the next commit waits.
 fn wait_for_compaction(open: &Open) {
     for _ in 0..COMPACTION_WAITS_MAX {
-        // Compaction that met rot stops for good, until the store is rebuilt.
+        // Compaction that met corruption stops for good, until the store is rebuilt.
         if open.rows.l0_table_count() < UNCOMPACTED_TABLES_MAX || open.is_poisoned() {
             return;
         }
@@ -531,7 +531,7 @@ fn failed(doing: &'static str) -> impl Fn(fjall::Error) -> Error {
     }
 }
 
-/// As [`failed`], for a read: a block that the medium does not give back, or a file that ends too early, has rotted, too.
+/// As [`failed`], for a read: an unreadable block or a truncated file also counts as corruption.
 fn unread(doing: &'static str) -> impl Fn(fjall::Error) -> Error {
     move |error| match &error {
         fjall::Error::Io(source) | fjall::Error::Storage(LsmError::Io(source)) if is_unreadable(source) => {
@@ -556,7 +556,7 @@ const EIO: i32 = 5;
 const FIRST_NAME: &str = "rows";
 const FIRST_NUMBER: u64 = 1;
 /// The filter of a table with short rows, such as those of a long list, takes megabytes. The shards of a smaller cache do not admit so large a block, and every
-/// lookup would read it anew. Partitioned filters cost pipelined writes of new keys a tenth of their rate, so larger caches do without them.
+/// lookup would read it again. Partitioned filters cost pipelined writes of new keys a tenth of their rate, so larger caches do without them.
 const WHOLE_FILTERS_CACHE_BYTES_MIN: u64 = 128 << 20;
 /// fjall compacts from four on; each more costs an absent row one filter lookup.
 const UNCOMPACTED_TABLES_MAX: usize = 16;
@@ -649,7 +649,7 @@ mod tests {
                 }
             });
             for _ in 0..5 {
-                // A file as a commit leaves it behind that finds no room.
+                // A file like the one that a commit leaves behind on a full disk.
                 std::fs::write(&orphan, b"half a table").unwrap();
                 store.unwell.store(true, Ordering::Relaxed);
                 store.mend().unwrap();
@@ -727,7 +727,7 @@ mod tests {
         let store = open(&dir);
         assert_eq!(numbers(&store), (0..20_000).collect::<Vec<_>>());
         assert_eq!(store.get(&lost[0].to_be_bytes()).unwrap(), random_row(lost[0]).1);
-        (store.open.read().as_ref().unwrap()).rows.major_compact().expect("nothing rotten is left to compact");
+        (store.open.read().as_ref().unwrap()).rows.major_compact().expect("nothing corrupt is left to compact");
         let others = std::fs::read_dir(dir.path().join("keyspaces")).unwrap().count();
         assert!(others <= 2, "the old rows are gone but for the engine's own keyspace: {others}");
     }
@@ -777,7 +777,7 @@ mod tests {
             let some = (0..20_000).step_by(50).map(|number| random_row(number + round));
             store.commit(&mut some.collect::<Vec<_>>().iter()).unwrap();
         }
-        assert!(store.suspicions() > 0, "compaction has read what rotted");
+        assert!(store.suspicions() > 0, "compaction has read the corrupt block");
         assert_eq!(survey(&store).unwrap().len(), 1);
     }
 }

@@ -43,7 +43,7 @@ pub trait Store: Send + Sync + 'static {
     /// first, all of them are written or none. One commit at a time.
     ///
     /// # Errors
-    /// [`Error::KeyLength`] and [`Error::Order`] before anything is written. [`Error::Full`] if there was no room, [`Error::Passing`] if the system
+    /// [`Error::KeyLength`] and [`Error::Order`] before anything is written. [`Error::Full`] if there was no space, [`Error::Passing`] if the system
     /// lacked another resource: the same commit, with no other between, may be tried again then. [`Error::Engine`] otherwise: only opening the store again
     /// tells whether the rows are there.
     fn commit(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), Error>;
@@ -76,7 +76,7 @@ pub trait Store: Send + Sync + 'static {
     fn approximate_bytes(&self) -> u64;
 
     /// Repairs what a full disk broke inside the engine, so that its background work goes on; does nothing if nothing broke. Reads wait
-    /// for the repair. Call this when there is some room.
+    /// for the repair. Call this when there is some space.
     ///
     /// # Errors
     /// The repair failed; until it succeeds, reads may fail, too.
@@ -84,11 +84,11 @@ pub trait Store: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Writes the rows anew without those that were removed or replaced, to give their room back, if the rest takes less than `room_bytes`. Returns how many
-    /// bytes less the store takes; `None` if the rest takes more, and no room could be given back otherwise. Reads and commits go on meanwhile.
+    /// Rewrites the rows without those that were removed or replaced, to reclaim their space, if the rest takes less than `room_bytes`. Returns how many
+    /// bytes less the store takes; `None` if the rest takes more, and no space could be released otherwise. Reads and commits continue meanwhile.
     ///
     /// # Errors
-    /// [`Error::Full`] if there was less room than that. After any error every row is as it was.
+    /// [`Error::Full`] if there was less space than that. After any error every row is as it was.
     fn reclaim(&self, room_bytes: u64) -> Result<Option<u64>, Error> {
         let _ = room_bytes;
         Ok(Some(0))
@@ -130,7 +130,7 @@ pub trait Store: Send + Sync + 'static {
     }
 
     /// How often background work has stopped, since the store was opened, for a reason that only reading all rows can tell: a full disk,
-    /// or bytes that rotted.
+    /// or corrupt bytes.
     fn suspicions(&self) -> u64 {
         0
     }
@@ -158,7 +158,7 @@ pub trait Store: Send + Sync + 'static {
     /// both.
     ///
     /// # Errors
-    /// The first error among the new rows, [`Error::Full`] if there was no room, otherwise the engine's error. The old rows are there then,
+    /// The first error among the new rows, [`Error::Full`] if there was no space, otherwise the engine's error. The old rows are there then,
     /// except after [`Error::Engine`], where only opening the store tells.
     fn rebuild(&self, rows: RowIter<'_>) -> Result<(), Error> {
         drop(rows);

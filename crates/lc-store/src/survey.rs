@@ -1,4 +1,4 @@
-//! Where a store cannot be read. A block that rotted takes the rows of a whole range with it, and nothing says which rows those were.
+//! Finds the unreadable parts of a store. A corrupt block loses a whole range of rows, and nothing records which ones.
 
 use std::collections::VecDeque;
 

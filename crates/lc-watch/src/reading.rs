@@ -15,7 +15,7 @@ pub struct Reading {
     pub commands: u64,
     /// The latencies of commands since start: upper bounds in seconds, with the commands up to each.
     pub latency_buckets: Vec<(f64, u64)>,
-    /// Writes decided here since start.
+    /// Writes committed here since start.
     pub writes: u64,
     /// Writes since start that failed without their client's fault.
     pub writes_failed: u64,
@@ -33,7 +33,7 @@ pub struct Reading {
     pub disk_free_bytes: Option<u64>,
     /// Writes are refused while less is free, bytes.
     pub disk_reserve_bytes: u64,
-    /// Why writes are refused for want of room; `None`: they are not.
+    /// Why writes are refused for lack of disk space; `None`: they are not.
     pub disk_refuses: Option<String>,
     /// Why the clock is not trusted; empty: it is.
     pub clock_trouble: String,

@@ -294,9 +294,9 @@ const UNKNOWN_MS: u64 = 60_000;
 const LEADER_MS: u64 = 30_000;
 /// Fewer writes say nothing about a share of 99.9 %.
 const WRITES_MIN: u64 = 1000;
-/// The disk is nearly full below so many times the room at which writes are refused.
+/// The disk is nearly full below this multiple of the free space at which writes are refused.
 const RESERVES_MIN: u64 = 4;
-/// Compaction needs room for some seconds.
+/// Compaction needs space for some seconds.
 const DISK_MS: u64 = 30_000;
 /// Lost records usually come back from another region by then.
 const DAMAGE_MS: u64 = 60_000;

@@ -27,7 +27,7 @@ impl Success {
         }
     }
 
-    /// The counts within the window up to now; a failed write is none of the decided ones.
+    /// The counts within the window up to now; a failed write does not count as committed.
     pub(crate) fn share(&self, writes: u64, failed: u64) -> Share {
         let &(_, writes_before, failed_before) = self.samples.front().unwrap_or(&(0, writes, failed));
         let failed = failed.saturating_sub(failed_before);

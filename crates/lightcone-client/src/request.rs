@@ -1,4 +1,4 @@
-//! Decides where a request may run and whether it may be repeated, from the server's `COMMAND` and `INFO tables`.
+//! Determines where a request may run and whether it may be repeated, from the server's `COMMAND` and `INFO tables`.
 
 use std::collections::HashMap;
 

@@ -42,7 +42,7 @@ pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     directory.remember_shards(options.shards)?;
     directory.remember(&plan.regions(), options.nodes_per_region)?;
     let world = Arc::new(Mutex::new(World::prepare(plan, faults)?));
-    // The doors' ports are released only now, for the nodes to take.
+    // The listeners' ports are released only now, for the nodes to take.
     let control = listener(claimed.keep_control())?;
     let outcome = tokio::select! {
         () = stop => Ok(()),

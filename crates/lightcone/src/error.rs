@@ -19,10 +19,10 @@ pub enum Error {
     /// Certificates cannot be made or used.
     #[error(transparent)]
     Certificates(#[from] lc_net::Error),
-    /// The RESP door did not open.
+    /// The RESP listener did not open.
     #[error("RESP listener: {0}; stop the process that uses this address, or change resp.listen")]
     Resp(#[from] lc_resp::Error),
-    /// The HTTP door did not open.
+    /// The HTTP listener did not open.
     #[error("HTTP listener: {0}; stop the process that uses this address, or change http.listen")]
     Http(#[from] lc_http::Error),
     /// The name server did not start.

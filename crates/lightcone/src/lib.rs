@@ -1,4 +1,4 @@
-//! The binary: configuration, command line, wiring. It decides nothing.
+//! The binary: configuration, command line, wiring. It has no database logic.
 //!
 //! The release build does not optimise this crate. Code that runs for each request or each key belongs in another one.
 //!

@@ -1,4 +1,4 @@
-//! `lightcone server`: runs one node with its two doors until it is told to stop.
+//! `lightcone server`: runs one node with its two listeners until it is told to stop.
 
 pub(crate) mod alarms;
 pub(crate) mod archiver;
@@ -59,7 +59,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
         certificate("http certificate", http.tls.as_ref(), http_tls.as_ref()),
     ];
     let password = secret("resp password", resp.password_file.as_deref(), node.password.clone());
-    // The doors' ports are bound first, so that a port in use is reported before the journal is replayed.
+    // The listeners' ports are bound first, so that a port in use is reported before the journal is replayed.
     let resp_door = open_resp(&resp, resp_tls).await?;
     let http_door = open_http(&http, http_tls).await?;
     let dns_listener = dns.as_ref().map(dns::Dns::bind).transpose()?;

@@ -1,4 +1,4 @@
-//! Seeds of entries: what replicas decide when commands are run.
+//! Seeds of entries: what replicas commit when commands are run.
 
 use bytes::Bytes;
 use lc_core::{Dot, Hlc, ReplicaId, VersionVector};

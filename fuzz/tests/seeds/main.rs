@@ -1,5 +1,5 @@
 //! The seeds of every target and the dictionary of commands, made by the encoders themselves. `cargo xtask fuzz --seeds`
-//! writes them anew after a format has changed; otherwise this fails where they are not what they should be.
+//! rewrites them after a format has changed; otherwise this fails where they are not what they should be.
 
 mod bytes_of_raft;
 mod documents;

@@ -1,10 +1,10 @@
-//! Whether the disk has room for what a run builds: one that fills up in the middle fails with a compiler's error.
+//! Whether the disk has space for what a run builds: one that fills up in the middle fails with a compiler's error.
 
 use std::process::Command;
 
 use crate::{process, workspace};
 
-/// Says so if there may be too little room. What is built already counts as room: it is built over.
+/// Warns if disk space may run out. Existing build output counts as free space, because it is overwritten.
 pub(super) fn warn_if_scarce() {
     let (Some(free), Some(built)) = (free_kib(), built_kib()) else { return };
     if free + built < NEEDED_KIB {

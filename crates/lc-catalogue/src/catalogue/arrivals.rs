@@ -77,7 +77,7 @@ impl Catalogue {
         self.arrivals = arrivals;
     }
 
-    /// A node's data begins anew: it does not have the records any more that it reported.
+    /// A node is reinitialized: it no longer has the records that it reported.
     pub(super) fn forget_arrivals_at(&mut self, node: NodeId) {
         for nodes in self.arrivals.values_mut() {
             nodes.remove(&node.0);

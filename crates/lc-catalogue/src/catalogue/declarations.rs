@@ -140,7 +140,7 @@ impl Catalogue {
         Ok(Done::changed(outcome))
     }
 
-    /// Records a table's new version. Old versions are dropped to make room; the dials in force never are.
+    /// Records a table's new version. Old versions are dropped to free space; the dials in force never are.
     pub(super) fn record(
         &mut self,
         command: &Command,
@@ -226,7 +226,7 @@ impl Catalogue {
         Err(Refused::Full { what: format!("the dials of table {name:?}"), right })
     }
 
-    /// Drops the oldest versions that are not in force. Frees a sixteenth of the room at once, so that the following changes need not do it again.
+    /// Drops the oldest versions that are not in force. Frees a sixteenth of the capacity at once, so that the following changes need not do it again.
     fn make_room(&mut self) {
         let enough = limits::VERSIONS_BYTES_MAX - limits::VERSIONS_BYTES_MAX / 16;
         while self.versions_bytes > enough

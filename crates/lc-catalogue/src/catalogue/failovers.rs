@@ -1,4 +1,4 @@
-//! Taking the place of a node that decides writes and cannot be reached.
+//! Failover from an unreachable primary.
 //!
 //! Each of the other nodes *fences* the failed primary: it accepts none of its entries from then on, and reports the
 //! last one that it has. Once enough nodes have done so, one of them is promoted, and continues from the latest entry
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::{Catalogue, Done};
 use crate::{Command, FencedAt, Node, Outcome, Promotion, Refused, names};
 
-/// An attempt to replace a node that decides.
+/// An attempt to replace a primary.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Attempt {
@@ -40,7 +40,7 @@ impl Attempt {
     }
 }
 
-/// Writes that do not count: the replica that decided them, its last write that counts, and the last one that does not.
+/// Discarded writes: their origin replica, its last valid write, and its last discarded write.
 pub(super) type StoredRange = (u16, u64, u64);
 
 /// How many sequence numbers are discarded after the last valid one: more than a node can use, even with many crashes,
@@ -57,7 +57,7 @@ impl Catalogue {
         Ok(Done { changed, outcome: Outcome::Round { round: attempt.round } })
     }
 
-    /// A node takes no more entries of another one. Has no effect in another round, or if the other one has begun anew.
+    /// A node has fenced another one. Has no effect in another round, or if the other one was reinitialized.
     pub(super) fn fence(&mut self, node: NodeId, of: NodeId, round: u64, has: FencedAt) -> Done {
         let is_of = self.active(of).is_ok_and(|of| ReplicaId::new(of.id, of.incarnation).0 == has.last.0);
         // An older copy of the catalogue may not show that the node has lost its own place.
@@ -364,7 +364,7 @@ impl Catalogue {
         survives && ack.zones() > 1 && has < (zones.len() + 1).saturating_sub(usize::from(ack.zones()))
     }
 
-    /// The tables of which a node decides some writes, with their dials.
+    /// The tables for which a node is a primary, with their dials.
     fn decided_by<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = (&'a str, &'a Policy)> {
         let homes = self.homes();
         let decides = move |table: &str, policy: &Policy| {

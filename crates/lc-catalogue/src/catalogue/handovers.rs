@@ -50,7 +50,7 @@ impl Catalogue {
         version: u64,
         last: (u16, u64),
     ) -> Result<bool, Refused> {
-        // The history may have no room for a table's next version, so the changes are made on a copy.
+        // The history may have no space for a table's next version, so the changes are made on a copy.
         let mut after = self.clone();
         let Some(handover) = after.take_handover(from, version) else { return Ok(false) };
         for step in &handover.moves {

@@ -1,4 +1,4 @@
-//! Tables whose writes one region decides: by which node, and from which entry on.
+//! Tables with a home region: which node is the primary, and from which entry on.
 //!
 //! A planned change of a table's primary needs a preparation. While it runs no node executes the table's writes, and
 //! every node reports its last entry that may have changed the table. These entries are the table's floor: the next
@@ -18,14 +18,14 @@ use crate::{Change, Refused};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Primaries {
-    /// For each table with homes the last entries that were decided before.
+    /// For each table with homes, the last entries that earlier primaries committed.
     pub(super) floors: BTreeMap<String, Vec<(u16, u64)>>,
-    /// For tables whose keys name their home: the regions that decide in place of others, which have left the cluster.
+    /// For tables whose keys name their home: the regions that replace others, which have left the cluster.
     heirs: BTreeMap<String, BTreeMap<String, String>>,
-    /// For a table and a region: the node that decides there since the region's first one was replaced.
+    /// For a table and a region: the primary that replaced the region's first one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) seats: BTreeMap<String, BTreeMap<String, u16>>,
-    /// For each table the writes that nodes decided after they had lost their place.
+    /// For each table, the writes that former primaries committed after a failover.
     #[serde(rename = "voids", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) discards: BTreeMap<String, Vec<StoredRange>>,
     /// For each table how many of its first `discards` are from before it had hash tags.
@@ -70,7 +70,7 @@ impl Primaries {
         *self == Primaries::default()
     }
 
-    /// Another region decides where keys of a table name this one as their home.
+    /// Another region takes over the keys of a table that name this one as their home.
     pub(super) fn inherit(&mut self, table: &str, gone: &str, heir: &str) {
         let heirs = self.heirs.entry(table.to_owned()).or_default();
         heirs.values_mut().filter(|deciding| *deciding == gone).for_each(|deciding| heir.clone_into(deciding));
@@ -110,7 +110,7 @@ impl Primaries {
 }
 
 impl Catalogue {
-    /// The nodes that decide in the place of home regions.
+    /// The primaries that substitute for home regions.
     pub(super) fn homes(&self) -> Homes {
         let primary = |region: &String| {
             let here = self.active_nodes().filter(|node| node.region == *region);
@@ -224,7 +224,7 @@ impl Catalogue {
         self.primaries.heirs.retain(|_, heirs| !heirs.is_empty());
     }
 
-    /// A region has left: another one decides where keys name it as their home.
+    /// A region has left: another one takes over the keys that name it as their home.
     pub(super) fn inherit(&mut self, gone: &str) {
         let by_name = |policy: &Policy| matches!(policy.writers, Writers::Home(Home::Segment(_)));
         let tables = self.declared().filter_map(|table| Some((table.name(), table.policy()?)));
@@ -277,7 +277,7 @@ mod tests {
         let nodes: Vec<u16> = catalogue.active_nodes().map(|node| node.id.0).collect();
         for node in nodes {
             let silent = Change::Ready { node: NodeId(node), version, decided: None };
-            assert!(!apply(catalogue, at_ms, silent)?.changed, "what it has decided is not known");
+            assert!(!apply(catalogue, at_ms, silent)?.changed, "what it has committed is not known");
             let decided = Some((node, 10 * u64::from(node)));
             assert!(apply(catalogue, at_ms, Change::Ready { node: NodeId(node), version, decided })?.changed);
         }
@@ -302,11 +302,11 @@ mod tests {
         prepared(&mut catalogue, 21, &orders).expect("right");
         assert_eq!(primary(&catalogue, "orders:1"), Some((2, "oslo".to_owned())));
         let tables = catalogue.tables();
-        let floor = tables.floor(b"orders:1").expect("a home begins with what was decided before");
+        let floor = tables.floor(b"orders:1").expect("a home begins with what was committed before");
         assert_eq!([1, 2, 3].map(|replica| floor.get(ReplicaId(replica))), [10, 20, 30]);
         assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue.clone()));
         // Other dials change as ever, and the home stays.
-        apply(&mut catalogue, 22, alter("orders", &[("ack", "regions(2)")], None)).expect("no other decider");
+        apply(&mut catalogue, 22, alter("orders", &[("ack", "regions(2)")], None)).expect("no other primary");
         assert!(catalogue.tables().floor(b"orders:1").is_some());
         let dropped = Change::DropTable { name: "orders".to_owned(), expect_version: None, note: String::new() };
         assert!(matches!(apply(&mut catalogue, 23, dropped), Err(Refused::Policy { .. })));

@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl Catalogue {
-    /// This copy as the beginning of a new control plane, after most nodes were lost. The lost nodes may have decided more versions, and remaining nodes may
+    /// This copy as the beginning of a new control plane, after most nodes were lost. The lost nodes may have committed more versions, and remaining nodes may
     /// know them, so all version numbers that any node can know are skipped.
     pub fn begun_anew(mut self) -> Catalogue {
         if self.cluster.is_some() {
@@ -124,7 +124,7 @@ impl Catalogue {
             return Ok(Done::changed(outcome));
         }
         self.check_zones_without(id)?;
-        // The catalogue may have no room for an arrival, so the changes are made on a copy.
+        // The catalogue may have no space for an arrival, so the changes are made on a copy.
         let mut after = self.clone();
         after.retire(id, command.at_ms);
         after.arrive_without(command, &region)?;
@@ -164,7 +164,7 @@ impl Catalogue {
     }
 
     /// Why the node's region would refuse a table's writes once the node is gone, if it takes them now. Members of releases before that level do not look at
-    /// single regions, and all members must decide the same.
+    /// single regions, and all members must reach the same result.
     fn too_few(&self, policy: &Policy, id: NodeId, after: &Topology) -> Option<String> {
         let (region, wanted) = (&self.node(id)?.region, usize::from(policy.ack.zones()));
         let decides = match &policy.writers {
@@ -227,7 +227,7 @@ impl Catalogue {
         Ok(Done::changed(Outcome::Renewed { node: id, incarnation }))
     }
 
-    /// `anew_in`: the region in which tables that only this one held begin anew; `None`: such tables prevent the removal until another
+    /// `anew_in`: the region in which tables that only this one held are reinitialized; `None`: such tables prevent the removal until another
     /// region has their records.
     pub(super) fn remove_region(
         &mut self,
@@ -296,7 +296,7 @@ impl Catalogue {
     /// Removes a region that has no nodes any more. Tables that name it get a new version without it.
     fn leave(&mut self, command: &Command, region: &str, anew_in: Option<&str>) -> Result<(), Refused> {
         let narrowed = self.tables_without(region, anew_in)?;
-        // The catalogue may have room for the first of several tables and none for the last, so all changes are made on a copy.
+        // The catalogue may have space for the first of several tables and none for the last, so all changes are made on a copy.
         let mut after = self.clone();
         for (table, placed, note) in narrowed {
             after.record(command, &table, Some(placed), &note)?;
@@ -352,7 +352,7 @@ impl Catalogue {
     fn declare_default(&mut self, command: &Command) {
         let placed = Placed { policy: Policy::default(), target: None };
         self.record(command, DEFAULT_TABLE, Some(placed), "the cluster's beginning")
-            .expect("an empty catalogue has room for one table");
+            .expect("an empty catalogue has space for one table");
     }
 }
 

@@ -200,7 +200,7 @@ fn a_table_is_dropped_from_where_default_lies() {
     assert!(arrive(&mut catalogue, 24, "carts", "kyiv") && arrive(&mut catalogue, 25, "carts", "paris"));
     let placed = catalogue.tables().placement_version();
     apply(&mut catalogue, 26, drop("carts", None)).expect("the same regions");
-    assert_eq!(catalogue.tables().placement_version(), placed, "what was told by it is not told anew");
+    assert_eq!(catalogue.tables().placement_version(), placed, "the placement version is unchanged");
     assert_eq!(catalogue.history("carts").and_then(|carts| carts.target()), None);
     // If `default` holds fewer regions than the table, dropping the table would take keys away from a region.
     apply(&mut catalogue, 27, create("wide", &[])).expect("new");

@@ -60,7 +60,7 @@ fn a_zone_stays_while_its_region_needs_it_though_another_region_has_enough() {
     apply(&mut catalogue, 22, in_zone(6, "kyiv", "b")).expect("a zone");
     apply(&mut catalogue, 23, create("orders", &[("ack", "zones(2)")])).expect("both have two");
     let without_b = || Change::RemoveNode { node: NodeId(6) };
-    assert!(apply(&mut catalogue.clone(), 24, without_b()).is_ok(), "as members of earlier releases decide");
+    assert!(apply(&mut catalogue.clone(), 24, without_b()).is_ok(), "members of earlier releases accept it");
     let nodes = catalogue.active_nodes().map(|node| node.id).collect();
     apply(&mut catalogue, 25, Change::Level { level: Level::FAILOVER.0, nodes }).expect("all can read it");
     let why = apply(&mut catalogue, 26, without_b()).expect_err("kyiv needs it").to_string();

@@ -31,7 +31,7 @@ impl Exact {
 }
 
 fn against_float(whole: i128, float: f64) -> Ordering {
-    // Whole numbers have at most 64 bits here, so beyond 2^100 the float alone decides.
+    // Whole numbers have at most 64 bits here, so beyond 2^100 the float alone determines the result.
     if float >= BEYOND {
         return Ordering::Less;
     }

@@ -160,7 +160,7 @@ fn visit_heads(
     })
 }
 
-/// Whether a key begins before the range ends. `hashed` begins with the key's hash, which nearly always decides alone.
+/// Whether a key begins before the range ends. `hashed` begins with the key's hash, which nearly always suffices.
 fn begins_within(span: &Span, key: &[u8], hashed: &[u8]) -> bool {
     span.to.is_empty() || hash_is_less(hashed, &span.to) || span.ends_after(&key_span(key).from)
 }

@@ -128,7 +128,7 @@ impl SpanWriter {
 
 /// Approximate size of a cell beside its key, field and value.
 const CELL_BYTES: usize = 8;
-/// Room for the count of keys and an empty `same`: the front of an answer to a region without records.
+/// Space for the count of keys and an empty `same`: the front of an answer to a region without records.
 const FRONT_BYTES: usize = 8;
 /// Larger than a usual answer.
 const BODY_BYTES_AT_ONCE: usize = 300 << 10;

@@ -77,7 +77,7 @@ pub struct Element {
 /// One thing that happens.
 #[derive(Clone, Debug)]
 pub enum Step {
-    /// A replica decides one entry.
+    /// A replica commits one entry.
     Write { at: usize, intents: Vec<Intent> },
     /// A replica receives one entry, any whose dependencies it has.
     Carry { to: usize, pick: usize },
@@ -147,12 +147,12 @@ impl Replica {
         rows
     }
 
-    /// Decides an entry that has seen everything applied here.
+    /// Commits an entry that has seen everything applied here.
     pub fn decide(&mut self, id: ReplicaId, intents: &[Intent]) -> Option<Entry> {
         self.decide_after(id, intents, self.applied.clone())
     }
 
-    /// Decides an entry that claims to have seen `deps`.
+    /// Commits an entry that claims to have seen `deps`.
     pub fn decide_after(&mut self, id: ReplicaId, intents: &[Intent], deps: VersionVector) -> Option<Entry> {
         let (dot, hlc) = self.next_stamp(id);
         let mut draft = Draft { rows: &mut self.rows, stamp: Stamp { dot, hlc, deps: &deps }, ops: Vec::new() };
@@ -177,7 +177,7 @@ impl Replica {
     }
 }
 
-/// An entry being decided: every op is applied at once.
+/// An entry being built: every op is applied at once.
 struct Draft<'a> {
     rows: &'a mut MapRows,
     stamp: Stamp<'a>,
@@ -296,12 +296,12 @@ fn score(value: f64) -> Bytes {
     Bytes::copy_from_slice(&value.to_bits().to_le_bytes())
 }
 
-/// Every entry that three replicas decide, in causal order.
+/// Every entry that three replicas commit, in causal order.
 pub fn entries_of(steps: &[Step]) -> Vec<Entry> {
     replicas_of(steps).1
 }
 
-/// Three replicas, and every entry that they decided, in causal order.
+/// Three replicas, and every entry that they committed, in causal order.
 pub fn replicas_of(steps: &[Step]) -> (Vec<Replica>, Vec<Entry>) {
     let mut replicas = vec![Replica::default(); 3];
     let mut entries = Vec::new();

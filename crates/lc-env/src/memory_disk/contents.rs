@@ -27,7 +27,7 @@ impl Change {
         }
     }
 
-    /// The part of this change that a disk performs when it lacks room for the last `lacking` bytes.
+    /// The part of this change that a disk performs when it lacks space for the last `lacking` bytes.
     pub(super) fn shortened_by(self, lacking: usize) -> Change {
         match self {
             Change::Write { offset, mut bytes } => {

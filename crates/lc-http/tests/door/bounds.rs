@@ -84,9 +84,9 @@ async fn a_collection_too_large_for_one_answer_says_where_its_pages_are() {
 #[tokio::test]
 async fn one_connection_too_many_waits_until_another_ends() {
     let client = Client::with(furnished(), Settings { connections_max: 1, ..Settings::default() }).await;
-    let mut first = TcpStream::connect(client.address).await.expect("the door is open");
+    let mut first = TcpStream::connect(client.address).await.expect("the listener is open");
     let request = format!("GET {GREETING} HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    first.write_all(request.as_bytes()).await.expect("the door reads");
+    first.write_all(request.as_bytes()).await.expect("the server reads");
     let mut some = [0; 1024];
     assert!(first.read(&mut some).await.expect("an answer") > 0);
     let second = client.get(GREETING);
@@ -102,9 +102,9 @@ async fn an_answer_that_nobody_takes_is_given_up_and_others_find_room_again() {
         Settings { bodies_bytes_max: 8 << 20, stall_timeout: Some(Duration::from_secs(3)), ..Settings::default() };
     let client = Client::with(furnished(), settings).await;
     client.node.run(&format!("SET greeting {}", "x".repeat(7 << 20)));
-    let mut deaf = TcpStream::connect(client.address).await.expect("the door is open");
+    let mut deaf = TcpStream::connect(client.address).await.expect("the listener is open");
     let request = format!("GET {GREETING}?raw HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    deaf.write_all(request.as_bytes()).await.expect("the door reads");
+    deaf.write_all(request.as_bytes()).await.expect("the server reads");
     let mut some = [0; 1024];
     assert!(deaf.read(&mut some).await.expect("an answer") > 0);
     let refused = client.get(&format!("{GREETING}?raw")).await;
@@ -126,8 +126,8 @@ async fn a_client_that_has_said_all_it_has_to_say_still_gets_its_answer() {
         "PUT {GREETING} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\nContent-Length: 3\r\n\r\nbye"
     );
     for request in [format!("GET {GREETING} HTTP/1.1\r\nHost: localhost\r\n\r\n"), put] {
-        let mut stream = TcpStream::connect(client.address).await.expect("the door is open");
-        stream.write_all(request.as_bytes()).await.expect("the door reads");
+        let mut stream = TcpStream::connect(client.address).await.expect("the listener is open");
+        stream.write_all(request.as_bytes()).await.expect("the server reads");
         stream.shutdown().await.expect("nothing more comes");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.expect("an answer, then the end");

@@ -1,4 +1,4 @@
-//! A strict client: one request per connection, and every answer must match the door's description.
+//! A strict client: one request per connection, and every answer must match the HTTP API's description.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -37,7 +37,7 @@ impl Answer {
     }
 }
 
-/// An open door, and its description of itself.
+/// A running server and its OpenAPI description.
 pub struct Client {
     pub address: SocketAddr,
     pub node: Arc<Node>,
@@ -45,7 +45,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Opens a door to a node.
+    /// Starts a node's HTTP API.
     pub async fn of(node: Node) -> Client {
         Client::with(node, Settings::default()).await
     }
@@ -144,14 +144,14 @@ impl Client {
 
 /// Sends a request and reads the answer to the connection's end.
 pub async fn send(address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
-    let stream = TcpStream::connect(address).await.expect("the door is open");
+    let stream = TcpStream::connect(address).await.expect("the listener is open");
     let mut head = format!("{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n");
     for (name, value) in headers {
         head.push_str(&format!("{name}: {value}\r\n"));
     }
     head.push_str(&format!("Content-Length: {}\r\n\r\n", body.len()));
     let request = [head.as_bytes(), body].concat();
-    // The door may answer before it has read the whole request, so sending and reading run at the same time.
+    // The server may answer before it has read the whole request, so sending and reading run at the same time.
     let (mut reading, mut writing) = stream.into_split();
     let sending = tokio::spawn(async move {
         let _ = writing.write_all(&request).await;

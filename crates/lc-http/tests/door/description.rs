@@ -1,4 +1,4 @@
-//! The door's behaviour matches its description.
+//! The HTTP API's behaviour matches its description.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! The door over real TCP, with a small node behind it: real commands on a replica in memory, and operators' actions on a
+//! The HTTP API over real TCP, with a small node behind it: real commands on a replica in memory, and operators' actions on a
 //! real node of one region.
 //!
-//! Every answer is checked against the door's own description.
+//! Every answer is checked against the HTTP API's own description.
 
 mod backups;
 mod bounds;

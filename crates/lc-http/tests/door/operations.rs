@@ -22,9 +22,9 @@ async fn open(node: Node, token: Option<&str>) -> (SocketAddr, Arc<Node>) {
 
 /// Sends a request's head (without the blank line) and body; returns status, content type and body of the answer.
 async fn ask(address: SocketAddr, head: &str, body: &str) -> (u16, String, String) {
-    let mut stream = TcpStream::connect(address).await.expect("the door is open");
+    let mut stream = TcpStream::connect(address).await.expect("the listener is open");
     let request = format!("{head}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(request.as_bytes()).await.expect("the door reads");
+    stream.write_all(request.as_bytes()).await.expect("the server reads");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.expect("an answer");
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");

@@ -118,8 +118,8 @@ async fn a_reader_that_has_the_record_is_not_sent_it_again() {
         assert_eq!((same.status, same.body.len(), same.header("etag")), (304, 0, Some(tag.as_str())), "{tags}");
         assert!(same.header("lightcone-session").is_some());
     }
-    client.node.run("SET greeting anew");
-    assert_eq!(get(GREETING, &tag).await.json()["value"], "anew");
+    client.node.run("SET greeting again");
+    assert_eq!(get(GREETING, &tag).await.json()["value"], "again");
     assert_eq!(get(GREETING, "no tag").await.status, 200);
     assert_eq!(get("/v1/tables/users/records/tags", &tag).await.status, 200);
     assert_eq!(get("/v1/tables/default/records/nobody", "*").await.status, 404);

@@ -176,6 +176,6 @@ fn every_acknowledged_record_survives_any_sequence_of_crashes() {
         cuts += story.cuts;
         records += story.written.len();
     }
-    assert!(records > 2_500, "the stories wrote something: {records}");
+    assert!(records > 2_500, "the tests wrote something: {records}");
     assert!(cuts > 30, "some crashes tore a write: {cuts}");
 }

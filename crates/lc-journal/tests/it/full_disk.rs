@@ -1,4 +1,4 @@
-//! A full disk loses nothing that was acknowledged and acknowledges nothing that it lost; with room again, the journal goes on by itself.
+//! A full disk loses nothing that was acknowledged and acknowledges nothing that it lost; once space is free, the journal resumes by itself.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ fn what_found_no_room_is_written_at_the_same_place_once_there_is_some() {
     let mut journal = open(&disk);
     append(&mut journal, 1, 100);
     sync(&mut journal).unwrap();
-    // There is less room than the zeros that are kept ahead of the records take, and less than the next write.
+    // The free space is smaller than the zeros preallocated after the records, and than the next write.
     disk.set_capacity(Some(used(&disk) + 300));
     let end = append(&mut journal, 2, 4000);
     let refused = sync(&mut journal).unwrap_err();

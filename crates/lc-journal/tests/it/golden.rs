@@ -39,7 +39,7 @@ fn written() -> MemoryDisk {
     disk
 }
 
-/// Zeros at the end of a segment are room, not records.
+/// Zeros at the end of a segment are preallocated space, not records.
 fn trimmed(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
     bytes

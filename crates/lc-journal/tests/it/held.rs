@@ -1,4 +1,4 @@
-//! An owner that has the older records elsewhere can start with a journal that has rotted there: no other record is missing, and the damaged part is never
+//! An owner that has the older records elsewhere can start with a journal that is corrupt there: no other record is missing, and the damaged part is never
 //! said to be whole.
 
 use std::collections::BTreeMap;
@@ -134,7 +134,7 @@ fn a_journal_that_is_gone_is_no_empty_one() {
     assert!(matches!(open(Arc::new(MemoryDisk::new()), &held(&records[9])), Err(Error::Gap { .. })));
 }
 
-/// Replica 1 wrote its last entry where the journal rotted. A peer that asks for it must hear that it is not here, also once that segment was
+/// Replica 1 wrote its last entry where the journal is corrupt. A peer that asks for it must hear that it is not here, also once that segment was
 /// dropped and no damage is left to stumble over.
 #[test]
 fn what_was_dropped_counts_what_cannot_be_read() {

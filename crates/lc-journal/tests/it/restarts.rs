@@ -30,7 +30,7 @@ fn write(journal: &mut Journal, seq: u64, bytes: usize) -> Result<(), lc_journal
     journal.finish_sync(job.run()).map(|_| ())
 }
 
-/// A sync failed and the process started anew: the records could still be read, from the page cache, so they were taken
+/// A sync failed and the process restarted: the records could still be read, from the page cache, so they were taken
 /// for durable. Later records were acknowledged, and lay behind a hole once the power failed.
 #[test]
 fn what_a_failed_sync_left_in_the_page_cache_is_written_again() {

@@ -1,4 +1,4 @@
-//! The region that decides on the line, and where its entries go from there: R1, R6 and R7.
+//! The home region's writes and their replication: R1, R6 and R7.
 
 use super::{Rules, only_if};
 use crate::mistake::Mistake;
@@ -37,7 +37,7 @@ impl Rules {
         Some(claim)
     }
 
-    /// The home decides a write whose id its chain does not hold, or the hand-over. An epoch's first entry opens it (R6).
+    /// The home commits a write whose id its chain does not hold, or the hand-over. An epoch's first entry opens it (R6).
     pub fn decide<const N: usize>(&self, w: &World<N>, home: usize, op: Op) -> Option<World<N>> {
         let Claim { epoch, begin } = self.may_execute(w, home)?;
         let (mine, known) = (&w.regions[home], w.known(home));
@@ -73,7 +73,7 @@ impl Rules {
         let primary = &mut next.primaries[epoch_of(number) as usize - 1];
         let is_taken = next.entries[number as usize].op != Op::Nothing;
         if is_taken || (*primary != NONE && *primary != home as u8) {
-            next.flaw = Some("two regions decided in one epoch");
+            next.flaw = Some("two regions committed in one epoch");
             return;
         }
         *primary = home as u8;
@@ -81,7 +81,7 @@ impl Rules {
         self.apply(next, home, number);
     }
 
-    /// An entry reaches a region, at any time after it was decided and from any other region.
+    /// An entry reaches a region, at any time after it was committed and from any other region.
     pub fn take<const N: usize>(&self, w: &World<N>, region: usize, number: u8) -> Option<World<N>> {
         let (mine, known) = (&w.regions[region], w.known(region));
         let has_gap = w.entries[number as usize].prev > mine.last();

@@ -1,4 +1,4 @@
-//! Time, pulses and starts: R2 and R3.
+//! Time, lease heartbeats and starts: R2 and R3.
 
 use super::{Rules, only_if};
 use crate::mistake::Mistake;
@@ -22,8 +22,8 @@ impl Rules {
         Some(self.tick(&w.spent(|left| &mut left.slow_ticks)?, Some(slow)))
     }
 
-    /// A pulse and its answer. Their delays only shorten a lease that counts from the sending, so the model leaves them out; with `LeaseFromAnswer` the answer
-    /// takes up to two ticks. Pulses of regions that are not home change nothing on this line.
+    /// A heartbeat and its answer. Their delays only shorten a lease that counts from the sending, so the model omits them; with `LeaseFromAnswer` the answer
+    /// takes up to two ticks. Lease heartbeats of regions that are not home change nothing on this line.
     pub fn pulse<const N: usize>(&self, w: &World<N>, from: usize, to: usize) -> Option<World<N>> {
         let known = w.known(from);
         only_if(from != to && !self.manual && [known.home, known.to].contains(&(from as u8)))?;

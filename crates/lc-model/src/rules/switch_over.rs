@@ -1,4 +1,4 @@
-//! A planned switch-over as the catalogue sees it: R9. The hand-over itself is an entry (deciding.rs).
+//! A planned switch-over as the catalogue sees it: R9. The hand-over itself is an entry (R6).
 
 use super::{Rules, only_if};
 use crate::mistake::Mistake;
@@ -6,7 +6,7 @@ use crate::numbering::NONE;
 use crate::world::World;
 
 impl Rules {
-    /// The catalogue notes where the line goes, and voids the fences that it has.
+    /// The catalogue records the next home, and discards its fences.
     pub fn moving<const N: usize>(&self, w: &World<N>, to: usize) -> Option<World<N>> {
         let (latest, name) = (w.latest(), to as u8);
         only_if(latest.to == NONE && latest.home != name && latest.epoch < self.epochs && !self.is_witness::<N>(to))?;

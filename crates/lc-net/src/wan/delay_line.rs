@@ -1,4 +1,4 @@
-//! Decides the effect of distance on datagrams, without clock or socket: when each one arrives, if at all.
+//! Determines the effect of distance on datagrams, without clock or socket: when each one arrives, if at all.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};

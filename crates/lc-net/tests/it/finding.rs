@@ -202,7 +202,7 @@ async fn two_nodes_that_dial_each_other_at_once_end_with_one_link_and_do_not_fla
     oslo.cut(&paris, true);
     paris.seek(&oslo, &[&at_oslo]);
     oslo.seek(&paris, &[&at_paris]);
-    // Longer than the patience of the node with the greater id.
+    // Longer than the timeout of the node with the greater id.
     sleep(Duration::from_millis(5700)).await;
     let far = LinkShape { one_way: Duration::from_millis(60), ..LinkShape::default() };
     paris.wan.set(oslo.at(), far);

@@ -739,7 +739,7 @@ async fn sending_beyond_the_bound_is_full_until_the_peer_reads() {
     paris.shape(&oslo, cut);
     let mut sent = 0;
     let full = loop {
-        // Random bytes, so that compression does not free room.
+        // Random bytes, so that compression does not free memory.
         let noise: Vec<u8> = (0..60_000_u32).map(|n| (n.wrapping_mul(2_654_435_761 + sent) >> 13) as u8).collect();
         match paris.links.send(2, noise.into()) {
             Ok(()) => sent += 1,
@@ -754,8 +754,8 @@ async fn sending_beyond_the_bound_is_full_until_the_peer_reads() {
     for _ in 0..sent {
         assert_eq!(oslo.frame().await.1.len(), 60_000);
     }
-    paris.send(2, Bytes::from_static(b"room again")).await;
-    assert_eq!(&oslo.frame().await.1[..], b"room again");
+    paris.send(2, Bytes::from_static(b"space again")).await;
+    assert_eq!(&oslo.frame().await.1[..], b"space again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -766,7 +766,7 @@ async fn frames_that_nobody_deals_with_are_bounded_by_bytes_and_hold_the_peer_ba
     for n in 0..20 {
         paris.send(2, noise(n).into()).await;
     }
-    // Three frames fit. They wait in the channel, which has room for 64 and is not read.
+    // Three frames fit. They wait in the channel, which has capacity for 64 and is not read.
     let unread = || oslo.links.stats()[0].unread_bytes;
     for _ in 0..500 {
         if unread() > 150_000 {
@@ -781,7 +781,7 @@ async fn frames_that_nobody_deals_with_are_bounded_by_bytes_and_hold_the_peer_ba
         match oslo.next().await {
             LinkEvent::Frame { frame, unread, .. } => {
                 assert_eq!(frame, noise(n));
-                // Receiving a frame does not free its room; dropping `unread` does.
+                // Receiving a frame does not free its memory; dropping `unread` does.
                 held.push(unread);
             }
             other => panic!("expected Frame, got {other:?}"),

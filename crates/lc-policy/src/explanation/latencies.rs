@@ -47,7 +47,7 @@ fn write_ms(policy: &Policy, topology: &Topology, region: &Region, round_trip: R
             let there = if home.name == region.name { 0.0 } else { round_trip(region, home)? };
             Some(there + nearest_others(policy, topology, home, acks, round_trip)?)
         }
-        // The distance to the deciding region depends on the key, not on the table.
+        // The distance to the home region depends on the key, not on the table.
         Writers::Home(_) => None,
     }
 }

@@ -1,4 +1,4 @@
-//! Decides when a table's home follows its writes.
+//! Determines when a table's home follows its writes.
 //!
 //! The primary counts the writes by their clients' regions, in periods of a fifth of the dial's time. A region that has
 //! most writes in five periods in a row becomes the home. A region that was the home recently needs four times as long

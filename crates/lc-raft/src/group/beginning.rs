@@ -1,4 +1,4 @@
-//! Groups that were begun anew, because most of their members are lost for good.
+//! Groups that were reinitialized, because most of their members are lost for good.
 //!
 //! One member continues alone from its own log, and the other remaining members follow it. Lost members may come back with the old log, which does not tell
 //! them that they are outvoted. So each new beginning has a random number, which every frame bears from then on: members ignore frames of other
@@ -18,7 +18,7 @@ use crate::snapshots::Snapshots;
 use crate::type_config::{LogId, Members, Snapshot, SnapshotMeta, StoredMembers};
 use crate::{Error, Machine, PrefixedDisk, Settings};
 
-/// The group's new beginnings: a random number for each, the latest last. The first beginning has no number. A group that was begun anew from another
+/// The group's new beginnings: a random number for each, the latest last. The first beginning has no number. A group that was reinitialized from another
 /// one has the other's lineage and one number more.
 pub(super) type Lineage = Vec<u64>;
 
@@ -43,7 +43,7 @@ fn prefix(lineage: &[u64]) -> String {
     format!("{:016x}-", lineage.last().expect("the group was reinitialized"))
 }
 
-/// The description of a group that was begun anew: its lineage, and the snapshot with which all its members begin.
+/// The description of a group that was reinitialized: its lineage, and the snapshot with which all its members begin.
 struct Beginning {
     lineage: Lineage,
     /// In the format of a file of [`Snapshots`].
@@ -60,7 +60,7 @@ impl Beginning {
         out
     }
 
-    /// `None`: the bytes are an ordinary snapshot, of a group that was never begun anew.
+    /// `None`: the bytes are an ordinary snapshot, of a group that was never reinitialized.
     fn decode(bytes: Bytes) -> Result<Option<Beginning>, Malformed> {
         match (bytes.starts_with(MAGIC), bytes.get(MAGIC.len())) {
             (true, Some(&VERSION)) => {}
@@ -112,7 +112,7 @@ impl Home {
     }
 }
 
-/// Begins the group of these files anew, with this member alone. Everything in the log counts, decided or not: it contains all decisions in which this member
+/// Reinitializes the group of these files with this member alone. The whole log is kept, committed or not: it contains all decisions in which this member
 /// took part, and nobody was told that the remaining entries failed. `machine` must be empty.
 ///
 /// The change takes effect by one atomically written file. The member must not be running; its next start is in the new group.
@@ -189,7 +189,7 @@ async fn replay(settings: &Settings, disk: Arc<dyn Disk>, machine: &mut dyn Mach
     last.ok_or_else(|| Error::Refused { why: "this node has no Raft group yet".to_owned() })
 }
 
-/// Moves this member to the group that a peer began anew; `beginning` comes from that peer's [`crate::Group::beginning`]. Decisions that it does not contain
+/// Moves this member to the group that a peer reinitialized; `beginning` comes from that peer's [`crate::Group::beginning`]. Decisions that it does not contain
 /// are lost. The member must not be running.
 pub(super) async fn follow(settings: &Settings, disk: Arc<dyn Disk>, beginning: Bytes) -> Result<(), Error> {
     in_turn(settings, move || {
@@ -207,7 +207,7 @@ pub(super) async fn follow(settings: &Settings, disk: Arc<dyn Disk>, beginning: 
     .await
 }
 
-/// The description with which others can follow; `None`: the group was never begun anew.
+/// The description with which others can follow; `None`: the group was never reinitialized.
 pub(super) fn bytes(disk: &dyn Disk) -> Result<Option<Bytes>, Error> {
     Ok(Beginning::read(disk)?.map(|beginning| Bytes::from(beginning.encode())))
 }
@@ -239,7 +239,7 @@ mod tests {
         assert!(Beginning::decode(Bytes::from_static(b"LCRAFTS\x01 and more")).unwrap().is_none(), "begun once");
     }
 
-    /// A crash may come after the file that begins the group anew was written, and before its snapshot was copied to the group's own files.
+    /// A crash may come after the file that reinitializes the group was written, and before its snapshot was copied to the group's own files.
     #[test]
     fn a_beginning_that_a_crash_cut_short_is_ended_at_the_next_start() {
         let disk = std::sync::Arc::new(MemoryDisk::new());

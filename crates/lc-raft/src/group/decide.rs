@@ -143,7 +143,7 @@ impl Member {
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node]))).await
     }
 
-    /// Whether a learner has accepted anything from this leader. A node that never started must not count for a majority: a group of one could then decide
+    /// Whether a learner has accepted anything from this leader. A node that never started must not count for a majority: a group of one could then commit
     /// nothing more, not even the node's removal.
     async fn answers(&self, node: u16) -> Result<bool, Error> {
         let patience = Duration::from_millis(2 * self.settings.answer_timeout_ms);

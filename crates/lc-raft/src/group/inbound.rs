@@ -150,7 +150,7 @@ fn is_consecutive(append: &AppendEntriesRequest<Types>) -> bool {
     term <= append.vote.leader_id.term
 }
 
-/// Whether a snapshot is plausible: it ends at an entry that its leader can have written, and not before an entry that is decided here.
+/// Whether a snapshot is plausible: it ends at an entry that its leader can have written, and not before an entry that is committed here.
 fn fits(member: &Member, vote: &Ballot, meta: &SnapshotMeta) -> bool {
     let Some(last) = meta.last_log_id else { return false };
     let committed = member.core.metrics().borrow_watched().local_committed;

@@ -22,7 +22,7 @@ impl Group {
 
     /// Makes exactly these members the voters; the others learn. Only the leader can do this.
     ///
-    /// The change is one step by joint consensus: until it is decided, it needs a majority of the present voters and one of the new voters. So it never needs more
+    /// The change uses joint consensus: until it is committed, it needs a majority of the present voters and one of the new voters. So it never needs more
     /// members than the larger of the two groups does by itself.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use crate::type_config::{Ballot, LogEntry, LogId};
 pub(super) enum Record {
     Vote(Ballot),
     Entry(LogEntry),
-    /// Entries after this one are void.
+    /// Entries after this one are discarded.
     Truncated(Option<LogId>),
     /// Entries up to this one are committed.
     Committed(LogId),

@@ -21,7 +21,7 @@ fn one_of_two_goes_on_alone_with_all_that_was_decided() {
         world.groups[&1].propose(b"alone".to_vec()).await.unwrap();
         let story = world.story(1);
         assert_eq!((&story[0].1, &story[29].1, &story.last().unwrap().1), (&vec![0], &vec![29], &b"alone".to_vec()));
-        // Member 2 comes back with the old log. It neither decides anything for the new group nor stops it.
+        // Member 2 comes back with the old log. It neither commits anything for the new group nor stops it.
         world.start(2).await;
         assert!(world.groups[&2].propose(b"of the old group".to_vec()).await.is_err());
         world.groups[&1].propose(b"still alone".to_vec()).await.unwrap();
@@ -62,7 +62,7 @@ fn those_that_are_left_follow_and_vote_and_the_old_majority_has_no_say() {
         assert_eq!(world.groups[&2].status().voters.len(), 2);
         world.begin_anew(3, 8).await.unwrap();
         let refused = world.follow(3, beginning).await;
-        assert!(matches!(refused, Err(Error::Refused { .. })), "it was begun anew without them: {refused:?}");
+        assert!(matches!(refused, Err(Error::Refused { .. })), "it was reinitialized without them: {refused:?}");
     });
 }
 
@@ -71,7 +71,7 @@ fn a_crash_while_it_is_begun_anew_leaves_the_old_group_or_the_new_one() {
     for writes in 0..12 {
         simulate(async {
             let mut world = World::with_members(3, CALM, 2, |_| {}).await;
-            world.groups[&1].propose(b"decided".to_vec()).await.unwrap();
+            world.groups[&1].propose(b"committed".to_vec()).await.unwrap();
             world.until_equal().await;
             world.crash(2);
             world.begin_anew_until(1, 7, writes).await;
@@ -79,7 +79,7 @@ fn a_crash_while_it_is_begun_anew_leaves_the_old_group_or_the_new_one() {
             let begun = world.groups[&1].lineage() == [7];
             let decides = world.groups[&1].propose(b"alone".to_vec()).await.is_ok();
             assert_eq!(begun, decides, "after {writes} writes");
-            assert_eq!(world.story(1)[0].1, b"decided", "after {writes} writes");
+            assert_eq!(world.story(1)[0].1, b"committed", "after {writes} writes");
         });
     }
 }

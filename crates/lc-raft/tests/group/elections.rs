@@ -1,4 +1,4 @@
-//! Leaders change, and decided commands stay.
+//! Leaders change, and committed commands stay.
 
 use std::time::Duration;
 

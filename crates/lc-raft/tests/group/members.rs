@@ -87,7 +87,7 @@ fn a_learner_takes_the_place_of_a_dead_voter_in_one_step() {
         let mut world = World::with_members(8, CALM, 3, short_log).await;
         let (leader, dead) = (world.leader().unwrap(), world.follower());
         let other = *world.groups.keys().find(|me| **me != leader && **me != dead).unwrap();
-        // A leader changes members only once it has decided something in its term.
+        // A leader changes members only once it has committed something in its term.
         world.groups[&leader].propose(b"begun".to_vec()).await.unwrap();
         for learner in [4, 5] {
             world.start(learner).await;
@@ -96,7 +96,7 @@ fn a_learner_takes_the_place_of_a_dead_voter_in_one_step() {
         let follows = |world: &World| [4, 5].iter().all(|id| world.groups[&leader].status().heard.contains_key(id));
         world.until("two learners", Duration::from_secs(5), follows).await;
         assert!(matches!(world.groups[&other].set_voters([1, 2].into()).await, Err(Error::NoLeader { .. })));
-        // The learner dies as well. With both of them among four voters, nothing could be decided any more.
+        // The learner dies as well. With both of them among four voters, nothing could be committed any more.
         world.crash(dead);
         world.crash(4);
         // The learners' own arrival may still be under way.

@@ -1,4 +1,4 @@
-//! Frames in transit: delayed, lost, duplicated, reordered, cut off; a seed decides everything.
+//! Frames in transit: delayed, lost, duplicated, reordered, cut off; a seed determines everything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

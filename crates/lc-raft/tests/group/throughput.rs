@@ -1,4 +1,4 @@
-//! Members far apart still decide more than one batch per round trip.
+//! Members far apart still commit more than one batch per round trip.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::post::{CALM, Weather, now};
 use crate::world::{World, simulate};
 
-/// Number of commands decided in four simulated seconds by `proposers` that each wait for their answer.
+/// Number of commands committed in four simulated seconds by `proposers` that each wait for their answer.
 async fn decided(world: &World, me: u16, proposers: u64) -> u64 {
     let count = Arc::new(AtomicU64::new(0));
     let end = now() + Duration::from_secs(4);

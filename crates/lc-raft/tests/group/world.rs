@@ -68,7 +68,7 @@ pub struct World {
     published: BTreeMap<u16, Arc<Mutex<Story>>>,
     /// The command at each index, as first applied by any member.
     truth: BTreeMap<u64, Vec<u8>>,
-    /// How many entries of each member's story have been checked against `truth`.
+    /// How many entries of each member's history have been checked against `truth`.
     checked: BTreeMap<u16, usize>,
     /// Leaders by the group's beginning and the term.
     leaders: BTreeMap<(u64, u64), u16>,
@@ -134,7 +134,7 @@ impl World {
         (settings, Arc::new(disk))
     }
 
-    /// Ends a member and begins its group anew, with it alone.
+    /// Stops a member and reinitializes its group with that member alone.
     pub async fn begin_anew(&mut self, me: u16, id: u64) -> Result<(), Error> {
         self.stop(me).await;
         let (settings, disk) = self.place(me);
@@ -153,7 +153,7 @@ impl World {
         self.lose_power(me);
     }
 
-    /// Stops a member and restarts it in the group that another member began anew.
+    /// Stops a member and restarts it in the group that another member reinitialized.
     pub async fn follow(&mut self, me: u16, beginning: Bytes) -> Result<(), Error> {
         self.stop(me).await;
         let (settings, disk) = self.place(me);

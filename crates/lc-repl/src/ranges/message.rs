@@ -173,7 +173,7 @@ impl RangeAsk {
         let salt = reader.fixed_u64("salt")?;
         let at_least = VersionVector::decode(reader)?;
         let bytes_max = reader.bounded(ANSWER_BYTES_MAX, "bytes of an answer")? as u32;
-        let count = reader.bounded(SPANS_MAX as u64, "stretches")?;
+        let count = reader.bounded(SPANS_MAX as u64, "ranges")?;
         let mut spans = Vec::new();
         for _ in 0..count {
             let span = Span::decode(reader, POSITION_BYTES_MAX)?;
@@ -218,7 +218,7 @@ impl RangeAnswer {
             ROWS => Ok(RangeAnswer::Rows(RangeRows {
                 vector: VersionVector::decode(reader)?,
                 hlc: Hlc(reader.fixed_u64("hlc")?),
-                whole: reader.bounded(SPANS_MAX as u64, "stretches")? as u32,
+                whole: reader.bounded(SPANS_MAX as u64, "ranges")? as u32,
                 cut: reader.bytes(POSITION_BYTES_MAX, "place")?,
                 rows: reader.bytes(reader.remaining(), "records")?,
                 uncommitted: reader.take(reader.remaining(), "uncommitted writes")?,
@@ -255,16 +255,16 @@ impl SumsAsk {
         let depth = reader.byte("depth")?;
         let fan = reader.byte("fan")?;
         let fits = bits <= crate::ranges::MerkleTree::BITS_MAX && depth <= bits && fan <= bits - depth;
-        let count = reader.bounded(SUMS_MAX as u64, "stretches")?;
+        let count = reader.bounded(SUMS_MAX as u64, "ranges")?;
         if !fits || count << fan > SUMS_MAX as u64 {
             return Err(Malformed::OutOfBounds("sums"));
         }
         let (mut prefixes, mut last) = (Vec::new(), 0u64);
         for at in 0..count {
-            let step = reader.bounded(u64::from(u32::MAX), "stretch")?;
+            let step = reader.bounded(u64::from(u32::MAX), "range")?;
             last += step;
             if last >> depth > 0 || at > 0 && step == 0 {
-                return Err(Malformed::OutOfBounds("stretch"));
+                return Err(Malformed::OutOfBounds("range"));
             }
             prefixes.push(last as u32);
         }
@@ -293,7 +293,7 @@ impl Sums {
     fn decode(reader: &mut Reader) -> Result<Sums, Malformed> {
         let salt = reader.fixed_u64("salt")?;
         let (depth, fan) = (reader.byte("depth")?, reader.byte("fan")?);
-        let first = reader.bounded(u64::from(u32::MAX), "stretch")? as u32;
+        let first = reader.bounded(u64::from(u32::MAX), "range")? as u32;
         if reader.bounded(1, "sums")? == 0 {
             return Ok(Sums { salt, depth, fan, first, vector: None, sums: Bytes::new() });
         }

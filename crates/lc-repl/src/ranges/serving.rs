@@ -175,7 +175,7 @@ impl Serving {
         (RangeMessage::Sums(answer), look.then_some((ask.salt, ask.bits)))
     }
 
-    /// Drops the peer's last tree, and trees that have not been used for a while. Returns whether there is room for
+    /// Drops the peer's last tree, and trees that have not been used for a while. Returns whether there is space for
     /// another one.
     fn has_room_for_tree(&mut self, now: Time, from: NodeId) -> bool {
         self.trees.retain(|looked| looked.peer != from && now.saturating_sub(looked.asked_at) < TREE_KEPT);

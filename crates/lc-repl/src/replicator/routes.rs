@@ -35,7 +35,7 @@ impl Routes {
     }
 
     /// Whether messages reach a peer. A late message of an earlier connection can greet a peer whose link is down; a region
-    /// with one node then waits for the usual patience.
+    /// with one node then waits for the usual timeout.
     fn is_reached(&self, peer: &Peer) -> bool {
         peer.greeted && (peer.up || self.neighbours.is_empty())
     }

@@ -46,8 +46,8 @@ impl<P> Replicator<P> {
         others.any(|(&other, peer)| witness(other) && peer.greeted && peer.beat_at.is_some_and(is_heard))
     }
 
-    /// How long ago this replica last had all that the peers have of replicas that decide nothing more: those of removed
-    /// nodes, and those as which present nodes decided before they lost their data. Zero if nothing of them is missing
+    /// How long ago this replica last had all that the peers have of replicas that commit nothing more: those of removed
+    /// nodes, and those as which present nodes committed before they lost their data. Zero if nothing of them is missing
     /// here; `None`: unknown.
     ///
     /// No heartbeat of such a replica comes any more. Its last writes count once a peer has them, because the peer's own

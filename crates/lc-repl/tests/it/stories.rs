@@ -1,4 +1,4 @@
-//! Stories of replication: a script in `scripts/`, and below its line the messages that it produces. `UPDATE=1`
+//! Replication tests: a script in `scripts/`, and below its line the messages that it produces. `UPDATE=1`
 //! rewrites the messages.
 
 mod crossings;

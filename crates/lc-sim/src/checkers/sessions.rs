@@ -2,7 +2,7 @@
 //!
 //! A session's floor holds for each key the lowest number that it may still be shown. Its own answered writes raise it, and so do the writes that it was
 //! shown. A session that is shown a write is also owed everything that the writer was owed when it wrote. Writes that only a quorum had shown the
-//! writer are an exception, because a write is decided by the records of its region.
+//! writer are an exception, because a write is executed against the records of its region.
 
 use std::collections::BTreeMap;
 

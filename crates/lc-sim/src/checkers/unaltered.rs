@@ -1,4 +1,4 @@
-//! Every entry in a journal is, byte for byte, the one that its origin decided.
+//! Every entry in a journal is, byte for byte, the one that its origin committed.
 
 use lc_crdt::{Entry, Op};
 use xxhash_rust::xxh3::xxh3_128;
@@ -31,7 +31,7 @@ pub(crate) fn check_one(region: &Region, history: &History) -> Vec<Violation> {
     };
     let whole = entries.iter().filter(|entry| !entry.ops.iter().any(is_left_out));
     let altered = whole.filter(|entry| altered(entry));
-    altered.map(|entry| violation(format!("{} is not what was decided: {entry:?}", entry.dot))).collect()
+    altered.map(|entry| violation(format!("{} is not what was committed: {entry:?}", entry.dot))).collect()
 }
 
 /// Whether an op stands for others that a region must not have.

@@ -93,6 +93,6 @@ pub(crate) fn keys_of(words: &Words) -> impl Iterator<Item = &[u8]> {
     words.iter().skip(start + 1).take(count).map(Vec::as_slice)
 }
 
-/// How long a write may wait for room in the journal.
+/// How long a write may wait for space in the journal.
 const JOURNAL_WAIT: Duration = Duration::from_secs(5);
 const WITHOUT_KEYS: [&[u8]; 4] = [b"MULTI", b"EXEC", b"SESSION", b"FLUSHALL"];

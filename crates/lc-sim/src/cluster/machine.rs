@@ -17,7 +17,7 @@ use crate::settings::of_life;
 pub(crate) struct Machine {
     pub settings: Settings,
     pub member: Option<Member>,
-    /// Grows at every start: events that were scheduled for an earlier life are void.
+    /// Grows at every start: events that were scheduled before it are discarded.
     pub life: u64,
     pub sync_job: Option<SyncJob>,
     pub jobs: Vec<Job>,

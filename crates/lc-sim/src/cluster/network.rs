@@ -35,7 +35,7 @@ pub(crate) struct Network {
     cut: BTreeMap<(usize, usize), bool>,
     /// From when until when frames are held up, for each direction.
     stalled: BTreeMap<(usize, usize), (Duration, Duration)>,
-    /// Grows when a connection is made anew: frames that were under way on the old one are gone.
+    /// Grows at every reconnection: frames in transit on the old connection are lost.
     connection: BTreeMap<(usize, usize), u64>,
     up: BTreeMap<(usize, usize), bool>,
 }

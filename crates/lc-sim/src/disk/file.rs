@@ -144,7 +144,7 @@ impl File {
         self.unreadable.insert(at / BLOCK);
     }
 
-    /// Whether any of these bytes has rotted.
+    /// Whether any of these bytes is corrupt.
     pub(super) fn is_rotten(&self, offset: usize, count: usize) -> bool {
         self.rotten.range(offset..offset + count).next().is_some()
     }

@@ -10,7 +10,7 @@ use super::names::Names;
 
 pub(super) struct Medium {
     pub names: Names,
-    /// Handles of another generation are void.
+    /// Handles of another generation are invalid.
     pub generation: u64,
     pub stops_after: Option<u64>,
     pub sync_fails_after: Option<u64>,

@@ -143,10 +143,10 @@ fn a_spoilt_block_and_a_rotten_bit_show_until_they_are_mended() {
     assert!(disk.read(name).is_err());
     disk.mend();
     assert_eq!(disk.read(name).unwrap()[..2048], [7; 2048]);
-    assert_eq!(disk.failures(), 2, "a rotten bit that was read, and a block that could not be");
+    assert_eq!(disk.failures(), 2, "a corrupt bit that was read, and a block that could not be");
 }
 
-/// Once the new segment is lost, the write before it is the last one, and rot there looks like a torn write.
+/// Once the new segment is lost, the write before it is the last one, and corruption there looks like a torn write.
 #[test]
 fn a_segment_that_can_still_be_lost_does_not_expose_the_last_write_to_rot() {
     let disk = SimDisk::new(1);

@@ -107,7 +107,7 @@ pub struct FailoverReport {
     pub handovers: u64,
     /// Planned moves of a table to another home.
     pub moves: u64,
-    /// Writes that did not count, because another region had taken the place of the one that decided them.
+    /// Writes that were discarded, because their region had failed over.
     pub stranded: u64,
     /// Among them, those that their clients had been told of.
     pub stranded_acknowledged: u64,
@@ -157,7 +157,7 @@ pub struct FailoverScenario {
     transfer_delay: Duration,
     /// How often a region hears of a change of the catalogue late.
     late_percent: f64,
-    /// Every entry as it was decided.
+    /// Every entry as it was committed.
     decided: BTreeMap<Dot, Entry>,
     writes: Vec<Write>,
     /// The writes that each pipeline sent.
@@ -415,7 +415,7 @@ impl FailoverScenario {
         }
     }
 
-    /// Remembers the entries that a member has decided since the last call.
+    /// Remembers the entries that a member has committed since the last call.
     fn note_decided(&mut self, index: usize) -> Option<Dot> {
         let member = self.places[index].machine.member.as_mut()?;
         let mut last = None;

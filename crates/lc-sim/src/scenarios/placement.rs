@@ -104,7 +104,7 @@ pub struct PlacementScenario {
     flushes: bool,
     /// Whether journals keep little.
     forgetful: bool,
-    /// Every entry as it was decided.
+    /// Every entry as it was committed.
     decided: BTreeMap<Dot, Entry>,
     acknowledged: Vec<Dot>,
     /// Writes that were acknowledged for several zones of a region: no lost machine takes them along.
@@ -347,7 +347,7 @@ impl PlacementScenario {
         }
     }
 
-    /// Remembers an entry that a member has just decided; returns whether there was one.
+    /// Remembers an entry that a member has just committed; returns whether there was one.
     fn note_decided(&mut self, index: usize, before: Dot) -> bool {
         let place = &self.places[index];
         let Some((dot, bytes)) = place.machine.member.as_ref().map(|member| member.last_decided()) else {
@@ -360,7 +360,7 @@ impl PlacementScenario {
         let astray = checkers::decided_astray(&entry, &place.machine.tables, &place.name);
         let twice = self.decided.insert(dot, entry).is_some();
         if let Some(table) = astray {
-            self.sim.violation("residency", format!("{index} decided {dot} on {table}"));
+            self.sim.violation("residency", format!("{index} committed {dot} on {table}"));
         }
         if twice {
             self.sim.violation("dots", format!("{dot} was used twice"));

@@ -314,7 +314,7 @@ impl ReplicationScenario {
         due.then(|| self.regions[(index + 1 + turn / 97 % (self.regions.len() - 1)) % self.regions.len()].node)
     }
 
-    /// Remembers what a member has just decided, and returns the last entry; a dot with two contents is a violation at once.
+    /// Remembers what a member has just committed, and returns the last entry; a dot with two contents is a violation at once.
     fn note_decided(&mut self, index: usize, decided_before: u64) -> Option<Dot> {
         let member = self.regions[index].machine.member.as_mut()?;
         let news = member.counters().entries_decided > decided_before;
@@ -328,7 +328,7 @@ impl ReplicationScenario {
     fn note_entry(&mut self, index: usize, dot: Dot, bytes: &Bytes) {
         let hash = xxh3_128(bytes);
         if self.regions[index].given_up {
-            let what = format!("region {index} decided {dot} after it had given up");
+            let what = format!("region {index} committed {dot} after it had given up");
             self.sim.violation("health", what);
         }
         if self.history.decided.insert(dot, hash).is_some_and(|before| before != hash) {

@@ -51,7 +51,7 @@ fn found(bug: Bug, first: u64, noticed: impl Fn(&Report) -> bool) -> bool {
     seed.is_some()
 }
 
-/// The seeds at which the rarer bugs were found last, to save time. A change of the member's code deals the seeds anew, and
+/// The seeds at which the rarer bugs were found last, to save time. A change of the member's code changes what each seed does, and
 /// `cargo xtask sim --bug all --busy-seconds 10` finds the new ones.
 fn first_seed(bug: Bug) -> u64 {
     match bug {

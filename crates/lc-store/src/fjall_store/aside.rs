@@ -166,7 +166,7 @@ fn rows_in(bytes: Bytes) -> Result<Vec<Row>, Malformed> {
     (0..count).map(&mut row).collect()
 }
 
-/// The content of a file that ends with the checksum of everything before it; `None`: the file is missing, or has rotted.
+/// The content of a file that ends with the checksum of everything before it; `None`: the file is missing, or is corrupt.
 fn sealed(path: &Path) -> io::Result<Option<Bytes>> {
     let mut bytes = match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound || super::is_unreadable(&error) => return Ok(None),

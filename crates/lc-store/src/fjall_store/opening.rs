@@ -1,4 +1,4 @@
-//! Opening a store some of whose files have rotted. A table whose file cannot be opened is written anew from its blocks, under its number, so
+//! Opening a store some of whose files are corrupt. A table whose file cannot be opened is rewritten from its blocks, under its number, so
 //! that everything else stays as it was. Rows that its blocks do not give back lie in gaps, which are remembered until the store is rebuilt without
 //! them. If that does not help, the whole store may be put aside for an empty one, with a copy of the rows that are worth most.
 //!
@@ -23,7 +23,7 @@ impl FjallStore {
     /// whose keys begin with `noted` are copied after each commit, so that they survive the store.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if the repair was not enough, [`Error::Full`] if there was no room for it.
+    /// [`Error::Corrupt`] if the repair was not enough, [`Error::Full`] if there was no space for it.
     pub fn open_mending(dir: &Path, options: &FjallOptions, noted: &'static [u8]) -> Result<FjallStore, Error> {
         let place = AsidePlace::of(dir);
         mend_version(dir).map_err(failed_io(OPENING))?;
@@ -62,7 +62,7 @@ impl FjallStore {
     /// The copy of the noted rows of the store in `dir`, as of its last commit or the one before; `None` if there is none that can be read.
     ///
     /// # Errors
-    /// The disk does not let the copy be read, for another reason than rot.
+    /// The copy cannot be read, for a reason other than corruption.
     pub fn notes(dir: &Path) -> Result<Option<Vec<Row>>, Error> {
         notes(dir).map_err(failed_io("read the notes of a store"))
     }
@@ -106,7 +106,7 @@ impl FjallStore {
 }
 
 impl Open {
-    /// As [`Open::again`], but tells rot from other errors.
+    /// As [`Open::again`], but tells corruption from other errors.
     pub(super) fn checked(dir: &Path, options: &FjallOptions) -> Result<Open, Error> {
         {
             let _lock = lock(dir).map_err(failed_io(OPENING))?;
@@ -166,7 +166,7 @@ fn table_bytes(dir: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Writes the file with the engine's format anew if it names no release's format, but the lists of tables can be read.
+/// Rewrites the file with the engine's format if it names no release's format, but the lists of tables can be read.
 fn mend_version(dir: &Path) -> io::Result<()> {
     let _lock = lock(dir)?;
     let found = match std::fs::read(dir.join("version")) {
@@ -183,7 +183,7 @@ fn mend_version(dir: &Path) -> io::Result<()> {
     write_file(dir, "version", FORMAT)
 }
 
-/// Writes the tables anew that cannot be opened; returns how many. Where that cannot be done, opening the store tells whether it matters.
+/// Rewrites the tables that cannot be opened; returns how many. Where that cannot be done, opening the store tells whether it matters.
 fn mend_tables(dir: &Path, place: &AsidePlace) -> Result<usize, Error> {
     let _lock = lock(dir).map_err(failed_io(OPENING))?;
     let mut mended = 0;

@@ -1,4 +1,4 @@
-//! Giving back the room of removed rows. The engine merges tables when there are several, and keeps the old ones until a later change shows that
+//! Reclaiming the space of removed rows. The engine merges tables when there are several, and keeps the old ones until a later change shows that
 //! nobody reads them; with few changes both take for ever.
 
 use fjall::{AbstractTree, Keyspace};
@@ -13,7 +13,7 @@ impl FjallStore {
         let open = open.as_ref().expect("now() has looked");
         // Tables that wait to be dropped count, too.
         let before = bytes_in(rows);
-        // The first step needs no room: the engine keeps the old tables of its own compactions.
+        // The first step needs no space: the engine keeps the old tables of its own compactions.
         open.let_go_of_tables()?;
         let Some(count) = count_within(rows, room_bytes)? else {
             let given_back = before.saturating_sub(bytes_in(rows));
@@ -76,6 +76,6 @@ fn bytes_in(rows: &Keyspace) -> u64 {
 }
 
 const DOING: &str = "reclaim the space of deleted rows";
-/// If fewer than this part of the rows can go, writing all others anew is not worth it.
+/// If fewer than this part of the rows can go, rewriting all others is not worth it.
 const WORTH_PART: u64 = 16;
 const SNAPSHOTS_BETWEEN_LOOKS: u32 = 10_000;

@@ -1,4 +1,4 @@
-//! Rescuing the rows of a table's file that the engine cannot open, because its index, filter, notes or footer rotted: the rows are read from its blocks,
+//! Rescuing the rows of a table's file that the engine cannot open, because its index, filter, notes or footer is corrupt: the rows are read from its blocks,
 //! each of which has a header and a checksum, and written into a file of the same number that can be opened.
 
 use std::fs::File;
@@ -51,7 +51,7 @@ fn has_whole_partitions(path: &Path) -> Option<bool> {
 /// An error of the disk or the engine; nothing can be said of the table's rows then.
 pub(super) fn write_anew(from: &Path, id: u64, to: &Path, scratch: &Path) -> Result<Option<Vec<Gap>>, LsmError> {
     let write = || write_readable(from, id, to, scratch);
-    // Two rotten places may contradict each other, and make the engine panic.
+    // Two corrupt places may contradict each other, and make the engine panic.
     catch_unwind(AssertUnwindSafe(write)).unwrap_or(Err(LsmError::Unrecoverable))
 }
 
@@ -224,7 +224,7 @@ impl<'a> Blocks<'a> {
         self.at = end.unwrap_or(usize::MAX).min(self.limit());
     }
 
-    /// The block here if only its header has rotted, with a header as it must have been, and where the next block begins. The checksum in the old header proves
+    /// The block here if only its header is corrupt, with a header as it must have been, and where the next block begins. The checksum in the old header proves
     /// both the content and the end of the block. Bytes in a value that look like a header prove nothing.
     fn whole_but_for_its_header(&self, compression: CompressionType) -> Option<(Vec<u8>, usize)> {
         if self.header_at(self.at).is_some() {
@@ -372,14 +372,14 @@ mod tests {
             Scene { dir, items, whole }
         }
 
-        /// Writes a table anew whose file has these bytes; returns how many rows were lost and the gaps, `None` if no row was left.
+        /// Rewrites a table whose file has these bytes; returns how many rows were lost and the gaps, `None` if no row was left.
         fn anew(&self, bytes: &[u8]) -> Option<(usize, Vec<Gap>)> {
             let path = |name: &str| self.dir.path().join(name);
             std::fs::write(path("table"), bytes).unwrap();
-            drop(std::fs::remove_file(path("anew")));
-            let gaps = write_anew(&path("table"), 7, &path("anew"), &path("scratch")).ok()??;
-            assert!(is_well(&path("anew"), 0) && !path("scratch").exists());
-            let found = items_of(&path("anew"));
+            drop(std::fs::remove_file(path("rewritten")));
+            let gaps = write_anew(&path("table"), 7, &path("rewritten"), &path("scratch")).ok()??;
+            assert!(is_well(&path("rewritten"), 0) && !path("scratch").exists());
+            let found = items_of(&path("rewritten"));
             assert!(found.iter().all(|(key, item)| self.items.get(key) == Some(item)), "nothing is there that was not");
             let lost: Vec<&Bytes> = self.items.keys().filter(|key| !found.contains_key(*key)).collect();
             for key in &lost {

@@ -1,4 +1,4 @@
-//! Giving back the room of removed rows, as a full disk needs it: without another change, and without a restart.
+//! Reclaiming the space of removed rows, as a full disk needs it: without another change, and without a restart.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -68,7 +68,7 @@ fn what_was_removed_gives_its_room_back_at_once() {
     assert!(bytes_below(dir.path()) > full * 9 / 10, "removing alone gives nothing back");
 
     assert_eq!(store.reclaim(100 << 10).unwrap(), None);
-    let Some(bytes) = store.reclaim(100 << 20).unwrap() else { panic!("it has to give room back") };
+    let Some(bytes) = store.reclaim(100 << 20).unwrap() else { panic!("it has to reclaim space") };
     assert!(bytes > full * 8 / 10 && bytes_below(dir.path()) < full / 5, "{bytes} of {full}");
     assert_eq!(store.reclaim(100 << 20).unwrap(), Some(0));
     let left: Vec<u32> = (0..ROWS).step_by(10).collect();

@@ -1,4 +1,4 @@
-//! A client for a node's HTTP door: operators' commands send a request, and get an answer or an error with the next step.
+//! A client for a node's HTTP endpoint: operators' commands send a request, and get an answer or an error with the next step.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::Error;
 use crate::cli::{DEFAULT_AT, DoorOptions};
 use crate::output::shown::printable;
 
-/// The door of the node that is asked.
+/// The endpoint of the node that is asked.
 pub struct NodeDoor {
     target: Target,
     option: &'static str,
@@ -42,14 +42,14 @@ impl NodeDoor {
         Ok(node)
     }
 
-    /// The door at a URL; messages name `option` as the source of the URL.
+    /// The endpoint at a URL; messages name `option` as the source of the URL.
     pub fn at(option: &'static str, url: &str, trust: Trust<'_>, token_file: Option<&Path>) -> Result<NodeDoor, Error> {
         let token = token_file.map(first_line).transpose()?;
         let target = Target::parse(option, url, trust, token)?;
         Ok(NodeDoor { target, option, token_file: token_file.map(Path::to_owned) })
     }
 
-    /// The door's URL.
+    /// The endpoint's URL.
     pub fn shown(&self) -> String {
         self.target.shown()
     }

@@ -17,7 +17,7 @@ use super::exchange::{NoResponse, Response, exchange};
 use crate::Error;
 use crate::cli::DEFAULT_AT;
 
-/// The address of a door, with the credentials for it.
+/// The address of an endpoint, with the credentials for it.
 #[derive(Clone)]
 pub struct Target {
     host: String,
@@ -28,7 +28,7 @@ pub struct Target {
     pub shard: Option<u16>,
 }
 
-/// The certificates that are accepted from a node's door over https.
+/// The certificates that are accepted from a node's endpoint over https.
 #[derive(Clone, Copy)]
 pub enum Trust<'a> {
     /// No certificate is trusted.
@@ -271,7 +271,7 @@ mod tests {
             ("db1.example.org", "https://db1.example.org:8379"),
             ("localhost:8002", "http://localhost:8002"),
             ("ftp://[::1]:8001", "http://[::1]:8001"),
-            ("http://db1.example.org:door", "http://db1.example.org:8379"),
+            ("http://db1.example.org:port", "http://db1.example.org:8379"),
             ("https://me@db1.example.org:8379/status", "https://db1.example.org:8379"),
             ("", "http://127.0.0.1:8001"),
         ] {

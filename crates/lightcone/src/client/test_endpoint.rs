@@ -1,4 +1,4 @@
-//! For tests: an HTTP door with prepared answers, served by lc-http, that records the requests.
+//! For tests: an HTTP endpoint with prepared answers, served by lc-http, that records the requests.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -13,14 +13,14 @@ use tokio::net::TcpListener;
 /// A request as `PATCH /v1/tables/carts?dry_run=true`, with its body.
 pub type Asked = (String, Value);
 
-/// An open door.
+/// A running endpoint.
 pub struct TestDoor {
     pub address: SocketAddr,
     asked: Arc<Mutex<Vec<Asked>>>,
 }
 
 impl TestDoor {
-    /// Opens a door. `answer` returns a status and a body for each request.
+    /// Opens an endpoint. `answer` returns a status and a body for each request.
     pub async fn open(answer: impl Fn(&str, &Value) -> (u16, Value) + Send + Sync + 'static) -> TestDoor {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("it listens");
@@ -41,7 +41,7 @@ impl TestDoor {
         TestDoor { address, asked }
     }
 
-    /// The door's URL, for a command's option.
+    /// The endpoint's URL, for a command's option.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }

@@ -115,7 +115,7 @@ mod tests {
     fn alarms_are_listed_with_the_next_step() {
         let alarms = json!([
             { "id": "region-lost:oslo", "kind": "region-lost", "subject": "oslo", "severity": "critical", "state": "firing", "since_ms": 1_766_300_000_000_u64, "text": "oslo is unreachable from this node", "action": "see rpo", "silenced_until_ms": null },
-            { "id": "disk", "kind": "disk", "subject": "", "severity": "warning", "state": "firing", "since_ms": 1_766_300_000_000_u64, "text": "200 MB are free", "action": "make room", "silenced_until_ms": 5 },
+            { "id": "disk", "kind": "disk", "subject": "", "severity": "warning", "state": "firing", "since_ms": 1_766_300_000_000_u64, "text": "200 MB are free", "action": "free space", "silenced_until_ms": 5 },
         ]);
         let alarms: Vec<Alarm> = serde_json::from_value(alarms).expect("alarms");
         let right = "\

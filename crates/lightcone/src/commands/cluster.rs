@@ -26,7 +26,7 @@ pub fn run(options: &ClusterOptions) -> Result<(), Error> {
 }
 
 fn init(options: &InitOptions) -> Result<String, Error> {
-    // Other nodes join through the HTTP door, so by default it accepts connections from other machines.
+    // Other nodes join through the HTTP API, so by default it accepts connections from other machines.
     let http = options.node.http.unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, HTTP_PORT)));
     let settings = Settings::of(&NewNodeOptions { http: Some(http), ..options.node.clone() })?;
     let directory = NewDirectory::prepare(&options.node.data)?;

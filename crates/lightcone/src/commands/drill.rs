@@ -41,7 +41,7 @@ pub async fn run(options: DrillOptions) -> Result<(), Error> {
     if is_kept { Ok(()) } else { Err(Error::Asked("the drill missed its targets; see the report".to_owned())) }
 }
 
-/// The door of the node that leads the drill. A node of the region that is to be lost cannot; in the dev world the next region's door is known.
+/// The endpoint of the node that leads the drill. A node of the region that is to be lost cannot; in the dev cluster the next region's endpoint is known.
 async fn leader(door: NodeDoor, lost: &str, options: &DoorOptions) -> Result<NodeDoor, Error> {
     if options.at != DEFAULT_AT || door.ask("GET", "/status", None, &[]).await?.json()?["region"] != lost {
         return Ok(door);

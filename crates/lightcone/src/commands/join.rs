@@ -62,13 +62,13 @@ fn invitation(token: &str) -> Result<Invitation, Error> {
     invitation.map_err(|refusal| Error::Usage(refusal.text))
 }
 
-/// The door of the inviting node. Unless an authority file is given, the invitation determines which certificate to trust.
+/// The endpoint of the inviting node. Unless an authority file is given, the invitation determines which certificate to trust.
 fn door(options: &JoinOptions, invitation: &Invitation) -> Result<NodeDoor, Error> {
     let trust = options.authority.as_deref().map_or(Trust::Invitation(invitation.authority_bytes()), Trust::Signer);
     NodeDoor::at("--to", &options.to, trust, options.token_file.as_deref())
 }
 
-/// A hint for doors whose certificate is not valid for this machine's name.
+/// A hint for endpoints whose certificate is not valid for this machine's name.
 fn unnamed(settings: &Settings, certificate: &str) -> Result<Option<String>, Error> {
     let host = settings.host();
     let is_open = settings.http_is_open() || settings.resp_is_open();

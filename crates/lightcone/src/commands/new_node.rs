@@ -35,7 +35,7 @@ pub fn fill(
     let node_toml = settings.node_toml(member)? + &settings.more_toml;
     let service = service::unit(directory.path(), member)?;
     let operator = operator::script(directory.path(), settings);
-    // Invited machines know only the authority's fingerprint, so the doors present the authority's certificate along with the node's own.
+    // Invited machines know only the authority's fingerprint, so the listeners present the authority's certificate along with the node's own.
     let shown = format!("{}{}", credentials.certificate, credentials.authority);
     let (password, token, metrics_token) = (secret(), secret(), secret());
     let mut files = vec![

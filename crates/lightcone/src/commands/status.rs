@@ -265,7 +265,7 @@ fn clock(clock: &Value) -> String {
     text
 }
 
-/// Whether the node may decide for its region; nothing where no table needs to know.
+/// Whether the node may act as its region's primary; nothing if no table depends on that.
 fn homes(homes: &Value) -> Option<(&'static str, String)> {
     let mut text = match homes["may_decide"].as_bool()? {
         true => "this node holds its lease".to_owned(),

@@ -317,7 +317,7 @@ mod tests {
             printed += lines;
             Ok(())
         };
-        let said = export(&NodeDoor::open(&options.door).expect("a door"), &mut print).await.expect("two pages");
+        let said = export(&NodeDoor::open(&options.door).expect("an endpoint"), &mut print).await.expect("two pages");
         let mut lines = printed.lines();
         assert_eq!(lines.next(), Some("{\"elsewhere\":\"no\",\"key\":\"a\"}"));
         assert_eq!(lines.next(), Some("{\"elsewhere\":\"unknown\",\"key\":\"b\"}"));

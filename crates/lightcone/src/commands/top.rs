@@ -1,4 +1,4 @@
-//! `lightcone top`: the cluster at a glance, in a terminal, drawn anew each second.
+//! `lightcone top`: the cluster at a glance, in a terminal, redrawn each second.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};

@@ -88,9 +88,9 @@ pub struct RegionView {
     pub process: String,
     /// The process id while the process runs.
     pub pid: Option<u32>,
-    /// Port of the RESP door.
+    /// Port of the RESP listener.
     pub resp_port: u16,
-    /// Port of the HTTP door.
+    /// Port of the HTTP listener.
     pub http_port: u16,
     /// The directory with the node's data, certificates and log.
     pub directory: String,

@@ -45,9 +45,9 @@ pub struct Member {
     pub shard: Option<Shard>,
     /// The node's id. The first nodes of all regions come first, so a region's first node has the same id however many nodes there are.
     pub node_id: u16,
-    /// Port of the RESP door.
+    /// Port of the RESP listener.
     pub resp_port: u16,
-    /// Port of the HTTP door.
+    /// Port of the HTTP listener.
     pub http_port: u16,
     /// UDP port of the links.
     pub link_port: u16,
@@ -238,7 +238,7 @@ impl Plan {
         format!("\n[shard]\nnumber = {number}\nslots = \"{slots}\"\nseeds = \"{}\"\n", seeds.join(", "))
     }
 
-    /// The nodes with their doors, then the round trips between regions with their lower bounds, for people.
+    /// The nodes with their listeners, then the round trips between regions with their lower bounds, for people.
     pub fn text(&self, faults: &Faults, bold: bool) -> String {
         let name = if self.nodes().is_empty() { "region" } else { "node" };
         let zone: &[&str] = if self.members[0].number.is_some() { &["zone"] } else { &[] };
@@ -390,7 +390,7 @@ const CLUSTER_PORT_OFFSET: u16 = 25;
 const MEMORY_PERCENT_MIN: f64 = 0.1;
 /// Node ids end at 63, so that an id fits into one byte with its flags.
 const NODES_MAX: usize = 63;
-/// More than there can be regions, and little enough that nine nodes of a region end before the default ports of the next door.
+/// More than there can be regions, and little enough that nine nodes of a region end before the default ports of the next listener.
 const PORTS_BETWEEN_NODES: u16 = 100;
 
 #[cfg(test)]

@@ -489,6 +489,6 @@ mod tests {
         assert_eq!(authority(dir.path()).expect("read").certificate_pem(), first);
         // Without the stored key a new authority is made; all nodes get new certificates anyway.
         fs::remove_file(dir.path().join("ca.key")).expect("there");
-        assert_ne!(authority(dir.path()).expect("made anew").certificate_pem(), first);
+        assert_ne!(authority(dir.path()).expect("recreated").certificate_pem(), first);
     }
 }

@@ -299,7 +299,7 @@ const STATE_FILE: &str = "watch.json";
 const NEW_STATE_FILE: &str = "watch.json.new";
 const EVERY: Duration = Duration::from_secs(1);
 const MINUTE_MS: u64 = 60_000;
-/// A month. Whoever wants to hear nothing for longer should mend the cause.
+/// A month. An alarm that lasts longer needs its cause fixed.
 const SILENCE_MS_MAX: u64 = 31 * 24 * 60 * 60 * 1000;
 
 #[cfg(test)]

@@ -37,11 +37,11 @@ pub use reading::{is_label, syntax_error};
 /// The configuration of `lightcone server`.
 #[derive(Debug)]
 pub struct Config {
-    /// The node's configuration; its password is that of the RESP door.
+    /// The node's configuration; its password is that of the RESP listener.
     pub node: lc_node::Config,
-    /// The door for Redis clients.
+    /// The listener for Redis clients.
     pub resp: RespConfig,
-    /// The HTTP door.
+    /// The HTTP listener.
     pub http: HttpConfig,
     /// The name server, if there is one.
     pub dns: Option<DnsConfig>,
@@ -70,7 +70,7 @@ pub struct Budget {
     pub bytes_per_month: u64,
 }
 
-/// The RESP door.
+/// The RESP listener.
 #[derive(Debug)]
 pub struct RespConfig {
     /// The address to listen on.
@@ -101,7 +101,7 @@ pub struct RespConfig {
     pub tls: Option<TlsFiles>,
 }
 
-/// The HTTP door.
+/// The HTTP listener.
 pub struct HttpConfig {
     /// The address to listen on.
     pub listen: SocketAddr,
@@ -133,7 +133,7 @@ impl std::fmt::Debug for HttpConfig {
     }
 }
 
-/// The files for TLS at a door, PEM.
+/// The files for TLS at a listener, PEM.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TlsFiles {
     /// The certificate that clients see.
@@ -298,7 +298,7 @@ fn bounds(limits: &Reading<'_>) -> Result<lc_db::Bounds, Error> {
     })
 }
 
-/// The RESP door's settings for `CONFIG GET`, under their names in Redis.
+/// The RESP listener's settings for `CONFIG GET`, under their names in Redis.
 fn shown(resp: &RespConfig) -> Vec<(String, String)> {
     let seconds = |time: Option<Duration>| time.map_or(0, |time| time.as_secs());
     // Redis has three classes of clients, and only normal ones exist here. A client with this many bytes of unread replies gets no further ones, and
@@ -576,7 +576,7 @@ fn milliseconds(ms: f64) -> Duration {
     Duration::from_secs_f64(ms / 1000.0)
 }
 
-/// Size of the RESP door's reads from a large request.
+/// Size of the RESP listener's reads from a large request.
 const READ_BYTES: usize = 4 << 20;
 
 #[cfg(test)]

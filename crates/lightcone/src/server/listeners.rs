@@ -16,7 +16,7 @@ use super::reload::Reloads;
 use super::traces::SpanCounts;
 use crate::client::http::Target;
 
-/// The node's state and links, for the HTTP door.
+/// The node's state and links, for the HTTP API.
 pub struct Operated {
     pub node: Arc<Node>,
     pub reloads: Reloads,
@@ -80,7 +80,7 @@ impl Inside for Operated {
     }
 }
 
-/// The shape of a link. The door has checked the bounds, so no duration overflows.
+/// The shape of a link. The HTTP API has checked the limits, so no duration overflows.
 fn shape(link: &LinkEmulation) -> LinkShape {
     LinkShape {
         one_way: Duration::from_secs_f64(link.one_way_ms / 1000.0),

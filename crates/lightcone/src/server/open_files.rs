@@ -1,6 +1,6 @@
 //! Computes the number of clients from the number of files and sockets that the system lets this process open.
 //!
-//! The journal, the record store and the links come first, then a part for the HTTP door, which operators need; Redis clients get the rest.
+//! The journal, the record store and the links come first, then a part for the HTTP API, which operators need; Redis clients get the rest.
 
 use super::config::Config;
 use crate::Error;
@@ -10,9 +10,9 @@ use crate::Error;
 struct Shares {
     /// Files of the record store that stay open.
     tables: usize,
-    /// Connections of the RESP door.
+    /// Connections of the RESP listener.
     clients: usize,
-    /// Connections of the HTTP door.
+    /// Connections of the HTTP listener.
     http: usize,
 }
 
@@ -55,7 +55,7 @@ fn shares(open_files_max: u64, clients: usize, http: usize) -> Option<Shares> {
     Some(Shares { tables, clients, http: http.min(left - clients) })
 }
 
-/// Below this there would be no room for a few dozen clients.
+/// The minimum that still allows a few dozen clients.
 const OPEN_FILES_MIN: u64 = 256;
 /// For journals, sockets between nodes, compactions, and files that are open for a moment.
 const OWN: usize = 128;

@@ -1,4 +1,4 @@
-//! Tells systemd that the node is ready, if its unit says `Type=notify`, so that dependent services find open doors.
+//! Tells systemd that the node is ready, if its unit says `Type=notify`, so that dependent services find open listeners.
 
 use std::ffi::OsStr;
 use std::io;

@@ -210,11 +210,11 @@ fn copy_all(from: &Path, to: &Path) {
     }
 }
 
-/// Gives the doors in a configuration other ports.
+/// Gives the listeners in a configuration other ports.
 fn move_to(config: &Path, ports: &[(&str, u16)]) {
     let mut text = std::fs::read_to_string(config).expect("text");
     for (section, port) in ports {
-        let start = text.find(&format!("[{section}]\nlisten = ")).expect("a door");
+        let start = text.find(&format!("[{section}]\nlisten = ")).expect("a listener");
         let end = start + text[start..].match_indices('\n').nth(1).expect("two lines").0;
         text.replace_range(start..end, &format!("[{section}]\nlisten = \"127.0.0.1:{port}\""));
     }

@@ -1,4 +1,4 @@
-//! One real node: the configurations that it refuses, and its doors over TLS.
+//! One real node: the configurations that it refuses, and its listeners over TLS.
 
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
@@ -52,7 +52,7 @@ impl Place {
         path
     }
 
-    /// A configuration with doors on loopback, and a token for the HTTP door.
+    /// A configuration with listeners on loopback, and a token for the HTTP API.
     fn plain(&self) -> PathBuf {
         self.write_config(
             &format!("listen = \"127.0.0.1:{}\"", self.resp),
@@ -167,7 +167,7 @@ async fn doors_beyond_loopback_speak_tls_and_know_their_clients() {
     stream
         .write_all(b"GET k\r\nAUTH wrong\r\nAUTH \"the password\"\r\nSET k v\r\nGET k\r\nQUIT\r\n")
         .await
-        .expect("the door reads");
+        .expect("the server reads");
     let mut answer = String::new();
     // Without a closing alert the end may be reported as an error, but the text before it counts.
     let _ = stream.read_to_string(&mut answer).await;
@@ -196,7 +196,7 @@ async fn the_http_door_beyond_loopback_wants_its_token() {
         stream
             .write_all(format!("GET /status HTTP/1.1\r\nHost: oslo\r\nConnection: close\r\n{token}\r\n").as_bytes())
             .await
-            .expect("the door reads");
+            .expect("the server reads");
         let mut answer = String::new();
         let _ = stream.read_to_string(&mut answer).await;
         assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
@@ -218,7 +218,7 @@ async fn a_renewed_certificate_is_shown_after_sighup_and_a_broken_one_is_not() {
         let mut stream = tls.connect("oslo", connect(place.http).await).await.expect("a handshake");
         let request =
             "GET /status HTTP/1.1\r\nHost: oslo\r\nConnection: close\r\nAuthorization: Bearer the token\r\n\r\n";
-        stream.write_all(request.as_bytes()).await.expect("the door reads");
+        stream.write_all(request.as_bytes()).await.expect("the server reads");
         let mut answer = String::new();
         let _ = stream.read_to_string(&mut answer).await;
         answer
@@ -328,7 +328,7 @@ async fn an_invitation_alone_lets_a_node_in_and_each_wrong_one_says_why_at_once(
     let output = place.join(&good_token, "kyiv");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(place.file("kyiv").join("node.key").exists());
-    // The admitted node never starts, and the others continue to decide without it.
+    // The admitted node never starts, and the others continue to commit changes without it.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let output = place.join(&good_token, "kyiv-again");
     assert!(String::from_utf8_lossy(&output.stderr).contains("was used already, by node"), "{output:?}");
@@ -350,7 +350,7 @@ async fn an_invitation_alone_lets_a_node_in_and_each_wrong_one_says_why_at_once(
 /// Sends inline commands and returns the lines of all answers.
 async fn ask(port: u16, commands: &str) -> Vec<String> {
     let mut stream = connect(port).await;
-    stream.write_all(format!("{commands}\r\nQUIT\r\n").as_bytes()).await.expect("the door reads");
+    stream.write_all(format!("{commands}\r\nQUIT\r\n").as_bytes()).await.expect("the server reads");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.expect("answers");
     answer.lines().map(str::to_owned).collect()
@@ -433,7 +433,7 @@ async fn an_alarm_is_posted_until_it_is_taken() {
     let url = format!("http://{}/hooks/1", hook.local_addr().expect("it listens"));
     let config = place.plain();
     let text = fs::read_to_string(&config).expect("written before");
-    // No disk has so much room, so the node refuses writes at once.
+    // No disk has so much free space, so the node refuses writes at once.
     let more = format!("[storage]\ndisk_reserve_bytes = 1125899906842624\n[alarms]\nwebhook_url = \"{url}\"\n");
     fs::write(&config, text + &more).expect("written");
     let _server = Server::start(&config);

@@ -170,11 +170,11 @@ fn ids_above_63_need_the_newest_level_and_only_127_nodes_are_active() {
     let nodes = [1, 2, 3].map(lc_core::NodeId).to_vec();
     apply(&mut catalogue, 20, Change::Level { level: lc_core::Level::CONSENSUS.0, nodes }).expect("never refused");
     for node in 4..=127 {
-        apply(&mut catalogue, 21, register(node)).expect("there is room");
+        apply(&mut catalogue, 21, register(node)).expect("there is capacity");
     }
     assert!(matches!(apply(&mut catalogue, 22, register(1023)), Err(Refused::Full { .. })));
     apply(&mut catalogue, 23, Change::RemoveNode { node: lc_core::NodeId(70) }).expect("others are left");
-    apply(&mut catalogue, 24, invite(1, "oslo", None, HOUR_MS)).expect("there is room again");
+    apply(&mut catalogue, 24, invite(1, "oslo", None, HOUR_MS)).expect("there is capacity again");
     assert_eq!(catalogue.invitations().map(|it| it.node.0).collect::<Vec<_>>(), [128]);
     let renew = |replaces| Change::RenewNode { node: lc_core::NodeId(64), replaces };
     let renewals = (0..40).take_while(|replaces| apply(&mut catalogue, 25, renew(*replaces)).is_ok()).count();

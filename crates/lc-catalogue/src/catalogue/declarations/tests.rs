@@ -244,12 +244,12 @@ fn old_versions_of_a_table_are_counted_when_they_go() {
 fn tables_are_bounded_and_a_dropped_one_makes_room() {
     let mut catalogue = three_regions();
     for number in 1..limits::TABLES_MAX {
-        apply(&mut catalogue, 20, create(&format!("t{number}"), &[])).expect("room");
+        apply(&mut catalogue, 20, create(&format!("t{number}"), &[])).expect("capacity");
     }
     let refused = apply(&mut catalogue, 20, create("more", &[])).expect_err("full");
     assert!(matches!(refused, Refused::Full { .. }), "{refused:?}");
     apply(&mut catalogue, 20, drop("t1", None)).expect("there");
-    apply(&mut catalogue, 20, create("more", &[])).expect("room again");
+    apply(&mut catalogue, 20, create("more", &[])).expect("capacity again");
 }
 
 /// An alteration with the longest note, whose size JSON doubles, so that a few thousand alterations fill the catalogue.
@@ -270,7 +270,7 @@ fn a_snapshot_always_fits_its_message() {
     for table in 0..50 {
         apply(&mut catalogue, 3, create(&format!("t{table}"), &[])).expect("new");
         for wait_ms in 1..limits::VERSIONS_MAX as u64 {
-            catalogue.apply(&noted(&format!("t{table}"), wait_ms)).expect("old versions make room");
+            catalogue.apply(&noted(&format!("t{table}"), wait_ms)).expect("old versions free space");
         }
     }
     let snapshot = catalogue.snapshot();
@@ -303,9 +303,9 @@ fn dials_in_force_that_fill_the_catalogue_refuse_the_next_and_lose_nothing() {
     assert!((400..limits::TABLES_MAX).contains(&count), "{count}");
     assert!(catalogue.declared().all(|table| table.forgotten() == 0));
     assert!(catalogue.snapshot().len() < limits::SNAPSHOT_BYTES_MAX);
-    // A change that frees room is never refused.
+    // A change that frees space is never refused.
     apply(&mut catalogue, 5000, drop("t7", None)).expect("there");
-    catalogue.apply(&creation(7777)).expect("room for one");
+    catalogue.apply(&creation(7777)).expect("capacity for one");
     assert_eq!(catalogue.declared().count(), count);
     assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue));
 }

@@ -63,7 +63,7 @@ fn the_region_with_the_most_takes_the_place_of_a_lost_home() {
     prepared(&mut catalogue, 22, &create("stays", &[("writers", "home(oslo)")]));
     assert!(fence(&mut catalogue, 1, 2, 0, 40));
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec![]), "one of three regions has agreed");
-    assert!(!fence(&mut catalogue, 1, 2, 0, 41), "a seal is final");
+    assert!(!fence(&mut catalogue, 1, 2, 0, 41), "a fence is final");
     assert!(!fence(&mut catalogue, 3, 2, 1, 44), "of another round");
     assert!(fence(&mut catalogue, 3, 2, 0, 44));
     assert!(catalogue.tables().homes().rounds[&NodeId(2)].is_enough);
@@ -130,7 +130,7 @@ fn a_second_loss_voids_what_comes_behind_the_first() {
     taken(&mut catalogue, order(2, 0)).expect("it is lost");
     [1, 2].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 3, 0, 9)));
     taken(&mut catalogue, order(3, 0)).expect("rome is, too");
-    // Nobody has heard of a write that oslo has decided since.
+    // Nobody has heard of a write that oslo has committed since.
     [1, 3].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 2, 1, 40)));
     taken(&mut catalogue, order(2, 1)).expect("it is lost again");
     let unheard = Dot::new(ReplicaId(2), 41 + DISCARDED_SEQS);
@@ -149,7 +149,7 @@ fn a_neighbour_keeps_the_decision_in_the_region() {
     }
     assert_eq!(taken(&mut catalogue, order(2, 0)), Ok(vec!["orders".to_owned()]));
     assert_eq!(primary(&catalogue, "orders:1"), (4, "oslo".to_owned()));
-    // With the whole region gone its successor decides, once somebody has given up the zones.
+    // With the whole region gone, its successor becomes the home once the zone requirement is waived.
     for node in [1, 3] {
         assert!(fence(&mut catalogue, node, 4, 0, 9));
     }
@@ -171,7 +171,7 @@ fn nothing_is_lost_that_other_regions_had_acknowledged() {
     let refused = taken(&mut catalogue, asked(false)).expect_err("too few").to_string();
     assert!(refused.contains("ack=regions(2)") && refused.contains("missing: node 5 in bonn"), "{refused}");
     let to = |to: &str| Promotion { to: Some(to.to_owned()), ..asked(true) };
-    let refused = taken(&mut catalogue, to("bonn")).expect_err("it has not sealed").to_string();
+    let refused = taken(&mut catalogue, to("bonn")).expect_err("it has not fenced").to_string();
     assert!(refused.contains("bonn cannot become the home"), "{refused}");
     assert_eq!(taken(&mut catalogue, to("lima")), Ok(vec!["orders".to_owned()]));
     assert_eq!(primary(&catalogue, "orders:1"), (4, "lima".to_owned()));
@@ -186,7 +186,7 @@ fn a_round_that_ends_voids_its_seals() {
     assert!(!apply(&mut catalogue, 52, Change::Reopen { of: NodeId(2), round: 0 }).expect("never refused").changed);
     assert!(!fence(&mut catalogue, 3, 2, 0, 44), "it comes too late");
     assert!(fence(&mut catalogue, 3, 2, 1, 44));
-    assert_eq!(taken(&mut catalogue, order(2, 1)), Ok(vec![]), "the first seal counts no more");
+    assert_eq!(taken(&mut catalogue, order(2, 1)), Ok(vec![]), "the first fence no longer counts");
     apply(&mut catalogue, 53, Change::Depose { of: NodeId(2) }).expect("it is there");
     assert!(catalogue.tables().homes().rounds[&NodeId(2)].is_asked);
 }

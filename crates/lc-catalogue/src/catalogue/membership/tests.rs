@@ -279,7 +279,7 @@ fn a_nodes_data_begins_anew_once_however_often_it_is_asked() {
 fn a_catalogue_that_goes_on_without_most_nodes_gives_no_version_twice() {
     let mut here = three_regions();
     let mut there = here.clone();
-    apply(&mut there, 20, create("orders", &[])).expect("decided without this node");
+    apply(&mut there, 20, create("orders", &[])).expect("committed without this node");
     let known = there.version();
     here = here.begun_anew();
     assert!(here.version() > known && here.tables().version > known);

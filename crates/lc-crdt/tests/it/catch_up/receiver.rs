@@ -16,9 +16,9 @@ use crate::world::{Hearing, Intent, KEYS, Replica, Step, heard, heard_all, inten
 /// One thing that happens while the receiver catches up.
 #[derive(Clone, Debug)]
 pub enum Happening {
-    /// One of the three replicas decides an entry, or receives one.
+    /// One of the three replicas commits an entry, or receives one.
     Elsewhere(Step),
-    /// The receiver decides an entry.
+    /// The receiver commits an entry.
     Write(Vec<Intent>),
     /// The journal stream delivers an entry to the receiver.
     Hear { pick: usize },
@@ -26,7 +26,7 @@ pub enum Happening {
     Ask { span: usize, prints: bool },
     /// The receiver scans the records of a range, to ask whether they are equal.
     Look { span: usize },
-    /// One of the three replicas answers the oldest or the latest request, as far as its room allows.
+    /// One of the three replicas answers the oldest or the latest request, up to its size limit.
     Answer { by: usize, latest: bool, bytes: usize, cells: usize, joins: bool },
     /// Another replica requests a range from the receiver.
     Serve { span: usize },

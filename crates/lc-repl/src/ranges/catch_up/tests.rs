@@ -112,7 +112,7 @@ fn compared_with(
     panic!("it asked for no records");
 }
 
-/// Without that answer, writes decided over the equal ranges could get earlier stamps than the writes that `COMPARED`
+/// Without that answer, writes committed over the equal ranges could get earlier stamps than the writes that `COMPARED`
 /// had seen there.
 #[test]
 fn equal_stretches_are_told_of_after_an_answer_that_says_how_late_they_are_stamped() {

@@ -50,7 +50,7 @@ impl Faults {
                 format!("notice {a} {b}")
             }
             2 | 3 => self.cut.pop().map_or_else(String::new, |(one, other)| {
-                format!("{} {} {}", ["heal", "mend"][dice.below(2)], nodes[one], nodes[other])
+                format!("{} {} {}", ["heal", "reconnect"][dice.below(2)], nodes[one], nodes[other])
             }),
             4 if !self.stuck.contains(&one) => {
                 self.stuck.push(one);
@@ -76,7 +76,7 @@ impl Faults {
             let line = |(one, other): (usize, usize)| format!("{how} {} {}\n", nodes[one], nodes[other]);
             pairs.drain(..).map(line).collect::<String>()
         };
-        script + &pairs(&mut self.cut, "mend") + &pairs(&mut self.down, "heal")
+        script + &pairs(&mut self.cut, "reconnect") + &pairs(&mut self.down, "heal")
     }
 }
 

@@ -1,4 +1,4 @@
-//! The world of a story: nodes, their links, and the commands of scripts.
+//! The simulation that runs a script: nodes, their links, and the script's commands.
 //!
 //! Every link takes 10 ms, ticks are 10 ms apart, and every write is durable at once. `paris/1` and `paris/2` are two nodes of
 //! one region; where regions have several nodes, the links between regions take 40 ms.
@@ -13,7 +13,7 @@ use lc_repl::{Arrival, Digests, Input, Log, Message, Output, Replicator, Setting
 
 use super::frame_bytes::frame_bytes;
 
-/// One entry of a story, as the log keeps it.
+/// One entry of a test, as the log keeps it.
 #[derive(Clone)]
 struct Written {
     prev_seq: u64,
@@ -53,7 +53,7 @@ pub(crate) struct World {
     /// Messages under way, by their arrival and their number.
     wire: BTreeMap<(Duration, u64), (usize, usize, Message)>,
     sent: u64,
-    /// Whether greetings and acknowledgements are left out of the story.
+    /// Whether greetings and acknowledgements are left out of the transcript.
     terse: bool,
     told: String,
     /// Bytes that left for another region.
@@ -61,7 +61,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// An empty world. Heartbeats are slow, because they would drown a story.
+    /// An empty simulation. Heartbeats are rare, because they would flood the transcript.
     pub(crate) fn new() -> World {
         World {
             now: Duration::ZERO,
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// The messages of the story so far.
+    /// The transcript so far.
     pub(crate) fn told(&self) -> &str {
         &self.told
     }
@@ -115,7 +115,7 @@ impl World {
             ["notice", a, b] => self.notice(a, b),
             ["heal", a, b] => self.set_cut(a, b, false),
             // Messages were lost, and the link never went down.
-            ["mend", a, b] => {
+            ["reconnect", a, b] => {
                 let (a, b) = (self.find(a), self.find(b));
                 self.cut.retain(|pair| *pair != (a, b) && *pair != (b, a));
             }

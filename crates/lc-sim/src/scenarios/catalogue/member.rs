@@ -17,7 +17,7 @@ pub(super) struct Member {
 
 pub(super) type Published = Arc<Mutex<Arc<Catalogue>>>;
 
-/// The command that made each version of each table: the same for every member, or two histories were decided.
+/// The command that made each version of each table: the same for every member, or two histories were committed.
 #[derive(Default)]
 pub(crate) struct Made {
     pub versions: BTreeMap<(String, u64), String>,

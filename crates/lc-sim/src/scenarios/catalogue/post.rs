@@ -1,4 +1,4 @@
-//! Frames between members: delayed, lost, doubled, overtaken, cut off, as the seed decides.
+//! Frames between members: delayed, lost, doubled, overtaken, cut off, depending on the seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -16,7 +16,7 @@ use crate::cluster::client::Mistake;
 pub enum FailoverBug {
     /// A node that starts has forgotten whose entries it does not take any more.
     FenceForgottenAtStart,
-    /// One region counts the writes that a home decided after it had lost its place.
+    /// One region counts the writes that a home committed after it was replaced.
     DiscardedWritesCount,
     /// A majority of regions is enough for a failover, although a write may have been acknowledged by others.
     MajorityIsEnough,

@@ -1,4 +1,4 @@
-//! Invariants that must hold once everything has settled: each decided write counts once or is listed as stranded.
+//! Invariants that must hold once everything has settled: each committed write counts once or is listed as stranded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::clients::words;
 use crate::cluster::Calls;
 use crate::cluster::call::Call;
 
-/// A decided write of a client.
+/// A committed write of a client.
 pub(super) struct Decided {
     pub dot: Dot,
     key: String,
@@ -78,7 +78,7 @@ impl FailoverScenario {
             // A member that was there already makes no entry.
             let was_there = matches!(write.kind, writes::Kind::Add { .. }) && write.acknowledged == Some(0);
             if !counts && !was_there && (write.is_held() || !is_discarded) {
-                let fate = if is_discarded { "is void" } else { "is in no journal" };
+                let fate = if is_discarded { "is discarded" } else { "is in no journal" };
                 found.push(format!("{} on {} was acknowledged and {fate}", write.name, write.key));
             }
         }

@@ -57,7 +57,7 @@ impl FailoverScenario {
         self.sim.rng.below(self.places.len() as u64) as usize
     }
 
-    /// A region that decides one of the tables, by the latest version of the catalogue.
+    /// The home region of one of the tables, by the latest version of the catalogue.
     fn a_home(&self) -> usize {
         let table = if self.sim.rng.chance(50.0) { NEAR } else { FAR };
         self.primary_of(table).unwrap_or_else(|| self.any())

@@ -1,4 +1,4 @@
-//! Planned moves: an operator lets another region decide a table while other things go wrong.
+//! Planned moves: an operator moves a table's home while other things go wrong.
 
 use std::time::Duration;
 

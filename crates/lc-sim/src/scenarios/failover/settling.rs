@@ -1,4 +1,4 @@
-//! After the last fault: every table has a home that decides, and then all regions come to rest, in bounded time.
+//! After the last fault: every table has a home that accepts writes, and then all regions come to rest, in bounded time.
 
 use std::time::Duration;
 

@@ -16,7 +16,7 @@ use crate::cluster::client::Mistake;
 /// A mistake in a world of placements.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PlacementBug {
-    /// Entries leave as they were decided.
+    /// Entries leave as they were committed.
     SenderDoesNotStrip,
     /// A region passes on entries that came to it without some of their ops to regions that should have these ops.
     RelayPassesOn,
@@ -76,7 +76,7 @@ impl PlacementBug {
         (self == PlacementBug::FirstNodeSpeaks).then_some(2)
     }
 
-    /// A frame as it leaves. `whole` gives an entry as it was decided, `digest` that of all rows of the sender.
+    /// A frame as it leaves. `whole` gives an entry as it was committed, `digest` that of all rows of the sender.
     pub(super) fn change_sent(self, frame: Bytes, whole: impl Fn(&Entry) -> Option<Entry>, digest: u128) -> Bytes {
         match wire::decode(frame.clone()) {
             Ok(Frame::Entries { entries, urgent }) => {

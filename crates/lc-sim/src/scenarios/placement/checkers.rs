@@ -32,7 +32,7 @@ impl PlacementScenario {
         found.into_iter().for_each(|(checker, what)| self.sim.violation(checker, what));
     }
 
-    /// Every entry that its origin still has, as it was decided. A crash takes entries that were not durable, and that no region has.
+    /// Every entry that its origin still has, as it was committed. A crash takes entries that were not durable, and that no region has.
     fn standing_entries(&mut self) -> Vec<Entry> {
         let mut standing = BTreeSet::new();
         for place in self.places.iter_mut().filter(|place| !place.machine.lost) {

@@ -124,7 +124,7 @@ impl PlacementScenario {
             }
         }
         if self.forgetful {
-            // A region that is taken off a table's list has decided writes before it heard of that. Its journal may have dropped them, because the lost
+            // A region that is taken off a table's list has committed writes before it heard of that. Its journal may have dropped them, because the lost
             // region had them.
             for entry in entries.iter() {
                 let primary = &self.places[usize::from(entry.dot.replica.node().0) - 1];

@@ -22,7 +22,7 @@ pub(super) struct Plan {
     pub first_speaks: bool,
     /// The node that was taken out for good, and since which version.
     pub left: Option<(usize, usize)>,
-    /// Tables that only this region held, and that began anew.
+    /// Tables that only this region held, and that were reinitialized.
     pub anew: BTreeSet<String>,
 }
 
@@ -58,7 +58,7 @@ impl Plan {
         (0..layout.regions).filter(is_there).map(region_name)
     }
 
-    /// Takes a node out for good. Tables go on without its region if that had no other node, and begin anew in some region if only that one held them.
+    /// Removes a node. If it was its region's last one, tables continue without the region; those that only it held are reinitialized elsewhere.
     pub(super) fn lose(&mut self, rng: &Rng, node: usize) {
         let (before, name) = (self.last().clone(), self.layout.region_name_of(node));
         self.left = Some((node, self.versions.len()));

@@ -219,7 +219,7 @@ impl PlacementScenario {
 
     fn note_grown(&mut self, index: usize, mut call: Call<About>, table: &'static str, key: String, member: String) {
         let policy = &call.tables.of_key(key.as_bytes()).policy;
-        // A write that was decided under other dials than those at the beginning of its call has promised something else.
+        // If the dials changed between the start of a call and its execution, the write has different guarantees.
         if call.about.known == self.places[index].known {
             let (need, placement) = (call.request.promised(), policy.placement.clone());
             let (key, member) = (key.clone(), member.clone());

@@ -1,4 +1,4 @@
-//! A wall clock that goes wrong, and the writes that a region may still decide by it.
+//! A wall clock that goes wrong, and the writes that a region may still commit by it.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl ReplicationScenario {
         self.regions[index].wall = WallClock::Right;
     }
 
-    /// No write is stamped far ahead of the world's time, and a region whose clock is hours off decides nothing once it has
+    /// No write has a timestamp far ahead of simulated time, and a region whose clock is hours off commits nothing once it has
     /// looked at the clock.
     pub(super) fn check_clock(&mut self, index: usize, entry: &Entry) {
         let ahead_ms = entry.hlc.ms().saturating_sub(EPOCH_MS + self.sim.now.as_millis() as u64);
@@ -46,7 +46,7 @@ impl ReplicationScenario {
         {
             self.sim.violation(
                 "clocks",
-                format!("region {index} decided {} although its clock is {by_ms} ms off", entry.dot),
+                format!("region {index} committed {} although its clock is {by_ms} ms off", entry.dot),
             );
         }
     }

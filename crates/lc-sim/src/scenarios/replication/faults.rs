@@ -121,7 +121,7 @@ impl ReplicationScenario {
     }
 
     pub(super) fn on_mend(&mut self, index: usize) {
-        self.sim.note(format_args!("{index} is mended"));
+        self.sim.note(format_args!("{index} is repaired"));
         self.regions[index].mend();
     }
 
@@ -195,7 +195,7 @@ impl ReplicationScenario {
         }
     }
 
-    /// Notices a member that gave up. An operator starts it anew, which is the only way out.
+    /// Notices a member that gave up. An operator restarts it, which is the only way out.
     pub(super) fn look_after(&mut self, index: usize) {
         let region = &mut self.regions[index];
         let Some(member) = region.machine.member.as_ref().filter(|_| !region.given_up) else { return };

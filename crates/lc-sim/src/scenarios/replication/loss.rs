@@ -101,7 +101,7 @@ impl ReplicationScenario {
         self.regions.iter().filter(|region| !region.machine.lost)
     }
 
-    /// Sessions that have seen a lost write begin anew: every node would refuse them for ever.
+    /// Sessions that have seen a lost write are reset: every node would refuse them for ever.
     pub(super) fn leave_lost_sessions(&mut self) {
         let applied = self.living().find_map(|region| Some(region.machine.member.as_ref()?.snapshot().applied));
         let Some(applied) = applied.filter(|_| self.regions.iter().any(|region| region.machine.lost)) else { return };

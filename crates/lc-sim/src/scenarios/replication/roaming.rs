@@ -60,7 +60,7 @@ impl ReplicationScenario {
         Some((elsewhere, resume.into_iter().collect(), connection()))
     }
 
-    /// Remembers a write to a numbered key that a region has just decided.
+    /// Remembers a write to a numbered key that a region has just committed.
     pub(super) fn note_numbered(&mut self, call: &Call<About>) {
         if let Purpose::Roam { roamer, doing: Doing::Write { key, number, removes, .. }, .. } = &call.about.purpose
             && let Some(Decided { dot, .. }) = call.about.decided

@@ -19,7 +19,7 @@ use crate::{Bug, dials};
 pub(crate) struct About {
     pub purpose: Purpose,
     pub overrides: ConsistencyOverride,
-    /// The write that the call decided, if it did.
+    /// The write that the call committed, if it did.
     pub decided: Option<Decided>,
 }
 

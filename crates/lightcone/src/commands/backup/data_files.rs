@@ -143,9 +143,9 @@ mod tests {
         for number in 0..40 {
             let mut records = Vec::new();
             put_entry(&mut records, number, &vec![number as u8; 4 << 20]);
-            writer.write(&records).expect("room for it");
+            writer.write(&records).expect("space for it");
         }
-        let files = writer.finish().expect("room for it");
+        let files = writer.finish().expect("space for it");
         assert_eq!(files.len(), 3);
         let mut found = Vec::new();
         for file in &files {

@@ -48,8 +48,8 @@ fn a_later_format_is_called_by_its_number() {
     assert!(said.contains("format 4 is not supported; this program reads up to 3"), "{said}");
 
     let mut writer = Writer::new(dir.path(), None);
-    writer.write(&[]).expect("room for it");
-    let file = writer.finish().expect("room for it").remove(0);
+    writer.write(&[]).expect("space for it");
+    let file = writer.finish().expect("space for it").remove(0);
     let path = dir.path().join(&file.name);
     let mut bytes = std::fs::read(&path).expect("there");
     bytes[8] = 2;

@@ -34,7 +34,7 @@ pub struct Manifest {
     pub begin: Value,
     /// The state after the last entry.
     pub end: Value,
-    /// The catalogue's version whose placements decided which tables were here.
+    /// The catalogue's version whose placements determined which tables were here.
     pub placement_version: u64,
     /// All tables with their policies.
     pub tables: Value,

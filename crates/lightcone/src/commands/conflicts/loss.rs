@@ -74,7 +74,7 @@ fn when(ms: &Value) -> String {
     ms.as_u64().map_or(UNKNOWN.to_owned(), utc)
 }
 
-/// How much later the winner's clock was; negative if another rule than time decided.
+/// How much later the winner's clock was; negative if a rule other than time chose the winner.
 fn gap(ms: &Value) -> String {
     ms.as_i64().map_or(UNKNOWN.to_owned(), |ms| format!("{ms} ms"))
 }

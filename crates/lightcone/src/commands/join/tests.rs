@@ -48,7 +48,7 @@ fn admission(authority: &Authority, body: &Value) -> Value {
     })
 }
 
-/// A door that admits nodes. `change` modifies the answer.
+/// An endpoint that admits nodes. `change` modifies the answer.
 async fn admitting(authority: &Arc<Authority>, change: impl Fn(&mut Value) + Send + Sync + 'static) -> TestDoor {
     let authority = authority.clone();
     TestDoor::open(move |_, body| {

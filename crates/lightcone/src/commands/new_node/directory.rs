@@ -111,7 +111,7 @@ mod tests {
             }
             let new = NewDirectory::prepare(&path).expect("nothing is there");
             let made =
-                new.fill(&[("node.toml", "a = 1\n"), ("node.key", "secret"), ("data/b", "")]).expect("room for it");
+                new.fill(&[("node.toml", "a = 1\n"), ("node.key", "secret"), ("data/b", "")]).expect("space for it");
             assert_eq!(fs::read_to_string(made.join("node.toml")).expect("written"), "a = 1\n");
             let mode = |path| fs::metadata(path).expect("there").permissions().mode() & 0o777;
             assert_eq!((mode(made.join("node.key")), mode(made.join("data/b"))), (0o600, 0o600));

@@ -77,7 +77,7 @@ impl Settings {
         })
     }
 
-    /// Checks that the doors' addresses are free.
+    /// Checks that the listeners' addresses are free.
     pub fn can_open_doors(&self) -> Result<(), Error> {
         let doors = [("--resp", self.resp.unwrap_or(RESP_USUAL)), ("--http", self.http())];
         doors.into_iter().try_for_each(|(option, address)| {
@@ -98,7 +98,7 @@ impl Settings {
         }
     }
 
-    /// The HTTP door's URL for operators. It uses the name for which the node's certificate is valid.
+    /// The HTTP endpoint's URL for operators. It uses the name for which the node's certificate is valid.
     pub fn url(&self) -> String {
         let http = self.http();
         match (self.http_is_open(), &self.advertise) {
@@ -150,7 +150,7 @@ impl Settings {
         Ok(text + &self.doors())
     }
 
-    /// The file without the doors, with the section of links at the end.
+    /// The file without the listeners, with the section of links at the end.
     fn text(&self, who: &str, peers: &str) -> String {
         let mut text = format!("{who}data_dir = \"{DATA}\"\n");
         // Writing to a String cannot fail, here and below.
@@ -207,13 +207,13 @@ impl Settings {
 pub const DATA: &str = "data";
 /// The file with the authority's own key, where a cluster begins.
 pub const AUTHORITY_KEY: &str = "authority.key";
-/// The file with the token of the HTTP door, in the node's directory.
+/// The file with the token of the HTTP API, in the node's directory.
 pub const HTTP_TOKEN: &str = "http.token";
 /// The file with the token that is valid only for `/metrics`.
 pub const METRICS_TOKEN: &str = "metrics.token";
-/// The file with the password of the RESP door.
+/// The file with the password of the RESP listener.
 pub const RESP_PASSWORD: &str = "resp.password";
-/// Default addresses of the doors; a test compares them with the list of settings.
+/// Default addresses of the listeners; a test compares them with the list of settings.
 const RESP_USUAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 6379);
 const HTTP_USUAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 8379);
 

@@ -38,7 +38,7 @@ fn absent_archive(config: &Config) -> Option<String> {
         .then(|| format!("archive.url = \"{url}\": there is no such directory; nothing is archived until it exists"))
 }
 
-/// The node makes its data directory anew where it is missing, and would not find its data under a name that only looks right.
+/// The node creates its data directory if it is missing, and would not find its data under a name that only looks right.
 fn odd_directory(config: &Config) -> Option<String> {
     let dir = config.node.data_dir.display();
     let what = lc_env::unseen_character(&dir.to_string())?;
@@ -124,7 +124,7 @@ mod tests {
         let file = |name: &str| dir.path().join(name);
         let text = "node_id = 1\nregion = \"oslo\"\ncluster = \"shop\"\ndata_dir = \"data\"\n[link]\nlisten = \"127.0.0.1:7379\"\n\
                     certificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"ca.pem\"\n\
-                    [http]\ncertificate_file = \"node.pem\"\nkey_file = \"door.key\"\n";
+                    [http]\ncertificate_file = \"node.pem\"\nkey_file = \"listener.key\"\n";
         fs::write(file("node.toml"), text).expect("written");
         let found = || troubles(&load(&file("node.toml")).expect("a right configuration"), NOW_MS);
         let authority = Authority::generate("shop").expect("made");
@@ -136,13 +136,13 @@ mod tests {
         authority.write(&file("ca.pem"), &file("ca.key")).expect("written");
         let missing = found();
         assert!(missing.len() == 1 && missing[0].starts_with("http.key_file = "), "{missing:?}");
-        fs::copy(file("node.key"), file("door.key")).expect("copied");
+        fs::copy(file("node.key"), file("listener.key")).expect("copied");
         assert_eq!(found(), Vec::<String>::new());
         issue(2);
         let unfit = found();
         assert_eq!(unfit[0], "[link]: the certificate is for node 2 in oslo, but this is node 1 in oslo");
         assert!(unfit.len() == 2 && unfit[1].starts_with("[http]: "), "{unfit:?}");
-        let odd = text.replace("door.key", "door.key\u{a0}").replace("\"data\"", "\"data\u{a0}\"");
+        let odd = text.replace("listener.key", "listener.key\u{a0}").replace("\"data\"", "\"data\u{a0}\"");
         fs::write(file("node.toml"), odd).expect("written");
         let unseen = found();
         assert!(unseen[0].contains("; the path has a no-break space (U+00A0)"), "{unseen:?}");

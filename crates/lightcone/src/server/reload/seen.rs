@@ -1,4 +1,4 @@
-//! Decides when changed files are read. Pure state, without a file or a clock.
+//! Determines when changed files are read. Pure state, without a file or a clock.
 
 use std::path::Path;
 

@@ -34,7 +34,7 @@ impl Source for LinkCertificate {
     }
 }
 
-/// A door's certificate, and the authority for its clients' certificates.
+/// A listener's certificate, and the authority for its clients' certificates.
 pub struct DoorCertificate {
     pub name: &'static str,
     pub files: TlsFiles,

@@ -176,7 +176,7 @@ impl Appends {
         });
         let value = steps.collect::<Vec<_>>().join(",");
         let line = format!(r#"{{"index":{index},"type":"{kind}","process":{number},"value":[{value}]}}"#);
-        writeln!(self.history, "{line}").expect("a string has room");
+        writeln!(self.history, "{line}").expect("writing to a string cannot fail");
         line
     }
 }

@@ -75,6 +75,24 @@ def test_every_form_spans_primaries_from_every_region(cluster: Cluster) -> None:
     assert client.mget(ann, "accounts:eu-west:ann", eve) == [None, "65", "130"]
 
 
+def test_a_retry_gets_its_reply_after_the_table_has_stopped_allowing_transactions(cluster: Cluster) -> None:
+    ann, _, _ = open_accounts(cluster)
+
+    def check_out(region: str, request_id: str) -> list[int]:
+        transaction = cluster.redis(region).pipeline().execute_command("WITH", "ID", request_id, "DECR", ann)
+        return transaction.rpush("orders", request_id).execute()
+
+    assert check_out("eu-west", "first") == [99, 1]
+    cluster.cli("table", "alter", "accounts", "--writers", "home(segment(2))", "--failover", "manual", "--ack", "majority")
+    cluster.wait_converged()
+    for region in cluster.regions:
+        with pytest.raises(redis.ResponseError, match="CROSSHOME"):
+            check_out(region, "second")
+        assert check_out(region, "first") == [99, 1]
+    cluster.wait_converged()
+    assert cluster.redis("us-east").get(ann) == "99"
+
+
 @contextmanager
 def transfers(cluster: Cluster, nodes: list[str], keys: list[str]) -> Iterator[Callable[[], None]]:
     """Runs transfers and audits. Yields a function that waits for further transfers. No client may see an error."""

@@ -155,6 +155,10 @@ impl ForwardedWrite {
         let Some(id) = self.id.as_deref().filter(|_| !self.is_read()) else { return Err(refusal) };
         let id = RequestId { id, is_limited: self.is_limited };
         let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
+        let tables = engine.tables();
+        if let Some(ack) = self.ack_requirement(&tables, engine.region_count(), engine.region(), engine.zone_count())? {
+            engine.ack_requirement(ack);
+        }
         engine.write(&mut |txn| earlier_reply(txn, id, &queue, self.is_transaction)?.ok_or_else(|| refusal.clone()))
     }
 

@@ -114,16 +114,21 @@ pub(crate) fn run_queue_once(
     Ok(queue.iter().map(|queued| if is_of_records(queued) { replies.next() } else { None }).collect())
 }
 
-/// The stored reply to these commands, if an earlier attempt has executed them. Writes nothing.
+/// The stored reply to these commands, if an earlier attempt has executed them. This node need not be their primary.
 pub(crate) fn earlier_reply(
     txn: &mut Txn<'_>,
     id: RequestId<'_>,
     queue: &[Queued],
     is_transaction: bool,
 ) -> Result<Option<Reply>, Error> {
-    with_commands(queue, |commands, keys| match stored_reply(txn, id, commands, keys)? {
-        Some(found) if is_transaction => Ok(Some(Reply::Array(one_for_each(commands, found.reply)?))),
-        found => Ok(found.map(|found| found.reply)),
+    with_commands(queue, |commands, keys| {
+        let Some(StoredReply { reply, mark, .. }) = stored_reply(txn, id, commands, keys)? else { return Ok(None) };
+        // As in `run_once`, the acknowledgements of a later write prove the copies of another node's. Every node may
+        // write a tombstone, and this one is for the empty id, which no request has.
+        if !txn.has_written(&mark)? {
+            keep_request_id(txn, &mark_of(lc_policy::record_key(&mark), b""))?;
+        }
+        Ok(Some(if is_transaction { Reply::Array(one_for_each(commands, reply)?) } else { reply }))
     })
 }
 

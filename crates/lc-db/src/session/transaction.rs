@@ -257,7 +257,8 @@ impl Session {
         }
         let reply = match self.transaction_elsewhere(engine, &keys, was_refused) {
             Err(refusal @ (Error::CrossHome(_) | Error::Caller(_))) => {
-                Some(self.queued_write(engine, ForwardedWrite::default()).earlier_reply_or(engine, refusal)?)
+                let write = ForwardedWrite { ack: self.caller.levels().ack, ..ForwardedWrite::default() };
+                Some(self.queued_write(engine, write).earlier_reply_or(engine, refusal)?)
             }
             Err(error) => return Err(error),
             Ok(None) => None,

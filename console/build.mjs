@@ -77,7 +77,7 @@ const built = await files();
 if (first === "--compare") {
   const stale = built.filter((file) => !isCommitted(folder, file)).map((file) => file.name);
   if (stale.length > 0) {
-    console.error(`not what console/ becomes: ${stale.join(", ")}. \`cargo xtask console\` builds them anew`);
+    console.error(`out of date: ${stale.join(", ")}. \`cargo xtask console\` rebuilds them`);
     process.exit(1);
   }
   console.log(`${built.length} built files are what the sources become`);

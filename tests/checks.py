@@ -22,7 +22,7 @@ class Checks:
         return f"total: {self.passed} passed, {self.failed} failed"
 
     def finish(self, data: Path) -> int:
-        """Prints the total and returns the exit code. The story's data is removed, unless it is needed to understand a failure."""
+        """Prints the total and returns the exit code. The test's data is removed, unless it is needed to understand a failure."""
         print(self.total())
         if self.failed:
             print(f"data directories and logs are kept: {data}")

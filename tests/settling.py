@@ -6,14 +6,14 @@ import urllib.request
 from collections.abc import Iterable
 from typing import Any
 
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 from world import Region
 
 
-def settled(regions: Iterable[Region], patience_s: float = PATIENCE_S) -> tuple[bool, str]:
+def settled(regions: Iterable[Region], timeout_s: float = TIMEOUT_S) -> tuple[bool, str]:
     """Waits for equal vectors everywhere, and equal digests and counts of keys wherever the same tables are; tells how it
     stands."""
-    deadline = time.monotonic() + patience_s
+    deadline = time.monotonic() + timeout_s
     while True:
         states = {region.name: state(region) for region in regions}
         vectors = {str(told["applied"]) for told in states.values()}
@@ -36,7 +36,7 @@ def state(region: Region) -> dict[str, Any]:
 
 def not_held(region: Region) -> list[str]:
     """Tables that are placed elsewhere only."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{region.http_port}/v1/tables", timeout=PATIENCE_S) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{region.http_port}/v1/tables", timeout=TIMEOUT_S) as answer:
         tables = json.load(answer)["tables"]
     placements = {table["name"]: table["policy"]["placement"] for table in tables}
     return sorted(name for name, held_in in placements.items() if held_in != "everywhere" and region.name not in held_in)

@@ -6,8 +6,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from clients import Doors
-from patience import comes
+from clients import Endpoints
+from polling import comes
 from settling import settled
 from spare import Program, is_free
 from world import Region, World
@@ -20,7 +20,7 @@ class ThreeRegions:
         base = spare_base()
         regions = [Region(name, base + RESP + place, base + HTTP + place) for place, name in enumerate(REGIONS)]
         self.described = World(binary, home / "data", base, regions)
-        self.doors = {region.name: Doors(self.described, region) for region in regions}
+        self.endpoints = {region.name: Endpoints(self.described, region) for region in regions}
         ports = ["--control-port", str(base), "--resp-base", str(base + RESP), "--http-base", str(base + HTTP)]
         words = ["--regions", ",".join(REGIONS), "--data", str(home / "data")]
         self.program = Program(home / "log.txt", binary, "dev", *words, *ports)
@@ -40,20 +40,20 @@ class ThreeRegions:
         return self.described.fault(*words)
 
     def declare(self, table: str, *dials: str) -> None:
-        """Creates a table, by default with its home in the middle. After a cut nothing can be decided for some seconds, and what seems to have failed may
-        be decided after all."""
-        doors, told = self.doors[HOME], []
+        """Creates a table, by default with its home in the middle. After a partition nothing can be committed for some seconds, and what seems to have failed may
+        be committed after all."""
+        endpoints, told = self.endpoints[HOME], []
 
         def is_there() -> bool:
-            told.append(doors.cli("table", "create", table, *(dials or BY_DEFAULT)))
-            return told[-1].code == 0 or doors.cli("table", "show", table).code == 0
+            told.append(endpoints.cli("table", "create", table, *(dials or BY_DEFAULT)))
+            return told[-1].code == 0 or endpoints.cli("table", "show", table).code == 0
 
-        if not comes(is_there, DECIDED_S_MAX):
+        if not comes(is_there, COMMIT_S_MAX):
             raise RuntimeError(f"{table} is not declared: {told[-1]}")
 
     def settled(self, *without: str) -> tuple[bool, str]:
         """Whether all regions but these have applied the same and hold the same, after the time that they need."""
-        return settled([doors.region for name, doors in self.doors.items() if name not in without])
+        return settled([endpoints.region for name, endpoints in self.endpoints.items() if name not in without])
 
     def heal(self) -> None:
         """Ends all partitions and waits for every link. `fault heal` does not wait for a link that writes have gone around."""
@@ -70,7 +70,7 @@ class ThreeRegions:
 
 def spare_base() -> int:
     """The control port of a world whose ports are all free."""
-    wanted = [0, *(door + place for door in (RESP, HTTP) for place in range(len(REGIONS)))]
+    wanted = [0, *(port_offset + place for port_offset in (RESP, HTTP) for place in range(len(REGIONS)))]
     begin = int(time.time()) % len(BASES)
     for base in [*BASES[begin:], *BASES[:begin]]:
         if all(is_free(base + port) for port in wanted):
@@ -84,11 +84,11 @@ AFAR = [WEST, EAST]
 BY_DEFAULT = ["--preset", "active-passive", "--home", HOME]
 # Only an operator gives the place of a lost home to another region.
 MANUAL = [*BY_DEFAULT, "--failover", "manual"]
-# Behind the control port: a node's doors.
+# The ports of a node's listeners, as offsets from the control port.
 RESP, HTTP = 1, 11
 # `cargo xtask` looks for ports from 17,100 on and does not get here.
 BASES = list(range(23_000, 23_300, 20))
-START_S_MAX = DECIDED_S_MAX = 90
+START_S_MAX = COMMIT_S_MAX = 90
 WRONG = re.compile(r" ERROR |panicked at")
 # openraft logs this as an error when a node that is asked to stop is asked something else at the same moment.
 STOPPED = "RaftInner<_>::recv_msg: error: raft stopped"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 
 
 @dataclass(frozen=True)
@@ -20,7 +20,7 @@ class Region:
 
     def status(self) -> dict[str, Any]:
         """What the node says about itself."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.http_port}/status", timeout=PATIENCE_S) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.http_port}/status", timeout=TIMEOUT_S) as answer:
             return json.load(answer)
 
 

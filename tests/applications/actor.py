@@ -34,7 +34,7 @@ class Actor:
         part = {
             "library": application.library,
             "variant": application.variant,
-            "ports": [world.doors[region].region.resp_port for region in CLIENTS],
+            "ports": [world.endpoints[region].region.resp_port for region in CLIENTS],
             "database": application.database,
             "count": self.book.count,
             "book": str(self.book.path),

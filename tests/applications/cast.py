@@ -44,7 +44,7 @@ APPLICATIONS = [
     Application("celery", "with_celery.py", "db1", promises.jobs, has_process_per_region=True),
     Application("huey", "with_huey.py", "db2", promises.jobs, has_process_per_region=True),
     Application("arq", "with_arq.py", "db3", promises.jobs, has_process_per_region=True),
-    # SAQ begins a job anew that a worker has taken and not yet marked as its own, which takes a distant worker some round trips.
+    # SAQ restarts a job that a worker has taken and not yet marked as its own, which takes a distant worker some round trips.
     Application("saq", "with_saq.py", "db4", partial(promises.jobs, may_repeat=True), has_process_per_region=True),
     Application("taskiq", "with_taskiq.py", "db5", promises.jobs, has_process_per_region=True),
     Application("rq", "with_rq.py", "db6", promises.jobs, has_process_per_region=True),

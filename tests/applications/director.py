@@ -10,7 +10,7 @@ from collections.abc import Callable
 from actor import Actor
 from book import REGIONS, Book
 from faults import FAULT_S, FAULTS, RETURN, Fault, Outage
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 from three_regions import ThreeRegions
 
 # A fault gets this share of the operations, or the minimum below. The calms divide the rest.
@@ -70,7 +70,7 @@ class Director:
 
     def wait(self, is_there: Callable[[Actor], bool], otherwise: str) -> None:
         """An application that does not get there has failed, and the others go on without it."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         behind = self.actors
         while True:
             for actor in behind:
@@ -80,7 +80,7 @@ class Director:
                 break
             time.sleep(LOOK_S)
         for actor in behind:
-            actor.failure = f"it {otherwise} within {PATIENCE_S} s"
+            actor.failure = f"it {otherwise} within {TIMEOUT_S} s"
 
     def spread(self, operations: int, over_s: float) -> None:
         """Both regions get an operation at the same moment, so that they compete."""

@@ -3,18 +3,18 @@
 import time
 
 from checks import Checks
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 from redis.client import PubSub
 from three_regions import EAST, WEST, ThreeRegions
 
 
 def messages_come_in_order(checks: Checks, world: ThreeRegions, count: int) -> None:
     """A program writes a result and tells of it; who hears that looks for the result in its own region."""
-    with world.doors[EAST].client() as reader, world.doors[WEST].client() as writer:
+    with world.endpoints[EAST].client() as reader, world.endpoints[WEST].client() as writer:
         heard, missing = [], 0
         with reader.redis.pubsub(ignore_subscribe_messages=True) as subscription:
             subscription.psubscribe("do*")
-            subscription.get_message(timeout=PATIENCE_S)
+            subscription.get_message(timeout=TIMEOUT_S)
             for number in range(count):
                 writer.ask("SET", f"result:{number}", number)
                 writer.ask("PUBLISH", "done", number)
@@ -27,7 +27,7 @@ def messages_come_in_order(checks: Checks, world: ThreeRegions, count: int) -> N
 
 def next_message(subscription: PubSub) -> str | None:
     """The next message's text. Confirmations count as nothing, but take their time."""
-    until = time.monotonic() + PATIENCE_S
+    until = time.monotonic() + TIMEOUT_S
     while (left := until - time.monotonic()) > 0:
         if message := subscription.get_message(timeout=left):
             return message["data"]

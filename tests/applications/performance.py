@@ -1,4 +1,4 @@
-"""The story of the libraries: all applications start, work through the faults, and are judged."""
+"""The test of the libraries: all applications start, work through the faults, and are checked."""
 
 import time
 from collections import Counter
@@ -11,9 +11,9 @@ from cast import DIALS, Application
 from checks import Checks
 from director import Director
 from faults import FAULTS, KILL, RETURN, Outage
-from patience import comes
+from polling import comes
 from promises import work_around_faults
-from three_regions import DECIDED_S_MAX, HOME, WEST, ThreeRegions
+from three_regions import COMMIT_S_MAX, HOME, WEST, ThreeRegions
 
 # Loading all libraries at once would starve the regions, which would then take each other for lost.
 STARTED_AT_ONCE = 5
@@ -41,10 +41,10 @@ def play(checks: Checks, world: ThreeRegions, director: Director, tables: list[s
     director.calm()
     for fault in FAULTS:
         if fault == KILL:
-            checks.hold(all(is_brought_home(world, table) for table in tables), f"{HOME} decides all {len(tables)} tables when it is killed")
+            checks.hold(all(is_brought_home(world, table) for table in tables), f"{HOME} is the home of all {len(tables)} tables when it is killed")
         if fault == RETURN:
-            deciders = Counter(decider(world, table) for table in tables)
-            checks.hold(HOME not in deciders, f"the tables have another home while {HOME} is lost: {dict(deciders)}")
+            primary_regions = Counter(primary_region(world, table) for table in tables)
+            checks.hold(HOME not in primary_regions, f"the tables have another home while {HOME} is lost: {dict(primary_regions)}")
         print(f"       after {time.monotonic() - began:.0f} s and {director.allowed} operations each: {fault}", flush=True)
         director.strike(fault)
         director.calm()
@@ -53,16 +53,16 @@ def play(checks: Checks, world: ThreeRegions, director: Director, tables: list[s
 
 def is_brought_home(world: ThreeRegions, table: str) -> bool:
     """A stalled machine can cost the home its place before the kill, which would then show nothing."""
-    if decider(world, table) == HOME:
+    if primary_region(world, table) == HOME:
         return True
     print(f"       {table} has lost its home early, and is moved back", flush=True)
-    comes(lambda: world.doors[WEST].cli("home", "move", table, "--to", HOME).code == 0, DECIDED_S_MAX)
-    return decider(world, table) == HOME
+    comes(lambda: world.endpoints[WEST].cli("home", "move", table, "--to", HOME).code == 0, COMMIT_S_MAX)
+    return primary_region(world, table) == HOME
 
 
-def decider(world: ThreeRegions, table: str) -> str:
-    """The region that decides a write to this table now."""
-    with world.doors[WEST].client() as client:
+def primary_region(world: ThreeRegions, table: str) -> str:
+    """The region that executes a write to this table now."""
+    with world.endpoints[WEST].client() as client:
         client.ask("INCR", f"{table}:probe")
         return client.receipt().get("decided-by", WEST)
 

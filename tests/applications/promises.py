@@ -49,10 +49,10 @@ def jobs(book: Book, _outages: list[Outage], may_repeat: bool = False) -> Claim:
 
 def locks(book: Book, _outages: list[Outage]) -> Claim:
     """The times for which two owners had one lock never overlap. An abandoned lock runs out, and its owner cannot release the next one's."""
-    rooms: dict[int, list[tuple[float, float]]] = defaultdict(list)
+    ownerships: dict[int, list[tuple[float, float]]] = defaultdict(list)
     for note in book["owned"]:
-        rooms[note.details["room"]].append((note.details["start"], note.details["end"]))
-    met = sum(max(one[0], other[0]) < min(one[1], other[1]) for times in rooms.values() for one, other in combinations(times, 2))
+        ownerships[note.details["lock_id"]].append((note.details["start"], note.details["end"]))
+    met = sum(max(one[0], other[0]) < min(one[1], other[1]) for times in ownerships.values() for one, other in combinations(times, 2))
     ran_out = book["ran out"]
     stolen = sum(note.details["released"] for note in ran_out)
     return Claim(

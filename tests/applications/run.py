@@ -45,12 +45,12 @@ def main() -> int:
                 transactions_wait_for_a_majority(checks, world)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
             traceback.print_exc(limit=-4, chain=False)
-            checks.hold(False, f"the story broke off with {type(error).__name__}: {error}")
+            checks.hold(False, f"the test stopped with {type(error).__name__}: {error}")
     return checks.finish(options.data)
 
 
 def plain_commands(checks: Checks, world: ThreeRegions, messages: int) -> None:
-    """These stories need no fault and mostly wait for other regions, so they run at the same time."""
+    """These scenarios need no fault and mostly wait for other regions, so they run at the same time."""
     parts: list[Callable[[Checks], None]] = [
         lambda own: scripts_are_one_write(own, world),
         lambda own: watched_keys_were_not_touched(own, world),

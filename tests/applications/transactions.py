@@ -15,7 +15,7 @@ def watched_keys_were_not_touched(checks: Checks, world: ThreeRegions) -> None:
     """A worker afar watches whether somebody has begun a job. At home somebody begins it and is done before the worker can hear of that."""
     world.declare("watched")
     turns, noticed = 10, 0
-    with world.doors[WEST].client() as afar, world.doors[HOME].client() as near:
+    with world.endpoints[WEST].client() as afar, world.endpoints[HOME].client() as near:
         for turn in range(turns):
             with afar.redis.pipeline() as transaction:
                 transaction.watch(f"watched:{turn}")
@@ -32,13 +32,13 @@ def watched_keys_were_not_touched(checks: Checks, world: ThreeRegions) -> None:
 
 
 def transactions_wait_for_a_majority(checks: Checks, world: ThreeRegions) -> None:
-    """The region that decides is alone for a moment: its transactions wait until it may decide again, as other writes do."""
+    """The home region is briefly partitioned: like other writes, its transactions wait until it may execute writes again."""
     world.declare("waits", *BY_DEFAULT, "--ack-timeout-ms", "10000")
     refused: list[str] = []
     done = threading.Event()
 
     def write(*command: str) -> None:
-        with world.doors[HOME].client() as client:
+        with world.endpoints[HOME].client() as client:
             while not done.is_set():
                 if command[0] == "EXEC":
                     client.ask("MULTI")

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import spare_ports
-from patience import comes
+from polling import comes
 from spare import Program
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-# What the stories about crashes and presets share with this: a cluster of our own, spare ports.
+# Shared with the crash and preset tests: a private cluster and free ports.
 sys.path[:0] = [str(TESTS), str(TESTS / "crash"), str(TESTS / "presets")]
 
 import cluster
@@ -21,7 +21,7 @@ from checks import Checks
 from cluster import Cluster, Node, Sizes, answers, spare_ports, template
 from commands import Lightcone
 from contents import contents
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from settling import settled
 from spare import Program
 from world import Region
@@ -33,7 +33,7 @@ NEW_REGIONS, LATER = ["sa-east", "uk-south"], "fr-central"
 TABLES = [["cart", "--merge", "siblings"], ["secret", "--placement", ",".join(RESTRICTED_TO)]]
 
 
-class Story:
+class Scenario:
     """Source, backups, and what is made of them."""
 
     def __init__(self, binary: str, home: Path, checks: Checks) -> None:
@@ -229,10 +229,10 @@ class Story:
         """A third region, invited now, starts from the same backup and gets the later writes from its peers."""
         home, ports = self.home / "later", spare_ports(3)
         token = self.invitation(new.nodes[0])
-        doors = ["--resp", f"127.0.0.1:{ports[0]}", "--http", f"127.0.0.1:{ports[1]}"]
+        endpoints = ["--resp", f"127.0.0.1:{ports[0]}", "--http", f"127.0.0.1:{ports[1]}"]
         link = ["--link-address", f"127.0.0.1:{ports[2]}"]
         url = f"http://127.0.0.1:{new.nodes[0].region.http_port}"
-        code, _, error = self.lightcone.json("join", "--to", url, "--token", token, "--data", str(home), *link, *doors)
+        code, _, error = self.lightcone.json("join", "--to", url, "--token", token, "--data", str(home), *link, *endpoints)
         self.hold(code == 0, f"{LATER} joins {error.strip()}")
         code, _, error = self.restore(home / "node.toml", self.backups)
         self.hold(code == 0, f"{LATER} is made from the same backup {error.strip()}")
@@ -243,8 +243,8 @@ class Story:
             self.hold(equal, f"{LATER} has what was restored and what came since: {how[:200]}")
 
     def invitation(self, node: Node) -> str:
-        """A cluster that has just lost a node decides nothing for a moment."""
-        url, deadline = f"http://127.0.0.1:{node.region.http_port}", time.monotonic() + PATIENCE_S
+        """A cluster that has just lost a node cannot commit changes for a moment."""
+        url, deadline = f"http://127.0.0.1:{node.region.http_port}", time.monotonic() + TIMEOUT_S
         while True:
             code, told, error = self.lightcone.json("region", "invite", LATER, "--at", url)
             if code == 0:
@@ -281,7 +281,7 @@ def begin(regions: Cluster) -> None:
 
 
 def ready(nodes: list[Node]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     for node in nodes:
         while not takes_writes(node):
             if time.monotonic() > deadline:
@@ -312,15 +312,15 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("out of time"))
     signal.alarm(options.seconds_max)
-    story = None
+    scenario = None
     try:
-        story = Story(options.binary, options.data.resolve(), checks)
-        story.tell()
+        scenario = Scenario(options.binary, options.data.resolve(), checks)
+        scenario.tell()
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
         traceback.print_exc(limit=-4, chain=False)
         checks.hold(False, f"broke off: {type(error).__name__}: {error}")
     finally:
-        for started in story.clusters if story else []:
+        for started in scenario.clusters if scenario else []:
             started.end()
     print(checks.total())
     return 1 if checks.failed else 0

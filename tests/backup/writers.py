@@ -5,7 +5,7 @@ import threading
 
 import redis
 from cluster import Node
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 
 
 class Writers:
@@ -37,7 +37,7 @@ class Writers:
             thread.join()
 
     def write(self, number: int, node: Node, choice: random.Random) -> None:
-        client = redis.Redis(port=node.region.resp_port, socket_timeout=PATIENCE_S)
+        client = redis.Redis(port=node.region.resp_port, socket_timeout=TIMEOUT_S)
         while not self.stopping.is_set():
             try:
                 one(client, choice)

@@ -69,7 +69,7 @@ def bootstrap(run: Any) -> None:
     figures["times_a_plain_stream"] = round(figures["seconds"] / figures["plain_stream_seconds"], 2)
     # Figures, not claims: they depend on what else this machine does.
     print(f"       {many} records of {RECORD_BYTES} bytes took {share:.0%} of the line (median of {ROUNDS_ALONE}; 60 % is wanted)")
-    print(f"       a third region decided {figures['writes_elsewhere']:.0%} of its usual writes meanwhile, the one that sent the records")
+    print(f"       a third region executed {figures['writes_elsewhere']:.0%} of its usual writes meanwhile, the one that sent the records")
     print(f"       {figures['writes_at_source']:.0%} (medians of {ROUNDS}; 70 % are wanted), each with CPUs of its own, as on a machine of its own;")
     print(f"       the third region {figures['writes_elsewhere_on_shared_cpus']:.0%} where all have to share {len(CPUS)}")
     source, receiver = figures["cpu_s_per_million_source"], figures["cpu_s_per_million_receiver"]
@@ -106,7 +106,7 @@ def once(scene: Scene, many: int, writes: Node | None, apart: bool) -> dict[str,
     if apart and writer:
         keep_to([process_of(ap)], CPUS[len(CPUS) // 2 :])
     began, seen, rates, cost = None, [], [], (0.0, 0.0)
-    last, decided = time.monotonic(), writer.decided() if writer else 0
+    last, executed = time.monotonic(), writer.executed() if writer else 0
     deadline = last + 300
     while time.monotonic() < deadline:
         time.sleep(0.1)
@@ -118,9 +118,9 @@ def once(scene: Scene, many: int, writes: Node | None, apart: bool) -> dict[str,
             memory.close()
         seen.append((now, keys))
         if writer and (not began or now - last >= 0.5):
-            more = writer.decided()
-            rates += [(more - decided) / (now - last)] if began else []
-            last, decided = now, more
+            more = writer.executed()
+            rates += [(more - executed) / (now - last)] if began else []
+            last, executed = now, more
         if keys >= many:
             break
     took = seen[-1][0] - began
@@ -206,16 +206,16 @@ class Writer:
         time.sleep(1)
 
     def rates(self, seconds: int) -> list[float]:
-        """Writes per second that the node decided, second by second."""
-        found, last, decided = [], time.monotonic(), self.decided()
+        """Writes per second that the node executed, second by second."""
+        found, last, executed = [], time.monotonic(), self.executed()
         for _ in range(2 * seconds):
             time.sleep(0.5)
-            now, more = time.monotonic(), self.decided()
-            found.append((more - decided) / (now - last))
-            last, decided = now, more
+            now, more = time.monotonic(), self.executed()
+            found.append((more - executed) / (now - last))
+            last, executed = now, more
         return found
 
-    def decided(self) -> int:
+    def executed(self) -> int:
         return int(status(self.node)["counters"]["entries_decided"])
 
     def end(self) -> None:

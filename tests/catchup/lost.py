@@ -3,9 +3,9 @@
 from typing import Any
 
 import redis
+from corrupt_block import AP, EU, US
+from corrupt_record import scrape
 from regions import status, url
-from rotten import scrape
-from rotten_block import AP, EU, US
 
 WRITES = 40
 
@@ -16,8 +16,8 @@ def lost(run: Any) -> None:
     scene.begin()
     us, eu, ap = (scene.cluster.named(name) for name in (US, EU, AP))
     at = ["--at", url(us)]
-    scene.decided("table", "create", "shared", "--placement", f"{EU},{AP}", *at)
-    scene.decided("table", "create", "alone", "--placement", EU, *at)
+    scene.commit("table", "create", "shared", "--placement", f"{EU},{AP}", *at)
+    scene.commit("table", "create", "alone", "--placement", EU, *at)
     books = [scene.book(node) for node in scene.nodes]
     for book in books:
         book.write(300)
@@ -39,9 +39,9 @@ def lost(run: Any) -> None:
         code, _, told = scene.lightcone.json("region", "remove", EU, *at)
         return code != 0 and '"alone"' in told and "--anew-in" in told
 
-    # It may have led the control plane, which decides nothing until another one leads.
+    # The node may have led the control plane, which commits nothing until it has a new leader.
     scene.wait(refused, "it is not taken out just like that: the table that it alone holds is named, and what to say")
-    scene.decided("region", "remove", EU, "--anew-in", AP, *at)
+    scene.commit("region", "remove", EU, "--anew-in", AP, *at)
     scene.nodes.remove(eu)
     scene.wait(lambda: read(ap, "open:after") == "1", f"{AP} gets what {US} wrote after it")
     scene.hold(read(ap, f"open:{WRITES - 1}") == "everywhere", "and of the last writes what is left of them")
@@ -50,12 +50,12 @@ def lost(run: Any) -> None:
     scene.hold(without == counted == WRITES, f"it says that {without} writes came without records that nobody has")
     scene.hold(read(ap, "shared:1") == "both" and read(ap, "shared:late:1") is None, "what it had of the shared table stays")
 
-    scene.hold(read(ap, "alone:1") is None and client(ap).set("alone:2", "anew"), f"the other table begins anew in {AP}")
-    notes = " ".join(version["note"] for version in scene.decided("table", "history", "alone", *at)["history"])
+    scene.hold(read(ap, "alone:1") is None and client(ap).set("alone:2", "fresh"), f"the other table is reinitialized in {AP}")
+    notes = " ".join(version["note"] for version in scene.commit("table", "history", "alone", *at)["history"])
     scene.hold(f"region {EU} was lost" in notes, f"its history says so: {notes.strip()}")
     for table in ("alone", "shared"):
-        scene.decided("table", "alter", table, "--placement", "everywhere", *at)
-    scene.wait(lambda: (read(us, "alone:2"), read(us, "shared:1")) == ("anew", "both"), "tables move again")
+        scene.commit("table", "alter", table, "--placement", "everywhere", *at)
+    scene.wait(lambda: (read(us, "alone:2"), read(us, "shared:1")) == ("fresh", "both"), "tables move again")
     scene.books = [book for book in scene.books if book.node is not eu]
     for book in scene.books:
         book.write(300)

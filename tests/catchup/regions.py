@@ -13,7 +13,7 @@ from book import SHARED_COUNTERS, Book
 from checks import Checks
 from cluster import Node, Sizes, copy_of, spare_ports
 from commands import Lightcone
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from settling import settled
 
 MIB = 1 << 20
@@ -71,21 +71,21 @@ class Scene:
             raise RuntimeError(f"{error}: {told['trouble']} {told['control_plane']}") from error
 
     def renew(self, node: Node, by: Node) -> None:
-        """Removes the data of a node that is stopped, and lets it begin anew under its id."""
+        """Removes the data of a stopped node, and reinitializes the node under its id."""
         shutil.rmtree(node.data)
         self.renewed.append(node.name)
-        self.decided("region", "renew-node", str(node.number), "--at", url(by))
+        self.commit("region", "renew-node", str(node.number), "--at", url(by))
 
     def replace(self, node: Node, by: Node) -> Node:
-        """Removes a node that is stopped from the cluster, and invites its region anew; not started."""
+        """Removes a stopped node from the cluster, and invites its region again. The new node is not started."""
         shutil.rmtree(node.data)
-        self.decided("region", "remove-node", str(node.number), "--at", url(by))
+        self.commit("region", "remove-node", str(node.number), "--at", url(by))
         self.nodes.remove(node)
         return self.join(node.name)
 
-    def decided(self, *words: str) -> Any:
-        """What the catalogue decides; a cluster that has just lost its leader decides nothing for a moment."""
-        deadline = time.monotonic() + PATIENCE_S
+    def commit(self, *words: str) -> Any:
+        """Runs a catalogue command, with retries: a cluster that has just lost its leader cannot commit for a moment."""
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             code, told, error = self.lightcone.json(*words)
             if code == 0:
@@ -97,11 +97,11 @@ class Scene:
     def join(self, name: str) -> Node:
         """A region that is invited, and has its place; not started."""
         home, ports = self.home / f"{name}-joined", spare_ports(3)
-        token = self.decided("region", "invite", name, "--at", url(self.nodes[0]))["token"]
-        doors = ["--resp", f"127.0.0.1:{ports[0]}", "--http", f"127.0.0.1:{ports[1]}"]
+        token = self.commit("region", "invite", name, "--at", url(self.nodes[0]))["token"]
+        endpoints = ["--resp", f"127.0.0.1:{ports[0]}", "--http", f"127.0.0.1:{ports[1]}"]
         link = ["--link-address", f"127.0.0.1:{ports[2]}"]
         words = ["--to", url(self.nodes[0]), "--token", token, "--data", str(home)]
-        code, _, error = self.lightcone.text("join", *words, *link, *doors)
+        code, _, error = self.lightcone.text("join", *words, *link, *endpoints)
         self.hold(code == 0, f"{name} joins {error.strip()}")
         node = Joined(self.binary, home, (ports[0], ports[1], ports[2]))
         self.cluster.nodes.append(node)
@@ -121,7 +121,7 @@ class Scene:
         self.books.append(book)
         return book
 
-    def outgrow(self, books: list[Book], seconds: float = 5 * PATIENCE_S) -> None:
+    def outgrow(self, books: list[Book], seconds: float = 5 * TIMEOUT_S) -> None:
         """Writes until every journal has dropped what was written since we began, and more."""
         ends = {book.name: position(book.node) for book in books}
         deadline = time.monotonic() + seconds
@@ -139,8 +139,8 @@ class Scene:
         self.checks.hold(held, claim)
         return held
 
-    def wait(self, until: Callable[[], Any], what: str, seconds: float = PATIENCE_S, tell: bool = True) -> None:
-        """Claims that something becomes true in time. What is not worth telling must be true for the story to go on."""
+    def wait(self, until: Callable[[], Any], what: str, seconds: float = TIMEOUT_S, tell: bool = True) -> None:
+        """Checks that a condition becomes true in time. An unreported condition must hold for the test to continue."""
 
         def true() -> Any:
             for node in self.nodes:
@@ -154,7 +154,7 @@ class Scene:
         elif not held:
             raise RuntimeError(f"not within {seconds:g} s: {what}")
 
-    def ends_equal(self, what: str, seconds: float = PATIENCE_S, quietly: bool = True) -> None:
+    def ends_equal(self, what: str, seconds: float = TIMEOUT_S, quietly: bool = True) -> None:
         """Everybody rests; then all regions have the same, every key is what it must be, and nobody complains (`quietly`)."""
         for book in self.books:
             book.rest()
@@ -246,7 +246,7 @@ def position(node: Node) -> int:
 
 
 def entries(node: Node) -> int:
-    """How many entries it has decided and got in this life."""
+    """How many entries the node has executed or applied since it started."""
     told = status(node)["counters"]
     return int(told["entries_applied"]) + int(told["entries_decided"])
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-# What the stories about crashes, presets and backups share with this: a cluster of our own, ports, the program as a command.
+# Shared with the crash, preset and backup tests: a private cluster, ports, and the command line.
 sys.path[:0] = [str(TESTS), str(TESTS / "crash"), str(TESTS / "presets"), str(TESTS / "backup"), str(Path(__file__).parent)]
 
 import cluster
@@ -25,12 +25,12 @@ from bootstrap import bootstrap
 from bootstrap import fill as records
 from checks import Checks
 from cluster import template
+from corrupt_block import corrupt_block
+from corrupt_file import corrupt_file
+from corrupt_journal import corrupt_journal
+from corrupt_record import corrupt_record
 from lost import lost
 from regions import MIB, Scene, dropped, entries, position, status, wire_bytes
-from rotten import rotten
-from rotten_block import rotten_block
-from rotten_file import rotten_file
-from rotten_journal import rotten_journal
 
 US, EU, AP, FOURTH = "us-east", "eu-west", "ap-northeast", "sa-east"
 # Ports that no other test has.
@@ -43,7 +43,7 @@ RECORD_BYTES = 200
 
 
 class Run:
-    """What all stories have: where they are, what they may take, and the numbers that they leave."""
+    """What all scenarios share: their directory, their limits, and their measurements."""
 
     def __init__(self, options: argparse.Namespace, checks: Checks) -> None:
         self.options, self.checks = options, checks
@@ -105,7 +105,7 @@ def away(run: Run) -> None:
 
 
 def emptied(run: Run) -> None:
-    """A region loses its data directory, is taken out and invited anew, and gets everything from the others, who keep writing."""
+    """A region loses its data directory, is removed and invited again, and gets everything from the others, who keep writing."""
     came_back(run, "emptied", lambda scene, node, by: scene.replace(node, by))
 
 
@@ -133,7 +133,7 @@ def came_back(run: Run, name: str, again: Callable[[Scene, Any, Any], Any]) -> N
             book.go_on()
     empty = again(scene, eu, us)
     scene.start(empty)
-    scene.book(empty, part="-anew").go_on()
+    scene.book(empty, part="-again").go_on()
     time.sleep(3)
     scene.ends_equal(name)
     told = status(empty)
@@ -372,10 +372,10 @@ def client(node: Any) -> redis.Redis:
 
 
 # What the short form of `cargo xtask check` plays: the quickest of each kind.
-SHORT: list[Callable[[Run], None]] = [away, apart, rotten_block]
+SHORT: list[Callable[[Run], None]] = [away, apart, corrupt_block]
 # What is played besides, unless the short form is asked for.
 USUAL: list[Callable[[Run], None]] = [
-    joining, killed, lost, emptied, killed_while_differing, cost, slow_line, renewed, rotten, rotten_file, rotten_journal
+    joining, killed, lost, emptied, killed_while_differing, cost, slow_line, renewed, corrupt_record, corrupt_file, corrupt_journal
 ]
 # Only when it is asked for, because it takes minutes.
 NAMED: list[Callable[[Run], None]] = [bootstrap]
@@ -389,14 +389,14 @@ def main() -> int:
     options.data = options.data.resolve()
     checks = Checks()
     run = Run(options, checks)
-    for story in chosen(options):
-        print(f"-- {story.__name__.replace('_', ' ')}: {story.__doc__}", flush=True)
+    for scenario in chosen(options):
+        print(f"-- {scenario.__name__.replace('_', ' ')}: {scenario.__doc__}", flush=True)
         began = time.monotonic()
         try:
-            story(run)
+            scenario(run)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
             traceback.print_exc(limit=-4, chain=False)
-            checks.hold(False, f"{story.__name__} broke off with {type(error).__name__}: {error}")
+            checks.hold(False, f"{scenario.__name__} stopped with {type(error).__name__}: {error}")
         finally:
             run.end()
         print(f"   {time.monotonic() - began:.0f} s", flush=True)
@@ -410,8 +410,8 @@ def main() -> int:
 
 def chosen(options: argparse.Namespace) -> list[Callable[[Run], None]]:
     """Those that are named, or what the form has."""
-    if options.story:
-        return [story for story in SHORT + USUAL + NAMED if story.__name__ in options.story]
+    if options.scenario:
+        return [scenario for scenario in SHORT + USUAL + NAMED if scenario.__name__ in options.scenario]
     if options.short:
         return SHORT
     return SHORT + USUAL + (NAMED if options.long else [])
@@ -420,14 +420,14 @@ def chosen(options: argparse.Namespace) -> list[Callable[[Run], None]]:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the lightcone to run")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept if something failed")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated; kept if something failed")
     parser.add_argument("--seed", type=int, default=1, metavar="S", help="repeat the choices of a run (1)")
     form = parser.add_mutually_exclusive_group()
     form.add_argument("--short", action="store_true", help="only the quickest of each kind, as `cargo xtask check` does")
     form.add_argument("--long", action="store_true", help="more of everything, and a million records over a long fat line")
     parser.add_argument("--records", type=int, default=1_000_000, metavar="N", help="of that last one (1,000,000)")
     parser.add_argument("--json", metavar="FILE", help="the figures")
-    parser.add_argument("story", nargs="*", help="only these")
+    parser.add_argument("scenario", nargs="*", help="only these")
     return parser.parse_args()
 
 

@@ -46,7 +46,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--port", type=int, required=True, help="where the region listens")
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--short", action="store_true", help="only under RESP3")
-    which.add_argument("--propose", action="store_true", help="write the list anew from what fails now")
+    which.add_argument("--propose", action="store_true", help="rewrite the list from what fails now")
     parser.add_argument("--only", metavar="WORDS", help="only tests that match, as pytest's -k; judges nothing, shows all")
     return parser.parse_args()
 

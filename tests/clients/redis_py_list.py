@@ -56,7 +56,7 @@ def write(listed: list[Listed], allowed: int) -> None:
 
 
 def asks_a_fixed_port(why: str) -> bool:
-    """Whatever happens to listen there on this machine would decide how the test ends, so it is never run."""
+    """The result would depend on whatever listens there on the local machine, so the test is never run."""
     return re.search(r"(localhost|'127\.0\.0\.1'.?|127\.0\.0\.1):? ?(6379|6380|6479)\b", why) is not None
 
 

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 
 LOCK_TIMER = "times the client's own retry loop to 50 ms or 1 s; test_competing_locks covers the server's part"
 LOCK_EXPIRY = "must release a lock within 100 ms; test_lock and test_releasing_unlocked_lock_raises_error cover the server's part"
@@ -51,10 +51,10 @@ def pytest_collection_finish() -> None:
 @pytest.fixture(autouse=True)
 def extended_timeouts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     for worker in (threading.Thread, multiprocessing.process.BaseProcess):
-        monkeypatch.setattr(worker, "join", lambda self, timeout=None, join=worker.join: join(self, PATIENCE_S))
+        monkeypatch.setattr(worker, "join", lambda self, timeout=None, join=worker.join: join(self, TIMEOUT_S))
     module = request.module
     if request.node.originalname in HANG_DETECTING and hasattr(module, "async_timeout"):
-        monkeypatch.setattr(module, "async_timeout", lambda _, timeout=module.async_timeout: timeout(PATIENCE_S))
+        monkeypatch.setattr(module, "async_timeout", lambda _, timeout=module.async_timeout: timeout(TIMEOUT_S))
     if hasattr(module, "wait_for_message"):
         port = urlsplit(request.config.getoption("--redis-url")).port
         monkeypatch.setattr(module, "wait_for_message", with_round_trip(module.wait_for_message, port))
@@ -65,7 +65,7 @@ def with_round_trip(wait_for_message: Callable[..., Any], port: int) -> Callable
     server has answered a `PING`, which shows that the server was not stalled."""
 
     def ping() -> None:
-        with socket.create_connection(("127.0.0.1", port), PATIENCE_S) as connection:
+        with socket.create_connection(("127.0.0.1", port), TIMEOUT_S) as connection:
             connection.sendall(b"PING\r\n")
             connection.recv(64)
 

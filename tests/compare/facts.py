@@ -3,7 +3,7 @@
 import re
 
 from checks import Checks
-from patience import comes
+from polling import comes
 from servers import Servers
 from wire import Wire, Words
 

@@ -23,7 +23,7 @@ from play import Difference, Stage, line_shown
 from servers import Line, Servers
 
 PAGE = TESTS.parent / "docs/reference/commands.md"
-# Both servers begin anew after so many lines, so that a difference is found again with little.
+# Both servers are reset after this many lines, so that a difference has a short reproduction.
 LINES = 150
 
 

@@ -34,7 +34,7 @@ export async function everyoneCanUseIt(page, world) {
   await page.setViewportSize({ width: 375, height: 740 });
   const wide = [];
   for (const name of PAGES) {
-    await page.goto(`${world.door("us-east")}/#/${name}`);
+    await page.goto(`${world.endpoint("us-east")}/#/${name}`);
     await page.getByRole("heading", { level: 1 }).waitFor();
     await page.waitForLoadState("networkidle", { timeout: 400 }).catch(() => {});
     const width = await page.evaluate(() => document.documentElement.scrollWidth);
@@ -42,7 +42,7 @@ export async function everyoneCanUseIt(page, world) {
   }
   hold(wide.length === 0, `every page fits a screen 375 pixels wide ${wide.join(", ")}`);
 
-  await page.goto(`${world.door("us-east")}/#/`);
+  await page.goto(`${world.endpoint("us-east")}/#/`);
   await page.setViewportSize({ width: 1280, height: 860 });
   const region = page.locator('[data-region="ap-northeast"]');
   await region.waitFor();

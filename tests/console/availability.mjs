@@ -10,7 +10,7 @@ export async function failuresMissTheTarget(page, world) {
   await world.fault("cut", "ap-northeast");
   try {
     await world.write("us-east", "votes", "ann", "yes").catch(() => {});
-    await page.goto(`${world.door("eu-west")}/#/availability`);
+    await page.goto(`${world.endpoint("eu-west")}/#/availability`);
     await shows(page.getByRole("status"), /in ap-northeast, so commands may be missing/, "a missing node is named");
   } finally {
     await world.heal();

@@ -11,7 +11,7 @@ import { comes } from "./world.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function backupsHaveAnAge(page, world) {
-  await page.goto(`${world.door("eu-west")}/#/backups`);
+  await page.goto(`${world.endpoint("eu-west")}/#/backups`);
   const alert = page.getByRole("alert");
   await shows(alert, /No backup of the cluster is known/, "a cluster without backups has a warning");
 

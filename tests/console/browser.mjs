@@ -48,7 +48,7 @@ export class Watch {
     this.sizes = [];
     page.on("pageerror", (error) => this.errors.push(error.message));
     page.on("console", (message) => {
-      // A refusal of the door is shown on the page, and the browser notes it here as well.
+      // The page shows an error of the HTTP API, and the browser logs it here as well.
       if (message.type() === "error" && !/Failed to load resource/.test(message.text()))
         this.errors.push(message.text());
     });

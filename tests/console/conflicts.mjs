@@ -7,7 +7,7 @@ import { comes } from "./world.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function conflictIsPutBack(page, world) {
-  await page.goto(`${world.door("us-east")}/#/conflicts`);
+  await page.goto(`${world.endpoint("us-east")}/#/conflicts`);
   await page.getByText("No conflicts").waitFor();
   hold(true, "without conflicts the page says so");
 

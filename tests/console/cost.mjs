@@ -7,7 +7,7 @@ import { comes } from "./world.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function costFollowsPrices(page, world) {
-  await page.goto(`${world.door("us-east")}/#/cost`);
+  await page.goto(`${world.endpoint("us-east")}/#/cost`);
   const links = page.getByRole("table", { name: "By link" });
   const row = links.getByRole("row").filter({ hasText: "eu-west" });
   await row.waitFor();

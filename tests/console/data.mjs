@@ -7,7 +7,7 @@ import { comes } from "./world.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function recordsAreEdited(page, world) {
-  await page.goto(`${world.door("us-east")}/#/data`);
+  await page.goto(`${world.endpoint("us-east")}/#/data`);
   await run(page, 'SET greeting "hello there"', "ap-northeast");
   const receipt = page.locator(".receipt");
   await receipt.waitFor();

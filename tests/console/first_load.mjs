@@ -1,6 +1,6 @@
 import { Watch } from "./browser.mjs";
 import { hold } from "./checks.mjs";
-import { PATIENCE_MS } from "./world.mjs";
+import { TIMEOUT_MS } from "./world.mjs";
 
 /**
  * The first visit loads little. The time until the map appears is only reported.
@@ -9,11 +9,11 @@ import { PATIENCE_MS } from "./world.mjs";
  */
 export async function firstLoad(browser, world) {
   const context = await browser.newContext();
-  context.setDefaultTimeout(PATIENCE_MS);
+  context.setDefaultTimeout(TIMEOUT_MS);
   const page = await context.newPage();
   const watch = new Watch(page);
   const began = performance.now();
-  await page.goto(world.door("us-east"));
+  await page.goto(world.endpoint("us-east"));
   await page.locator(".region").nth(2).waitFor();
   hold(true, `the map appears ${Math.round(performance.now() - began)} ms after the first request`);
   const kilobytes = Math.round((await watch.bytes()) / 1000);

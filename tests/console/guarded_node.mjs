@@ -20,8 +20,8 @@ export async function withGuardedNode(lightcone, act) {
   const home = await mkdtemp(join(tmpdir(), "lightcone-console-"));
   const folder = join(home, "node");
   const [link, resp, http] = (await sparePorts(3)).map((port) => `127.0.0.1:${port}`);
-  const doors = ["--link-address", `${link}`, "--resp", `${resp}`, "--http", `${http}`];
-  await promisify(execFile)(lightcone, ["cluster", "init", "--region", "us-east", "--data", folder, ...doors]);
+  const endpoints = ["--link-address", `${link}`, "--resp", `${resp}`, "--http", `${http}`];
+  await promisify(execFile)(lightcone, ["cluster", "init", "--region", "us-east", "--data", folder, ...endpoints]);
   const secret = { mode: 0o600 };
   await writeFile(join(folder, "full.token"), FULL, secret);
   await writeFile(join(folder, "read.token"), READ, secret);

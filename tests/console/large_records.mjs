@@ -8,7 +8,7 @@ import { comes } from "./world.mjs";
  */
 export async function everyRecordIsShown(page, world) {
   const run = (/** @type {unknown[]} */ ...words) => world.ask("us-east", "POST", "/v1/commands", { words });
-  const open = (/** @type {string} */ key) => page.goto(`${world.door("us-east")}/#/data/shelf/${key}`);
+  const open = (/** @type {string} */ key) => page.goto(`${world.endpoint("us-east")}/#/data/shelf/${key}`);
   const elements = page.getByRole("table", { name: "Elements" });
   await world.ask("us-east", "POST", "/v1/tables", { name: "shelf" });
   await run("RPUSH", "shelf:list", ...Array.from({ length: 10_050 }, (_, at) => at));
@@ -16,7 +16,7 @@ export async function everyRecordIsShown(page, world) {
   await run("MSET", "shelf:lines", "a\r\nb", "shelf:json", '{"id":12345678901234567890,"tags":["a"]}');
   await run("SET", `shelf:${"k".repeat(500)}`, "long");
 
-  await page.goto(`${world.door("us-east")}/#/data`);
+  await page.goto(`${world.endpoint("us-east")}/#/data`);
   await page.getByLabel("Find a key").fill("shelf:list");
   await page.getByRole("link", { name: "shelf:list" }).click();
   await page.getByText("list, 10,050 elements").waitFor();

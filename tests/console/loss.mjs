@@ -13,7 +13,7 @@ export async function lossIsForetold(page, world) {
   const arrived = async () => (await world.read("us-east", "default", "safe")) === "everywhere";
   hold(await comes(arrived), "a write from before the cut is elsewhere");
 
-  await page.goto(`${world.door("eu-west")}/#/loss/eu-west`);
+  await page.goto(`${world.endpoint("eu-west")}/#/loss/eu-west`);
   await page.getByText("Nothing would be lost").waitFor();
   hold(true, "the page says that nothing would be lost, once eu-west knows that");
 
@@ -24,7 +24,7 @@ export async function lossIsForetold(page, world) {
   hold(await comes(counted), `the page counts them: ${await verdict.textContent()}`);
   const foretold = (await page.locator(".keys li").allTextContents()).sort();
 
-  await page.goto(`${world.door("us-east")}/#/faults`);
+  await page.goto(`${world.endpoint("us-east")}/#/faults`);
   await page.getByRole("button", { name: "Kill eu-west" }).click();
   await page.getByRole("link", { name: "Map" }).click();
   const lost = page.locator('.region.lost[data-region="eu-west"]');

@@ -7,7 +7,7 @@ import { comes } from "./world.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function mapShowsCuts(page, world) {
-  await page.goto(`${world.door("us-east")}/#/`);
+  await page.goto(`${world.endpoint("us-east")}/#/`);
   const link = page.locator('[data-link*="us-east"][data-link*="eu-west"]');
   await link.waitFor();
   const measured = await comes(async () => /^\d+ ms$/.test((await link.textContent()) ?? ""));

@@ -19,7 +19,7 @@ const TRAFFIC_MS = 10_000;
 export async function pictures(page, world, folder) {
   for (const { page: name, file, height } of PICTURES) {
     await page.setViewportSize({ width: WIDTH, height });
-    await page.goto(`${world.door("us-east")}/#/${name}`);
+    await page.goto(`${world.endpoint("us-east")}/#/${name}`);
     const until = Date.now() + TRAFFIC_MS;
     for (let write = 0; Date.now() < until; write += 1) {
       const { name: region } = world.regions[write % world.regions.length] ?? { name: "us-east" };

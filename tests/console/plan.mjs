@@ -6,7 +6,7 @@ import { hold } from "./checks.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function plansAreReckoned(page, world) {
-  await page.goto(`${world.door("us-east")}/#/plan`);
+  await page.goto(`${world.endpoint("us-east")}/#/plan`);
   const plan = page.getByLabel("Plan", { exact: true });
   const ours = await plan.inputValue();
   hold(ours.includes("[regions.ap-northeast]"), "the plan has the regions of this cluster");

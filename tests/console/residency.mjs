@@ -13,7 +13,7 @@ export async function residencyIsShown(page, world) {
   await world.ask("us-east", "PUT", "/v1/regions/eu-west/jurisdictions", { jurisdictions: ["eu"] });
   await world.ask("us-east", "PUT", "/v1/regions/us-east/jurisdictions", { jurisdictions: ["us"] });
   await world.run("table", "create", "people", "--within", "eu", "--global-fields", "plan", "--placement", "eu-west");
-  await page.goto(`${world.door("us-east")}/#/residency`);
+  await page.goto(`${world.endpoint("us-east")}/#/residency`);
   const row = page.getByRole("row").filter({ hasText: "people" });
   const cell = (/** @type {string} */ title) => row.locator(`[data-title="${title}"]`).innerText();
   const shown = [await cell("Must stay within"), await cell("eu-west (eu)"), await cell("us-east (us)")];
@@ -40,7 +40,7 @@ export async function pendingWorkIsNamed(page, world) {
   await world.fault("cut", "ap-northeast");
   const report = { tables: ["guests", "visitors"], group_by: "plan" };
   await comes(() => world.ask("us-east", "PUT", "/v1/reports/plans", report).then(Boolean, () => false));
-  await page.goto(`${world.door("us-east")}/#/reports`);
+  await page.goto(`${world.endpoint("us-east")}/#/reports`);
   const group = await page.getByRole("row").filter({ hasText: "pro" }).innerText();
   await page.getByText("visitors (ap-northeast) is not in the totals").waitFor();
   hold(/20\s+unknown\s+20/.test(group), `a report shows a missing table as unknown: ${group}`);
@@ -62,7 +62,7 @@ export async function pendingWorkIsNamed(page, world) {
  * @param {World} world
  */
 export async function usersAreManaged(page, world) {
-  await page.goto(`${world.door("us-east")}/#/users`);
+  await page.goto(`${world.endpoint("us-east")}/#/users`);
   await page.getByLabel("Name of the user").fill("support");
   await page.getByLabel("Rules").fill("+@read ~guests:*");
   await page.getByRole("button", { name: "Add", exact: true }).click();

@@ -11,10 +11,10 @@ export async function mapShowsRoutes(page, world) {
     policy: "failover",
     order: ["ap-northeast", "us-east"],
     endpoints: Object.fromEntries(
-      ["ap-northeast", "us-east"].map((region) => [region, [new URL(world.door(region)).host]]),
+      ["ap-northeast", "us-east"].map((region) => [region, [new URL(world.endpoint(region)).host]]),
     ),
   });
-  await page.goto(`${world.door("us-east")}/#/`);
+  await page.goto(`${world.endpoint("us-east")}/#/`);
   const card = page.locator(".routing");
   /** @param {string} sentence @param {string} region */
   const shows = async (sentence, region) => {

@@ -20,7 +20,7 @@ import { tokensAreAsked } from "./sign_in.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
 import { cacheLimitIsShown, dialsAreTurned } from "./tables.mjs";
 import { trafficIsShown } from "./traffic.mjs";
-import { PATIENCE_MS, World } from "./world.mjs";
+import { TIMEOUT_MS, World } from "./world.mjs";
 
 const { values: options } = parseArgs({ options: { world: { type: "string" }, pictures: { type: "string" } } });
 if (options.world === undefined) throw new Error("--world FILE: the description that `cargo xtask` writes");
@@ -31,9 +31,9 @@ try {
   await firstLoad(chromium, world);
   const context = await chromium.newContext({ viewport: { width: 1280, height: 860 } });
   const page = await context.newPage();
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
   const watch = new Watch(page);
-  for (const story of [
+  for (const scenario of [
     mapShowsRoutes,
     trafficIsShown,
     mapShowsCuts,
@@ -54,8 +54,8 @@ try {
     everyoneCanUseIt,
     tokensAreAsked,
   ]) {
-    // A story that cannot go on is a failure, and the next one may still tell something.
-    await story(page, world).catch((error) => hold(false, `${story.name}: ${error.message.split("\n")[0]}`));
+    // A scenario that cannot continue fails, and the next one still runs.
+    await scenario(page, world).catch((error) => hold(false, `${scenario.name}: ${error.message.split("\n")[0]}`));
   }
   const strangers = [...watch.hosts].filter((host) => !host.startsWith("127.0.0.1:"));
   hold(strangers.length === 0, `nobody but the nodes is asked ${strangers.join(", ")}`);

@@ -33,7 +33,7 @@ export async function withShop(world, act) {
     await world.ask("eu-west", "PUT", "/v1/services/shop", { endpoints, probe: "/healthz" });
     const secret = join(home, "shop.secret");
     await writeFile(secret, "5".repeat(64), { mode: 0o600 });
-    const place = ["--service", "shop", "--region", "eu-west", "--at", world.door("eu-west")];
+    const place = ["--service", "shop", "--region", "eu-west", "--at", world.endpoint("eu-west")];
     start("gateway", ...place, "--listen", gateway, "--upstream", eu.address, "--secret-file", secret);
     const port = world.regions.find(({ name }) => name === "eu-west")?.resp_port;
     start("edge", "--of", `redis://127.0.0.1:${port}`, "--listen", edge);

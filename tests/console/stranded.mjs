@@ -16,7 +16,7 @@ export async function strandedWriteIsReplayed(page, world) {
   const table = { name: "tickets", writers: "home(ap-northeast)", failover: "manual" };
   await world.ask("us-east", "POST", "/v1/tables", table);
   await comes(written("us-east", "before"));
-  await page.goto(`${world.door("us-east")}/#/nodes`);
+  await page.goto(`${world.endpoint("us-east")}/#/nodes`);
   const node = page.getByRole("row").filter({ hasText: "ap-northeast" });
   await node.getByText("accepts writes").waitFor();
   await world.fault("cut", "ap-northeast");

@@ -7,7 +7,7 @@ import { rowOf, shows } from "./rows.mjs";
  * @param {import("./world.mjs").World} world
  */
 export async function dialsAreTurned(page, world) {
-  await page.goto(`${world.door("us-east")}/#/tables`);
+  await page.goto(`${world.endpoint("us-east")}/#/tables`);
   await page.getByRole("link", { name: "New table" }).click();
   await page.getByRole("textbox", { name: "Name" }).fill("orders");
   await page.getByRole("button", { name: "Preview guarantees" }).click();
@@ -37,7 +37,7 @@ export async function dialsAreTurned(page, world) {
  */
 export async function cacheLimitIsShown(page, world) {
   await world.ask("us-east", "POST", "/v1/tables", { name: "thumbnails", cache: "lru(512MiB)" });
-  await page.goto(`${world.door("us-east")}/#/tables`);
+  await page.goto(`${world.endpoint("us-east")}/#/tables`);
   await shows(rowOf(page, "Tables", "thumbnails"), /512 MiB$/, "the list has a cache's limit");
   await page.getByRole("link", { name: "thumbnails" }).click();
   const notice = page.getByText("This table is a cache");

@@ -14,7 +14,7 @@ import { comes } from "./world.mjs";
 export async function trafficIsShown(page, world) {
   try {
     await withShop(world, async (shop) => {
-      await page.goto(`${world.door("us-east")}/#/traffic`);
+      await page.goto(`${world.endpoint("us-east")}/#/traffic`);
       const [service, gateway] = [rowOf(page, "Service shop", "eu-west"), rowOf(page, "Gateways", shop.gateway)];
       await shows(gateway, /^shop eu-west .* running$/, "another region's gateway is listed");
       await shows(rowOf(page, "Edges", shop.edge), /node \d+ in eu-west/, "another region's edge is listed");

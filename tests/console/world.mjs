@@ -1,4 +1,4 @@
-// The running world, as `cargo xtask` describes it, and its regions' HTTP doors.
+// The running dev cluster, as `cargo xtask` describes it, and its regions' HTTP endpoints.
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
@@ -16,10 +16,10 @@ export class World {
   }
 
   /**
-   * The address of a region's door.
+   * The address of a region's HTTP API.
    * @param {string} region
    */
-  door(region) {
+  endpoint(region) {
     const port = this.regions.find(({ name }) => name === region)?.http_port;
     return `http://127.0.0.1:${port}`;
   }
@@ -29,7 +29,7 @@ export class World {
    * @param {string[]} words
    */
   async run(...words) {
-    await promisify(execFile)(this.lightcone, [...words, "--at", this.door("us-east")]);
+    await promisify(execFile)(this.lightcone, [...words, "--at", this.endpoint("us-east")]);
   }
 
   /**
@@ -52,7 +52,7 @@ export class World {
   }
 
   /**
-   * Asks a region's door; an answer that is no success is an error, but for a record that is not there.
+   * Sends a request to a region's HTTP API. Any unsuccessful response is an error, except for a missing record.
    * @param {string} region
    * @param {string} verb
    * @param {string} path
@@ -62,7 +62,7 @@ export class World {
   async ask(region, verb, path, body) {
     const headers = { "content-type": "application/json" };
     const request = body === undefined ? { method: verb } : { method: verb, headers, body: JSON.stringify(body) };
-    const answer = await fetch(this.door(region) + path, request);
+    const answer = await fetch(this.endpoint(region) + path, request);
     if (answer.status === 404) return null;
     if (!answer.ok) throw new Error(`${verb} ${path} in ${region}: ${answer.status} ${await answer.text()}`);
     return answer.json();
@@ -92,14 +92,14 @@ export class World {
 }
 
 /** Only a failing test waits this long. The timeout ends such a test, and says nothing about speed. */
-export const PATIENCE_MS = 90_000;
+export const TIMEOUT_MS = 90_000;
 
 /**
  * True if the condition holds before the timeout.
  * @param {() => Promise<boolean>} holds
  */
 export async function comes(holds) {
-  const until = Date.now() + PATIENCE_MS;
+  const until = Date.now() + TIMEOUT_MS;
   while (!(await holds())) {
     if (Date.now() > until) return false;
     await new Promise((resolve) => setTimeout(resolve, 20));

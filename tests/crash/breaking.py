@@ -66,7 +66,7 @@ class Double(Spoiler):
         pass_for_the_first(node.data)
 
 
-class Rot(Spoiler):
+class Corrupt(Spoiler):
     sort = "diverged"
     # Where the record store had the row already, the journals alone tell.
     also = "doubled"
@@ -111,6 +111,6 @@ def notices(name: str, template: Path, home: Path, binary: str, seed: int) -> tu
     return bool(hits), f"noticed that {spoiler.purpose}: {told}"
 
 
-# A replica is a node's number, and this many times how often its data began anew.
+# A replica id is the node's number, plus this value for each time that its data was reinitialized.
 REPLICAS_OF_A_NODE = 64
-SPOILERS: dict[str, Callable[[Play, Path], Spoiler]] = {"forget": Forget, "double": Double, "rot": Rot}
+SPOILERS: dict[str, Callable[[Play, Path], Spoiler]] = {"forget": Forget, "double": Double, "corrupt": Corrupt}

@@ -14,14 +14,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 from spare import Program, is_free
 from world import Region
 
 
 @dataclass(frozen=True)
 class Sizes:
-    """Settings that decide when a node writes what: drawn anew at each start."""
+    """Settings that determine when a node writes what, chosen at random for each start."""
 
     dirty_mib: int = 32
     segment_mib: int = 64
@@ -108,7 +108,7 @@ class Node:
         """Stops in order, and waits until it has."""
         self.ask_to_stop()
         try:
-            self.process.wait(timeout=PATIENCE_S)
+            self.process.wait(timeout=TIMEOUT_S)
         except subprocess.TimeoutExpired:
             self.process.kill()
         self.gone()
@@ -142,7 +142,7 @@ class Node:
         body = json.dumps({"links": self.usual["emulation"]}).encode()
         url = f"http://127.0.0.1:{self.region.http_port}/emulation"
         request = urllib.request.Request(url, data=body, headers={"content-type": "application/json"}, method="POST")
-        with urllib.request.urlopen(request, timeout=PATIENCE_S):
+        with urllib.request.urlopen(request, timeout=TIMEOUT_S):
             pass
 
 
@@ -188,7 +188,7 @@ def template(binary: str, home: Path, tables: list[list[str]]) -> None:
     command = [binary, "dev", "--data", str(home), *bases, "--rtt-scale", str(RTT_SCALE)]
     log = home.with_suffix(".log")
     with Program(log, *command) as dev:
-        if not dev.says("ready", PATIENCE_S):
+        if not dev.says("ready", TIMEOUT_S):
             raise RuntimeError(f"the world does not start: {log.read_text()}")
         for table in tables:
             declare(binary, ports[4], table)
@@ -196,9 +196,9 @@ def template(binary: str, home: Path, tables: list[list[str]]) -> None:
 
 
 def declare(binary: str, http_port: int, table: list[str]) -> None:
-    """A cluster that has just begun has nobody yet who can decide it, so it is tried for a while."""
+    """A new cluster has no leader yet to commit the change, so the command is retried for a while."""
     command = [binary, "table", "create", *table, "--at", f"http://127.0.0.1:{http_port}"]
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         if done.returncode == 0:
@@ -212,7 +212,7 @@ def wait_for_tables(http_ports: list[int], names: list[str]) -> None:
     """Until every region knows them."""
     for port in http_ports:
         for name in names:
-            deadline = time.monotonic() + PATIENCE_S
+            deadline = time.monotonic() + TIMEOUT_S
             while not answers(f"http://127.0.0.1:{port}/v1/tables/{name}"):
                 if time.monotonic() > deadline:
                     raise RuntimeError(f"the table {name} does not reach every region")
@@ -221,7 +221,7 @@ def wait_for_tables(http_ports: list[int], names: list[str]) -> None:
 
 def answers(url: str) -> bool:
     try:
-        with urllib.request.urlopen(url, timeout=PATIENCE_S):
+        with urllib.request.urlopen(url, timeout=TIMEOUT_S):
             return True
     except OSError:
         return False

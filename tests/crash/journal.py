@@ -11,7 +11,7 @@ Dot = tuple[int, int]
 
 @dataclass(frozen=True)
 class Record:
-    """An entry: who decided it, as which, where it stands in which file, and its bytes."""
+    """An entry: its origin, its sequence number, its file and position, and its bytes."""
 
     replica: int
     sequence: int
@@ -77,7 +77,7 @@ def records(path: Path, offset: int) -> Iterator[tuple[Record | None, int]]:
 
 
 def replace_payload(record: Record, payload: bytes) -> None:
-    """Writes other bytes in the place of an entry's, with a checksum that fits: what rot cannot do and a bug can."""
+    """Replaces an entry's bytes and writes a matching checksum, as a bug can and disk corruption cannot."""
     assert len(payload) == len(record.payload), "what comes after stays where it is"
     position = int(record.path.stem) + record.offset - HEADER_BYTES
     with record.path.open("r+b") as file:

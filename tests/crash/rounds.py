@@ -12,10 +12,10 @@ from typing import Any
 from cluster import Cluster, Node, Sizes
 from examination import Examiner, Finding
 from load import SHORT_MS, Load
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from wire import Wire
 
-# What is done in each ten rounds, in an order that the seed decides.
+# What is done in each ten rounds, in an order that the seed determines.
 DECK = ["moment", "moment", "recovery", "just started", "flush", "twice", "two", "all", "idle", "stopping"]
 KINDS = {
     "moment": "one node, at any moment under load",
@@ -355,4 +355,4 @@ EQUAL = ("applied", "digest", "keys")
 FLOOD_BYTES = 16 << 10
 # Of 1 MiB, the least that a node can be told.
 FLUSH_NEAR_BYTES = 900 << 10
-START_S_MAX = SETTLE_S_MAX = PATIENCE_S
+START_S_MAX = SETTLE_S_MAX = TIMEOUT_S

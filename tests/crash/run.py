@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-# What stories about presets and this share: spare ports, programs of our own, how a region is described.
+# Shared with the preset tests: free ports, child processes, and the description of a region.
 sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 import report

@@ -7,7 +7,7 @@ from typing import Any
 
 import redis
 from cluster import Node
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 
 FEW = 320
 VALUE = "v" * 4000
@@ -33,7 +33,7 @@ def more_clients_than_files(scene: Any) -> None:
     node.binary = usual
     writer = client(node)
     writer.set("before", "all of them")
-    idle = [socket.create_connection(("127.0.0.1", node.region.resp_port), timeout=PATIENCE_S) for _ in range(FEW)]
+    idle = [socket.create_connection(("127.0.0.1", node.region.resp_port), timeout=TIMEOUT_S) for _ in range(FEW)]
     told = [answer(one) for one in idle]
     refused = [text for text in told if "max number of clients" in text]
     served = told.count("+PONG\r\n")
@@ -48,7 +48,7 @@ def more_clients_than_files(scene: Any) -> None:
     scene.hold(node.region.status()["takes_writes"], "and operators come in")
     for one in idle:
         one.close()
-    scene.wait(lambda: client(node).ping(), "with room again, others are served")
+    scene.wait(lambda: client(node).ping(), "with free descriptors again, others are served")
 
 
 def a_system_without_descriptors(scene: Any) -> None:
@@ -60,7 +60,7 @@ def a_system_without_descriptors(scene: Any) -> None:
     usual = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     # What is open stays open.
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (5, usual[1]))
-    told, deadline = [], time.monotonic() + PATIENCE_S
+    told, deadline = [], time.monotonic() + TIMEOUT_S
     while not told and time.monotonic() < deadline:
         if error := write(writer, "no descriptor"):
             told.append(error)
@@ -75,7 +75,7 @@ def a_system_without_descriptors(scene: Any) -> None:
 
 
 def client(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=PATIENCE_S, retry=None)
+    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=TIMEOUT_S, retry=None)
 
 
 def write(writer: redis.Redis, key: str) -> str:

@@ -1,5 +1,5 @@
 """A real server on a disk that fills up: it refuses writes clearly, goes on reading, goes on writing by itself once there is
-room, and loses nothing that it acknowledged. Its journal stays small while everybody has it.
+space, and loses nothing that it acknowledged. Its journal stays small while everybody has it.
 
 Two regions as real processes, one of them on a tmpfs of its own. Ends by itself; kills only what it started."""
 
@@ -25,7 +25,7 @@ import redis
 from checks import Checks
 from cluster import Cluster, Node, Sizes, template
 from descriptors import a_system_without_descriptors, more_clients_than_files
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from small_disk import SmallDisk, enter
 
 MIB = 1 << 20
@@ -43,7 +43,7 @@ class Scene:
         self.disk = SmallDisk(home / "disk", DISK_MIB)
         self.cluster = Cluster(binary, home / "world")
         self.small, self.far = self.cluster.named(SMALL), self.cluster.named(FAR)
-        # They begin anew: a data directory may not move from one disk to another.
+        # The nodes start empty: a data directory may not move from one disk to another.
         for node in self.cluster.nodes:
             shutil.rmtree(node.data)
         on_small_disk(self.small, self.disk.at / "data")
@@ -101,7 +101,7 @@ def status(node: Node) -> dict[str, Any]:
 
 @functools.cache
 def client(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=PATIENCE_S, retry=None)
+    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=TIMEOUT_S, retry=None)
 
 
 def text_of(key: str, version: int) -> str:
@@ -154,16 +154,16 @@ def journal_waits_for_the_absent(scene: Scene) -> None:
 
 
 def the_reserve_is_kept(scene: Scene) -> None:
-    """Writes are refused while there is still room for replication; reads and removing go on."""
+    """Writes are refused while there is still space for replication; reads and deletes continue."""
     scene.disk.leave((RESERVE_MIB + 14) * MIB)
     told = fill(scene, "fill")
     scene.hold(is_disk_full(told), f"a write is refused: {told}")
     print(f"       {scene.disk.free / MIB:.1f} MiB are free then", flush=True)
-    # What the node flushes and drops gives some room back all the time, and writes would go on.
+    # Flushing and deleting files keeps freeing some space, which would let writes continue.
     with scene.disk.held_at((RESERVE_MIB - 6) * MIB):
         nothing_new_goes(scene)
     scene.disk.empty()
-    scene.wait(lambda: scene.write("room again", 1) is None, "with room again, writes go on by themselves")
+    scene.wait(lambda: scene.write("space again", 1) is None, "with free space again, writes resume by themselves")
     scene.wait(lambda: status(scene.small)["trouble"] == "", "and nothing troubles the node")
 
 
@@ -182,7 +182,7 @@ def nothing_new_goes(scene: Scene) -> None:
 
 
 def everything_is_deleted(scene: Scene) -> None:
-    """A disk fills up with new keys, and then clients remove all of them: that alone has to give room back."""
+    """A disk fills up with new keys, and then clients remove all of them: that alone has to free space."""
     scene.small.stop()
     # Usual sizes beside such a disk: nothing is flushed or dropped because so much has changed.
     scene.cluster.start(scene.small, Sizes(dirty_mib=32, segment_mib=8, cache_mib=16))
@@ -194,12 +194,12 @@ def everything_is_deleted(scene: Scene) -> None:
     for at in range(0, len(keys), 500):
         small.delete(*keys[at : at + 500])
     scene.acknowledged.clear()
-    scene.wait(lambda: scene.write("room again", 3) is None, f"{len(keys)} keys were deleted, and writes go on by themselves")
+    scene.wait(lambda: scene.write("space again", 3) is None, f"{len(keys)} keys were deleted, and writes resume by themselves")
     print(f"       after {time.monotonic() - begun:.1f} s, with {scene.disk.free / MIB:.1f} MiB free", flush=True)
-    scene.wait(lambda: scene.disk.free > 60 * MIB, "all of their room comes back")
+    scene.wait(lambda: scene.disk.free > 60 * MIB, "all of their space is freed")
     scene.wait(lambda: status(scene.small)["takes_writes"], "and the node has noticed")
     refilled = sum(scene.write(f"refill{number}", number) is None for number in range(20 * MIB // VALUE))
-    scene.hold(refilled == 20 * MIB // VALUE, f"there is room for {refilled} new keys")
+    scene.hold(refilled == 20 * MIB // VALUE, f"there is space for {refilled} new keys")
     scene.small.stop()
     scene.start(scene.small)
     scene.hold(scene.wrong(scene.small) == [], "which a restart finds")
@@ -239,7 +239,7 @@ def a_disk_without_a_byte(scene: Scene) -> None:
     scene.hold(read == [scene.acknowledged[key] for key in old], "what was there before can be read")
     scene.hold(scene.small.ended_by_itself() == "", "the server lives")
     scene.disk.empty()
-    scene.wait(lambda: scene.write("after all", 2) is None, "with room again, writes go on by themselves")
+    scene.wait(lambda: scene.write("after all", 2) is None, "with free space again, writes resume by themselves")
     stop.set()
     for thread in threads:
         thread.join()
@@ -248,7 +248,7 @@ def a_disk_without_a_byte(scene: Scene) -> None:
 
 
 def killed_while_full(scene: Scene) -> None:
-    """SIGKILL on a full disk, then a start with room: everything acknowledged is there."""
+    """SIGKILL on a full disk, then a start with free space: everything acknowledged is there."""
     scene.disk.leave((RESERVE_MIB + 4) * MIB)
     fill(scene, "kill")
     scene.disk.leave(0)
@@ -314,7 +314,7 @@ def main() -> int:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the lightcone to run")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept if something failed")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated; kept if something failed")
     form = parser.add_mutually_exclusive_group()
     form.add_argument("--short", action="store_true", help="only the reserve, and a kill on a full disk")
     form.add_argument("--long", action="store_true", help="also that all keys of a full disk are deleted")

@@ -24,7 +24,7 @@ def enter() -> None:
 
 
 class SmallDisk:
-    """A mounted tmpfs with a file that takes the rest of the room."""
+    """A mounted tmpfs with a file that takes the rest of the space."""
 
     def __init__(self, at: Path, mib: int) -> None:
         at.mkdir(parents=True)
@@ -68,7 +68,7 @@ class SmallDisk:
             taker.join()
 
     def empty(self) -> None:
-        """Gives the room back."""
+        """Frees the space."""
         self.filler.unlink(missing_ok=True)
 
     def grow(self, mib: int) -> None:

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 
 from checks import Checks
-from patience import comes
+from polling import comes
 from world import Region, World
 from writer import Progress, connect, marks_key
 

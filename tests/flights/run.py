@@ -29,7 +29,7 @@ Batches = dict[str, list[list[Command]]]
 BATCH_HALVES = 40
 # A sample is spread over this time, so that a cut and a kill meet writes on all sides.
 SAMPLE_SECONDS = 20
-SETTLE_PATIENCE_S = 180
+SETTLE_TIMEOUT_S = 180
 
 
 def main() -> int:
@@ -108,7 +108,7 @@ def write(world: World, batches: Batches, seconds: float, checks: Checks) -> Non
 def judge(world: World, chosen: list[Flight], batches: Batches, checks: Checks) -> None:
     """All regions equal, and equal to the plain computation."""
     start = time.monotonic()
-    equal, told = settled(world.regions, SETTLE_PATIENCE_S)
+    equal, told = settled(world.regions, SETTLE_TIMEOUT_S)
     checks.hold(equal, f"equal vectors, digests and counts after {time.monotonic() - start:.1f} s: {told}")
     wanted: dict[str, Value] = expected(chosen)
     wanted |= {marks_key(region): {str(number) for number in range(len(some))} for region, some in batches.items() if some}

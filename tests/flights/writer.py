@@ -45,7 +45,7 @@ class Pace:
         time.sleep(max(0.0, start + self.seconds * part - time.monotonic()))
         # The others go on, slowly, only while the busiest region is dead. If they overtook a region that is merely
         # slow, they would have no batches left when it is killed.
-        gives_up = time.monotonic() + STEP_PATIENCE_S
+        gives_up = time.monotonic() + STEP_TIMEOUT_S
         while part > self.busiest.batches.value / self.busiest_total + AHEAD_MAX:
             if self.busiest.is_stopped.value and time.monotonic() > gives_up:
                 return
@@ -81,7 +81,7 @@ def write_all(region: Region, batches: list[list[Command]], pace: Pace, progress
 def write_once(client: redis.Redis, region: Region, number: int, commands: list[Command], progress: Progress) -> None:
     """Returns when the batch is known to be done, once."""
     in_doubt = False
-    gives_up = time.monotonic() + PATIENCE_S
+    gives_up = time.monotonic() + TIMEOUT_S
     while True:
         try:
             if in_doubt and client.sismember(marks_key(region.name), str(number)):
@@ -105,6 +105,6 @@ def write_once(client: redis.Redis, region: Region, number: int, commands: list[
             time.sleep(0.05)
 
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 AHEAD_MAX = 0.01
-STEP_PATIENCE_S = 0.25
+STEP_TIMEOUT_S = 0.25

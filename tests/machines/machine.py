@@ -16,7 +16,7 @@ NAMES = ("db1", "db2", "db3")
 SHIMS = ("runuser", "systemctl", "useradd")
 # One network for three machines: each has its ports plus a hundred times its number.
 PORTS = (6379, 7379, 8379)
-PATIENCE_S = 90
+TIMEOUT_S = 90
 
 
 def enter() -> None:
@@ -88,7 +88,7 @@ class Machine:
 
     def told(self, command: str, promised: str = "") -> Said:
         """Runs a line. Regions agree a moment later, so what was promised has some time to come true."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             code, text = self.run(command)
             held = code == 0 and promised in ("", text.strip())

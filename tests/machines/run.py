@@ -17,7 +17,7 @@ sys.path[:0] = [str(TESTS)]
 
 from checks import Checks
 from machine import NAMES, Machine, enter
-from patience import comes
+from polling import comes
 
 PAGE = TESTS.parent / "docs/start/first-cluster.md"
 BLOCK = re.compile(r"^```sh on ([a-z0-9 ]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -57,7 +57,7 @@ def renewed(machines: dict[str, Machine], checks: Checks) -> None:
         checks.hold(linked, "all links are up")
     again = [machine.told("systemctl restart lightcone").held for machine in machines.values()]
     linked = comes(lambda: first.told("lightcone status --json").text.count('"up":true') == len(others))
-    checks.hold(all(again) and linked, "and come up again after all nodes were started anew")
+    checks.hold(all(again) and linked, "and come up again after all nodes were restarted")
 
 
 def main() -> int:
@@ -90,7 +90,7 @@ def main() -> int:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the lightcone to run")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated; kept")
     return parser.parse_args()
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 UNIT = Path("/etc/systemd/system/lightcone.service")
 PID = Path("/etc/lightcone.pid")
-PATIENCE_S = 90
+TIMEOUT_S = 90
 
 
 def useradd(*words: str) -> None:
@@ -38,7 +38,7 @@ def systemctl(verb: str, *words: str) -> None:
 def stop() -> None:
     process = int(PID.read_text())
     os.kill(process, signal.SIGTERM)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while Path(f"/proc/{process}/stat").exists() and " Z " not in Path(f"/proc/{process}/stat").read_text():
         if time.monotonic() > deadline:
             sys.exit("the node does not stop")
@@ -53,7 +53,7 @@ def start() -> None:
     place.unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as waiting:
         waiting.bind(str(place))
-        waiting.settimeout(PATIENCE_S)
+        waiting.settimeout(TIMEOUT_S)
         with Path("/tmp/log").open("a") as log:
             command = shlex.split(settings["ExecStart"])
             environment = {"PATH": "/usr/bin:/bin", "NOTIFY_SOCKET": str(place)}

@@ -3,7 +3,7 @@
 import socket
 import threading
 
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 
 
 class Rude:
@@ -12,7 +12,7 @@ class Rude:
     def __init__(self, port: int) -> None:
         self.socket = socket.socket()
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
-        self.socket.settimeout(PATIENCE_S)
+        self.socket.settimeout(TIMEOUT_S)
         self.socket.connect(("127.0.0.1", port))
 
     def send(self, sent: bytes) -> None:

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-# What the stories about crashes and presets share with this: a cluster of our own, spare ports.
+# Shared with the crash and preset tests: a private cluster and free ports.
 sys.path[:0] = [str(TESTS), str(TESTS / "crash"), str(TESTS / "presets"), str(Path(__file__).parent)]
 
 import cluster
@@ -27,7 +27,7 @@ import redis
 from bystander import Bystander
 from checks import Checks
 from cluster import Cluster, Node, Sizes, template
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from resident import Watch
 from rude import Rude
 
@@ -39,7 +39,7 @@ BUFFERS_MIB, REPLY_MIB, QUEUE_MIB, PENDING_MIB = 64, 16, 16, 16
 CLIENTS_MAX = 1_100
 # Only the test of the stall timeout uses the short one, so no other result depends on how soon a client is served.
 STALL_S, NEVER_S = 2, 3600
-# Allocator, stacks, what several stories leave behind: far above what was measured, far below what a leak would be.
+# Allocator, stacks, what several scenarios leave behind: far above what was measured, far below what a leak would be.
 SLACK_MIB = 100
 
 
@@ -66,7 +66,7 @@ class Scene:
         self.wait(lambda: status(self.near)["takes_writes"], f"{NEAR} restarts with a stall timeout of {stall_s} s")
 
     def client(self, node: Node | None = None) -> redis.Redis:
-        return redis.Redis(port=(node or self.near).region.resp_port, socket_timeout=PATIENCE_S, retry=None)
+        return redis.Redis(port=(node or self.near).region.resp_port, socket_timeout=TIMEOUT_S, retry=None)
 
     def rude(self) -> Rude:
         return Rude(self.near.region.resp_port)
@@ -133,7 +133,7 @@ def bound(node: Node, stall_s: Callable[[], int]) -> None:
         told["limits"] = {"reply_bytes_max": REPLY_MIB * MIB}
         told["link"] |= {"queue_bytes_max": QUEUE_MIB * MIB, "unread_bytes_max": QUEUE_MIB * MIB}
         told["storage"] |= {"journal_pending_bytes_max": PENDING_MIB * MIB, "journal_tail_bytes": 4 * MIB}
-        told["storage"]["journal_wait_ms"] = PATIENCE_S * 1000
+        told["storage"]["journal_wait_ms"] = TIMEOUT_S * 1000
         return told
 
     node.settings = settings
@@ -328,7 +328,7 @@ def refusal(ask: Callable[[], Any]) -> str:
     return ""
 
 
-STORIES = [
+SCENARIOS = [
     # First: later ones leave memory behind that a thousand connections would fit into.
     a_thousand_who_sit_there,
     clients_that_never_read,
@@ -353,14 +353,14 @@ def main() -> int:
     cluster.BASES[:] = range(16_000, 16_500, 20)
     scene = Scene(options.binary, options.data, checks)
     try:
-        for story in SHORT if options.short else [each for each in STORIES if not options.story or each.__name__ in options.story]:
-            print(f"-- {story.__name__.replace('_', ' ')}: {story.__doc__}", flush=True)
+        for scenario in SHORT if options.short else [each for each in SCENARIOS if not options.scenario or each.__name__ in options.scenario]:
+            print(f"-- {scenario.__name__.replace('_', ' ')}: {scenario.__doc__}", flush=True)
             began = time.monotonic()
-            story(scene)
+            scenario(scene)
             print(f"       {time.monotonic() - began:.1f} s", flush=True)
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
         traceback.print_exc(limit=-4, chain=False)
-        checks.hold(False, f"all stories: broke off with {type(error).__name__}: {error}")
+        checks.hold(False, f"all scenarios: stopped with {type(error).__name__}: {error}")
     finally:
         scene.cluster.end()
     print(checks.total())
@@ -370,9 +370,9 @@ def main() -> int:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the lightcone to run")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated")
     parser.add_argument("--short", action="store_true", help="only clients that never read, and huge values")
-    parser.add_argument("--story", action="append", metavar="NAME", help="only this one, and others named so")
+    parser.add_argument("--scenario", action="append", metavar="NAME", help="only this one, and others named so")
     return parser.parse_args()
 
 

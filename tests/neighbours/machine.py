@@ -8,13 +8,13 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from clients import Doors, Told
-from patience import comes
+from clients import Endpoints, Told
+from polling import comes
 from spare import Program, is_free
 from world import Region, World
 
 
-class Machine(Doors):
+class Machine(Endpoints):
     """One node, with its directory and its process."""
 
     @property
@@ -71,7 +71,7 @@ class Cluster:
             return told[-1].code == 0
 
         # The control plane may be electing a leader.
-        if not comes(is_invited, PATIENCE_S):
+        if not comes(is_invited, TIMEOUT_S):
             return told[-1]
         machine, words = self.planned(region)
         return machine.run("join", "--to", url(first), "--token", told[-1].json["token"], "--zone", zone, *words)
@@ -79,10 +79,10 @@ class Cluster:
     def planned(self, region: str) -> tuple[Machine, list[str]]:
         """The next machine, and the words that say where it is."""
         number = len(self.machines) + 1
-        link, resp, http = (self.base + door * PORTS_EACH + number for door in range(3))
+        link, resp, http = (self.base + endpoint * PORTS_EACH + number for endpoint in range(3))
         machine = self.machines[number] = Machine(self.world, Region(region, resp, http))
-        doors = ["--resp", f"127.0.0.1:{resp}", "--http", f"127.0.0.1:{http}"]
-        return machine, ["--data", str(machine.home), "--link-address", f"127.0.0.1:{link}", *doors]
+        endpoints = ["--resp", f"127.0.0.1:{resp}", "--http", f"127.0.0.1:{http}"]
+        return machine, ["--data", str(machine.home), "--link-address", f"127.0.0.1:{link}", *endpoints]
 
     def start(self, number: int) -> Machine:
         """Does not wait until it is ready."""
@@ -140,8 +140,8 @@ def spare_base() -> int:
 
 
 # Nothing here is about speed: whatever is waited for usually comes within seconds.
-PATIENCE_S = 90
-# Three doors, each with a port for every node. `cargo xtask` looks for ports from 17,100 on and does not get here.
+TIMEOUT_S = 90
+# Three listeners, each with a port for every node. `cargo xtask` looks for ports from 17,100 on and does not get here.
 PORTS_EACH = 10
 BASES = range(22_000, 22_300, 3 * PORTS_EACH)
 ALLOWED = "emulation_allowed = true\n"
@@ -149,5 +149,5 @@ ONE_WAY_MS = 100
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 VOTERS = re.compile(r"^(\S+) .*the control plane's voters have changed.*\{([\d, ]*)\}")
 WRONG = re.compile(r" ERROR |panicked at")
-# openraft logs this as an error when the group begins anew, or a node is asked something while it stops.
+# openraft logs this as an error when the group is reinitialized, or a node receives a request while it stops.
 STOPPED = "RaftInner<_>::recv_msg: error: raft stopped"

@@ -16,18 +16,18 @@ import traceback
 from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
-# The stories about presets have clients, spare ports and programs of our own for this one, too.
+# Shared with the preset tests: clients, free ports and child processes.
 sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 import redis
 from checks import Checks
 from clients import Outcome, Told
-from machine import PATIENCE_S, Cluster, Machine
-from patience import comes
+from machine import TIMEOUT_S, Cluster, Machine
+from polling import comes
 from settling import settled
 
 
-class Story:
+class Scenario:
     """Nodes 1, 2 and 3 are in three regions; node 4 is the neighbour of node 2."""
 
     def __init__(self, cluster: Cluster, checks: Checks) -> None:
@@ -60,22 +60,22 @@ class Story:
     def starts(self, number: int) -> None:
         machine = self.cluster.start(number)
         begun = time.monotonic()
-        ready = comes(lambda: machine.takes_writes, PATIENCE_S)
+        ready = comes(lambda: machine.takes_writes, TIMEOUT_S)
         self.hold(ready, f"node {number} in {machine.name} takes writes, {time.monotonic() - begun:.1f} s after it was started")
 
     def votes(self, wanted: set[int], claim: str) -> None:
         begun = time.monotonic()
-        held = comes(lambda: self.cluster.voters() == wanted, PATIENCE_S)
+        held = comes(lambda: self.cluster.voters() == wanted, TIMEOUT_S)
         self.hold(held, f"{claim}, after {time.monotonic() - begun:.1f} s: {sorted(self.cluster.voters())}")
 
     def neighbour_joins(self) -> None:
         first, second = self.cluster.machines[1], self.cluster.machines[2]
         fill(first)
-        filled = comes(lambda: second.ask("DBSIZE") == KEYS, PATIENCE_S)
+        filled = comes(lambda: second.ask("DBSIZE") == KEYS, TIMEOUT_S)
         self.hold(filled, f"{second.name} has {second.ask('DBSIZE'):,} records from {first.name}")
         self.succeeds(self.cluster.join(second.name, "b"), f"{second.name} is invited again, and a second machine joins")
         self.gets_records_from(4, 2)
-        zones = comes(lambda: self.zones(first, second.name) == {2: "a", 4: "b"}, PATIENCE_S)
+        zones = comes(lambda: self.zones(first, second.name) == {2: "a", 4: "b"}, TIMEOUT_S)
         self.hold(zones, f"`region list` names their zones: {self.zones(first, second.name)}")
         self.votes({1, 2, 3}, "it has no vote of its own")
 
@@ -99,7 +99,7 @@ class Story:
                 missed.append(outcome)
             return machine.takes_writes
 
-        ready = comes(is_ready, PATIENCE_S)
+        ready = comes(is_ready, TIMEOUT_S)
         count = machine.ask("DBSIZE") if ready else 0
         self.hold(ready and count >= KEYS, f"node {number} takes clients with {count:,} records")
         self.hold(not missed, f"and refused them before: {len(missed)} found none")
@@ -121,23 +121,23 @@ class Story:
             return self.cluster.voters() == {1, 3, 4}
 
         begun = time.monotonic()
-        held = comes(is_replaced, PATIENCE_S)
+        held = comes(is_replaced, TIMEOUT_S)
         self.hold(held, f"node 2 is killed, and its neighbour votes in its place after {time.monotonic() - begun:.1f} s")
         self.hold(not refused, f"which took all {count} writes meanwhile{''.join(map(str, refused[:1]))}")
-        # Node 1 is the only one left that voted before: without the neighbour's vote nothing could be decided.
+        # Node 1 is the only one left that voted before: without the neighbour's vote nothing could be committed.
         self.cluster.kill(3)
         told = self.declares("counted")
         self.hold(told, "its vote counts: a table is declared while node 3 is dead, too")
         self.starts(3)
 
     def declares(self, table: str) -> bool:
-        """A group that has just lost its leader decides nothing for a moment."""
-        return comes(lambda: self.cluster.machines[1].cli("table", "create", table).code == 0, PATIENCE_S)
+        """A group that has just lost its leader cannot commit changes for a moment."""
+        return comes(lambda: self.cluster.machines[1].cli("table", "create", table).code == 0, TIMEOUT_S)
 
     def comes_back_without_disk(self) -> None:
         self.cluster.machines[2].lose_disk()
         told = self.cluster.machines[1].cli("region", "renew-node", "2")
-        self.succeeds(told, "node 2 has lost its disk, and may begin anew")
+        self.succeeds(told, "node 2 has lost its disk, and may be reinitialized")
         self.gets_records_from(2, 4)
 
     def founder_comes_back_without_disk(self) -> None:
@@ -146,7 +146,7 @@ class Story:
         self.cluster.kill(1)
         founder.lose_disk()
         self.cluster.start(1)
-        comes(lambda: founder.http("GET", "/health").status, PATIENCE_S)
+        comes(lambda: founder.http("GET", "/health").status, TIMEOUT_S)
         # Long enough to begin a cluster of its own.
         until, outcomes = time.monotonic() + 8, []
         while time.monotonic() < until:
@@ -154,9 +154,9 @@ class Story:
             time.sleep(0.1)
         answered = [str(outcome) for outcome in outcomes if outcome.ok]
         self.hold(not answered, f"node 1 has lost its disk, too, is started, and waits: {(answered or outcomes)[-1]}")
-        self.succeeds(self.cluster.machines[3].cli("region", "renew-node", "1"), "another node lets it begin anew")
+        self.succeeds(self.cluster.machines[3].cli("region", "renew-node", "1"), "another node allows it to be reinitialized")
         self.gets_records(1)
-        held = comes(lambda: 1 in self.cluster.voters(), PATIENCE_S)
+        held = comes(lambda: 1 in self.cluster.voters(), TIMEOUT_S)
         self.hold(held, f"it votes again: {sorted(self.cluster.voters())}")
 
     def most_voters_are_lost(self) -> None:
@@ -171,7 +171,7 @@ class Story:
             return told.code == 0
 
         # As long as the dead nodes may be a moment late only, they count as present.
-        removed = comes(is_removed, PATIENCE_S)
+        removed = comes(is_removed, TIMEOUT_S)
         self.hold(
             removed, f"nodes 3 and 4 are killed; 4 is removed without a majority{': ' + refused[-1] if not removed else ''}"
         )
@@ -183,7 +183,7 @@ class Story:
 
     def ends_well(self) -> None:
         running = [self.cluster.machines[number] for number in sorted(self.cluster.running)]
-        equal, told = settled([machine.region for machine in running], PATIENCE_S)
+        equal, told = settled([machine.region for machine in running], TIMEOUT_S)
         self.hold(equal, f"nodes {', '.join(str(machine.number) for machine in running)} hold the same: {told}")
         errors = self.cluster.errors()
         self.hold(not errors, f"no node logged an error{': ' + errors[0] if errors else ''}")
@@ -206,10 +206,10 @@ def main() -> int:
     checks = Checks()
     with Cluster(options.binary, options.data.resolve()) as cluster:
         try:
-            Story(cluster, checks).tell(options.short)
+            Scenario(cluster, checks).tell(options.short)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
             traceback.print_exc(limit=-4, chain=False)
-            checks.hold(False, f"the story broke off with {type(error).__name__}: {error}")
+            checks.hold(False, f"the test stopped with {type(error).__name__}: {error}")
     return checks.finish(options.data)
 
 

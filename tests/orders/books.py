@@ -3,14 +3,14 @@
 from collections import Counter
 
 from checks import Checks
-from clients import Doors
+from clients import Endpoints
 from customers import STOCK, Customers
 
 
-def balance(checks: Checks, doors: Doors, customers: Customers) -> None:
+def balance(checks: Checks, endpoints: Endpoints, customers: Customers) -> None:
     """Every order is there and its article left the stock once; every view is counted once."""
     told = {order.number: (order.article, order.customer) for order in customers.orders()}
-    with doors.client() as client:
+    with endpoints.client() as client:
         last = int(client.ask("GET", "orders:last"))
         pipeline = client.redis.pipeline(transaction=False)
         for number in range(1, last + 1):
@@ -22,10 +22,10 @@ def balance(checks: Checks, doors: Doors, customers: Customers) -> None:
     other = [number for number in told.keys() & written.keys() if told[number] != written[number]]
     unknown = written.keys() - told.keys()
     held = not (lost or other or unknown)
-    checks.hold(held, f"{doors.name}: {len(written)} orders; {len(lost)} lost, {len(other)} of somebody else, {len(unknown)} that nobody was told of")
+    checks.hold(held, f"{endpoints.name}: {len(written)} orders; {len(lost)} lost, {len(other)} of somebody else, {len(unknown)} that nobody was told of")
     sold = Counter(article for article, _ in written.values())
     wrong = {article: f"{STOCK[article]} - {sold[article]} is not {left}" for article, left in stock.items() if STOCK[article] - sold[article] != left}
-    checks.hold(not wrong and min(stock.values()) >= 0, f"{doors.name}: the stock is what was there without what was sold{f': {wrong}' if wrong else ''}")
+    checks.hold(not wrong and min(stock.values()) >= 0, f"{endpoints.name}: the stock is what was there without what was sold{f': {wrong}' if wrong else ''}")
     viewed = customers.views()
     wrong = {article: f"{count}, not {viewed[article]}" for article, count in views.items() if int(count or 0) != viewed[article]}
-    checks.hold(not wrong, f"{doors.name}: {viewed.total()} views of articles are counted{f': {wrong}' if wrong else ''}")
+    checks.hold(not wrong, f"{endpoints.name}: {viewed.total()} views of articles are counted{f': {wrong}' if wrong else ''}")

@@ -39,7 +39,7 @@ class Customer(threading.Thread):
             while not self.closed.is_set():
                 self.visit(f"{self.name}:{self.views.total()}")
                 self.closed.wait(random.uniform(0, THINKING_S_MAX))
-        except Exception as error:  # noqa: BLE001 - whatever it is, the story tells it
+        except Exception as error:  # noqa: BLE001 - the test reports any error
             self.error = f"{self.name} heard {type(error).__name__}: {error}"
 
     def visit(self, visit: str) -> None:
@@ -57,10 +57,10 @@ class Customers:
 
     def __init__(self, world: ThreeRegions) -> None:
         self.all: list[Customer] = []
-        for region, doors in world.doors.items():
-            others = [each.region.resp_port for name, each in world.doors.items() if name != region]
+        for region, endpoints in world.endpoints.items():
+            others = [each.region.resp_port for name, each in world.endpoints.items() if name != region]
             for number in range(CUSTOMERS):
-                shop = Shop([doors.region.resp_port, *others])
+                shop = Shop([endpoints.region.resp_port, *others])
                 self.all.append(Customer(f"{region}-{number}", region, shop))
 
     def __enter__(self) -> Self:
@@ -72,7 +72,7 @@ class Customers:
         for customer in self.all:
             customer.closed.set()
         for customer in self.all:
-            customer.join(timeout=PATIENCE_S)
+            customer.join(timeout=TIMEOUT_S)
 
     def orders(self, since: float = 0) -> list[Order]:
         """Those that were begun at this time or later, in the order in which their customers heard of them."""
@@ -94,6 +94,6 @@ class Customers:
 # In each region.
 CUSTOMERS = 4
 THINKING_S_MAX = 0.1
-PATIENCE_S = 60
+TIMEOUT_S = 60
 # The last article is soon sold out.
 STOCK = {f"tea-{number}": 10_000 for number in range(20)} | {"teapot": 5}

@@ -1,11 +1,11 @@
-"""One day of the shop: business as usual, the loss of the region that decides, business without it, its return, and the move back."""
+"""One day of the shop: business as usual, the loss of the home region, business without it, its return, and the move back."""
 
 import time
 from collections import Counter
 
 from checks import Checks
 from customers import STOCK, Customers
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from three_regions import HOME, WEST, ThreeRegions
 
 
@@ -14,10 +14,10 @@ class Day:
 
     def __init__(self, checks: Checks, world: ThreeRegions, customers: Customers) -> None:
         self.hold, self.world, self.customers = checks.hold, world, customers
-        self.operator = world.doors[WEST]
+        self.operator = world.endpoints[WEST]
 
     def tell(self) -> None:
-        self.usual(f"{HOME} decides")
+        self.usual(f"{HOME} is the home")
         self.loss()
         self.usual(f"{HOME} is lost")
         skipped = self.stranded()
@@ -25,7 +25,7 @@ class Day:
         self.replay(skipped)
         self.await_rollback()
         self.move_back()
-        self.usual(f"{HOME} decides again")
+        self.usual(f"{HOME} is the home again")
 
     def usual(self, what: str) -> None:
         """Customers of every region get their orders through."""
@@ -34,20 +34,20 @@ class Day:
 
         def orders() -> dict[str, int]:
             regions = [order.region for order in self.customers.orders(begun)]
-            return {name: regions.count(name) for name in self.world.doors}
+            return {name: regions.count(name) for name in self.world.endpoints}
 
         held = comes(lambda: all(orders().values()))
         self.hold(held, f"{what}: orders of {time.monotonic() - begun:.1f} s by region: {orders()}")
 
     def loss(self) -> None:
         """The time until the shop sells again, and what was lost beside what `lightcone rpo` had said."""
-        told = self.world.doors[HOME].cli("rpo", HOME).json["regions"][0]
+        told = self.world.endpoints[HOME].cli("rpo", HOME).json["regions"][0]
         by_table = {table["table"]: table["writes"] for table in told["tables"]}
         lost = time.monotonic()
         self.world.fault("kill", HOME)
         comes(lambda: self.customers.orders(lost))
         sold = self.customers.orders(lost)
-        rto_s = sold[0].ended - lost if sold else PATIENCE_S
+        rto_s = sold[0].ended - lost if sold else TIMEOUT_S
         self.hold(bool(sold), f"RTO: the first order after the loss of {HOME} took {rto_s:.2f} s")
         self.hold(told["known"], f"RPO: `lightcone rpo` said just before that {told['writes']} writes would be lost: {by_table}")
 
@@ -59,7 +59,7 @@ class Day:
         begun, vector = time.monotonic(), self.operator.region.status()["applied"]
 
         def has_caught_up() -> bool:
-            applied = self.world.doors[HOME].region.status()["applied"]
+            applied = self.world.endpoints[HOME].region.status()["applied"]
             return all(applied.get(replica, 0) >= seq for replica, seq in vector.items())
 
         self.hold(comes(has_caught_up), f"{HOME} catches up")
@@ -73,7 +73,7 @@ class Day:
     def await_rollback(self) -> None:
         """The old primary refuses local reads of the keys that it has rolled back, until it has fetched them."""
         keys = [f"orders:stock:{article}" for article in STOCK]
-        is_readable = comes(lambda: self.world.doors[HOME].ask("MGET", *keys))
+        is_readable = comes(lambda: self.world.endpoints[HOME].ask("MGET", *keys))
         self.hold(is_readable, f"{HOME} serves reads of the whole stock again")
 
     def move_back(self) -> None:

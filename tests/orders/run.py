@@ -1,4 +1,4 @@
-"""A shop takes orders in three regions while the one that decides them is lost, replaced, comes back and decides again; in the end every region has the same books.
+"""A shop takes orders in three regions while the home region fails, is replaced, returns and becomes the home again; in the end every region has the same books.
 
 Ends by itself; kills only what it started. Exit code 1 if a promise was broken; data directories and logs are kept then."""
 
@@ -10,7 +10,7 @@ import traceback
 from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
-# Clients, spare ports and three regions are those of other stories.
+# Shared with other tests: clients, free ports and three regions.
 sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 from books import balance
@@ -24,7 +24,7 @@ from three_regions import HOME, ThreeRegions
 def tell(checks: Checks, world: ThreeRegions, days: int) -> None:
     for table, dials in TABLES.items():
         world.declare(table, *dials)
-    world.doors[HOME].ask("MSET", *(word for article, count in STOCK.items() for word in (f"orders:stock:{article}", count)))
+    world.endpoints[HOME].ask("MSET", *(word for article, count in STOCK.items() for word in (f"orders:stock:{article}", count)))
     with Customers(world) as customers:
         for _ in range(days):
             Day(checks, world, customers).tell()
@@ -35,11 +35,11 @@ def tell(checks: Checks, world: ThreeRegions, days: int) -> None:
     checks.hold(not twice, f"{len(orders)} orders were acknowledged, {twice} of them with a number that another one has")
     world.settled()
     # The last region that was lost may have listed some writes only after the others were replayed.
-    world.doors[HOME].cli("stranded", "replay")
+    world.endpoints[HOME].cli("stranded", "replay")
     agreed, state = world.settled()
     checks.hold(agreed, f"all regions hold the same{'' if agreed else ': ' + state}")
-    for doors in world.doors.values():
-        balance(checks, doors, customers)
+    for endpoints in world.endpoints.values():
+        balance(checks, endpoints, customers)
     errors = world.errors()
     checks.hold(not errors, f"no node logged an error{': ' + errors[0] if errors else ''}")
 
@@ -56,7 +56,7 @@ def main() -> int:
             tell(checks, world, options.days)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
             traceback.print_exc(limit=-4, chain=False)
-            checks.hold(False, f"the story broke off with {type(error).__name__}: {error}")
+            checks.hold(False, f"the test stopped with {type(error).__name__}: {error}")
     return checks.finish(options.data)
 
 

@@ -3,11 +3,11 @@
 from pathlib import Path
 from typing import Any
 
-from clients import Doors
-from scene import Story, is_invalid, refusal
+from clients import Endpoints
+from scene import Scenario, is_invalid, refusal
 
 
-class BadInput(Story):
+class BadInput(Scenario):
     name = "bad input"
 
     def declare(self) -> None:
@@ -26,45 +26,45 @@ class BadInput(Story):
         self.by_file(first)
         self.over_http(first)
         self.per_request(second)
-        now = {doors.name: self.everything(doors) for doors in self.scene.regions}
+        now = {endpoints.name: self.everything(endpoints) for endpoints in self.scene.regions}
         self.hold(all(told == was for told in now.values()), f"nothing changed: {len(was)} tables in every region as before")
 
-    def everything(self, doors: Doors) -> dict[str, Any]:
+    def everything(self, endpoints: Endpoints) -> dict[str, Any]:
         """Every table with its version and dials."""
-        tables = doors.http("GET", "/v1/tables").body["tables"]
+        tables = endpoints.http("GET", "/v1/tables").body["tables"]
         return {table["name"]: (table["version"], table["policy"]) for table in tables}
 
-    def wider(self, doors: Doors) -> None:
+    def wider(self, endpoints: Endpoints) -> None:
         """A table that leaves a region out can be given to it, but not with dials that count it before it is there; and
         it is not dropped, which would give it to that region unasked."""
         for words in WIDER:
-            told = doors.cli("table", "alter", "narrow", "--placement", words, "--ack", "regions(3)")
+            told = endpoints.cli("table", "alter", "narrow", "--placement", words, "--ack", "regions(3)")
             self.hold(refusal(told, "the table has 2", "widen it first", "[eu-west, us-east]"), f"{words}: {told}")
-            told = doors.cli("table", "alter", "narrow", "--placement", words, "--dry-run")
+            told = endpoints.cli("table", "alter", "narrow", "--placement", words, "--dry-run")
             self.hold(told.code == 0 and told.json["arriving"] == ["ap-northeast"], f"{words}, dry run: {told}")
-        told = doors.cli("table", "drop", "narrow")
+        told = endpoints.cli("table", "drop", "narrow")
         self.hold(refusal(told, "default", "give it placement=everywhere first"), f"drop narrow: {told}")
-        answer = doors.http("PATCH", "/v1/tables/narrow", {"placement": "everywhere", "ack": "regions(3)"})
+        answer = endpoints.http("PATCH", "/v1/tables/narrow", {"placement": "everywhere", "ack": "regions(3)"})
         self.hold((answer.status, answer.body["code"]) == (422, "refused"), f"PATCH narrow, everywhere: {answer}")
 
-    def by_file(self, doors: Doors) -> None:
+    def by_file(self, endpoints: Endpoints) -> None:
         path = Path(self.scene.world.data).parent / "unknown_dial.toml"
         path.write_text('writers = "any"\ncolour = "red"\n')
-        told = doors.cli("table", "create", "bad", "--policy", str(path))
+        told = endpoints.cli("table", "create", "bad", "--policy", str(path))
         self.hold(refusal(told, "unknown dial", "colour", "writers"), f"a file with a dial of nobody: {told}")
         path.unlink()
 
-    def over_http(self, doors: Doors) -> None:
+    def over_http(self, endpoints: Endpoints) -> None:
         for body, status, code in BODIES:
-            answer = doors.http("POST", "/v1/tables", body)
+            answer = endpoints.http("POST", "/v1/tables", body)
             held = (answer.status, answer.body.get("code")) == (status, code)
             held = held and answer.headers["content-type"] == "application/problem+json"
             self.hold(held, f"POST {body}: {answer}")
 
-    def per_request(self, doors: Doors) -> None:
+    def per_request(self, endpoints: Endpoints) -> None:
         """Levels that no request can have."""
         for words in REQUESTS:
-            outcome = doors.attempt(*words)
+            outcome = endpoints.attempt(*words)
             self.hold(is_invalid(outcome), f"{' '.join(words)}: {outcome}")
 
 

@@ -122,8 +122,8 @@ class Told:
 
 
 @dataclass(frozen=True)
-class Doors:
-    """A region and every way in."""
+class Endpoints:
+    """A region's RESP and HTTP endpoints, and its command line."""
 
     world: World
     region: Region

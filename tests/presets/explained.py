@@ -3,12 +3,12 @@
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from clients import Doors, Outcome
+from clients import Endpoints, Outcome
 from figures import Figure
-from patience import comes
-from scene import Story
+from polling import comes
+from scene import Scenario
 
-# Tables of other stories, and one that every region must hold; with what figures call them.
+# Tables of other scenarios, and one that every region must hold; with their names in the measurements.
 TABLES = {
     "geode": "full-geode",
     "tally": "crdt",
@@ -19,7 +19,7 @@ TABLES = {
 }
 
 
-class Explained(Story):
+class Explained(Scenario):
     name = "table show"
 
     def declare(self) -> None:
@@ -28,26 +28,26 @@ class Explained(Story):
     def before(self) -> None:
         for table, preset in TABLES.items():
             with ThreadPoolExecutor(len(self.scene.regions)) as pool:
-                samples = list(pool.map(lambda doors, table=table: measured(doors, table), self.scene.regions))
-            for doors, (writes, reads) in zip(self.scene.regions, samples, strict=True):
-                self.agrees(doors, table, "write", self.scene.figures.add(f"{preset} write in {doors.name}", writes))
-                figure = self.scene.figures.add(f"{preset} read in {doors.name}", reads, self.read_goal(doors, preset))
-                self.agrees(doors, table, "read", figure)
+                samples = list(pool.map(lambda endpoints, table=table: measured(endpoints, table), self.scene.regions))
+            for endpoints, (writes, reads) in zip(self.scene.regions, samples, strict=True):
+                self.agrees(endpoints, table, "write", self.scene.figures.add(f"{preset} write in {endpoints.name}", writes))
+                figure = self.scene.figures.add(f"{preset} read in {endpoints.name}", reads, self.read_goal(endpoints, preset))
+                self.agrees(endpoints, table, "read", figure)
 
-    def read_goal(self, doors: Doors, preset: str) -> str:
+    def read_goal(self, endpoints: Endpoints, preset: str) -> str:
         if preset != "leaderless":
             return ""
-        return f"p50 <= {self.scene.nearest_rtt_ms(doors, 1) + 2:.1f}"
+        return f"p50 <= {self.scene.nearest_rtt_ms(endpoints, 1) + 2:.1f}"
 
-    def agrees(self, doors: Doors, table: str, kind: str, figure: Figure) -> None:
+    def agrees(self, endpoints: Endpoints, table: str, kind: str, figure: Figure) -> None:
         """Neither the clients nor the node measure less than light needs, and the node's estimate is the emulated round trip
         to the last region that the command needs."""
 
         def estimate() -> tuple[float, float | None, float]:
-            told = doors.table(table)["explanation"]
-            floor = next(row for row in told["floors"] if row["region"] == doors.name)
+            told = endpoints.table(table)["explanation"]
+            floor = next(row for row in told["floors"] if row["region"] == endpoints.name)
             needed = told["write_acks" if kind == "write" else "read_answers"]
-            return floor[f"{kind}_floor_ms"], floor[f"{kind}_measured_ms"], self.scene.nearest_rtt_ms(doors, needed - 1)
+            return floor[f"{kind}_floor_ms"], floor[f"{kind}_measured_ms"], self.scene.nearest_rtt_ms(endpoints, needed - 1)
 
         def is_right() -> bool:
             least, told, emulated = estimate()
@@ -55,46 +55,46 @@ class Explained(Story):
 
         held = comes(is_right)
         least, told, emulated = estimate()
-        claim = f"{table}: {kind} in {doors.name} {figure.p50:.1f} ms at the median, by light {least}, by round trips {told}"
+        claim = f"{table}: {kind} in {endpoints.name} {figure.p50:.1f} ms at the median, by light {least}, by round trips {told}"
         self.hold(held and figure.p50 >= emulated * (1 - SLACK_PART), claim)
 
-    def during_cut(self, alone: Doors, others: list[Doors]) -> None:
+    def during_cut(self, alone: Endpoints, others: list[Endpoints]) -> None:
         """Two regions are lost to the one, one to the two. Whether they go on is what `table show` says."""
         for table in TABLES:
             told = others[0].table(table)["explanation"]
-            for doors, lost in ((alone, 2), (others[0], 1)):
-                self.as_told(doors, table, lost, told)
+            for endpoints, lost in ((alone, 2), (others[0], 1)):
+                self.as_told(endpoints, table, lost, told)
         told = alone.table("geode")["explanation"]
         held = (told["rpo_writes"] or 0) > 0 and str(told["rpo_writes"]) in told["rpo"]
         self.hold(held, f"RPO of geode in {alone.name}, cut off: {told['rpo']}")
         told = alone.table("sure")["explanation"]
         self.hold(told["rpo_writes"] == 0, f"RPO of sure in {alone.name}: {told['rpo']}")
 
-    def as_told(self, doors: Doors, table: str, lost: int, told: dict[str, Any]) -> None:
-        key = f"{table}:told-{doors.name}"
+    def as_told(self, endpoints: Endpoints, table: str, lost: int, told: dict[str, Any]) -> None:
+        key = f"{table}:told-{endpoints.name}"
         command = ("INCRBY", key, 1) if table == "tally" else ("SET", key, "1")
-        wrote, read = doors.attempt(*command), doors.attempt("GET", key)
+        wrote, read = endpoints.attempt(*command), endpoints.attempt("GET", key)
         should = (told["failures_write"] >= lost, told["failures_read"] >= lost)
         words = {True: "goes on", False: "stops"}
-        claim = f"{table} with {lost} regions lost: writing {words[should[0]]} and reading {words[should[1]]} in {doors.name}"
+        claim = f"{table} with {lost} regions lost: writing {words[should[0]]} and reading {words[should[1]]} in {endpoints.name}"
         available = told["pacelc"].startswith("PA") or lost < 2 or not (wrote.ok and read.ok)
         held = (wrote.ok, read.ok) == should and available
         self.hold(held, f"{claim}, {told['pacelc']}" + ("" if held else f": write {wrote}, read {read}"))
 
     def afterwards(self) -> None:
         """Nobody writes any more, so no write is in one region only."""
-        for doors in self.scene.regions:
-            held = comes(lambda doors=doors: doors.table("geode")["explanation"]["rpo_writes"] == 0)
-            told = doors.table("geode")["explanation"]
-            self.hold(held, f"RPO of geode in {doors.name}: {told['rpo']}; {told['wan_bytes_per_write']} WAN bytes per write")
+        for endpoints in self.scene.regions:
+            held = comes(lambda endpoints=endpoints: endpoints.table("geode")["explanation"]["rpo_writes"] == 0)
+            told = endpoints.table("geode")["explanation"]
+            self.hold(held, f"RPO of geode in {endpoints.name}: {told['rpo']}; {told['wan_bytes_per_write']} WAN bytes per write")
 
 
-def measured(doors: Doors, table: str) -> tuple[list[float], list[float]]:
+def measured(endpoints: Endpoints, table: str) -> tuple[list[float], list[float]]:
     """Times of writes and of reads, one after the other, ms. Each as a session of its own, so that none waits for another."""
     writes, reads = [], []
-    with doors.client() as client:
+    with endpoints.client() as client:
         for number in range(SAMPLES):
-            key = f"{table}:measured-{doors.name}"
+            key = f"{table}:measured-{endpoints.name}"
             command = ("INCRBY", key, 1) if table == "tally" else ("SET", key, number)
             writes.append(took(client.attempt(*command)))
             client.ask("SESSION", "RESET")

@@ -3,15 +3,15 @@
 import shutil
 from pathlib import Path
 
-from clients import Doors, Told
-from patience import comes
-from scene import Story
+from clients import Endpoints, Told
+from polling import comes
+from scene import Scenario
 from settling import settled
 from spare import Program, spare_ports
 from world import Region
 
 
-class Joining(Story):
+class Joining(Scenario):
     name = "join"
 
     def afterwards(self) -> None:
@@ -29,7 +29,7 @@ class Joining(Story):
             if not server.says("ready"):
                 self.hold(False, f"the fourth region starts: {server.log.read_text()[-500:]}")
                 return
-            fourth = Doors(self.scene.world, Region(NAME, self.resp, self.http))
+            fourth = Endpoints(self.scene.world, Region(NAME, self.resp, self.http))
             self.takes_part(fourth)
             self.is_removed(fourth)
 
@@ -47,15 +47,15 @@ class Joining(Story):
         self.hold(told.code != 0 and not home.exists(), f"a forged token: {told}")
         shutil.rmtree(home, ignore_errors=True)
 
-    def takes_part(self, fourth: Doors) -> None:
+    def takes_part(self, fourth: Endpoints) -> None:
         everyone = [*self.scene.regions, fourth]
-        listed = comes(lambda: all(NAME in self.listed(doors) for doors in everyone))
+        listed = comes(lambda: all(NAME in self.listed(endpoints) for endpoints in everyone))
         self.hold(listed, f"region list in every region: {self.listed(everyone[0])}")
-        votes = comes(lambda: all(NAME in self.voters(doors) for doors in everyone))
+        votes = comes(lambda: all(NAME in self.voters(endpoints) for endpoints in everyone))
         self.hold(votes, f"it votes on the catalogue: {self.voters(fourth)}")
-        equal, told = settled([doors.region for doors in everyone])
+        equal, told = settled([endpoints.region for endpoints in everyone])
         self.hold(equal, f"it has all data: {told}")
-        tables = [{t["name"]: t["version"] for t in doors.http("GET", "/v1/tables").body["tables"]} for doors in everyone]
+        tables = [{t["name"]: t["version"] for t in endpoints.http("GET", "/v1/tables").body["tables"]} for endpoints in everyone]
         self.hold(all(each == tables[0] for each in tables), f"it has all {len(tables[0])} tables")
         refused = fourth.attempt("GET", "narrow:x")
         self.hold(refused.refused_as("ELSEWHERE"), f"it is on no table's list of regions: {refused}")
@@ -67,33 +67,33 @@ class Joining(Story):
         told = self.scene.regions[0].table("orders")["explanation"]
         n, w, r = told["regions"], told["write_acks"], told["read_answers"]
         held = n == 4 and told["overlap"] == (w + r > n) and (told["overlap"] or told["warnings"])
-        self.hold(held, f"orders is told anew: N={n} W={w} R={r}, W + R > N: {told['overlap']}; {told['warnings']}")
+        self.hold(held, f"orders has a new description: N={n} W={w} R={r}, W + R > N: {told['overlap']}; {told['warnings']}")
 
     def all_hold(self, count: int) -> None:
         with self.scene.regions[0].client() as client:
             outcome, receipt = client.attempt("SET", "sure:joined", "1"), client.receipt()
         self.hold(outcome.ok and receipt["held-by"] == count, f"ack=all: {receipt['held-by']} regions hold a write, {outcome}")
 
-    def listed(self, doors: Doors) -> list[str]:
-        told = doors.cli("region", "list")
+    def listed(self, endpoints: Endpoints) -> list[str]:
+        told = endpoints.cli("region", "list")
         return [region["name"] for region in told.json["regions"]] if told.code == 0 else [str(told)]
 
-    def voters(self, doors: Doors) -> list[str]:
-        return doors.region.status()["control_plane"]["voters"]
+    def voters(self, endpoints: Endpoints) -> list[str]:
+        return endpoints.region.status()["control_plane"]["voters"]
 
-    def is_removed(self, fourth: Doors) -> None:
+    def is_removed(self, fourth: Endpoints) -> None:
         told = self.scene.regions[1].cli("region", "remove", NAME)
         everyone = self.scene.regions
         gone = comes(
-            lambda: all(len(self.listed(doors)) == 3 and len(self.voters(doors)) == 3 for doors in everyone)
+            lambda: all(len(self.listed(endpoints)) == 3 and len(self.voters(endpoints)) == 3 for endpoints in everyone)
         )
         self.hold(told.code == 0 and gone, f"region remove {NAME}: {told if told.code else self.listed(everyone[0])}")
         refused = comes(lambda: fourth.attempt("SET", "geode:removed", "1").refused_as("UNAVAILABLE"))
         self.hold(refused, f"the region that was removed takes no writes: {fourth.attempt('SET', 'geode:removed', '1')}")
         self.all_hold(3)
-        for doors in everyone:
-            outcome = doors.attempt("SET", f"orders:{doors.name}", "after")
-            self.hold(outcome.ok, f"{doors.name} goes on without it: {outcome}")
+        for endpoints in everyone:
+            outcome = endpoints.attempt("SET", f"orders:{endpoints.name}", "after")
+            self.hold(outcome.ok, f"{endpoints.name} goes on without it: {outcome}")
 
 
 NAME = "sa-east"

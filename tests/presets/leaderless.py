@@ -1,11 +1,11 @@
 """Preset leaderless: W regions hold a write, R answer a read, W + R > N, so a read meets every acknowledged write."""
 
-from clients import Doors
+from clients import Endpoints
 from numbered import Reader, Writer, start_all
-from scene import Story, example
+from scene import Scenario, example
 
 
-class Leaderless(Story):
+class Leaderless(Scenario):
     name = "leaderless"
 
     def declare(self) -> None:
@@ -20,45 +20,45 @@ class Leaderless(Story):
         self.watch(max(self.scene.regions, key=self.head_start_ms), "orders:before")
         self.judge(None, "while all is well")
 
-    def head_start_ms(self, doors: Doors) -> float:
+    def head_start_ms(self, endpoints: Endpoints) -> float:
         """How long after an acknowledgement the farthest region still lacks the write. A read there must find it elsewhere."""
-        farthest = max(self.scene.rtt_ms(doors, other) for other in self.scene.others(doors))
-        return farthest / 2 - self.scene.nearest_rtt_ms(doors, 1)
+        farthest = max(self.scene.rtt_ms(endpoints, other) for other in self.scene.others(endpoints))
+        return farthest / 2 - self.scene.nearest_rtt_ms(endpoints, 1)
 
-    def watch(self, writer: Doors, key: str) -> None:
+    def watch(self, writer: Endpoints, key: str) -> None:
         """One region writes numbers, all read them."""
         self.writer = Writer(writer, key)
-        self.readers = [Reader(doors, key) for doors in self.scene.regions]
+        self.readers = [Reader(endpoints, key) for endpoints in self.scene.regions]
         start_all(self.writer, self.readers)
 
-    def judge(self, alone: Doors | None, when: str) -> None:
+    def judge(self, alone: Endpoints | None, when: str) -> None:
         for each in (self.writer, *self.readers):
             each.end()
-        claim = f"{len(self.writer.numbers)} of {self.writer.last} writes of {self.writer.doors.name} acknowledged {when}"
+        claim = f"{len(self.writer.numbers)} of {self.writer.last} writes of {self.writer.endpoints.name} acknowledged {when}"
         self.hold(len(self.writer.numbers) == self.writer.last > 0, f"{claim}{example(self.writer.refusals)}")
         for reader in self.readers:
-            self.is_regular(reader, reader.doors is alone)
+            self.is_regular(reader, reader.endpoints is alone)
 
-    def before_cut(self, alone: Doors, others: list[Doors]) -> None:
+    def before_cut(self, alone: Endpoints, others: list[Endpoints]) -> None:
         self.watch(others[0], "orders:count")
 
-    def during_cut(self, alone: Doors, others: list[Doors]) -> None:
+    def during_cut(self, alone: Endpoints, others: list[Endpoints]) -> None:
         wrote, read = alone.attempt("SET", "orders:alone", "kept"), alone.attempt("GET", "orders:count")
         held = wrote.refused_as("NOACK") and "1 of the 2 regions" in wrote.error
         self.hold(held, f"cut off, {alone.name} writes: {wrote}")
-        held = read.refused_as("NOQUORUM") and all(doors.name in read.error for doors in others)
+        held = read.refused_as("NOQUORUM") and all(endpoints.name in read.error for endpoints in others)
         self.hold(held, f"cut off, {alone.name} reads: {read}")
         wrote, read = alone.record("PUT", "orders", "http", {"value": "kept"}), alone.record("GET", "orders", "http")
         codes = (wrote.status, wrote.body["code"], read.status, read.body["code"])
         self.hold(codes == (504, "no_ack", 503, "no_quorum"), f"the same over HTTP: {codes}")
         self.go_on(others)
 
-    def go_on(self, others: list[Doors]) -> None:
-        for doors in others:
-            wrote, read = doors.attempt("SET", f"orders:{doors.name}", "1"), doors.attempt("GET", f"orders:{doors.name}")
-            self.hold(wrote.ok and read.reply == "1", f"{doors.name}, with one other region, writes: {wrote}, reads: {read}")
+    def go_on(self, others: list[Endpoints]) -> None:
+        for endpoints in others:
+            wrote, read = endpoints.attempt("SET", f"orders:{endpoints.name}", "1"), endpoints.attempt("GET", f"orders:{endpoints.name}")
+            self.hold(wrote.ok and read.reply == "1", f"{endpoints.name}, with one other region, writes: {wrote}, reads: {read}")
 
-    def after_heal(self, alone: Doors, others: list[Doors]) -> None:
+    def after_heal(self, alone: Endpoints, others: list[Endpoints]) -> None:
         self.judge(alone, "through the cut")
         for key in ("orders:alone", "orders:http"):
             self.hold(*self.scene.same_everywhere("GET", key, wanted="kept"))
@@ -68,11 +68,11 @@ class Leaderless(Story):
         wrong = reader.too_old(self.writer, 0)
         refused = len(reader.looks) - len(reader.answered())
         as_told = refused == len(reader.refused("NOQUORUM")) and (refused > 0) == was_alone
-        told = f"{reader.doors.name}: {len(reader.answered())} reads, {len(wrong)} missed an acknowledged write"
+        told = f"{reader.endpoints.name}: {len(reader.answered())} reads, {len(wrong)} missed an acknowledged write"
         self.hold(not wrong and as_told and reader.answered(), f"{told}, {refused} found no quorum{example(wrong)}")
 
-    def during_kill(self, dead: Doors, others: list[Doors]) -> None:
+    def during_kill(self, dead: Endpoints, others: list[Endpoints]) -> None:
         self.go_on(others)
 
-    def after_start(self, dead: Doors, others: list[Doors]) -> None:
+    def after_start(self, dead: Endpoints, others: list[Endpoints]) -> None:
         self.go_on([dead])

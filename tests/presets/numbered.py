@@ -8,8 +8,8 @@ import time
 from dataclasses import dataclass
 from itertools import pairwise
 
-from clients import Doors, Outcome
-from patience import comes
+from clients import Endpoints, Outcome
+from polling import comes
 
 
 class Endless(threading.Thread):
@@ -37,10 +37,10 @@ class Endless(threading.Thread):
 class Writer(Endless):
     """Writes 1, 2, 3… whether the one before was acknowledged or not."""
 
-    def __init__(self, doors: Doors, key: str, pause_s: float = 0.02) -> None:
+    def __init__(self, endpoints: Endpoints, key: str, pause_s: float = 0.02) -> None:
         super().__init__(pause_s)
-        self.doors, self.key = doors, key
-        self.client = doors.client()
+        self.endpoints, self.key = endpoints, key
+        self.client = endpoints.client()
         self.last = 0
         # Numbers that were acknowledged, and when; both only grow.
         self.numbers: list[int] = []
@@ -77,10 +77,10 @@ class Look:
 class Reader(Endless):
     """Reads one key, each time as a session of its own: what it saw before must not matter."""
 
-    def __init__(self, doors: Doors, key: str, pause_s: float = 0.02) -> None:
+    def __init__(self, endpoints: Endpoints, key: str, pause_s: float = 0.02) -> None:
         super().__init__(pause_s)
-        self.doors, self.key = doors, key
-        self.client = doors.client()
+        self.endpoints, self.key = endpoints, key
+        self.client = endpoints.client()
         self.looks: list[Look] = []
 
     def once(self) -> None:
@@ -100,13 +100,13 @@ class Reader(Endless):
         for look in self.answered():
             least = writer.acknowledged_before(look.began - allowed_s)
             if look.number < least:
-                wrong.append(f"{self.doors.name} read {look.number}, {least} was acknowledged {allowed_s * 1000:.0f} ms before")
+                wrong.append(f"{self.endpoints.name} read {look.number}, {least} was acknowledged {allowed_s * 1000:.0f} ms before")
         return wrong
 
     def goes_back(self) -> list[str]:
         """Answers below an earlier one."""
         numbers = [look.number for look in self.answered()]
-        return [f"{self.doors.name} read {b} after {a}" for a, b in pairwise(numbers) if b < a]
+        return [f"{self.endpoints.name} read {b} after {a}" for a, b in pairwise(numbers) if b < a]
 
 
 def start_all(writer: Writer, readers: list[Reader]) -> None:

@@ -2,19 +2,19 @@
 
 import time
 
-from clients import Doors, Told
+from clients import Endpoints, Told
 from numbered import Endless
-from patience import comes
-from scene import Scene, Story, example, refusal
+from polling import comes
+from scene import Scenario, Scene, example, refusal
 
 
 class Flow(Endless):
     """Writes a new key each time, and keeps each write's receipt."""
 
-    def __init__(self, doors: Doors, table: str) -> None:
+    def __init__(self, endpoints: Endpoints, table: str) -> None:
         super().__init__(pause_s=0.01)
-        self.doors, self.table = doors, table
-        self.client = doors.client()
+        self.endpoints, self.table = endpoints, table
+        self.client = endpoints.client()
         self.acknowledged: dict[str, str] = {}
         self.levels: list[tuple[str, int]] = []
         self.errors: list[str] = []
@@ -22,7 +22,7 @@ class Flow(Endless):
 
     def once(self) -> None:
         self.last += 1
-        key = f"{self.table}:{self.doors.name}:{self.last}"
+        key = f"{self.table}:{self.endpoints.name}:{self.last}"
         outcome = self.client.attempt("SET", key, self.last)
         if not outcome.ok:
             self.errors.append(outcome.error)
@@ -37,21 +37,21 @@ class Flow(Endless):
         return [name for place, name in enumerate(names) if place == 0 or names[place - 1] != name]
 
 
-class AckChange(Story):
+class AckChange(Scenario):
     name = "ack change"
 
     def declare(self) -> None:
         self.scene.declare("flow", "--ack", "local")
 
     def afterwards(self) -> None:
-        flows = [Flow(doors, "flow") for doors in self.scene.regions]
+        flows = [Flow(endpoints, "flow") for endpoints in self.scene.regions]
         for flow in flows:
             flow.start()
         for place, ack in enumerate(ACKS[1:]):
             await_level(flows, ACKS[place])
-            doors = self.scene.regions[place]
-            told = doors.cli("table", "alter", "flow", "--ack", ack, "--expect-version", str(place + 1))
-            self.hold(told.code == 0, f"{doors.name} changes ack to {ack}: {version(told)}")
+            endpoints = self.scene.regions[place]
+            told = endpoints.cli("table", "alter", "flow", "--ack", ack, "--expect-version", str(place + 1))
+            self.hold(told.code == 0, f"{endpoints.name} changes ack to {ack}: {version(told)}")
         await_level(flows, ACKS[-1])
         for flow in flows:
             flow.end()
@@ -64,7 +64,7 @@ class AckChange(Story):
         """No error, every level in its turn, and each write held by as many regions as its own level asks for."""
         needs = {"local": 1, "majority": 2, "all": 3}
         short = [level for level in flow.levels if level[1] < needs.get(level[0], 99)]
-        claim = f"{flow.doors.name}: {len(flow.acknowledged)} of {flow.last} writes acknowledged, {len(short)} held by too few"
+        claim = f"{flow.endpoints.name}: {len(flow.acknowledged)} of {flow.last} writes acknowledged, {len(short)} held by too few"
         levels = flow.levels_in_order()
         held = not flow.errors and not short and levels == list(ACKS)
         self.hold(held, f"{claim}; levels in order {' '.join(levels)}{example(flow.errors)}")
@@ -78,7 +78,7 @@ class AckChange(Story):
         self.hold(refusal(stale, "version 4"), f"a change that expects version 1 is refused: {stale}")
 
 
-class Collapse(Story):
+class Collapse(Scenario):
     name = "collapse"
 
     def __init__(self, scene: Scene) -> None:
@@ -88,8 +88,8 @@ class Collapse(Story):
     def declare(self) -> None:
         self.scene.declare("drain", "--preset", "siblings")
 
-    def during_cut(self, alone: Doors, others: list[Doors]) -> None:
-        """The later one wins, so the two must not fall into one millisecond, in which the regions' ids would decide."""
+    def during_cut(self, alone: Endpoints, others: list[Endpoints]) -> None:
+        """The later one wins, so the two must not fall into one millisecond, in which the regions' ids would break the tie."""
         for key in self.keys:
             others[0].ask("SET", key, "there")
             time.sleep(APART_S)
@@ -98,7 +98,7 @@ class Collapse(Story):
     def afterwards(self) -> None:
         """Refused with counts, shown with counts, done when it is agreed to; under load."""
         first, second, third = self.scene.regions
-        flows = [Flow(doors, "drain") for doors in self.scene.regions]
+        flows = [Flow(endpoints, "drain") for endpoints in self.scene.regions]
         for flow in flows:
             flow.start()
         refused = first.cli("table", "alter", "drain", "--merge", "lww")
@@ -113,7 +113,7 @@ class Collapse(Story):
         await_level(flows, "local")
         for flow in flows:
             flow.end()
-            told = f"{flow.doors.name}: {len(flow.acknowledged)} writes meanwhile, {len(flow.errors)} refused"
+            told = f"{flow.endpoints.name}: {len(flow.acknowledged)} writes meanwhile, {len(flow.errors)} refused"
             self.hold(not flow.errors, f"{told}{example(flow.errors)}")
         self.is_collapsed()
         arrived(self, flows)
@@ -121,15 +121,15 @@ class Collapse(Story):
     def is_collapsed(self) -> None:
         """One value of each key everywhere, the other in every ledger, and the change in the history."""
         one = comes(
-            lambda: all(len(doors.ask("SIBLINGS", key)[1]) == 1 for doors in self.scene.regions for key in self.keys)
+            lambda: all(len(endpoints.ask("SIBLINGS", key)[1]) == 1 for endpoints in self.scene.regions for key in self.keys)
         )
         self.hold(one, f"the {KEYS} keys have one value in every region")
-        for doors in self.scene.regions:
-            values = {doors.ask("GET", key) for key in self.keys}
-            losses = [loss for loss in self.scene.conflicts(doors, "drain") if loss["rule"] == "collapse"]
+        for endpoints in self.scene.regions:
+            values = {endpoints.ask("GET", key) for key in self.keys}
+            losses = [loss for loss in self.scene.conflicts(endpoints, "drain") if loss["rule"] == "collapse"]
             lost = {loss["key"]: loss["loser"]["value"] for loss in losses}
             held = values == {"here"} and lost == dict.fromkeys(self.keys, "there")
-            self.hold(held, f"{doors.name} answers {values}, in its ledger are {len(lost)} times {set(lost.values())}")
+            self.hold(held, f"{endpoints.name} answers {values}, in its ledger are {len(lost)} times {set(lost.values())}")
         history = self.scene.regions[0].cli("table", "history", "drain").json["history"]
         kept = [(entry["version"], entry["policy"]["merge"]) for entry in history]
         self.hold(kept == [(1, "siblings"), (2, "lww")], f"table history: {kept}")
@@ -146,21 +146,21 @@ def version(told: Told) -> str:
     return f"version {told.json['version']}" if told.code == 0 else str(told)
 
 
-def arrived(story: Story, flows: list[Flow]) -> None:
+def arrived(scenario: Scenario, flows: list[Flow]) -> None:
     """Everything that was acknowledged is in every region."""
     wanted = {key: value for flow in flows for key, value in flow.acknowledged.items()}
     keys = sorted(wanted)
-    for doors in story.scene.regions:
+    for endpoints in scenario.scene.regions:
         found: dict[str, str] = {}
 
-        def all_there(doors: Doors = doors, found: dict[str, str] = found) -> bool:
-            found.update(zip(keys, doors.ask("MGET", *keys), strict=True))
+        def all_there(endpoints: Endpoints = endpoints, found: dict[str, str] = found) -> bool:
+            found.update(zip(keys, endpoints.ask("MGET", *keys), strict=True))
             return found == wanted
 
         comes(all_there)
         missing = [key for key in keys if found.get(key) != wanted[key]]
-        told = f"{doors.name}: of {len(keys)} acknowledged writes {len(missing)} are missing"
-        story.hold(not missing, f"{told}{example(missing)}")
+        told = f"{endpoints.name}: of {len(keys)} acknowledged writes {len(missing)} are missing"
+        scenario.hold(not missing, f"{told}{example(missing)}")
 
 
 ACKS = ("local", "majority", "all", "local")

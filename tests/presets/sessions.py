@@ -2,17 +2,17 @@
 
 import time
 
-from clients import Doors
-from scene import Story, example
+from clients import Endpoints
+from scene import Scenario, example
 from spare import OtherWorld
 
 
-class Sessions(Story):
+class Sessions(Scenario):
     name = "sessions"
 
     def before(self) -> None:
         self.travels()
-        self.travels_between_doors()
+        self.travels_between_endpoints()
         self.refuses_tokens()
 
     def travels(self) -> None:
@@ -33,7 +33,7 @@ class Sessions(Story):
         self.scene.figures.add("session read after moving region, beyond one way", above, "p99 <= 5")
         self.hold(not wrong, f"{HOPS} tokens carried to another region, {len(wrong)} reads missed the write{example(wrong)}")
 
-    def travels_between_doors(self) -> None:
+    def travels_between_endpoints(self) -> None:
         """HTTP to RESP to HTTP, each in another region; later writes carry earlier ones with them."""
         first, second, third = self.scene.regions
         answer = first.record("PUT", "geode", "journey", {"value": "1"})
@@ -49,8 +49,8 @@ class Sessions(Story):
 
     def refuses_tokens(self) -> None:
         """Each refusal has the code for bad tokens."""
-        doors = self.scene.regions[0]
-        with doors.client() as client:
+        endpoints = self.scene.regions[0]
+        with endpoints.client() as client:
             client.ask("SET", "geode:token", "1")
             good = client.token()
         middle = len(good) // 2
@@ -63,12 +63,12 @@ class Sessions(Story):
             "foreign": self.foreign_token(),
         }
         for what, token in bad.items():
-            outcome = doors.attempt("SESSION", "RESUME", token)
+            outcome = endpoints.attempt("SESSION", "RESUME", token)
             held = outcome.refused_as("TOKEN")
             self.hold(held, f"a token that is {what}: {outcome}")
             if not token:
                 continue
-            answer = doors.record("GET", "geode", "token", Lightcone_Session=token)
+            answer = endpoints.record("GET", "geode", "token", Lightcone_Session=token)
             self.hold((answer.status, answer.body.get("code")) == (400, "bad_token"), f"the same over HTTP: {answer}")
 
     def foreign_token(self) -> str:
@@ -77,7 +77,7 @@ class Sessions(Story):
             client.ask("SET", "key", "value")
             return client.token()
 
-    def during_cut(self, alone: Doors, others: list[Doors]) -> None:
+    def during_cut(self, alone: Endpoints, others: list[Endpoints]) -> None:
         with alone.client() as client:
             client.ask("SET", "geode:left-behind", "1")
             token = client.token()
@@ -91,13 +91,13 @@ class Sessions(Story):
         self.hold(held, f"and in {others[1].name} over HTTP: {answer}")
         self.token = token
 
-    def after_heal(self, alone: Doors, others: list[Doors]) -> None:
+    def after_heal(self, alone: Endpoints, others: list[Endpoints]) -> None:
         with others[0].client() as client:
             client.ask("SESSION", "RESUME", self.token)
             outcome = client.attempt("GET", "geode:left-behind")
         self.hold(outcome.reply == "1", f"the same session after the heal: {outcome}")
 
-    def during_split(self, one: Doors, other: Doors, between: Doors) -> None:
+    def during_split(self, one: Endpoints, other: Endpoints, between: Endpoints) -> None:
         """What `one` wrote reaches `other` through the region between, or is read there."""
         with one.client() as client:
             client.ask("SET", "geode:round", "1")

@@ -8,8 +8,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from clients import Client, Doors
-from patience import PATIENCE_S, comes
+from clients import Client, Endpoints
+from polling import TIMEOUT_S, comes
 from world import Region, World
 
 
@@ -56,9 +56,9 @@ class Program:
             self.process.kill()
             self.process.wait()
 
-    def says(self, word: str, patience_s: float = PATIENCE_S) -> bool:
-        """Waits until its output has this word; false if it ends or patience does."""
-        deadline = time.monotonic() + patience_s
+    def says(self, word: str, timeout_s: float = TIMEOUT_S) -> bool:
+        """Waits until the program prints this word; false if it exits or the timeout passes first."""
+        deadline = time.monotonic() + timeout_s
         while word not in self.log.read_text():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 return word in self.log.read_text()
@@ -72,7 +72,7 @@ class OtherWorld:
     def __init__(self, world: World) -> None:
         self.world = world
 
-    def __enter__(self) -> Doors:
+    def __enter__(self) -> Endpoints:
         self.directory = tempfile.TemporaryDirectory(prefix="lightcone-other-")
         control, resp, http = spare_ports(3)
         ports = ["--control-port", str(control), "--resp-base", str(resp), "--http-base", str(http)]
@@ -82,9 +82,9 @@ class OtherWorld:
         self.program.__enter__()
         if not self.program.says("ready"):
             raise RuntimeError(f"another world does not start: {(home / 'log.txt').read_text()}")
-        doors = Doors(self.world, Region("us-east", resp, http))
-        self.wait_for_sessions(doors.client())
-        return doors
+        endpoints = Endpoints(self.world, Region("us-east", resp, http))
+        self.wait_for_sessions(endpoints.client())
+        return endpoints
 
     def wait_for_sessions(self, client: Client) -> None:
         """A cluster that has just begun has no key to sign with."""

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 from checks import Checks
 from connections import HOMED, client
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from three_regions import HOME, REGIONS, WEST, ThreeRegions
 
 COUNT = 200
@@ -30,7 +30,7 @@ def popped_twice_is_counted(checks: Checks, world: ThreeRegions) -> None:
         counted = [client(world, region).info()["elements_popped_twice"] for region in REGIONS]
         is_right = counted == [twice] * len(REGIONS) and twice == (0 if database == HOMED else COUNT)
         checks.hold(is_right, f"database {database}: {twice} of {COUNT} jobs are given out twice, and the regions count {counted}")
-    checks.hold(comes(lambda: "popped-twice:default" in world.doors[WEST].cli("alarms").out), "an alarm names the table")
+    checks.hold(comes(lambda: "popped-twice:default" in world.endpoints[WEST].cli("alarms").out), "an alarm names the table")
 
 
 def streams_miss_nothing(checks: Checks, world: ThreeRegions) -> None:
@@ -87,7 +87,7 @@ def dropped_messages_are_counted(checks: Checks, world: ThreeRegions) -> None:
 
     with other.pubsub() as subscriber:
         subscriber.subscribe("news")
-        subscriber.get_message(timeout=PATIENCE_S)
+        subscriber.get_message(timeout=TIMEOUT_S)
         world.fault("cut", *TWO)
         comes(lambda: publish() or dropped() > 3)
         world.fault("heal")

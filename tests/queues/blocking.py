@@ -6,7 +6,7 @@ from pathlib import Path
 
 from checks import Checks
 from connections import HOMED, Waiter, client
-from patience import comes
+from polling import comes
 from three_regions import EAST, HOME, WEST, ThreeRegions
 
 CROWD = 200

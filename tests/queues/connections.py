@@ -4,7 +4,7 @@ import socket
 import struct
 
 import redis
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from three_regions import ThreeRegions
 
 # The database whose table has a home.
@@ -12,7 +12,7 @@ HOMED = 1
 
 
 def client(world: ThreeRegions, region: str, database: int = 0) -> redis.Redis:
-    return redis.Redis(port=world.doors[region].region.resp_port, db=database, decode_responses=True, socket_timeout=PATIENCE_S)
+    return redis.Redis(port=world.endpoints[region].region.resp_port, db=database, decode_responses=True, socket_timeout=TIMEOUT_S)
 
 
 class Waiter:
@@ -21,7 +21,7 @@ class Waiter:
     def __init__(self, world: ThreeRegions, region: str, command: str, database: int = 0) -> None:
         observer = client(world, region)
         before = observer.info()["blocked_clients"]
-        self.socket = socket.create_connection(("127.0.0.1", world.doors[region].region.resp_port), PATIENCE_S)
+        self.socket = socket.create_connection(("127.0.0.1", world.endpoints[region].region.resp_port), TIMEOUT_S)
         self.ask(f"SELECT {database}")
         self.id = int(self.ask("CLIENT ID")[1:])
         self.socket.sendall(f"{command}\r\n".encode())

@@ -2,7 +2,7 @@
 
 from checks import Checks
 from connections import client
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from three_regions import EAST, ThreeRegions
 
 MANY = "local s, t = ('x'):rep(1e6), {} for i = 1, 500 do t[i] = s end"
@@ -20,10 +20,10 @@ SCRIPTS = [
 
 
 def scripts_leave_nothing(checks: Checks, world: ThreeRegions) -> None:
-    doors = world.doors[EAST]
+    endpoints = world.endpoints[EAST]
     for what, script, why in SCRIPTS:
-        outcome = doors.attempt("EVAL", f"redis.call('SET', KEYS[1], 1) {script}", 1, "trace")
-        checks.hold(why in outcome.error and doors.ask("GET", "trace") is None, f"a script that {what}: {outcome}")
+        outcome = endpoints.attempt("EVAL", f"redis.call('SET', KEYS[1], 1) {script}", 1, "trace")
+        checks.hold(why in outcome.error and endpoints.ask("GET", "trace") is None, f"a script that {what}: {outcome}")
 
 
 def a_deaf_subscriber_is_closed(checks: Checks, world: ThreeRegions) -> None:
@@ -31,11 +31,11 @@ def a_deaf_subscriber_is_closed(checks: Checks, world: ThreeRegions) -> None:
     with east.pubsub() as deaf, east.pubsub() as reader:
         for subscriber in (deaf, reader):
             subscriber.subscribe("loud")
-            subscriber.get_message(timeout=PATIENCE_S)
+            subscriber.get_message(timeout=TIMEOUT_S)
         heard = 0
         for _ in range(count):
             east.publish("loud", "x" * 100_000)
-            heard += reader.get_message(timeout=PATIENCE_S) is not None
+            heard += reader.get_message(timeout=TIMEOUT_S) is not None
         is_closed = comes(lambda: east.pubsub_numsub("loud") == [("loud", 1)])
     is_right = is_closed and heard == count and east.info()["messages_dropped"] > 0
     checks.hold(is_right, f"a subscriber that never reads is closed and its messages are counted; another one hears {heard} of {count}")

@@ -20,7 +20,7 @@ sys.path[:0] = [str(TESTS), str(TESTS / "machines")]
 
 from checks import Checks
 from machine import NAMES, Machine, enter
-from patience import comes
+from polling import comes
 from seaweed import HOST, Seaweed
 
 DOCS = TESTS.parent / "docs"

@@ -4,7 +4,7 @@ import json
 import subprocess
 from pathlib import Path
 
-from patience import comes
+from polling import comes
 
 HOST = "s3.example.org"
 KEY_ID, SECRET = "KEY_ID", "SECRET"

@@ -126,7 +126,7 @@ def test_info_reports_evictions_while_clients_write(server: Node):
 
 
 @pytest.mark.short
-def test_expired_keys_make_room_for_live_ones_while_a_region_is_down(cluster: Cluster):
+def test_expired_keys_free_space_for_live_ones_while_a_region_is_down(cluster: Cluster):
     cluster.create_table("pages", "--cache", "lru(200KB)")
     cluster.fault("kill", "ap-northeast")
     client = cluster.redis("us-east")
@@ -141,7 +141,7 @@ def test_expired_keys_make_room_for_live_ones_while_a_region_is_down(cluster: Cl
     assert (len(client.keys("pages:*")), client.info("stats")["evicted_keys"]) == (120, 0)
 
 
-def test_hashes_whose_fields_have_all_expired_make_room_too(cluster: Cluster):
+def test_hashes_whose_fields_have_all_expired_free_space_too(cluster: Cluster):
     cluster.create_table("pages", "--cache", "lru(200KB)")
     cluster.fault("kill", "ap-northeast")
     client = cluster.redis("us-east")
@@ -193,7 +193,7 @@ def change_values(client: redis.Redis) -> None:
 
 
 def evict_values(client: redis.Redis) -> None:
-    # This key is evicted last, which leaves room for any fragment.
+    # This key is evicted last, which leaves space for any fragment.
     client.set("pages:large", "x" * LIMIT)
     wait_until(lambda: not client.keys("pages:*"), "the values are evicted")
     client.set("evicted", 1)

@@ -10,7 +10,7 @@ from typing import Any
 import grammar
 import redis
 from harness import Cluster, wait_until
-from payloads import sealed
+from payloads import with_footer
 
 INSIDE, ALSO_INSIDE, OUTSIDE = REGIONS = ("eu-west", "eu-central", "us-east")
 # Every canary starts with this. It has no repeated part, so a compressed block still contains it at least once.
@@ -110,7 +110,7 @@ class Scene:
     def restores(self, table: str) -> list[list[Any]]:
         """The commands that need a valid payload: here a set with one canary."""
         key, members = self.key(table), [self.canary().encode() for _ in range(2)]
-        first, second = (sealed(bytes([2, 1, len(member)]) + member) for member in members)
+        first, second = (with_footer(bytes([2, 1, len(member)]) + member) for member in members)
         return [["RESTORE", key, "0", first], ["RESTOREPART", key, second]]
 
     def generated_commands(self, table: str) -> Iterator[list[str]]:

@@ -4,7 +4,7 @@ from typing import Any
 
 from checks import Checks
 from cluster import Node
-from patience import comes
+from polling import comes
 from wire import Wire
 
 # Above this level counters hold exact decimals.

@@ -11,7 +11,7 @@ from pathlib import Path
 from cluster import Cluster, Node, Sizes
 from examination import Finding
 from journal import Dot, Record
-from patience import comes
+from polling import comes
 
 # For each table: the replica, its last valid write, and its last discarded write.
 Ranges = dict[str, list[list[int]]]

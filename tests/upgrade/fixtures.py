@@ -29,7 +29,7 @@ from cluster import pass_for_the_first
 from golden import GOLDEN, differing, pack, unpack
 from harness import Cluster, Node, wait_until
 from harness.ports import port_block
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 from seaweedfs import BUCKET, KEY_ID, SECRET, SeaweedFs
 
 REGION = "us-east"
@@ -68,7 +68,7 @@ class Site:
 
     def run(self, *words: object) -> str:
         command = [str(self.program), *map(str, words)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
         assert done.returncode == 0, f"{' '.join(command)}: {done.stdout}{done.stderr}"
         return done.stdout
 
@@ -92,7 +92,7 @@ def data_of(node: Node) -> Path:
 
 def start(node: Node) -> redis.Redis:
     node.start()
-    wait_until(lambda: node.http("GET", "/status")[1]["takes_writes"], "the node accepts writes", PATIENCE_S)
+    wait_until(lambda: node.http("GET", "/status")[1]["takes_writes"], "the node accepts writes", TIMEOUT_S)
     return node.redis()
 
 
@@ -201,7 +201,7 @@ def verify_node(site: Site, verifier: Verifier) -> None:
     verifier.usable(client, "the node")
     verifier.equal(client.execute_command("QUOTA.RESERVE", "stock", 2), 88, "the node still has its share of a quota")
     with edge(site, node):
-        wait_until(lambda: client.exists("seen:bob"), "the edge sends its queue", PATIENCE_S)
+        wait_until(lambda: client.exists("seen:bob"), "the edge sends its queue", TIMEOUT_S)
     verifier.equal(dict(zip(QUEUED, client.mget(*QUEUED), strict=True)), QUEUED, "the edge sends its queue in order")
     node.stop()
     for what, state, source, *options in (
@@ -227,11 +227,11 @@ def changes_after(site: Site, node: Node, cursor: str) -> list[list[Any]]:
 def wait_archived(site: Site, node: Node) -> None:
     def reaches(ms: int) -> bool:
         command = [site.program, "archive", "--config", node.config, "--json"]
-        done = subprocess.run(command, capture_output=True, timeout=PATIENCE_S, check=False)
+        done = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S, check=False)
         return done.returncode == 0 and any((it["until_ms"] or 0) > ms for it in json.loads(done.stdout)["timelines"])
 
     now_ms = time.time_ns() // 1_000_000
-    wait_until(lambda: reaches(now_ms), "the archive has all writes", PATIENCE_S)
+    wait_until(lambda: reaches(now_ms), "the archive has all writes", TIMEOUT_S)
 
 
 @contextmanager
@@ -243,8 +243,8 @@ def edge(site: Site, node: Node) -> Iterator[redis.Redis]:
     command += ["--key-config", site.key_config] if site.encryption else []
     with (site.directory / "edge.log").open("a") as log, subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log) as process:
         try:
-            client = redis.Redis(host="127.0.0.1", port=port, decode_responses=True, socket_timeout=PATIENCE_S, retry=None)
-            wait_until(lambda: "age_ms" in client.info("edge"), "the edge connects", PATIENCE_S)
+            client = redis.Redis(host="127.0.0.1", port=port, decode_responses=True, socket_timeout=TIMEOUT_S, retry=None)
+            wait_until(lambda: "age_ms" in client.info("edge"), "the edge connects", TIMEOUT_S)
             yield client
         finally:
             process.kill()
@@ -303,12 +303,12 @@ def verify_shards(site: Site, verifier: Verifier) -> None:
     cluster.start()
     cluster.wait_ready()
     for region in cluster.regions:
-        found = wait_until(lambda region=region: records(cluster.redis(region)), "both shards respond", PATIENCE_S)
+        found = wait_until(lambda region=region: records(cluster.redis(region)), "both shards respond", TIMEOUT_S)
         verifier.equal(found, verifier.expected["records"], f"{region} has the same records")
     verifier.usable(cluster.redis(REGION), "the cluster")
     client = cluster.redis("ap-northeast")
     # Primaries are elected again after the start. `GETSET` with an id can be retried until then.
-    old = [wait_until(lambda k=key: client.execute_command("WITH", "ID", "new", "GETSET", k, 1), key, PATIENCE_S) for key in SHARDED_KEYS]
+    old = [wait_until(lambda k=key: client.execute_command("WITH", "ID", "new", "GETSET", k, 1), key, TIMEOUT_S) for key in SHARDED_KEYS]
     verifier.equal(old, SHARDED_KEYS, "consensus and home tables have their records and accept writes")
     headers = {"Lightcone-Session": verifier.expected["session"]}
     status = cluster.http("GET", "/v1/tables/default/records/text:1", node="eu-west", headers=headers)[0]
@@ -335,7 +335,7 @@ def copy_object(s3: SeaweedFs, key: str, direction: str, file: Path) -> None:
     """`direction` is curl's option `--output` or `--upload-file`."""
     command = ["curl", "-sSf", "--noproxy", "*", "--create-dirs", "--aws-sigv4", "aws:amz:us-east-1:s3"]
     command += ["--user", f"{KEY_ID}:{SECRET}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
-    subprocess.run([*command, direction, file, f"{s3.endpoint}/{BUCKET}/{key}"], timeout=PATIENCE_S, check=True)
+    subprocess.run([*command, direction, file, f"{s3.endpoint}/{BUCKET}/{key}"], timeout=TIMEOUT_S, check=True)
 
 
 def write_bucket(site: Site) -> dict[str, Any]:
@@ -418,7 +418,7 @@ def verify_bundles(site: Site, verifier: Verifier) -> None:
     verifier.equal(level(earth), level(mars), "the level stays until the remote region is known to be upgraded")
     site.run("bundle", "import", export(site, mars, "earth"), "--at", earth.url)
     verifier.equal(records(earth.redis()), records(mars.redis()), "a new bundle makes both regions equal")
-    wait_until(lambda: level(earth) == newest_level, "that bundle lets the level rise", PATIENCE_S)
+    wait_until(lambda: level(earth) == newest_level, "that bundle lets the level rise", TIMEOUT_S)
     site.run("bundle", "import", export(site, earth, "mars"), "--at", mars.url)
     verifier.equal(level(mars), newest_level, "the next bundle raises the remote region's level")
 

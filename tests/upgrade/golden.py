@@ -26,7 +26,7 @@ from contents import contents
 from discards import Journals, discarded_ranges
 from journal import Reader
 from mixture import asked, session, takes, url
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from rolling import Program
 from rounds import equal, quiet
 
@@ -64,7 +64,7 @@ class Golden:
         self.told = json.loads((GOLDEN / f"{name}.json").read_text())
         self.has_homes = "stranded" in self.told["us-east"]
         home.parent.mkdir(parents=True, exist_ok=True)
-        # Certificates and configurations are made anew: none lie in the repository.
+        # Certificates and configurations are generated for each run: none are stored in the repository.
         template(new.binary, home, [])
         for data in home.glob("*/data"):
             shutil.rmtree(data)
@@ -116,10 +116,10 @@ class Golden:
         if self.has_homes:
             golden_homes.continues(self.cluster, self.hold)
         for node in self.cluster.nodes:
-            door(node).incr("counter")
-            door(node).sadd("set", f"new in {node.name}")
+            client_of(node).incr("counter")
+            client_of(node).sadd("set", f"new in {node.name}")
         right = int(self.told[self.cluster.nodes[0].name]["contents"]["counter"][0]) + len(self.cluster.nodes)
-        counted = all(comes(lambda n=node: door(n).get("counter") == str(right)) for node in self.cluster.nodes)
+        counted = all(comes(lambda n=node: client_of(n).get("counter") == str(right)) for node in self.cluster.nodes)
         self.hold(counted, f"counters go on from there, to {right}")
         self.hold(comes(lambda: agreed(self.cluster.nodes)), "regions are equal afterwards")
         alarms = [node.region.status()["counters"]["alarms"] for node in self.cluster.nodes]
@@ -151,11 +151,11 @@ def seen(node: Node, has_homes: bool) -> dict[str, Any]:
         "vector": status["applied"],
         "replica": status["replica"],
         "contents": {key: short(value) for key, value in contents(node).items()},
-        "siblings": {key: door(node).execute_command("SIBLINGS", key) for key in SIBLINGS},
+        "siblings": {key: client_of(node).execute_command("SIBLINGS", key) for key in SIBLINGS},
         "conflicts": losses(node),
         "tables": {table["name"]: {"version": table["version"], "policy": table["policy"]} for table in tables},
         "regions": sorted(region["name"] for region in asked(f"{url(node)}/v1/regions")["regions"]),
-        "expiry": door(node).execute_command("PEXPIRETIME", "mortal"),
+        "expiry": client_of(node).execute_command("PEXPIRETIME", "mortal"),
     }
 
 
@@ -191,8 +191,8 @@ def differing(right: Any, found: Any) -> str:
     return f": {str(right)[:200]} and now {str(found)[:200]}"
 
 
-def door(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=PATIENCE_S)
+def client_of(node: Node) -> redis.Redis:
+    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=TIMEOUT_S)
 
 
 def answers(node: Node) -> bool:
@@ -267,7 +267,7 @@ def begin(world: Cluster, alone: bool) -> None:
 def together(world: Cluster) -> None:
     """Writes that know of each other."""
     for at, node in enumerate(world.nodes):
-        client = door(node)
+        client = client_of(node)
         for number in range(40):
             client.set(f"text:{node.name}:{number}", f"value {number} " * (1 + number % 5))
         client.set(f"large:{node.name}", "abcdefghij" * 30_000)
@@ -278,20 +278,20 @@ def together(world: Cluster) -> None:
         client.zadd("sorted", {f"member {k} of {node.name}": k / 8 for k in range(10)})
         client.set(f"gone:{node.name}", "1")
     for node in world.nodes:
-        door(node).delete(f"gone:{node.name}")
-    first = door(world.nodes[0])
+        client_of(node).delete(f"gone:{node.name}")
+    first = client_of(world.nodes[0])
     first.set("mortal", "later", pxat=4_000_000_000_000)
     with first.pipeline(transaction=True) as both:
         both.set("one", "1").set("other", "2").execute()
     holder = world.named("us-east")
     for number in range(5):
-        door(holder).set(f"{PLACED}:{number}", f"only here and there {number}")
+        client_of(holder).set(f"{PLACED}:{number}", f"only here and there {number}")
 
 
 def apart(world: Cluster) -> None:
     """Writes that do not know of each other: nobody hears anybody."""
     for at, node in enumerate(world.nodes):
-        client = door(node)
+        client = client_of(node)
         client.incrby("counter", 7 * (at + 1))
         client.set(f"{LEDGER}:one", f"written in {node.name}")
         client.set(f"{JSON}:order", json.dumps({"items": [{"sku": node.name, "n": at}], "qty": at, "by": node.name}))
@@ -305,9 +305,9 @@ def apart(world: Cluster) -> None:
 def after(world: Cluster) -> None:
     """What replaces or stands beside something."""
     for node in world.nodes:
-        client = door(node)
+        client = client_of(node)
         client.execute_command("RESOLVE", f"{SIDE_BY_SIDE}:cart", "-", f"cart of {node.name}")
-    client = door(world.nodes[0])
+    client = client_of(world.nodes[0])
     client.set("text:us-east:0", "written over")
     client.hdel("hash", "field 3 of us-east")
     client.zrem("sorted", "member 2 of us-east")
@@ -352,7 +352,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the lightcone that writes")
     parser.add_argument("--name", required=True, help="of the pair")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated")
     options = parser.parse_args()
     cluster.BASES = list(range(9400, 9500, 20))
     began = time.monotonic()

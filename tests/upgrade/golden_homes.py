@@ -8,7 +8,7 @@ from typing import Any
 import redis
 from cluster import Cluster, Node, Sizes
 from mixture import asked, url
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 
 HOME = "eu-west"
 TABLES = [
@@ -30,7 +30,7 @@ LIBRARY = "#!lua name=shop\nredis.register_function('add', function(keys, args) 
 
 
 def client(node: Node, database: int = 0) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, db=database, decode_responses=True, socket_timeout=PATIENCE_S)
+    return redis.Redis(port=node.region.resp_port, db=database, decode_responses=True, socket_timeout=TIMEOUT_S)
 
 
 def write(world: Cluster, settle: Callable[[], None]) -> None:

@@ -6,7 +6,7 @@ import time
 
 from cluster import Node
 from examination import Finding
-from patience import PATIENCE_S
+from polling import TIMEOUT_S
 from wire import Wire
 
 KEY = "homed:count"
@@ -48,7 +48,7 @@ class HomeWriter(threading.Thread):
 def examined(writers: list[HomeWriter]) -> list[Finding]:
     """Completes each resting writer's last increment, then expects the replies 1 to n, and n in every region."""
     for writer in writers:
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while not writer.increment():
             if time.monotonic() > deadline:
                 return [Finding("unhealthy", f"{writer.node.name} cannot write {KEY}: {writer.error}")]
@@ -60,7 +60,7 @@ def examined(writers: list[HomeWriter]) -> list[Finding]:
         findings.append(Finding("doubled", f"increment {wrong[0]} of {KEY} was answered {wrong[1]}"))
     for writer in writers:
         count = writer.wire.ask("GET", KEY).reply
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while count != str(len(replies)) and time.monotonic() < deadline:
             time.sleep(0.1)
             count = writer.wire.ask("GET", KEY).reply

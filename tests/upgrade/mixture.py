@@ -11,7 +11,7 @@ from checks import Checks
 from cluster import Cluster, Node
 from commands import Lightcone
 from counters import Counters
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from rolling import Program
 from wire import Wire
 
@@ -60,11 +60,11 @@ class Mixture:
             (nodes[(self.number + 1) % 3], second, ["table", "alter", name, "--ack", "majority"], 2),
         ]
         for node, program, words, version in changes:
-            code, error = decided(program, node, words)
+            code, error = commit(program, node, words)
             seen = [other.name for other in nodes if comes(lambda o=other, v=version: version_of(o, name) == v)]
             told = f"{when}: `{' '.join(words[:2])}` of the {program.name} program at {node.name} reaches all regions"
             self.checks.hold(code == 0 and len(seen) == len(nodes), f"{told} {error}".rstrip())
-        code, error = decided(first, nodes[(self.number + 2) % 3], ["table", "drop", name])
+        code, error = commit(first, nodes[(self.number + 2) % 3], ["table", "drop", name])
         gone = all(comes(lambda o=other: version_of(o, name) is None) for other in nodes)
         self.checks.hold(code == 0 and gone, f"{when}: a table is dropped {error}".rstrip())
         self.one_catalogue(f"{when}: one catalogue everywhere")
@@ -81,7 +81,7 @@ class Mixture:
         """A table that is to lie in one more region: releases may know that or not, but all nodes must say the same of it."""
         name = f"wider{self.number}"
         first, second = dials.HOLDERS
-        code, error = decided(self.programs[1], self.cluster.nodes[0], ["table", "create", name, "--placement", first])
+        code, error = commit(self.programs[1], self.cluster.nodes[0], ["table", "create", name, "--placement", first])
         known = all(comes(lambda n=node: version_of(n, name) == 1) for node in self.cluster.nodes)
         self.checks.hold(code == 0 and known, f"{when}: a table is placed in one region {error}".rstrip())
         words = ["table", "alter", name, "--placement", f"{first},{second}"]
@@ -104,12 +104,12 @@ class Mixture:
             refused = all(codes) and all(version_of(node, name) is None for node in nodes)
             self.checks.hold(refused, f"{when}: every node refuses a consensus table")
             return
-        code, error = decided(new, nodes[0], words)
+        code, error = commit(new, nodes[0], words)
         known = code == 0 and all(comes(lambda n=node: version_of(n, name) == 1) for node in nodes)
         counts = [Wire(node.region.resp_port).ask("INCR", f"{name}:n").reply for node in nodes]
         self.checks.hold(known and counts == [1, 2, 3], f"{when}: a consensus table counts {counts} {error}".rstrip())
         if all_new and version_of(nodes[0], "homed") is not None:
-            code, error = decided(new, nodes[0], ["table", "alter", "homed", "--writers", "consensus"])
+            code, error = commit(new, nodes[0], ["table", "alter", "homed", "--writers", "consensus"])
             self.checks.hold(code == 0, f"{when}: a home table becomes a consensus table {error}".rstrip())
 
     def transaction_with_id(self, when: str, all_new: bool) -> None:
@@ -147,9 +147,9 @@ class Mixture:
         self.checks.hold(not failed, f"{when}: both command lines speak with every node {failed[:1] or ''}".rstrip())
 
 
-def decided(program: Program, node: Node, words: list[str]) -> tuple[int, str]:
-    """A cluster whose leader has just been stopped decides nothing for a moment."""
-    deadline = time.monotonic() + PATIENCE_S
+def commit(program: Program, node: Node, words: list[str]) -> tuple[int, str]:
+    """A cluster whose leader has just been stopped cannot commit changes for a moment."""
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         code, _, error = Lightcone(program.binary).text(*words, "--at", url(node))
         if code == 0 or time.monotonic() > deadline:
@@ -170,7 +170,7 @@ def placement_of(node: Node, table: str) -> list[str]:
 
 
 def session(node: Node) -> str:
-    with urllib.request.urlopen(urllib.request.Request(f"{url(node)}/v1/sessions", method="POST"), timeout=PATIENCE_S) as answer:
+    with urllib.request.urlopen(urllib.request.Request(f"{url(node)}/v1/sessions", method="POST"), timeout=TIMEOUT_S) as answer:
         return str(json.load(answer)["session"])
 
 
@@ -178,14 +178,14 @@ def takes(node: Node, token: str) -> bool:
     """Whether a read that waits for what the session saw is answered: nothing stands there."""
     request = urllib.request.Request(f"{url(node)}/v1/tables/default/records/none", headers={"Lightcone-Session": token})
     try:
-        urllib.request.urlopen(request, timeout=PATIENCE_S).close()
+        urllib.request.urlopen(request, timeout=TIMEOUT_S).close()
     except urllib.error.HTTPError as error:
         return bool(json.load(error)["code"] == "no_such_record")
     return False
 
 
 def asked(where: str) -> Any:
-    with urllib.request.urlopen(where, timeout=PATIENCE_S) as answer:
+    with urllib.request.urlopen(where, timeout=TIMEOUT_S) as answer:
         return json.load(answer)
 
 

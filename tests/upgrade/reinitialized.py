@@ -13,8 +13,8 @@ from cluster import Cluster, Sizes, template
 from commands import Lightcone
 from golden_homes import client, eventually
 from harness import wait_until
-from mixture import decided, url
-from patience import PATIENCE_S
+from mixture import commit, url
+from polling import TIMEOUT_S
 from rolling import Program
 from rounds import equal
 
@@ -53,7 +53,7 @@ def reinitialize(nodes: Cluster, previous: Program | None) -> None:
     for other in nodes.others(node):
         nodes.start(other, Sizes())
     for _ in range(INCARNATION):
-        code, error = decided(previous, nodes.named("us-east"), ["region", "renew-node", str(node.number)])
+        code, error = commit(previous, nodes.named("us-east"), ["region", "renew-node", str(node.number)])
         assert code == 0, error
     # Only an empty or copied directory takes the new incarnation.
     shutil.rmtree(node.data)
@@ -66,11 +66,11 @@ def write(nodes: Cluster, value: int) -> None:
             nodes.start(node, Sizes())
     for node in nodes.nodes:
         eventually(lambda node=node: client(node).set(f"safe:{node.name}:{value}", value), f"{node.name} accepts writes")
-    wait_until(lambda: equal({node.name: node.region.status() for node in nodes.nodes}), "the regions agree", PATIENCE_S)
+    wait_until(lambda: equal({node.name: node.region.status() for node in nodes.nodes}), "the regions agree", TIMEOUT_S)
 
 
 def back_up(nodes: Cluster, program: Program, place: Path) -> None:
-    code, error = decided(program, nodes.named("us-east"), ["backup", "--region", "us-east", "--to", str(place)])
+    code, error = commit(program, nodes.named("us-east"), ["backup", "--region", "us-east", "--to", str(place)])
     assert code == 0, error
 
 

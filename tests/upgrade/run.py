@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-# What the stories about crashes, presets and backups share with this: a cluster of our own, writers, who looks at what is left.
+# Shared with the crash, preset and backup tests: a private cluster, writers, and the checks of the remaining data.
 sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "backup"))]
 
 import cluster
@@ -162,7 +162,7 @@ def restored(world: World, home: Path) -> None:
     world.checks.hold(code == 0, f"and takes the next one beside it {error.strip()}".rstrip())
 
 
-STORIES = {"roll": rolled, "open": opened}
+SCENARIOS = {"roll": rolled, "open": opened}
 
 
 def main() -> int:
@@ -184,7 +184,7 @@ def main() -> int:
         called = options.called[number] if number < len(options.called) else binary
         print(f"previous: {called} ({version(previous)}), new: {version(new)}", flush=True)
         (home / str(number)).mkdir()
-        figures[called] = {name: play(name, story, home / str(number), previous, new, checks) for name, story in STORIES.items()}
+        figures[called] = {name: play(name, scenario, home / str(number), previous, new, checks) for name, scenario in SCENARIOS.items()}
         show(figures[called])
         if not golden.has_handovers(binary):
             reinitialized.upgrade(previous, new, home / str(number) / "reinitialized", checks)
@@ -211,12 +211,12 @@ def open_stored_data(new: Program, home: Path, checks: Checks) -> None:
     checks.failed += of_fixtures.failed
 
 
-def play(name: str, story: Any, home: Path, previous: Program, new: Program, checks: Checks) -> dict[str, Any]:
-    print(f"-- {name}: {story.__doc__}", flush=True)
+def play(name: str, scenario: Any, home: Path, previous: Program, new: Program, checks: Checks) -> dict[str, Any]:
+    print(f"-- {name}: {scenario.__doc__}", flush=True)
     world = None
     try:
         world = World(home / name, previous, new, checks, SEED)
-        story(world, home / f"{name}-beside")
+        scenario(world, home / f"{name}-beside")
         return world.counts()
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
         traceback.print_exc(limit=-4, chain=False)
@@ -229,7 +229,7 @@ def play(name: str, story: Any, home: Path, previous: Program, new: Program, che
 
 def show(told: dict[str, Any]) -> None:
     """What was counted, in two columns."""
-    for name in STORIES:
+    for name in SCENARIOS:
         for what, number in told.get(name, {}).items():
             if what == "steps":
                 for step in number:
@@ -256,7 +256,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--previous", action="append", default=[], metavar="FILE", help="an earlier lightcone; may be repeated")
     parser.add_argument("--golden", action="store_true", help="only open golden/, which needs no previous one")
     parser.add_argument("--called", action="append", default=[], metavar="NAME", help="the name of each --previous in the output")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="made anew; kept if something failed")
+    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated; kept if something failed")
     parser.add_argument("--json", nargs="?", const="-", metavar="FILE", help="all counts as JSON; without FILE on standard output")
     parser.add_argument("--seconds-max", type=int, default=3600, metavar="S", help="give up after this long (3600)")
     return parser.parse_args()

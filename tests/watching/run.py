@@ -18,12 +18,12 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 import redis
 from alert_rules import check_rules
 from checks import Checks
-from patience import PATIENCE_S, comes
+from polling import TIMEOUT_S, comes
 from world import World
 
 
 class Watched:
-    """The first region's door, and the commands that ask it."""
+    """The first region's HTTP API, and the commands that use it."""
 
     def __init__(self, world: World) -> None:
         self.world, self.port = world, world.regions[0].http_port
@@ -34,7 +34,7 @@ class Watched:
         url = f"http://127.0.0.1:{self.port}{path}"
         request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
         try:
-            with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
+            with urllib.request.urlopen(request, timeout=TIMEOUT_S) as answer:
                 return json.load(answer)
         except urllib.error.HTTPError as refused:
             return json.load(refused)

@@ -6,8 +6,8 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 import redis
-from clients import Doors
-from patience import PATIENCE_S, comes
+from clients import Endpoints
+from polling import TIMEOUT_S, comes
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
@@ -24,7 +24,7 @@ class Move:
 class Pair:
     """A connection to one node of a region, and the address of its neighbour. A request whose connection breaks is repeated once, there."""
 
-    def __init__(self, nodes: list[Doors], first: int) -> None:
+    def __init__(self, nodes: list[Endpoints], first: int) -> None:
         self.nodes, self.at = nodes, first
         self.clients = [client(node.region.resp_port) for node in nodes]
         self.moves: list[Move] = []
@@ -51,13 +51,13 @@ class Pair:
 def client(port: int) -> redis.Redis:
     """Repeats nothing by itself."""
     retry = Retry(NoBackoff(), 0)
-    return redis.Redis(port=port, decode_responses=True, socket_timeout=PATIENCE_S, retry=retry, retry_on_error=[])
+    return redis.Redis(port=port, decode_responses=True, socket_timeout=TIMEOUT_S, retry=retry, retry_on_error=[])
 
 
 class Writer(threading.Thread):
     """Writes new keys of a table, and counts in one that all writers share."""
 
-    def __init__(self, nodes: list[Doors], table: str, number: int) -> None:
+    def __init__(self, nodes: list[Endpoints], table: str, number: int) -> None:
         super().__init__(name=f"writer {number}", daemon=True)
         self.pair, self.table, self.number = Pair(nodes, number % 2), table, number
         self.ending = threading.Event()
@@ -103,7 +103,7 @@ class Writer(threading.Thread):
 class Bystander(threading.Thread):
     """A client of another region, and how long each of its writes takes."""
 
-    def __init__(self, node: Doors, table: str) -> None:
+    def __init__(self, node: Endpoints, table: str) -> None:
         super().__init__(name="bystander", daemon=True)
         self.client, self.table = client(node.region.resp_port), table
         self.ending = threading.Event()
@@ -124,8 +124,8 @@ class Bystander(threading.Thread):
 class Load:
     """Writers in one region, and a bystander in another."""
 
-    home: list[Doors]
-    away: Doors
+    home: list[Endpoints]
+    away: Endpoints
     table: str
     bystander_table: str
     writers: list[Writer] = field(init=False)

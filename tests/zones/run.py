@@ -13,13 +13,13 @@ from pathlib import Path
 from statistics import median, quantiles
 
 TESTS = Path(__file__).parents[1]
-# The stories about presets have clients, spare ports and programs of our own for this one, too.
+# Shared with the preset tests: clients, free ports and child processes.
 sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
 from checks import Checks
-from clients import Doors, Told
+from clients import Endpoints, Told
 from load import COUNTER, Load, client
-from patience import comes
+from polling import comes
 from zoned_world import ZonedWorld
 
 
@@ -152,7 +152,7 @@ def nothing_lost(checks: Checks, world: ZonedWorld, load: Load) -> None:
         )
 
 
-def missing(node: Doors, keys: list[str]) -> list[str]:
+def missing(node: Endpoints, keys: list[str]) -> list[str]:
     reader, found = client(node.region.resp_port), []
     for at in range(0, len(keys), KEYS_AT_ONCE):
         some = keys[at : at + KEYS_AT_ONCE]

@@ -12,11 +12,11 @@ from pathlib import Path
 from statistics import median
 
 TESTS = Path(__file__).parents[1]
-# The stories about presets have clients, spare ports and programs of our own for this one, too.
+# Shared with the preset tests: clients, free ports and child processes.
 sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
 
-from clients import Doors
-from patience import comes
+from clients import Endpoints
+from polling import comes
 from zoned_world import ZonedWorld
 
 
@@ -60,7 +60,7 @@ def become(world: ZonedWorld, ack: str) -> None:
         raise RuntimeError(f"the table does not become ack={ack}: {changed}")
 
 
-def dial(node: Doors) -> str:
+def dial(node: Endpoints) -> str:
     return node.table(TABLE)["policy"]["ack"]
 
 

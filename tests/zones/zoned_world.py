@@ -7,8 +7,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from clients import Doors
-from patience import PATIENCE_S, comes
+from clients import Endpoints
+from polling import TIMEOUT_S, comes
 from settling import settled
 from spare import Program, is_free
 from world import Region, World
@@ -37,28 +37,28 @@ class ZonedWorld:
         self.program.__exit__(kind, error, trace)
 
     @property
-    def nodes(self) -> list[Doors]:
-        return [Doors(self.described, node) for node in self.described.regions]
+    def nodes(self) -> list[Endpoints]:
+        return [Endpoints(self.described, node) for node in self.described.regions]
 
-    def of(self, region: str) -> list[Doors]:
+    def of(self, region: str) -> list[Endpoints]:
         """Both nodes of a region."""
         return [node for node in self.nodes if node.name.startswith(f"{region}/")]
 
-    def kill(self, node: Doors) -> None:
+    def kill(self, node: Endpoints) -> None:
         """SIGKILL."""
         self.described.fault("kill", node.name)
 
-    def start(self, node: Doors) -> None:
+    def start(self, node: Endpoints) -> None:
         """Returns once the node takes requests."""
         self.described.fault("start", node.name)
 
-    def hear_each_other(self, patience_s: float = PATIENCE_S) -> bool:
+    def hear_each_other(self, timeout_s: float = TIMEOUT_S) -> bool:
         """Waits until every node has a link to every other."""
-        return comes(lambda: all(peer["up"] for node in self.nodes for peer in node.region.status()["peers"]), patience_s)
+        return comes(lambda: all(peer["up"] for node in self.nodes for peer in node.region.status()["peers"]), timeout_s)
 
-    def settled(self, patience_s: float = PATIENCE_S) -> tuple[bool, str]:
+    def settled(self, timeout_s: float = TIMEOUT_S) -> tuple[bool, str]:
         """Whether all nodes have applied the same and hold the same."""
-        return settled(self.described.regions, patience_s)
+        return settled(self.described.regions, timeout_s)
 
     def complaints(self) -> list[str]:
         """The words of `lightcone status` for each node of which it says more than that the node is well."""
@@ -86,7 +86,7 @@ def alarms(status: dict[str, Any]) -> int:
 
 def spare_base() -> int:
     """The control port of a world whose ports are all free; those of killed nodes lie idle, so other tests look elsewhere."""
-    wanted = [0, *(door + k + further for door in (RESP, HTTP) for k in range(REGIONS_MAX) for further in (0, 100))]
+    wanted = [0, *(port_offset + k + further for port_offset in (RESP, HTTP) for k in range(REGIONS_MAX) for further in (0, 100))]
     begin = int(time.time()) % len(BASES)
     for base in [*BASES[begin:], *BASES[:begin]]:
         if all(is_free(base + port) for port in wanted):
@@ -95,7 +95,7 @@ def spare_base() -> int:
 
 
 REGIONS_MAX = 3
-# Behind the control port: a node's doors.
+# The ports of a node's listeners, as offsets from the control port.
 RESP, HTTP = 1, 11
 # Each world takes ports up to 113 behind its first one. `cargo xtask` looks for ports from 17,100 on and does not get here.
 BASES = list(range(20_000, 21_000, 200))

@@ -5,7 +5,7 @@ import { RedisStore } from "rate-limit-redis";
 import { RateLimiterRedis, RateLimiterRes } from "rate-limiter-flexible";
 import { HOST, ioredis, nodeRedis } from "./clients.mjs";
 import { hold, note, part, perform } from "./part.mjs";
-import { pause } from "./patience.mjs";
+import { pause } from "./polling.mjs";
 import { listens } from "./spare_ports.mjs";
 
 /** The number is odd, so the regions compete for the last request that may pass. */

@@ -1,10 +1,10 @@
-// node-redlock: both regions want the lock of the same room at the same moment. `../python/turns.py` explains the numbers.
+// node-redlock: both regions want the same lock at the same moment. `../python/turns.py` explains the numbers.
 import Redlock from "redlock";
 import { ioredis } from "./clients.mjs";
 import { complain, note, now, part, perform } from "./part.mjs";
-import { pause } from "./patience.mjs";
+import { pause } from "./polling.mjs";
 
-const ROOMS = 25;
+const LOCK_COUNT = 25;
 const STAY_MS = 300;
 const KEPT_MS = 60_000;
 const ABANDONED_MS = 5000;
@@ -33,16 +33,16 @@ function redlocks(retryCount) {
  * @param {number} region
  */
 async function turn(number, region) {
-  const room = Math.floor(number / 2) % ROOMS;
-  const former = ABANDONING.includes(number % 20) ? await abandoned(hasty[region], number, room) : null;
-  const lock = await patient[region].lock(`locks:${room}`, KEPT_MS);
+  const lockId = Math.floor(number / 2) % LOCK_COUNT;
+  const former = ABANDONING.includes(number % 20) ? await abandoned(hasty[region], number, lockId) : null;
+  const lock = await patient[region].lock(`locks:${lockId}`, KEPT_MS);
   const start = now();
   if (former) {
     note("ran out", number, { released: (await former.unlock().catch(refused)) !== null });
     await lock.extend(KEPT_MS);
   }
   await pause(STAY_MS);
-  note("owned", number, { room, start, end: now() });
+  note("owned", number, { lock_id: lockId, start, end: now() });
   await lock.unlock();
   note("done", number);
 }
@@ -51,14 +51,14 @@ async function turn(number, region) {
  * The lock's time began no earlier than the attempt that got it, so each attempt is timed here and not left to the library.
  * @param {Redlock} redlock
  * @param {number} number
- * @param {number} room
+ * @param {number} lockId
  */
-async function abandoned(redlock, number, room) {
+async function abandoned(redlock, number, lockId) {
   for (;;) {
     const asked = now();
-    const lock = await redlock.lock(`locks:${room}`, ABANDONED_MS).catch(refused);
+    const lock = await redlock.lock(`locks:${lockId}`, ABANDONED_MS).catch(refused);
     if (lock) {
-      note("owned", number, { room, start: now(), end: asked + ABANDONED_MS / 1000 });
+      note("owned", number, { lock_id: lockId, start: now(), end: asked + ABANDONED_MS / 1000 });
       return lock;
     }
     await pause(AGAIN_MS);

@@ -1,6 +1,6 @@
-// A program's end of the story: where the program is, when its operations may begin, and the book for its notes.
+// An application's side of the test: its location, when its operations may begin, and the log for its notes.
 //
-// `../actor.py` describes the cues, and `../book.py` the notes. An exception that nobody catches ends the program, which fails the story.
+// `../actor.py` describes the cues, and `../book.py` the notes. An exception that nobody catches ends the program, which fails the test.
 import { appendFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 export const part = JSON.parse(process.argv[2]);
 
 /**
- * Begins each operation on its cue. The program ends with its standard input, and so with the story.
+ * Begins each operation on its cue. The program ends with its standard input, and so with the test.
  * @param {(number: number, region: number) => Promise<unknown>} operation
  * @param {() => Promise<unknown>} lastClaims
  */

@@ -4,7 +4,7 @@ import Bull from "bull";
 import { Queue, QueueEvents, Worker } from "bullmq";
 import { HOST } from "./clients.mjs";
 import { complain, note } from "./part.mjs";
-import { pause } from "./patience.mjs";
+import { pause } from "./polling.mjs";
 
 /**
  * @typedef {object} Job

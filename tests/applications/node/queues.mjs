@@ -1,7 +1,7 @@
 // A job queue with a program in each region; both add jobs, and both work. The jobs are those of `../python/duties.py`.
 import { killedWorkersJobIsDone } from "./killed_worker.mjs";
 import { hold, note, now, part, perform } from "./part.mjs";
-import { pause } from "./patience.mjs";
+import { pause } from "./polling.mjs";
 import { libraries } from "./queue_libraries.mjs";
 
 /** @import { Job } from "./queue_libraries.mjs" */
@@ -11,7 +11,7 @@ const KINDS = { 3: "shaky", 5: "awaited", 7: "later" };
 const LATER_MS = 2000;
 /** A worker may be silent for so long, which is longer than any fault: no worker loses a job here. */
 const LOST_MS = 60_000;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /** Workers in each region. A worker of Bee-Queue fetches one job after the other, so one alone falls behind far from the home. */
 const WORKERS = part.library === "bee-queue" ? 3 : 1;
 
@@ -64,10 +64,10 @@ async function work({ number, kind, due }, region) {
   return number;
 }
 
-/** The library's own books agree with the story's in both regions, after each region has added a job that fails for good. */
+/** The library's own counts agree with the test's in both regions, after each region has added a job that fails for good. */
 async function jobsAreCounted() {
   await Promise.all(programs.map((program) => program.add({ number: -1, kind: "doomed", delay: 0, due: 0 })));
-  const until = Date.now() + PATIENCE_MS;
+  const until = Date.now() + TIMEOUT_MS;
   for (;;) {
     const counts = await Promise.all(programs.map((program) => program.counts()));
     const agree = counts.every(({ done, failed, left }) => done === part.count && failed === programs.length && left === 0);

@@ -6,10 +6,10 @@ import { Server } from "socket.io";
 import { io } from "socket.io-client";
 import { HOST, ioredis, nodeRedis } from "./clients.mjs";
 import { hold, note, origin, part, perform } from "./part.mjs";
-import { comes, within } from "./patience.mjs";
+import { comes, within } from "./polling.mjs";
 import { listens } from "./spare_ports.mjs";
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const SOCKETS = 2;
 
 /** @type {Record<string, (connect: () => Promise<any>) => Promise<any>>} */
@@ -37,7 +37,7 @@ for (const [region, client] of [ioredis, nodeRedis].entries()) {
     if (region !== origin(number)) note("done", number);
   });
 }
-await Promise.all(servers.map((server, region) => comes(reaches(server, `call from ${region}`), PATIENCE_MS)));
+await Promise.all(servers.map((server, region) => comes(reaches(server, `call from ${region}`), TIMEOUT_MS)));
 await perform(async (number, region) => servers[region].emit("said", number), serversWorkTogether);
 
 /** Rooms, questions and orders reach the other region after the faults. */
@@ -51,7 +51,7 @@ async function serversWorkTogether() {
   await comes(() => {
     east.to("room").emit("whisper", "again");
     return inRoom[0].length > 0 && inRoom[sockets.length - 1].length > 0;
-  }, PATIENCE_MS);
+  }, TIMEOUT_MS);
   const reached = inRoom.map(({ length }) => length > 0);
   hold(
     reached[0] && reached[sockets.length - 1] && reached.filter(Boolean).length === 2,
@@ -62,7 +62,7 @@ async function serversWorkTogether() {
   hold(Array.isArray(found) && found.length === sockets.length, `one region's server finds ${Array.isArray(found) ? `${found.length} of ${sockets.length} sockets` : found}`);
 
   for (const socket of sockets) socket.on("question", (answers) => answers(socket.id));
-  const answers = await answer(west.timeout(PATIENCE_MS / 4).emitWithAck("question"));
+  const answers = await answer(west.timeout(TIMEOUT_MS / 4).emitWithAck("question"));
   hold(Array.isArray(answers) && answers.length === sockets.length, `a question to all sockets gets ${Array.isArray(answers) ? `${answers.length} of ${sockets.length} answers` : answers}`);
 
   east.on("load", (/** @type {(load: number) => void} */ answers) => answers(7));
@@ -70,7 +70,7 @@ async function serversWorkTogether() {
   hold(String(loads) === "7", `a question to the other region's server gets the answer ${JSON.stringify(loads)}, which should be [7]`);
 
   west.in(String(last.id)).disconnectSockets();
-  const gone = await comes(() => last.disconnected, PATIENCE_MS);
+  const gone = await comes(() => last.disconnected, TIMEOUT_MS);
   hold(gone, `a server ${gone ? "disconnects" : "does not disconnect"} a socket of the other region`);
 }
 
@@ -81,13 +81,13 @@ async function serversWorkTogether() {
  * @returns {Promise<T | string>}
  */
 function answer(asked) {
-  return within(asked, PATIENCE_MS, "an answer").catch(String);
+  return within(asked, TIMEOUT_MS, "an answer").catch(String);
 }
 
 /** @param {number} port */
 async function connected(port) {
   const socket = io(`http://${HOST}:${port}`, { transports: ["websocket"], reconnection: false });
-  await within(new Promise((resolve) => socket.once("connect", () => resolve(undefined))), PATIENCE_MS, "a socket to connect");
+  await within(new Promise((resolve) => socket.once("connect", () => resolve(undefined))), TIMEOUT_MS, "a socket to connect");
   return socket;
 }
 

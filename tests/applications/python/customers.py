@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from part import PART, note, perform
 
-# The number is odd, so the regions compete for the last request that may pass. No window ends during the story.
+# The number is odd, so the regions compete for the last request that may pass. No window ends during the test.
 ALLOWED = 11
 LIMIT = f"{ALLOWED} per day"
 

@@ -70,7 +70,7 @@ async def queue_all_async(put: Callable[[Duty], Awaitable[AsyncResult]]) -> None
 
 
 def fork_workers(count: int, work: Callable[[], object]) -> None:
-    """Call this before any thread starts, because a fork copies the locks that threads hold. A worker that ends fails the story."""
+    """Call this before any thread starts, because a fork copies the locks that threads hold. A worker that ends fails the test."""
     workers = [multiprocessing.get_context("fork").Process(target=work) for _ in range(count)]
     for worker in workers:
         worker.start()

@@ -1,4 +1,4 @@
-"""A program's end of the story: where the program is, when its operations may begin, and the book for its notes.
+"""An application's side of the test: its location, when its operations may begin, and the log for its notes.
 
 `../actor.py` describes the cues, and `../book.py` the notes."""
 
@@ -41,7 +41,7 @@ PART = Part(**json.loads(sys.argv[1]))
 
 
 def perform(operation: Callable[[int, int], object], last_claims: Callable[[], None] = lambda: None, at_once: int = AT_ONCE) -> None:
-    """Calls `operation(number, region)` on cue. It never returns: the program ends with its standard input, and so with the story."""
+    """Calls `operation(number, region)` on cue. It never returns: the program ends with its standard input, and so with the test."""
     allowed: dict[int, SimpleQueue[int]] = {region: SimpleQueue() for region in PART.regions}
 
     def serve(region: int) -> None:

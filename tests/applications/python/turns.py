@@ -1,4 +1,4 @@
-"""The turns that every lock library is given: both regions want the lock of the same room at the same moment."""
+"""The turns that every lock library is given: both regions want the same lock at the same moment."""
 
 import time
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from typing import Protocol
 
 from part import note, perform
 
-ROOMS = 25
+LOCK_COUNT = 25
 # An owner stays for longer than the regions' ways to the home differ, so a lock that both regions got would show.
 STAY_S = 0.3
 # No fault lasts until a lock runs out that its owner means to release.
@@ -24,30 +24,30 @@ class Lock(Protocol):
 
 
 def take_turns(lock_of: Callable[[int, int, int], Lock], not_owned: type[Exception]) -> None:
-    """`lock_of(region, room, seconds)` makes a lock, and the library raises `not_owned` at a former owner who releases it."""
+    """`lock_of(region, lock_id, seconds)` makes a lock, and the library raises `not_owned` at a former owner who releases it."""
 
     def turn(number: int, region: int) -> None:
-        room = number // 2 % ROOMS
-        former = abandoned(lock_of(region, room, ABANDONED_S), number, room) if number % 20 in ABANDONING else None
-        lock = lock_of(region, room, KEPT_S)
+        lock_id = number // 2 % LOCK_COUNT
+        former = abandoned(lock_of(region, lock_id, ABANDONED_S), number, lock_id) if number % 20 in ABANDONING else None
+        lock = lock_of(region, lock_id, KEPT_S)
         lock.acquire(blocking=True)
         start = time.time()
         if former is not None:
             note("ran out", number, released=is_released(former, not_owned))
         time.sleep(STAY_S)
-        note("owned", number, room=room, start=start, end=time.time())
+        note("owned", number, lock_id=lock_id, start=start, end=time.time())
         lock.release()
         note("done", number)
 
     perform(turn)
 
 
-def abandoned(lock: Lock, number: int, room: int) -> Lock:
+def abandoned(lock: Lock, number: int, lock_id: int) -> Lock:
     """The lock's time began no earlier than the attempt that got it, so each attempt is timed here and not left to the library."""
     while True:
         asked = time.time()
         if lock.acquire(blocking=False):
-            note("owned", number, room=room, start=time.time(), end=asked + ABANDONED_S)
+            note("owned", number, lock_id=lock_id, start=time.time(), end=asked + ABANDONED_S)
             return lock
         time.sleep(AGAIN_S)
 

@@ -41,6 +41,6 @@ if __name__ == "__main__":
     settings.configure(CACHES={str(region): {**backend, "LOCATION": url} for region, url in enumerate(PART.urls)})
     django.setup()
     if PART.variant == "lock":
-        take_turns(lambda region, room, seconds: caches[str(region)].lock(str(room), timeout=seconds), LockNotOwnedError)
+        take_turns(lambda region, lock_id, seconds: caches[str(region)].lock(str(lock_id), timeout=seconds), LockNotOwnedError)
     else:
         perform(cache_page, pages_are_removed)

@@ -8,8 +8,8 @@ from turns import take_turns
 MASTERS = [Redis.from_url(url) for url in PART.urls]
 
 
-def lock_of(region: int, room: int, seconds: int) -> Redlock:
-    return Redlock(key=str(room), masters={MASTERS[region]}, auto_release_time=seconds, raise_on_redis_errors=True)
+def lock_of(region: int, lock_id: int, seconds: int) -> Redlock:
+    return Redlock(key=str(lock_id), masters={MASTERS[region]}, auto_release_time=seconds, raise_on_redis_errors=True)
 
 
 if __name__ == "__main__":

@@ -41,7 +41,7 @@ async def run() -> None:
 
         return result
 
-    # What a worker took and did not finish is begun anew; usually SAQ looks for that each minute.
+    # SAQ restarts a job that a worker took and did not finish; by default it looks for such jobs each minute.
     worker = Worker(queue, functions=[work], concurrency=10, timers={"schedule": 1, "worker_info": 10, "sweep": 15, "abort": 1})
     await asyncio.gather(worker.start(), queue_all_async(put))
 

@@ -1,5 +1,5 @@
-"""One byte of a record's value rots in the store of one region, under a checksum that is right: nobody knows it but the sum of all
-records. It is noticed, told, narrowed down to the record, and mended by a command."""
+"""One byte of a record's value is corrupted in the store of one region, under a valid checksum, so that only the digest of all
+records shows it. The corruption is detected, reported, traced to the record, and repaired by a command."""
 
 import re
 import subprocess
@@ -28,9 +28,9 @@ def hidden_from_monitors(scene: Scene, node: Any) -> None:
     scene.hold(KNOWN in pages[0] and "note:17" not in "".join(pages), "a user with right:monitor sees the fault, but no key")
 
 
-def rotten(run: Any) -> None:
-    """A byte rots in one of three regions; it is noticed, found and mended while everybody writes."""
-    scene: Scene = run.scene("rotten")
+def corrupt_record(run: Any) -> None:
+    """A byte is corrupted in one of three regions; it is detected, located and repaired while all regions write."""
+    scene: Scene = run.scene("corrupt-record")
     looks_often(scene)
     scene.begin()
     us, eu, ap = (scene.cluster.named(name) for name in (US, EU, AP))
@@ -41,10 +41,10 @@ def rotten(run: Any) -> None:
         book.write(2500)
     scene.ends_equal("before")
     eu.stop()
-    rot(eu, "as-it-was-written-17-end")
+    corrupt_value(eu, "as-it-was-written-17-end")
     scene.start(eu)
     wrong = client(eu).get("note:17")
-    scene.hold(wrong == "as-it-was-written-17-en`", f"{EU} shows what rotted: {wrong}")
+    scene.hold(wrong == "as-it-was-written-17-en`", f"{EU} shows the corrupt value: {wrong}")
     began = time.monotonic()
 
     def found() -> bool:
@@ -74,7 +74,7 @@ def rotten(run: Any) -> None:
         book.go_on()
     said = command(scene, 0, "repair", "--at", url(eu), "--from", AP)
     scene.hold(f"repaired from {AP}" in said and "1 record in default" in said, f"while all write: {said.strip()}")
-    scene.ends_equal("mended", quietly=False)
+    scene.ends_equal("repaired", quietly=False)
     scene.hold(client(eu).get("note:17") == "as-it-was-written-17-end", "the record is what was written")
 
     def quiet() -> bool:
@@ -82,7 +82,7 @@ def rotten(run: Any) -> None:
 
     scene.wait(quiet, "no region says any more that something differs")
     scene.hold(command(scene, 0, "repair", "--at", url(us)).strip().endswith("no differences found; 0 B received"), "another repair finds nothing")
-    run.figures["rotten"] = {"repair": status(eu)["repair"]}
+    run.figures["corrupt_record"] = {"repair": status(eu)["repair"]}
     scene.end()
 
 
@@ -99,10 +99,10 @@ def looks_often(scene: Scene) -> None:
         node.settings = settings
 
 
-def rot(node: Any, text: str) -> None:
+def corrupt_value(node: Any, text: str) -> None:
     # An example of lc-store, which `cargo xtask catchup` builds beside the server.
-    rot_row = Path(node.binary).parent / "examples" / "rot_row"
-    subprocess.run([rot_row, node.data / "records", text], check=True, timeout=60)
+    corrupter = Path(node.binary).parent / "examples" / "rot_row"
+    subprocess.run([corrupter, node.data / "records", text], check=True, timeout=60)
 
 
 def refusals(scene: Scene, eu: Any) -> None:

@@ -1,18 +1,18 @@
-"""The journal of one region rots while it is stopped. Its records have all that was in it, so it starts, and whoever lacks what rotted gets
+"""The journal of a stopped region is corrupted. Its records include all entries, so it starts, and a region that lacks the corrupt entries gets
 records in its place."""
 
 import subprocess
 from pathlib import Path
 from typing import Any
 
+from corrupt_block import AP, EU, filled
+from corrupt_record import scrape
 from regions import status
-from rotten import scrape
-from rotten_block import AP, EU, filled
 
 
-def rotten_journal(run: Any) -> None:
-    """One of three regions is away, another one's journal rots while it is stopped, and the third is stopped: the first gets all from the second."""
-    scene, books, (us, eu, ap) = filled(run.scene("rotten-journal"), 1000)
+def corrupt_journal(run: Any) -> None:
+    """One of three regions is away, another one's journal is corrupted while it is stopped, and the third is stopped: the first gets all from the second."""
+    scene, books, (us, eu, ap) = filled(run.scene("corrupt-journal"), 1000)
     ap.stop()
     for book in books:
         if book.node is not ap:
@@ -24,7 +24,7 @@ def rotten_journal(run: Any) -> None:
     scene.start(eu)
     told = status(eu)
     errors = told["disk"]["journal_read_errors"]
-    scene.hold(errors >= files, f"{EU} starts with a journal that has rotted in {errors} places")
+    scene.hold(errors >= files, f"{EU} starts with a journal that is corrupt in {errors} places")
     scene.hold("cannot read a part of its journal" in told["trouble"], f"{EU} says: {told['trouble']}")
     scene.hold(scrape(eu)["lightcone_journal_read_errors_total"] == errors, "metrics say so")
     scene.wait(lambda: any("a part of the journal" in line for line in eu.complaints()), "the log tells of it")
@@ -34,7 +34,7 @@ def rotten_journal(run: Any) -> None:
         if book.node is not us:
             book.write(200)
     scene.start(us)
-    scene.ends_equal("after the journal rotted", quietly=False)
+    scene.ends_equal("after the journal was corrupted", quietly=False)
     eu.stop()
     control_plane = next(Path(eu.data).glob("raft-*.journal"))
     flip(control_plane, 540)

@@ -1,4 +1,4 @@
-"""Blocks of one region's record store rot, so that checksums fail. It serves everything else, refuses what it does not know, rebuilds its
+"""Blocks of one region's record store are corrupted, so that checksums fail. The node serves all but the affected keys, rebuilds its
 store from what can be read, and gets the rest from another region; nobody has to do anything."""
 
 import time
@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import redis
+from corrupt_record import client, scrape
 from regions import Scene, status
-from rotten import client, scrape
 
 US, EU, AP = "us-east", "eu-west", "ap-northeast"
 # Of the largest table, whose end holds the index and what else is not records.
@@ -30,9 +30,9 @@ def filled(scene: Scene, written: int) -> tuple[Scene, list[Any], list[Any]]:
     return scene, books, nodes
 
 
-def rotten_block(run: Any) -> None:
-    """Blocks of the record store rot in one of three regions."""
-    scene, books, (us, eu, ap) = filled(run.scene("rotten-block"), 5000)
+def corrupt_block(run: Any) -> None:
+    """Blocks of the record store are corrupted in one of three regions."""
+    scene, books, (us, eu, ap) = filled(run.scene("corrupt-block"), 5000)
     eu.stop()
     flip(eu)
     for other in (us, ap):
@@ -46,7 +46,7 @@ def rotten_block(run: Any) -> None:
     began = time.monotonic()
     scene.wait(lambda: status(eu)["disk"]["mending"] is None, f"{EU} has everything again")
     took = time.monotonic() - began
-    scene.ends_equal("mended", quietly=False)
+    scene.ends_equal("repaired", quietly=False)
     told = status(eu)
     disk = told["disk"]
     scene.hold(disk["mended_keys"] > 0, f"{disk['mended_keys']} keys came, {disk['mended_bytes']} bytes, {took:.1f} s after the links came back")
@@ -62,7 +62,7 @@ def rotten_block(run: Any) -> None:
     scene.ends_equal("after another start", quietly=False)
     disk = status(eu)["disk"]
     scene.hold((disk["corrupt_reads"], disk["rebuilds"], disk["mending"]) == (0, 0, None), f"another start finds nothing {disk}")
-    run.figures["rotten_block"] = {"mended_keys": counted[0], "seconds": round(took, 1)}
+    run.figures["corrupt_block"] = {"mended_keys": counted[0], "seconds": round(took, 1)}
     scene.end()
 
 
@@ -73,8 +73,8 @@ def alone(scene: Scene, eu: Any) -> None:
     scene.wait(lambda: status(eu)["disk"]["rebuilds"] == 1, f"{EU} has rebuilt its store")
     found = examined(there)
     scene.hold(found["wrong"] == 0, f"of {sum(found.values())} keys {found['right']} are right, {found['refused']} are refused with CORRUPT, none is wrong")
-    mending = status(eu)["disk"]["mending"]
-    scene.hold(bool(mending) and mending["keys"] > 0 and bool(mending["trouble"]), f"status tells what is lost, and what is missing: {mending}")
+    repair_status = status(eu)["disk"]["mending"]
+    scene.hold(bool(repair_status) and repair_status["keys"] > 0 and bool(repair_status["trouble"]), f"status reports the loss: {repair_status}")
     scene.hold("cannot be read" in status(eu)["trouble"], f"{EU} says: {status(eu)['trouble']}")
     refused = next(key for key in NUMBERS if is_refused(lambda key=key: there.get(f"fixed:{key}")))
     scene.hold(is_refused(lambda: there.incr(f"fixed:{refused}")), "a write over what is not known is refused")

@@ -1,4 +1,4 @@
-"""Files of one region's record store rot while it is stopped, so that the engine cannot open them: the end of a table, and then the list of all
+"""Files of one region's record store are corrupted while it is stopped, so that the engine cannot open them: the end of a table, and then the list of all
 tables. It starts by itself both times. The first time it has everything; the second time it refuses what it does not know, which is all, until that came from another region."""
 
 import time
@@ -6,14 +6,14 @@ from pathlib import Path
 from typing import Any
 
 import redis
+from corrupt_block import EU, NUMBERS, examined, filled, is_refused
+from corrupt_record import client, scrape
 from regions import Scene, status
-from rotten import client, scrape
-from rotten_block import EU, NUMBERS, examined, filled, is_refused
 
 
-def rotten_file(run: Any) -> None:
-    """The end of a table, and the list of tables, rot in one of three regions that is stopped."""
-    scene, books, (us, eu, ap) = filled(run.scene("rotten-file"), 3000)
+def corrupt_file(run: Any) -> None:
+    """The end of a table and the list of tables are corrupted in one of three regions while it is stopped."""
+    scene, books, (us, eu, ap) = filled(run.scene("corrupt-file"), 3000)
     eu.stop()
     cut_off_end(eu)
     begin_alone(scene, eu, us, ap)
@@ -25,7 +25,7 @@ def rotten_file(run: Any) -> None:
     meet(scene, eu, us, ap)
     scene.ends_equal("after the table's end", quietly=False)
     eu.stop()
-    rot_list(eu)
+    corrupt_list(eu)
     begin_alone(scene, eu, us, ap)
     counted(scene, eu, {"right": 0, "refused": len(NUMBERS), "wrong": 0}, "knows that it has nothing any more, and shows nothing as absent")
     scene.hold(is_refused(lambda: client(eu).set("fixed:0", "x")), "writes are refused too")
@@ -44,7 +44,7 @@ def rotten_file(run: Any) -> None:
     scene.wait(lambda: not aside(eu).exists(), "what was put aside is removed")
     told = status(eu)
     scene.hold(told["trouble"] == "" and told["takes_writes"], f"nothing troubles {EU} {told['trouble']}")
-    run.figures["rotten_file"] = {"seconds": round(took, 1), "bytes": told["disk"]["mended_bytes"]}
+    run.figures["corrupt_file"] = {"seconds": round(took, 1), "bytes": told["disk"]["mended_bytes"]}
     scene.end()
 
 
@@ -82,7 +82,7 @@ def cut_off_end(node: Any) -> None:
     table.write_bytes(bytes(content))
 
 
-def rot_list(node: Any) -> None:
+def corrupt_list(node: Any) -> None:
     """What names the tables, and their order."""
     current = largest_table(node).parents[1] / "current"
     content = bytearray(current.read_bytes())

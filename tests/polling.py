@@ -7,12 +7,12 @@ from typing import Any
 import redis
 
 # Only a failing test waits this long. The timeout ends such a test, and says nothing about speed.
-PATIENCE_S = 90
+TIMEOUT_S = 90
 
 
-def comes(true: Callable[[], Any], patience_s: float = PATIENCE_S) -> bool:
+def comes(true: Callable[[], Any], timeout_s: float = TIMEOUT_S) -> bool:
     """True if the condition holds before the timeout. A connection error or an error reply counts as "not yet"."""
-    deadline = time.monotonic() + patience_s
+    deadline = time.monotonic() + timeout_s
     while time.monotonic() < deadline:
         try:
             if true():

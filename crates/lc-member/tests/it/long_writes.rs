@@ -430,7 +430,7 @@ fn an_expired_hash_is_searched_for_increments_without_the_member() {
     let [mut job] = cluster.members[0].take_long_jobs().try_into().ok().expect("one job");
     job.run();
     let moment = (cluster.now(), cluster.wall_ms());
-    cluster.members[0].finish_long_job(moment, job, &mut Vec::new());
+    drop(cluster.members[0].finish_long_job(moment, job, &mut Vec::new()));
     cluster.pass(2000);
     assert_eq!((cluster.stored_rows(0, b"ehx"), cluster.members[0].counters().keys_expired), (Vec::new(), 1));
 }

@@ -485,6 +485,11 @@ impl<'a> Txn<'a> {
         Ok(true)
     }
 
+    /// Removes fields or members, and returns how many of them existed.
+    pub(crate) fn remove_counting(&mut self, key: &[u8], kind: Kind, fields: &[&[u8]]) -> Result<usize, Error> {
+        fields.iter().map(|field| self.remove_element(key, kind, field).map(usize::from)).sum()
+    }
+
     /// Deletes a key that has no value left, with its expiry.
     fn end_empty(&mut self, key: &[u8]) -> Result<(), Error> {
         let left = self.view().stored_head(key)?;

@@ -1,8 +1,6 @@
 //! Commands on strings.
 
-pub(crate) mod append;
 pub(crate) mod get;
-pub(crate) mod getdel;
 pub(crate) mod getex;
 pub(crate) mod getrange;
 pub(crate) mod getset;
@@ -13,4 +11,3 @@ pub(crate) mod set;
 pub(crate) mod setex;
 pub(crate) mod setnx;
 pub(crate) mod setrange;
-pub(crate) mod strlen;

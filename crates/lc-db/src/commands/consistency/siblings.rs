@@ -24,25 +24,17 @@ pub(crate) static SIBLINGS: Command = Command {
 
 pub(crate) static RECORD: Command = Command {
     name: "record",
-    arity: Arity::Exactly(1),
-    group: Group::Consistency,
-    keys: KeySpec::FIRST,
-    syntax: "key",
     summary: "Returns the results of GET, SIBLINGS and PTTL for a string in one atomic read.",
-    concurrent: "",
     run: Run::Read(record),
+    ..SIBLINGS
 };
 
 pub(crate) static CONTEXT: Command = Command {
     name: "context",
-    arity: Arity::Exactly(1),
-    group: Group::Consistency,
-    keys: KeySpec::FIRST,
-    syntax: "key",
     summary: "Returns the context of a string: the writes that its values come from, or - if the key does not exist. \
         RESOLVE, SET IFCONTEXT and DELEX take a context.",
-    concurrent: "",
     run: Run::Read(|view, args| Ok(Reply::bulk(Context::of_key(view, args[0])?.to_string()))),
+    ..SIBLINGS
 };
 
 fn siblings(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {

@@ -2,8 +2,7 @@
 
 use lc_crdt::Kind;
 
-use crate::arguments::Args;
-use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
+use crate::{Arity, Command, Group, KeySpec, Reply, Run};
 
 pub(crate) static COMMAND: Command = Command {
     name: "hdel",
@@ -13,17 +12,8 @@ pub(crate) static COMMAND: Command = Command {
     syntax: "key field [field ...]",
     summary: "Removes fields of a hash; returns the number of fields removed.",
     concurrent: "Removes only the values that it saw: a concurrent HSET or increment in another region survives.",
-    run: Run::Write(run),
+    run: Run::Write(|txn, args| txn.remove_counting(args[0], Kind::Hash, &args[1..]).map(Reply::count)),
 };
-
-fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let (key, fields) = (args[0], &args[1..]);
-    let mut removed = 0;
-    for field in fields {
-        removed += usize::from(txn.remove_element(key, Kind::Hash, field)?);
-    }
-    Ok(Reply::count(removed))
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! `HSET`, `HMSET`: set fields of a hash.
+//! `HSET`, `HMSET`, `HSETNX`, `str`: set fields of a hash.
 
 use lc_crdt::Kind;
 
@@ -19,14 +19,20 @@ pub(crate) static HSET: Command = Command {
 
 pub(crate) static HMSET: Command = Command {
     name: "hmset",
-    arity: Arity::AtLeast(3),
+    summary: "Sets fields of a hash, as HSET does; returns OK.",
+    run: Run::Write(|txn, args| set_fields(txn, args, "hmset").map(|_| Reply::OK)),
+    ..HSET
+};
+
+pub(crate) static HSETNX: Command = Command {
+    name: "hsetnx",
+    arity: Arity::Exactly(3),
     group: Group::Hashes,
     keys: KeySpec::FIRST,
-    syntax: "key field value [field value ...]",
-    summary: "Sets fields of a hash, as HSET does; returns OK.",
-    concurrent: "Fields merge independently. For the same field, the value with the highest timestamp (hybrid logical \
-        clock, replica) wins. The value survives a concurrent HDEL or DEL.",
-    run: Run::Write(|txn, args| set_fields(txn, args, "hmset").map(|_| Reply::OK)),
+    syntax: "key field value",
+    summary: "Sets a hash field if it does not exist; returns 1 if it was set.",
+    concurrent: "The check uses local data: two regions may both set the field, and the value with the highest timestamp (hybrid logical clock, replica) wins.",
+    run: Run::Write(hsetnx),
 };
 
 fn set_fields(txn: &mut Txn<'_>, args: Args<'_>, command: &'static str) -> Result<usize, Error> {
@@ -38,6 +44,14 @@ fn set_fields(txn: &mut Txn<'_>, args: Args<'_>, command: &'static str) -> Resul
         added += usize::from(txn.put_element(key, Kind::Hash, field, value)?);
     }
     Ok(added)
+}
+
+fn hsetnx(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let (key, field, value) = (args[0], args[1], args[2]);
+    if txn.view().element(key, Kind::Hash, field)?.is_some() {
+        return Ok(Reply::flag(false));
+    }
+    txn.put_element(key, Kind::Hash, field, value).map(Reply::flag)
 }
 
 #[cfg(test)]
@@ -77,5 +91,16 @@ mod tests {
         paris.run("HSET plane tail N1");
         assert_eq!(paris.run("TTL plane"), "-1");
         settle(&mut [&mut paris, &mut tokyo]);
+    }
+
+    #[test]
+    fn a_field_is_set_once_in_a_region_and_the_later_region_is_shown() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        assert_eq!(paris.run("HSETNX plane owner ada"), "1");
+        assert_eq!(paris.run("HSETNX plane owner bob"), "0");
+        tokyo.now_ms += 1;
+        assert_eq!(tokyo.run("HSETNX plane owner eve"), "1");
+        settle(&mut [&mut paris, &mut tokyo]);
+        assert_eq!(paris.run("HGET plane owner"), "eve");
     }
 }

@@ -17,13 +17,9 @@ pub(crate) static DEL: Command = Command {
 
 pub(crate) static UNLINK: Command = Command {
     name: "unlink",
-    arity: Arity::AtLeast(1),
-    group: Group::Keys,
-    keys: KeySpec::ALL,
-    syntax: "key [key ...]",
     summary: "The same as DEL; no memory is freed in the background.",
     concurrent: "As DEL.",
-    run: Run::Write(run),
+    ..DEL
 };
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {

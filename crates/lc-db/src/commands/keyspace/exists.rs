@@ -16,13 +16,8 @@ pub(crate) static EXISTS: Command = Command {
 
 pub(crate) static TOUCH: Command = Command {
     name: "touch",
-    arity: Arity::AtLeast(1),
-    group: Group::Keys,
-    keys: KeySpec::ALL,
-    syntax: "key [key ...]",
     summary: "Returns the number of given keys that exist. In a cache table this counts as a use, like any read.",
-    concurrent: "",
-    run: Run::Read(run),
+    ..EXISTS
 };
 
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {

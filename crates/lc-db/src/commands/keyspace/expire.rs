@@ -20,9 +20,6 @@ pub(crate) static EXPIRE: Command = Command {
 
 pub(crate) static PEXPIRE: Command = Command {
     name: "pexpire",
-    arity: Arity::AtLeast(2),
-    group: Group::Keys,
-    keys: KeySpec::FIRST,
     syntax: "key milliseconds [NX | XX | GT | LT]",
     summary: "EXPIRE in milliseconds.",
     concurrent: "As EXPIRE.",
@@ -30,28 +27,23 @@ pub(crate) static PEXPIRE: Command = Command {
         let base_ms = txn.now_ms();
         run(txn, args, 1, base_ms, "pexpire")
     }),
+    ..EXPIRE
 };
 
 pub(crate) static EXPIREAT: Command = Command {
     name: "expireat",
-    arity: Arity::AtLeast(2),
-    group: Group::Keys,
-    keys: KeySpec::FIRST,
     syntax: "key unix-time-seconds [NX | XX | GT | LT]",
     summary: "Sets a key to expire at a Unix time, or immediately if that time has passed.",
-    concurrent: "As EXPIRE.",
     run: Run::Write(|txn, args| run(txn, args, 1000, 0, "expireat")),
+    ..PEXPIRE
 };
 
 pub(crate) static PEXPIREAT: Command = Command {
     name: "pexpireat",
-    arity: Arity::AtLeast(2),
-    group: Group::Keys,
-    keys: KeySpec::FIRST,
     syntax: "key unix-time-milliseconds [NX | XX | GT | LT]",
     summary: "EXPIREAT in milliseconds.",
-    concurrent: "As EXPIRE.",
     run: Run::Write(|txn, args| run(txn, args, 1, 0, "pexpireat")),
+    ..PEXPIRE
 };
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>, scale: i64, base_ms: u64, command: &'static str) -> Result<Reply, Error> {
@@ -120,7 +112,7 @@ impl Conditions {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use crate::testing::{Replica, settle};
 
     #[test]
     fn a_key_ends_in_each_unit() {
@@ -194,10 +186,8 @@ mod tests {
         paris.run("EXPIRE s 100");
         tokyo.now_ms += 1;
         tokyo.run("EXPIRE s 10");
-        paris.pull(&tokyo);
-        tokyo.pull(&paris);
+        settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!((paris.run("PTTL s"), tokyo.run("PTTL s")), ("100000".into(), "99999".into()));
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
     }
 
     #[test]

@@ -24,7 +24,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use crate::testing::{Replica, settle};
 
     #[test]
     fn only_a_key_that_would_end_is_changed() {
@@ -42,9 +42,7 @@ mod tests {
         tokyo.pull(&paris);
         paris.run("PERSIST h");
         tokyo.run("EXPIRE h 500");
-        paris.pull(&tokyo);
-        tokyo.pull(&paris);
+        settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!((paris.run("TTL h"), tokyo.run("TTL h")), ("-1".into(), "-1".into()));
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
     }
 }

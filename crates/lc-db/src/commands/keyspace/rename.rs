@@ -21,13 +21,10 @@ pub(crate) static RENAME: Command = Command {
 
 pub(crate) static RENAMENX: Command = Command {
     name: "renamenx",
-    arity: Arity::Exactly(2),
-    group: Group::Keys,
-    keys: KeySpec::TWO,
-    syntax: "key newkey",
     summary: "Renames a key if the new name is free; returns 1 if it did.",
     concurrent: "As RENAME. Whether the name is free is determined from local data.",
     run: Run::Write(|txn, args| rename(txn, args, false).map(Reply::flag)),
+    ..RENAME
 };
 
 pub(crate) static MOVE: Command = Command {

@@ -16,35 +16,23 @@ pub(crate) static TTL: Command = Command {
 
 pub(crate) static PTTL: Command = Command {
     name: "pttl",
-    arity: Arity::Exactly(1),
-    group: Group::Keys,
-    keys: KeySpec::FIRST,
-    syntax: "key",
     summary: "TTL in milliseconds.",
-    concurrent: "",
     run: Run::Read(|view, args| reply(view, args, |at_ms| at_ms - view.now_ms())),
+    ..TTL
 };
 
 pub(crate) static EXPIRETIME: Command = Command {
     name: "expiretime",
-    arity: Arity::Exactly(1),
-    group: Group::Keys,
-    keys: KeySpec::FIRST,
-    syntax: "key",
     summary: "Returns the Unix time in seconds at which the key expires; -1 if it has no expiry, -2 if it does not exist.",
-    concurrent: "",
     run: Run::Read(|view, args| reply(view, args, seconds)),
+    ..TTL
 };
 
 pub(crate) static PEXPIRETIME: Command = Command {
     name: "pexpiretime",
-    arity: Arity::Exactly(1),
-    group: Group::Keys,
-    keys: KeySpec::FIRST,
-    syntax: "key",
     summary: "EXPIRETIME in milliseconds.",
-    concurrent: "",
     run: Run::Read(|view, args| reply(view, args, |at_ms| at_ms)),
+    ..TTL
 };
 
 /// Answers the remaining time or the moment. A key that exists ends after `view.now_ms()`, so subtractions in `amount`

@@ -28,12 +28,10 @@ pub(crate) static SPUBLISH: Command = Command {
 pub(crate) static PUBSUB: Command = Command {
     name: "pubsub",
     arity: Arity::AtLeast(1),
-    group: Group::Messages,
-    keys: KeySpec::NONE,
     syntax: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [channel ...] | HELP",
     summary: "Reports the subscriptions in all regions that are known to this node.",
-    concurrent: "",
     run: Run::Session(|_, host, args| pubsub(host, args)),
+    ..PUBLISH
 };
 
 pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {

@@ -2,8 +2,7 @@
 
 use lc_crdt::Kind;
 
-use crate::arguments::Args;
-use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
+use crate::{Arity, Command, Group, KeySpec, Reply, Run};
 
 pub(crate) static COMMAND: Command = Command {
     name: "srem",
@@ -13,17 +12,8 @@ pub(crate) static COMMAND: Command = Command {
     syntax: "key member [member ...]",
     summary: "Removes members of a set; returns the number of members removed.",
     concurrent: "Removes only the additions that it saw: a member added concurrently in another region survives.",
-    run: Run::Write(run),
+    run: Run::Write(|txn, args| txn.remove_counting(args[0], Kind::Set, &args[1..]).map(Reply::count)),
 };
-
-fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let (key, members) = (args[0], &args[1..]);
-    let mut removed = 0;
-    for member in members {
-        removed += usize::from(txn.remove_element(key, Kind::Set, member)?);
-    }
-    Ok(Reply::count(removed))
-}
 
 #[cfg(test)]
 mod tests {

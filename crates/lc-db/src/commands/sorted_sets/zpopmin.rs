@@ -19,13 +19,10 @@ pub(crate) static ZPOPMIN: Command = Command {
 
 pub(crate) static ZPOPMAX: Command = Command {
     name: "zpopmax",
-    arity: Arity::AtLeast(1),
-    group: Group::SortedSets,
-    keys: KeySpec::FIRST,
-    syntax: "key [count]",
     summary: "Removes and returns the members with the highest scores.",
     concurrent: "As ZPOPMIN.",
     run: Run::Write(|txn, args| pop(txn, args, true)),
+    ..ZPOPMIN
 };
 
 fn pop(txn: &mut Txn<'_>, args: Args<'_>, highest: bool) -> Result<Reply, Error> {

@@ -1,9 +1,11 @@
-//! `ZRANGE`: members by rank, score or member.
+//! `ZRANGE` and its variants: members by rank, score or name.
 
-use super::score_range::{self, Form};
-use crate::{Arity, Command, Group, KeySpec, Run};
+use super::score_algebra;
+use super::score_range::{self, By, Form, Selection};
+use crate::arguments::Args;
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
 
-pub(crate) static COMMAND: Command = Command {
+pub(crate) static ZRANGE: Command = Command {
     name: "zrange",
     arity: Arity::AtLeast(3),
     group: Group::SortedSets,
@@ -14,9 +16,78 @@ pub(crate) static COMMAND: Command = Command {
     run: Run::Read(|view, args| score_range::run(view, args, Form { by: None, reverse: None, scores: true })),
 };
 
+pub(crate) static ZREVRANGE: Command = Command {
+    name: "zrevrange",
+    syntax: "key start stop [WITHSCORES]",
+    summary: "Returns the members in a range of ranks, starting from the highest score.",
+    run: Run::Read(|view, args| {
+        score_range::run(view, args, Form { by: Some(By::Rank), reverse: Some(true), scores: true })
+    }),
+    ..ZRANGE
+};
+
+pub(crate) static ZRANGEBYSCORE: Command = Command {
+    name: "zrangebyscore",
+    syntax: "key min max [WITHSCORES] [LIMIT offset count]",
+    summary: "Returns the members with scores in a range, ascending.",
+    run: Run::Read(|view, args| {
+        score_range::run(view, args, Form { by: Some(By::Score), reverse: Some(false), scores: true })
+    }),
+    ..ZRANGE
+};
+
+pub(crate) static ZREVRANGEBYSCORE: Command = Command {
+    name: "zrevrangebyscore",
+    syntax: "key max min [WITHSCORES] [LIMIT offset count]",
+    summary: "Returns the members with scores in a range, descending.",
+    run: Run::Read(|view, args| {
+        score_range::run(view, args, Form { by: Some(By::Score), reverse: Some(true), scores: true })
+    }),
+    ..ZRANGE
+};
+
+pub(crate) static ZRANGEBYLEX: Command = Command {
+    name: "zrangebylex",
+    syntax: "key min max [LIMIT offset count]",
+    summary: "Returns the members in a lexicographical range, ascending. All members must have the same score.",
+    run: Run::Read(|view, args| {
+        score_range::run(view, args, Form { by: Some(By::Member), reverse: Some(false), scores: true })
+    }),
+    ..ZRANGE
+};
+
+pub(crate) static ZREVRANGEBYLEX: Command = Command {
+    name: "zrevrangebylex",
+    syntax: "key max min [LIMIT offset count]",
+    summary: "Returns the members in a lexicographical range, descending. All members must have the same score.",
+    run: Run::Read(|view, args| {
+        score_range::run(view, args, Form { by: Some(By::Member), reverse: Some(true), scores: true })
+    }),
+    ..ZRANGE
+};
+
+pub(crate) static ZRANGESTORE: Command = Command {
+    name: "zrangestore",
+    arity: Arity::AtLeast(4),
+    group: Group::SortedSets,
+    keys: KeySpec::TWO,
+    syntax: "destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
+    summary: "Stores the result of ZRANGE in a key, overwriting it; returns the number of members.",
+    concurrent: "The result is computed from local data. Members that another region adds to the destination \
+        concurrently survive. If two regions store concurrently, the destination has the members of both results.",
+    run: Run::Write(zrangestore),
+};
+
+fn zrangestore(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let (destination, source) = (args[0], args[1]);
+    let (selection, _) = Selection::parse(&args[2..], Form { by: None, reverse: None, scores: false })?;
+    let scored = txn.look_up(|view| selection.read(view, source))?;
+    score_algebra::store(txn, destination, scored)
+}
+
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use crate::testing::{Replica, settle};
 
     #[test]
     fn ranks_count_from_either_end() {
@@ -87,5 +158,60 @@ mod tests {
         ] {
             assert_eq!(paris.run(line), reply, "{line}");
         }
+    }
+
+    #[test]
+    fn rank_zero_is_the_highest() {
+        let mut paris = Replica::new(1);
+        paris.run("ZADD busy 1 a 2 b 3 c");
+        assert_eq!(paris.run("ZREVRANGE busy 0 1 WITHSCORES"), "[[c 3] [b 2]]");
+        assert_eq!(paris.run("ZREVRANGE busy -1 -1"), "[a]");
+        assert_eq!(paris.run("ZREVRANGE busy 0 1 BYSCORE"), "ERR syntax error");
+    }
+
+    #[test]
+    fn the_bounds_stand_in_the_direction_of_the_walk() {
+        let mut paris = Replica::new(1);
+        paris.run("ZADD busy 1 a 2 b 3 c");
+        assert_eq!(paris.run("ZRANGEBYSCORE busy (1 3"), "[b c]");
+        assert_eq!(paris.run("ZREVRANGEBYSCORE busy 3 (1 WITHSCORES"), "[[c 3] [b 2]]");
+        assert_eq!(paris.run("ZREVRANGEBYSCORE busy 1 3"), "[]");
+        assert_eq!(paris.run("ZRANGEBYSCORE busy -inf +inf WITHSCORES LIMIT 1 1"), "[[b 2]]");
+    }
+
+    #[test]
+    fn members_of_one_score_are_ordered_by_bytes() {
+        let mut paris = Replica::new(1);
+        paris.run("ZADD names 0 a 0 b 0 c 0 d");
+        assert_eq!(paris.run("ZRANGEBYLEX names [b (d"), "[b c]");
+        assert_eq!(paris.run("ZREVRANGEBYLEX names + [b LIMIT 1 9"), "[c b]");
+        assert_eq!(paris.run("ZRANGEBYLEX names - [c"), "[a b c]");
+        assert_eq!(paris.run("ZRANGEBYLEX names b c"), "ERR min or max not valid string range item");
+    }
+
+    #[test]
+    fn a_range_becomes_a_sorted_set() {
+        let mut paris = Replica::new(1);
+        paris.run("ZADD busy 1 a 2 b 3 c");
+        paris.run("SET top text");
+        assert_eq!(paris.run("ZRANGESTORE top busy 0 1 REV"), "2");
+        assert_eq!(paris.run("ZRANGE top 0 -1 WITHSCORES"), "[[b 2] [c 3]]");
+        assert_eq!(paris.run("ZRANGESTORE top busy 1 (3 BYSCORE LIMIT 1 1"), "1");
+        assert_eq!(paris.run("ZRANGE top 0 -1"), "[b]");
+        assert_eq!(paris.run("ZRANGESTORE top busy 5 9"), "0");
+        assert_eq!(paris.run("ZCARD top"), "0");
+        assert_eq!(paris.run("ZRANGESTORE top busy 0 1 WITHSCORES"), "ERR syntax error");
+    }
+
+    #[test]
+    fn a_score_set_elsewhere_at_the_same_time_stays() {
+        let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
+        paris.run("ZADD busy 1 a 2 b");
+        paris.run("ZADD top 9 old");
+        tokyo.pull(&paris);
+        paris.run("ZRANGESTORE top busy 0 -1");
+        tokyo.run("ZADD top 5 new");
+        settle(&mut [&mut paris, &mut tokyo]);
+        assert_eq!(paris.run("ZRANGE top 0 -1"), "[a b new]");
     }
 }

@@ -18,13 +18,9 @@ pub(crate) static ZRANK: Command = Command {
 
 pub(crate) static ZREVRANK: Command = Command {
     name: "zrevrank",
-    arity: Arity::Between(2, 3),
-    group: Group::SortedSets,
-    keys: KeySpec::FIRST,
-    syntax: "key member [WITHSCORE]",
     summary: "Returns the rank of a member, where the highest score has rank 0.",
-    concurrent: "",
     run: Run::Read(|view, args| rank(view, args, true)),
+    ..ZRANK
 };
 
 fn rank(view: &View<'_>, args: Args<'_>, reverse: bool) -> Result<Reply, Error> {

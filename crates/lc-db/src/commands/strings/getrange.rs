@@ -16,16 +16,7 @@ pub(crate) static GETRANGE: Command = Command {
     run: Run::Read(run),
 };
 
-pub(crate) static SUBSTR: Command = Command {
-    name: "substr",
-    arity: Arity::Exactly(3),
-    group: Group::Strings,
-    keys: KeySpec::FIRST,
-    syntax: "key start end",
-    summary: "The old name of GETRANGE.",
-    concurrent: "",
-    run: Run::Read(run),
-};
+pub(crate) static SUBSTR: Command = Command { name: "substr", summary: "The old name of GETRANGE.", ..GETRANGE };
 
 fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let (start, end) = (int(args[1])?, int(args[2])?);

@@ -19,13 +19,10 @@ pub(crate) static MSET: Command = Command {
 
 pub(crate) static MSETNX: Command = Command {
     name: "msetnx",
-    arity: Arity::AtLeast(2),
-    group: Group::Strings,
-    keys: KeySpec::PAIRS,
-    syntax: "key value [key value ...]",
     summary: "Sets several strings if none of the keys exists; returns 1 if it did.",
     concurrent: "Each region checks its local data, so two regions may both return 1. The values then merge as for MSET.",
     run: Run::Write(msetnx),
+    ..MSET
 };
 
 fn msetnx(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
@@ -53,7 +50,7 @@ fn pairs<'a>(args: Args<'a>, command: &'static str) -> Result<&'a [[&'a [u8]; 2]
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use crate::testing::{Replica, settle};
 
     #[test]
     fn all_are_set_or_none() {
@@ -80,9 +77,7 @@ mod tests {
         paris.run("MSET a paris b paris");
         tokyo.now_ms += 1;
         tokyo.run("MSET b tokyo c tokyo");
-        paris.pull(&tokyo);
-        tokyo.pull(&paris);
+        settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!(paris.run("MGET a b c"), "[paris tokyo tokyo]");
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
     }
 }

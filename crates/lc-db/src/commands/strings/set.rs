@@ -99,10 +99,8 @@ mod tests {
         tokyo.now_ms += 5;
         tokyo.run("SET city tokyo");
         paris.run("FOO");
-        paris.pull(&tokyo);
-        tokyo.pull(&paris);
+        settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!((paris.run("GET city"), tokyo.run("GET city")), ("tokyo".into(), "tokyo".into()));
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
     }
 
     #[test]

@@ -17,13 +17,11 @@ pub(crate) static SETEX: Command = Command {
 
 pub(crate) static PSETEX: Command = Command {
     name: "psetex",
-    arity: Arity::Exactly(3),
-    group: Group::Strings,
-    keys: KeySpec::FIRST,
     syntax: "key milliseconds value",
     summary: "Sets a string that expires after the given milliseconds.",
     concurrent: "As SETEX.",
     run: Run::Write(|txn, args| run(txn, args, 1, "psetex")),
+    ..SETEX
 };
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>, scale: i64, command: &'static str) -> Result<Reply, Error> {
@@ -34,7 +32,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>, scale: i64, command: &'static str) -> 
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use crate::testing::{Replica, settle};
 
     #[test]
     fn the_value_ends_in_time() {
@@ -53,10 +51,8 @@ mod tests {
         let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
         paris.run("SETEX a 100 paris");
         tokyo.run("SETEX a 10 tokyo");
-        paris.pull(&tokyo);
-        tokyo.pull(&paris);
+        settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!((paris.run("TTL a"), tokyo.run("TTL a")), ("100".into(), "100".into()));
         assert_eq!(paris.run("GET a"), tokyo.run("GET a"));
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
     }
 }

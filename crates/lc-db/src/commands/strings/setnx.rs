@@ -24,7 +24,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Replica;
+    use crate::testing::{Replica, settle};
 
     #[test]
     fn an_existing_key_of_any_type_is_left_alone() {
@@ -39,9 +39,7 @@ mod tests {
         let (mut paris, mut tokyo) = (Replica::new(1), Replica::new(2));
         tokyo.now_ms += 1;
         assert_eq!((paris.run("SETNX a paris"), tokyo.run("SETNX a tokyo")), ("1".into(), "1".into()));
-        paris.pull(&tokyo);
-        tokyo.pull(&paris);
+        settle(&mut [&mut paris, &mut tokyo]);
         assert_eq!((paris.run("GET a"), tokyo.run("GET a")), ("tokyo".into(), "tokyo".into()));
-        assert_eq!(paris.rows.digest(), tokyo.rows.digest());
     }
 }

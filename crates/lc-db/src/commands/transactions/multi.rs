@@ -16,23 +16,15 @@ pub(crate) static MULTI: Command = Command {
 
 pub(crate) static EXEC: Command = Command {
     name: "exec",
-    arity: Arity::Exactly(0),
-    group: Group::Transactions,
-    keys: KeySpec::NONE,
-    syntax: "",
     summary: "Executes the commands queued since MULTI, as one atomic entry.",
     concurrent: "Each change merges by its own rule; every region applies the transaction atomically.",
     run: Run::Transaction(|session, engine, _| session.exec_once(engine)),
+    ..MULTI
 };
 
 pub(crate) static DISCARD: Command = Command {
     name: "discard",
-    arity: Arity::Exactly(0),
-    group: Group::Transactions,
-    keys: KeySpec::NONE,
-    syntax: "",
     summary: "Discards the queued commands and unwatches all keys.",
-    concurrent: "",
     run: Run::Transaction(|session, engine, _| {
         if !session.in_transaction() {
             return Err(Error::caller("DISCARD without MULTI"));
@@ -40,6 +32,7 @@ pub(crate) static DISCARD: Command = Command {
         session.discard(engine);
         Ok(Reply::OK)
     }),
+    ..MULTI
 };
 
 pub(crate) static WATCH: Command = Command {
@@ -55,16 +48,12 @@ pub(crate) static WATCH: Command = Command {
 
 pub(crate) static UNWATCH: Command = Command {
     name: "unwatch",
-    arity: Arity::Exactly(0),
-    group: Group::Transactions,
-    keys: KeySpec::NONE,
-    syntax: "",
     summary: "Unwatches all keys.",
-    concurrent: "",
     run: Run::Transaction(|session, engine, _| {
         session.unwatch(engine);
         Ok(Reply::OK)
     }),
+    ..MULTI
 };
 
 #[cfg(test)]

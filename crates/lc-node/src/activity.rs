@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::Node;
+
 /// When the last work came.
 #[derive(Default)]
 pub(crate) struct Activity {
@@ -39,16 +41,38 @@ impl Activity {
     }
 }
 
+impl Node {
+    /// Sleeps until the node's clock is a multiple of `interval`, so that periodic tasks share their wake-ups. The
+    /// sleep may be very short: it is no backoff.
+    pub(crate) async fn next_tick(&self, interval: Duration) {
+        tokio::time::sleep(until_tick(self.now(), interval)).await;
+    }
+
+    /// Like [`Node::next_tick`], but returns early on `event`.
+    pub(crate) async fn next_tick_or(&self, interval: Duration, event: impl Future) {
+        let _ = tokio::time::timeout(until_tick(self.now(), interval), event).await;
+    }
+}
+
+fn until_tick(now: Duration, interval: Duration) -> Duration {
+    interval.saturating_sub(Duration::from_nanos((now.as_nanos() % interval.as_nanos()) as u64))
+}
+
 const BUSY_FOR_MS: u64 = 1_000;
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use super::Activity;
+    use super::{Activity, until_tick};
 
     const SHORT: Duration = Duration::from_millis(1);
     const LONG: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn a_tick_is_the_next_multiple_of_its_interval() {
+        assert_eq!([0, 59, 60, 130].map(|now| until_tick(Duration::from_secs(now), LONG).as_secs()), [60, 1, 60, 50]);
+    }
 
     #[tokio::test]
     async fn work_ends_the_long_pause_of_an_idle_node_and_keeps_it_busy_for_a_while() {

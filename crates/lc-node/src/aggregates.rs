@@ -3,7 +3,6 @@
 mod tally;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +18,7 @@ use crate::admin::Refusal;
 
 /// Computes the results that are due, until the node stops.
 pub(crate) async fn follow(node: Arc<Node>) {
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         if !node.control_plane.wait_until(IDLE, |catalogue| !catalogue.reports().is_empty()).await {
             continue;
         }
@@ -77,7 +76,7 @@ async fn compute(node: &Node, name: &str, table: &Table) -> Result<(), Refusal> 
 /// Reads the table in short steps, so that clients are served in between. Each record is read once.
 async fn scan<'a>(node: &Node, definition: &'a ReportDefinition, table: &str) -> Result<Tally<'a>, Refusal> {
     let (mut tally, mut from) = (Tally::new(definition), None);
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         match crate::run_blocking(|| scan_step(node, table, from.as_deref(), &mut tally)) {
             Ok(None) => return Ok(tally),
             Ok(next) => from = next,

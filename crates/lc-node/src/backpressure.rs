@@ -24,7 +24,7 @@ impl Node {
     pub(crate) async fn wait_for_flush(&self, written_bytes: u64) {
         let mut began = None;
         while let Some(delay) = self.delay_for(written_bytes)
-            && !self.stopping.load(Ordering::Relaxed)
+            && !self.is_stopping()
         {
             let now = self.now();
             if now.saturating_sub(*began.get_or_insert(now)) >= delay {

@@ -184,7 +184,7 @@ impl ChangeFeed {
     /// One step, with the user's permissions of this moment.
     fn poll(&mut self) -> Result<Step, FeedError> {
         let node = &self.node;
-        if node.stopping.load(Ordering::Relaxed) {
+        if node.is_stopping() {
             return Err(unavailable("the node is stopping".to_owned()));
         }
         let principal = node.feed_reader(self.user.as_deref(), &self.table)?;

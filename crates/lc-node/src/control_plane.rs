@@ -380,7 +380,7 @@ async fn has_majority(node: &Node) -> bool {
 async fn apply_changes(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
     published.mark_changed();
-    while published.changed().await.is_ok() && !node.stopping.load(Ordering::Relaxed) {
+    while published.changed().await.is_ok() && !node.is_stopping() {
         let catalogue = published.borrow_and_update().clone();
         apply(&node, &catalogue);
         if node.config.remote.is_some() {

@@ -8,7 +8,6 @@ mod purge;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, Change, Erasure, ErasureChange, ErasureStage};
@@ -127,7 +126,7 @@ impl Node {
         }
         let ids: BTreeSet<u64> = erasures.iter().map(|erasure| erasure.id).collect();
         let done = ErasureChange::Done { node: self.config.node_id, stage, ids, last: (last.replica.0, last.seq) };
-        while self.change_erasures(done.clone()).await.is_err() && !self.stopping.load(Ordering::Relaxed) {
+        while self.change_erasures(done.clone()).await.is_err() && !self.is_stopping() {
             tokio::time::sleep(RETRY).await;
         }
         Ok(())
@@ -166,7 +165,7 @@ impl Node {
                 .iter()
                 .any(|it| it.ended_ms.is_none() || catalogue.awaits_erasure(it, self.config.node_id))
         };
-        while !self.stopping.load(Ordering::Relaxed) {
+        while !self.is_stopping() {
             let is_fencing = !self.erasing.fenced.lock().is_empty();
             if is_fencing || self.control_plane.wait_until(IDLE, has_work).await {
                 return true;

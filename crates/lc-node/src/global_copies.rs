@@ -5,7 +5,6 @@
 //! itself knows when it has stopped writing under the earlier dials.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ pub(crate) async fn run(node: Weak<Node>) {
     let mut pause = INTERVAL;
     loop {
         tokio::time::sleep(std::mem::replace(&mut pause, INTERVAL)).await;
-        let Some(node) = node.upgrade().filter(|node| !node.stopping.load(Ordering::Relaxed)) else { return };
+        let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
         let tables = node.tables();
         let is_used = uses_copies(&node, &tables);
         let is_needed = match &clean {
@@ -90,7 +89,7 @@ async fn reconcile(node: &Node, tables: &Tables) -> Result<u64, Error> {
         }
         let appended = node.member.read().appended();
         node.durable(appended).await?;
-        if node.stopping.load(Ordering::Relaxed) {
+        if node.is_stopping() {
             return Err(Error::Unavailable("the node is stopping".to_owned()));
         }
         if from.is_none() {

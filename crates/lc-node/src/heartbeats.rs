@@ -3,7 +3,6 @@
 //! Every worker of the main runtime may be waiting for that lock, so the links have a runtime of their own. No task on it may wait for the lock.
 
 use std::num::NonZero;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -54,7 +53,7 @@ impl lc_net::Express for Receiver {
 
 /// Sends heartbeats whenever the member is blocked, until the node stops.
 pub(crate) async fn stand_in(node: Arc<Node>, heartbeats: Heartbeats) {
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let mut frames = Vec::new();
         let pause = heartbeats.stand_in(node.now(), lc_script::take_progress(), &mut frames);
         node.send(frames);

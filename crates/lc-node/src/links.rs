@@ -137,7 +137,7 @@ async fn take_events(node: Arc<Node>, mut events: mpsc::Receiver<LinkEvent>) {
     let (mut double, mut turn) = (Double::default(), Turn::default());
     let mut capture = crate::test_hooks::FrameCapture::open(&node.config);
     while let Some(event) = events.recv().await {
-        if node.stopping.load(Ordering::Relaxed) {
+        if node.is_stopping() {
             return;
         }
         if control_plane::is_ignored(&node, &event) {
@@ -231,7 +231,7 @@ fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Ve
 async fn tick(node: Arc<Node>) {
     let (mut apart, mut long, mut divergence) = (false, false, DivergenceLog::default());
     let mut commands = 0;
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         node.activity.pause(node.now(), TICK, TICK_IDLE).await;
         let began = node.now();
         let before = std::mem::replace(&mut commands, node.clients.commands.load(Ordering::Relaxed));

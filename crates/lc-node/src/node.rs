@@ -361,6 +361,10 @@ impl Node {
         self.clock.monotonic()
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed)
+    }
+
     /// The journal or the store failed: ends every wait for it with an error.
     pub(crate) fn fail(&self, why: &str) {
         tracing::error!(why, "this node has stopped accepting writes");

@@ -1,7 +1,6 @@
 //! Reads and writes of records for admin requests and background tasks. If the rows are in a bucket, or a long
 //! write has locked them, they wait without the node's lock, and run again.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_crdt::RowError;
@@ -75,7 +74,7 @@ impl Node {
             let Some(wait) = wait else { return outcome };
             let timeout = if matches!(wait, Wait::BucketRows(_)) { FETCH_TIMEOUT } else { LOCK_TIMEOUT };
             let deadline = *began.get_or_insert_with(|| self.now()) + timeout;
-            if self.now() >= deadline || self.stopping.load(Ordering::Relaxed) {
+            if self.now() >= deadline || self.is_stopping() {
                 return outcome;
             }
             crate::run_blocking(|| match wait {

@@ -13,7 +13,6 @@ mod probes;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -230,9 +229,13 @@ pub(crate) fn start(node: &Arc<Node>) {
 
 async fn follow(node: Arc<Node>) {
     let (mut last, mut ticks, mut has_waited) = (Report::default(), 0u64, false);
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let slept_at = node.now();
-        tokio::time::sleep(TICK).await;
+        if has_waited {
+            tokio::time::sleep(TICK).await;
+        } else {
+            node.next_tick(TICK).await;
+        }
         drop(node.member.read());
         // If this node was blocked, the peers only seem silent. Their messages are read before the next tick.
         has_waited = !has_waited && node.now().saturating_sub(slept_at) > TICK * 3;

@@ -119,10 +119,6 @@ impl Node {
         }
     }
 
-    fn is_stopping(&self) -> bool {
-        self.stopping.load(Ordering::Relaxed)
-    }
-
     fn leads_catalogue(&self) -> bool {
         self.control_plane.status().leader == Some(self.config.node_id)
     }
@@ -137,7 +133,7 @@ pub(crate) fn start(node: &Arc<Node>) {
             if node.is_stopping() {
                 return;
             }
-            let _ = tokio::time::timeout(IDLE_CHECK, node.shards.poll_now.notified()).await;
+            node.next_tick_or(IDLE_CHECK, node.shards.poll_now.notified()).await;
         }
         tokio::spawn(listener::run(node.clone()));
         tokio::spawn(founding::enable(node.clone()));

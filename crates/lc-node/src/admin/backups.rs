@@ -1,7 +1,6 @@
 //! A backup of this region, read piece by piece: a snapshot of the rows, then the journal up to one moment.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -160,7 +159,7 @@ impl Node {
         self.member.write().ask_flush();
         let start = self.now();
         while !self.member.read().is_flushed_as_asked() {
-            if self.now().saturating_sub(start) > FLUSH_MAX || self.stopping.load(Ordering::Relaxed) {
+            if self.now().saturating_sub(start) > FLUSH_MAX || self.is_stopping() {
                 return Err(Refusal::unavailable("timed out flushing the record store"));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -1,7 +1,6 @@
 //! The operator's DNS records, and the challenges with which gateways prove a name to a certificate authority.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_api::dns::Challenge;
@@ -120,8 +119,8 @@ fn challenge_record(name: &str, value: &str) -> Result<Record, Refusal> {
 
 /// Removes the challenges that their gateways have left behind, until the node stops. Other shards copy shard 0.
 pub(crate) async fn expire(node: Arc<Node>) {
-    while !node.stopping.load(Ordering::Relaxed) {
-        tokio::time::sleep(EXPIRY_INTERVAL).await;
+    while !node.is_stopping() {
+        node.next_tick(EXPIRY_INTERVAL).await;
         let (catalogue, now_ms) = (node.control_plane.catalogue(), node.right_ms());
         let is_due = catalogue.traffic().records.iter().any(|it| it.expires_ms.is_some_and(|ms| ms <= now_ms))
             && catalogue.shard().is_none_or(|shard| shard.number == 0)

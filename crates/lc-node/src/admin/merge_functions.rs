@@ -1,6 +1,5 @@
 //! Merge functions: the check when one is declared, its dry run, and its failures.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -37,7 +36,7 @@ impl Node {
             let found = self.read_records(|member| search(member, table, from.as_deref(), SCANNED_KEYS));
             let found = found.map_err(Refusal::unavailable)?;
             for key in &found.keys {
-                if spent > DRY_RUN_MAX || self.stopping.load(Ordering::Relaxed) {
+                if spent > DRY_RUN_MAX || self.is_stopping() {
                     preview.is_partial = true;
                     break;
                 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::{Level, NodeId};
@@ -151,7 +150,7 @@ impl<'a> Sum<'a> {
 
 /// Asks the other nodes now and then, so that something is known of a region that is lost.
 pub(crate) async fn ask_around(node: Arc<Node>) {
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         tokio::time::sleep(EVERY).await;
         if node.tables().level() >= Level::FAILOVER {
             for peer in node.known().peers.clone() {

@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_api::routing::{Choice, Excluded, Explanation, LatencyReport, RequestReport};
@@ -191,8 +190,8 @@ impl Node {
 /// Writes the medians of reported round trips to the catalogue, until the node stops.
 pub(crate) async fn store_latencies(node: Arc<Node>) {
     let mut has_warned = false;
-    while !node.stopping.load(Ordering::Relaxed) {
-        tokio::time::sleep(STORE_EVERY).await;
+    while !node.is_stopping() {
+        node.next_tick(STORE_EVERY).await;
         let catalogue = node.control_plane.catalogue();
         let changes = node.routing.latencies.lock().take_changes(&catalogue.traffic().latencies);
         // Known networks go separately, so that they stay current when there is no space for new ones.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_api::table_sizes::{TableSize, TableSizes};
@@ -73,7 +72,7 @@ impl Node {
         visit: &mut (dyn FnMut(&[u8], usize, bool) + Send),
     ) -> Result<(), Refusal> {
         let mut from = None;
-        while !self.stopping.load(Ordering::Relaxed) {
+        while !self.is_stopping() {
             let step = self.census_step(with_elements, from.as_deref(), visit);
             from = step.map_err(Refusal::unavailable)?;
             if from.is_none() {

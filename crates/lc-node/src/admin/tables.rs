@@ -3,8 +3,6 @@
 mod holders;
 mod home_rule;
 
-use std::sync::atomic::Ordering;
-
 use bytes::Bytes;
 use lc_catalogue::{Alteration, Answer, Catalogue, Change, TableHistory, Version};
 use lc_core::Level;
@@ -406,7 +404,7 @@ impl Node {
             total.increments += stretch.found.increments;
             total.collections += stretch.found.collections;
             from = stretch.next;
-            if from.is_none() || self.stopping.load(Ordering::Relaxed) {
+            if from.is_none() || self.is_stopping() {
                 return Ok(total);
             }
             tokio::task::yield_now().await;
@@ -425,7 +423,7 @@ impl Node {
                 collapsed += self.collapse_keys(keys).await?;
             }
             from = stretch.next;
-            if from.is_none() || self.stopping.load(Ordering::Relaxed) {
+            if from.is_none() || self.is_stopping() {
                 return Ok(collapsed);
             }
             tokio::task::yield_now().await;

@@ -15,8 +15,8 @@ use crate::Node;
 /// Writes the log and rereads the denied users, until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
     let (mut totals_at, mut prune_at) = (node.now() + TOTALS_EVERY, node.now() + TOTALS_EVERY);
-    while !node.stopping.load(Ordering::Relaxed) {
-        tokio::time::sleep(TICK).await;
+    while !node.is_stopping() {
+        node.next_tick(TICK).await;
         if node.access.epoch.load(Ordering::Relaxed) == 0 && node.audit.events.lock().waiting.is_empty() {
             continue;
         }

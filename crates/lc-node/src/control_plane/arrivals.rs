@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, Change};
@@ -14,7 +13,7 @@ use crate::Node;
 /// Checks until the node stops. A failed proposal is repeated; until it succeeds, the table only stays with its previous holders.
 pub(super) async fn tell(node: Arc<Node>) {
     let (mut telling, mut under_way) = (JoinSet::new(), BTreeSet::new());
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         while let Some(told) = telling.try_join_next() {
             // A task that panicked returned no table, so its table is not proposed again until the node restarts.
             if let Ok(table) = told {
@@ -29,7 +28,7 @@ pub(super) async fn tell(node: Arc<Node>) {
                 telling.spawn(propose(node.clone(), table, placement_version));
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        node.next_tick(PAUSE).await;
     }
 }
 

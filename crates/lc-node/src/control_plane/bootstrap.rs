@@ -24,7 +24,7 @@ use crate::{Node, Peer};
 pub(super) async fn take_part(node: Arc<Node>) {
     let control_plane = &node.control_plane;
     // The number of this data directory is not settled before the doubt is.
-    while control_plane.is_doubtful() && !node.stopping.load(Ordering::Relaxed) {
+    while control_plane.is_doubtful() && !node.is_stopping() {
         tokio::time::sleep(PAUSE_MIN).await;
     }
     let mut told = None;
@@ -34,7 +34,7 @@ pub(super) async fn take_part(node: Arc<Node>) {
     // The claim that the catalogue has taken.
     let mut registered: Option<NodeClaim> = None;
     let (mut pause, mut electorate) = (PAUSE_MIN, Electorate::default());
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let known = control_plane.catalogue().node(NodeId(node.config.node_id)).and_then(|node| node.instance);
         // Renewing this node's data made the catalogue forget the number of its data directory. The claim changes with the own address, and once every node
         // can read host names or zones.
@@ -68,7 +68,7 @@ async fn enter_group(node: &Node, told: &mut Option<String>) {
     let members: BTreeSet<u16> =
         node.config.peers.iter().map(|peer| peer.node_id).chain([node.config.node_id]).collect();
     let mut pause = PAUSE_MIN;
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let unfounded = control_plane.unfounded.lock().intersection(&members).count() + 1;
         match control_plane.group().is_begun().await {
             Ok(true) => return,

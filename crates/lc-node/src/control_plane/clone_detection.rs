@@ -90,7 +90,7 @@ pub(super) fn begin(node: &Node) {
 pub(super) async fn settle(node: Arc<Node>) {
     let mut doubt = Doubt::new(node.now(), node.config.only_copy);
     let mut last = None;
-    while node.control_plane.is_doubtful() && !node.stopping.load(Ordering::Relaxed) {
+    while node.control_plane.is_doubtful() && !node.is_stopping() {
         let verdict = doubt.step(node.now(), said(&node));
         match verdict {
             Verdict::GoOn => go_on(&node),

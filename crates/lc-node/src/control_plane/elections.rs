@@ -4,7 +4,6 @@
 //! meanwhile. A majority must miss the leader, so one bad link causes no election. The voters stand in turn.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::NodeId;
@@ -17,8 +16,8 @@ use crate::Node;
 pub(super) async fn watch(node: Arc<Node>) {
     // The term whose leader has failed, and when this node stands.
     let mut planned: Option<(u64, Duration)> = None;
-    while !node.stopping.load(Ordering::Relaxed) {
-        tokio::time::sleep(if node.tables().needs_leases() { PAUSE } else { REST }).await;
+    while !node.is_stopping() {
+        node.next_tick(if node.tables().needs_leases() { PAUSE } else { REST }).await;
         let (group, now) = (node.control_plane.group(), node.now());
         let status = group.status();
         let Some(rank) = rank_as_candidate(&node.member.read(), now, &status) else {

@@ -1,7 +1,6 @@
 //! Proposes this node's steps in the failover of another node to the catalogue.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Change, FencedAt, Outcome, Promotion};
@@ -14,11 +13,11 @@ use crate::Node;
 pub(super) async fn follow(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
     tokio::spawn(super::elections::watch(node.clone()));
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let tables = node.tables();
         if !tables.needs_leases() && tables.homes().rounds.values().all(|round| !round.is_asked) {
             // Nothing is to be taken until the catalogue changes.
-            let _ = tokio::time::timeout(REST, published.changed()).await;
+            node.next_tick_or(REST, published.changed()).await;
             continue;
         }
         let (steps, is_near) = {

@@ -1,7 +1,6 @@
 //! Proposes the member's handovers and reports to the catalogue, and hands the node's tables over before it stops.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::Change;
@@ -13,9 +12,9 @@ use crate::Node;
 pub(super) async fn follow(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
     let mut report_from = Duration::ZERO;
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         if !node.tables().needs_leases() {
-            let _ = tokio::time::timeout(REST, published.changed()).await;
+            node.next_tick_or(REST, published.changed()).await;
         }
         let steps = node.member.write().primary_steps(node.now());
         for step in steps {
@@ -29,7 +28,7 @@ pub(super) async fn follow(node: Arc<Node>) {
             }
         }
         let is_handing_over = !node.tables().homes().handovers.is_empty();
-        tokio::time::sleep(if is_handing_over { PAUSE_IN_HANDOVER } else { PAUSE }).await;
+        node.next_tick(if is_handing_over { PAUSE_IN_HANDOVER } else { PAUSE }).await;
     }
 }
 

@@ -8,7 +8,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, Change};
@@ -20,14 +19,14 @@ use crate::Node;
 
 /// Checks until the node stops. A failed proposal is repeated.
 pub(super) async fn raise(node: Arc<Node>) {
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let leads = node.control_plane.status().leader == Some(node.config.node_id);
         let may_propose = leads || !node.known().distant.is_empty();
         if may_propose && let Some(level) = within_reach(&node) {
             propose(&node, level).await;
         }
         let is_awaited = node.now() < START && node.control_plane.catalogue().level() < Level::NEWEST;
-        tokio::time::sleep(if is_awaited { PAUSE_AT_START } else { PAUSE }).await;
+        node.next_tick(if is_awaited { PAUSE_AT_START } else { PAUSE }).await;
     }
 }
 
@@ -54,7 +53,7 @@ pub(super) async fn wait_for_founders(node: &Node) {
 
 async fn wait_for_level(node: &Node, timeout: Duration, level: impl Fn() -> Level) {
     let deadline = node.now() + timeout;
-    while node.tables().level() < level() && node.now() < deadline && !node.stopping.load(Ordering::Relaxed) {
+    while node.tables().level() < level() && node.now() < deadline && !node.is_stopping() {
         tokio::time::sleep(PAUSE_AT_START).await;
     }
 }

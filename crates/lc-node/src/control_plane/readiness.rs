@@ -1,7 +1,6 @@
 //! Reports to the catalogue that this node is ready for a table's new placement.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, Change};
@@ -12,11 +11,11 @@ use crate::Node;
 /// Checks until the node stops. A failed proposal is repeated.
 pub(super) async fn tell(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let catalogue = published.borrow_and_update().clone();
         let Some(preparing) = catalogue.tables().preparing().map(|preparing| preparing.version) else {
             // No table is being prepared until the catalogue changes.
-            let _ = tokio::time::timeout(REST, published.changed()).await;
+            node.next_tick_or(REST, published.changed()).await;
             continue;
         };
         if let Some(change) = word(&node, &catalogue, preparing)

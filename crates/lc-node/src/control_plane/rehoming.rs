@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::Version;
@@ -23,7 +22,7 @@ struct Watched {
 /// Runs until the node stops.
 pub(super) async fn follow(node: Arc<Node>) {
     let mut watched = BTreeMap::new();
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         tokio::time::sleep(PAUSE).await;
         for name in end_periods(&node, &mut watched) {
             let status = act(&node, &name, &watched).await;

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::Catalogue;
@@ -42,7 +41,7 @@ pub(crate) fn is_ignored(node: &Node, event: &LinkEvent) -> bool {
 pub(super) async fn watch(node: Arc<Node>) {
     let (control_plane, me) = (&node.control_plane, node.config.node_id);
     let mut deadline = node.now() + GONE_AFTER;
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let (catalogue, voters) = (control_plane.catalogue(), control_plane.status().voters);
         let removed: Vec<u16> = among(&catalogue, &voters, me).map(|removed| removed.id.0).collect();
         if !node.known().removed_voters.iter().map(|peer| &peer.node_id).eq(&removed) {
@@ -65,7 +64,7 @@ pub(super) async fn watch(node: Arc<Node>) {
             }
             deadline = node.now() + GONE_AFTER;
         }
-        tokio::time::sleep(if removed.is_empty() { REST } else { POLL }).await;
+        node.next_tick(if removed.is_empty() { REST } else { POLL }).await;
     }
 }
 

@@ -141,7 +141,7 @@ pub(super) async fn declare(node: &Node) -> bool {
 pub(super) async fn report_merges(node: Arc<Node>) {
     let control_plane = &node.control_plane;
     let mut published = control_plane.published.clone();
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let catalogue = published.borrow_and_update().clone();
         let is_due = catalogue.is_merging_backups();
         if is_due && control_plane.has_place(&catalogue) && !control_plane.restored.is_pending() {
@@ -152,7 +152,7 @@ pub(super) async fn report_merges(node: Arc<Node>) {
                 tracing::debug!(%refusal, "cannot report this node's restored writes; retrying");
             }
         }
-        let _ = tokio::time::timeout(if is_due { REPORT_INTERVAL } else { IDLE_INTERVAL }, published.changed()).await;
+        node.next_tick_or(if is_due { REPORT_INTERVAL } else { IDLE_INTERVAL }, published.changed()).await;
     }
 }
 

@@ -36,10 +36,10 @@ impl SplitNews {
 /// Takes part in every split until the node stops.
 pub(super) async fn follow(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let running = published.borrow_and_update().split().map(|split| split.version);
         let Some(version) = running else {
-            let _ = tokio::time::timeout(REST, published.changed()).await;
+            node.next_tick_or(REST, published.changed()).await;
             continue;
         };
         // A proposal to a group that the others have left would wait for its whole timeout.
@@ -93,7 +93,7 @@ fn next_report(node: &Node, version: u64) -> Option<SplitChange> {
 /// Waits until the split is committed or called off, and returns whether it was committed.
 async fn outcome(node: &Node, version: u64) -> bool {
     let (control_plane, mut asked_at) = (&node.control_plane, node.now());
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let catalogue = control_plane.catalogue();
         let Some(split) = catalogue.split().filter(|split| split.version == version) else { break };
         if split.is_committed || control_plane.split_news.committed.load(Ordering::Relaxed) == version {

@@ -14,7 +14,7 @@ use crate::Node;
 /// Runs until the node stops.
 pub(super) async fn watch(node: Arc<Node>) {
     let mut was_waiting_at = None;
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         tokio::time::sleep(PAUSE).await;
         let (status, readiness) = (node.control_plane.status(), node.member.read().readiness());
         let has_bad_disk = readiness.is_disk_down() || readiness == Readiness::DiskLow;

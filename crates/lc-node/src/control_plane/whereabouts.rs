@@ -5,7 +5,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::NodeId;
@@ -23,7 +22,7 @@ pub(crate) struct Whereabouts {
 /// Looks up this node's own host name periodically, if it has one. A resolver that hangs delays only this task.
 pub(super) async fn look(node: Arc<Node>) {
     let Address::Name { host, port } = node.config.link.advertised() else { return };
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         match SystemNames.look_up(&host, port).await {
             Ok(found) => {
                 let fits = |at: &&SocketAddr| at.is_ipv4() || node.config.link.listen.is_ipv6();

@@ -53,7 +53,7 @@ impl Probe {
 
     /// Writes until it is stopped.
     pub(super) async fn run(self: Arc<Probe>, node: Arc<Node>) {
-        while !self.stopped.load(Ordering::Relaxed) && !node.stopping.load(Ordering::Relaxed) {
+        while !self.stopped.load(Ordering::Relaxed) && !node.is_stopping() {
             let written = self.ask(&node, "INCR").await;
             self.note(node.now(), &written);
             if let Ok(Reply::Int(written)) = written {

@@ -1,7 +1,6 @@
 //! The first two stages of an erasure: fencing the keys, and deleting everything that earlier writes have left.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
@@ -158,7 +157,7 @@ struct Found {
 /// Scans all keys. Stored replies can be numerous, so it redacts them at once.
 async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<Found, String> {
     let (mut keys, mut from) = (Found::default(), None);
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let mut replies = Vec::new();
         let step = node.census_step(false, from.as_deref(), &mut |key, _, _| match erased.covers(key) {
             true if keys.erased.len() < FOUND_MAX => keys.erased.push(key.to_vec()),

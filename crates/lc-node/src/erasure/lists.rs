@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use lc_api::erasures::{self as api, ErasureList};
 use lc_catalogue::ErasureChange;
@@ -130,7 +129,7 @@ pub(super) async fn import_restored(node: Arc<Node>) {
             && !node.tables().may_hold(&node.config.region, &erasure_list_key(&keys.table));
         if is_elsewhere || node.change_erasure_lists(std::slice::from_ref(keys), import).await.is_ok() {
             lists.pop();
-        } else if node.stopping.load(Ordering::Relaxed) {
+        } else if node.is_stopping() {
             return;
         } else {
             tokio::time::sleep(RETRY / 20).await;
@@ -142,7 +141,7 @@ pub(super) async fn import_restored(node: Arc<Node>) {
     }
     let id = RealRandom.u64();
     while let Err(why) = purge_merged(&node, id).await {
-        if node.stopping.load(Ordering::Relaxed) {
+        if node.is_stopping() {
             return;
         }
         tracing::debug!(why, "cannot purge the merged backups yet");
@@ -187,7 +186,7 @@ pub(super) async fn index_older_lists(node: Arc<Node>) {
 
 /// Waits for level 14, and indexes the lists of the catalogue's tables and of `others`. False if the node stops first.
 async fn index_lists(node: &Node, others: &BTreeSet<String>) -> bool {
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         if node.tables().level() >= Level::LIFECYCLE
             && let Ok(lists) = unindexed_lists(node, others)
             && (lists.is_empty() || node.change_erasure_lists(&lists, ErasedKeys::add_to_index).await.is_ok())

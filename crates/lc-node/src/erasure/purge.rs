@@ -2,7 +2,6 @@
 //! Raft log.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use lc_catalogue::{Erasure, ErasureStage};
 use lc_journal::Position;
@@ -113,5 +112,5 @@ async fn repeat_on_store(node: &Node, step: fn(&dyn Store) -> Result<bool, lc_st
 async fn pause(node: &Node, why: String) -> Result<(), String> {
     node.erasing.delays.lock().purge = why;
     tokio::time::sleep(INTERVAL * 2).await;
-    if node.stopping.load(Ordering::Relaxed) { Err("the node is stopping".to_owned()) } else { Ok(()) }
+    if node.is_stopping() { Err("the node is stopping".to_owned()) } else { Ok(()) }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -37,8 +36,8 @@ pub(crate) fn on_frame(node: &Node, peer: u16, frame: &Bytes) {
 pub(super) async fn run(node: Arc<Node>) {
     let mut sent = BTreeMap::new();
     for round in 0_u64.. {
-        tokio::time::sleep(INTERVAL).await;
-        if node.stopping.load(Ordering::Relaxed) {
+        node.next_tick(INTERVAL).await;
+        if node.is_stopping() {
             return;
         }
         let known = node.known();

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Canary, CanaryState, TrafficChange};
@@ -24,7 +23,7 @@ struct Step {
 
 pub(super) async fn run(node: Arc<Node>) {
     let mut measured: Option<Step> = None;
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         *node.routing.usage.canary_requests.lock() = measured.as_ref().map(|step| step.own.count());
         tokio::time::sleep(INTERVAL).await;
         let catalogue = node.control_plane.catalogue();

@@ -1,7 +1,6 @@
 //! A node's part in the drain of its region: it hands its tables over, and later closes idle connections.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::load::{self, IDLE_AFTER};
@@ -9,7 +8,7 @@ use crate::Node;
 
 pub(super) async fn run(node: Arc<Node>) {
     let (mut was_drained, mut batch) = (false, 1);
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let catalogue = node.control_plane.catalogue();
         let drain = catalogue.traffic().drains.get(&node.config.region);
         if std::mem::replace(&mut was_drained, drain.is_some()) != was_drained {
@@ -27,7 +26,7 @@ pub(super) async fn run(node: Arc<Node>) {
             batch = batch.max(load.connections.div_ceil(BATCHES) as usize);
             close_idle(&node, drain.dns_expires_ms, batch);
         }
-        tokio::time::sleep(INTERVAL).await;
+        node.next_tick(INTERVAL).await;
     }
 }
 

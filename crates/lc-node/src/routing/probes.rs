@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_route::{FULL_WEIGHT, Probe, ProbeHistory, Probed};
@@ -57,7 +56,7 @@ impl Probes {
 }
 
 pub(super) async fn run(node: Arc<Node>) {
-    while !node.stopping.load(Ordering::Relaxed) {
+    while !node.is_stopping() {
         let (began, catalogue) = (node.now(), node.control_plane.catalogue());
         let services = &catalogue.traffic().services;
         let endpoints_of = |name: &str| {

@@ -46,7 +46,7 @@ async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
 pub(super) async fn store_hints(node: Arc<Node>) {
     while !node.is_stopping() {
         node.count_shard_keys();
-        tokio::time::sleep(INTERVAL).await;
+        node.next_tick(INTERVAL).await;
         let catalogue = node.control_plane.catalogue();
         let Some(sharding) = catalogue.sharding().filter(|_| node.leads_catalogue()) else { continue };
         let mut news = node.shards.map.read().shards.clone();

@@ -59,7 +59,7 @@ async fn send(node: Arc<Node>, number: u16, queue: Arc<Queue>) {
     // One connection keeps the messages in order.
     let mut current: Option<(String, Link)> = None;
     while !node.is_stopping() {
-        let _ = tokio::time::timeout(super::IDLE_CHECK, queue.filled.notified()).await;
+        node.next_tick_or(super::IDLE_CHECK, queue.filled.notified()).await;
         let (bytes, count) = std::mem::take(&mut *queue.waiting.lock());
         if count == 0 {
             continue;

@@ -1,4 +1,4 @@
-//! How much one write and one read cost in a member, without doors and links: `cargo run --release -p lc-member --example write_path`.
+//! How much one write and one read cost in a member, without listeners and peer links: `cargo run --release -p lc-member --example write_path`.
 //!
 //! Random keys of 16 bytes out of a million, values of 160 bytes, one sync for every 512 writes on the real disk.
 

@@ -45,7 +45,7 @@ pub fn items(bytes: &Bytes, start: usize) -> Items {
     Items { bytes: bytes.clone(), offset: start }
 }
 
-/// The replica that decided an entry, and its sequence number.
+/// The replica that executed an entry, and its sequence number.
 pub fn dot_of(entry: &Bytes) -> Result<(ReplicaId, u64), Malformed> {
     let entry = Entry::decode(entry.clone())?;
     Ok((entry.dot.replica, entry.dot.seq))

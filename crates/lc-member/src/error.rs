@@ -20,7 +20,7 @@ pub enum Error {
     /// The record store cannot be read or written.
     #[error("record store: {0}")]
     Store(#[from] lc_store::Error),
-    /// Bytes have rotted that nothing else on this node can replace.
+    /// Data is corrupt, and this node has no other copy of it.
     #[error(
         "{source}: {what} cannot be read, and the data that is missing from it exists only in other regions. Move the \
             data directory away, start the node with an empty one, and reinitialize it with `lightcone region \
@@ -84,12 +84,12 @@ pub enum Error {
 }
 
 impl Error {
-    /// The record store does not open. Says what to do if the reason is that bytes have rotted.
+    /// The record store does not open. Says what to do if the cause is corruption.
     pub fn of_store(error: lc_store::Error) -> Error {
         Error::from(error).of("the record store")
     }
 
-    /// Says what to do if the reason is that bytes of `what` have rotted.
+    /// Says what to do if the cause is corruption of `what`.
     pub(crate) fn of(self, what: &'static str) -> Error {
         let rotten = matches!(
             self,
@@ -100,18 +100,18 @@ impl Error {
         if rotten { Error::Rotten { what, source: Box::new(self) } } else { self }
     }
 
-    /// As [`Error::of`], for an error that does not say whether bytes have rotted.
+    /// As [`Error::of`], for an error that does not say whether data is corrupt.
     pub(crate) fn of_rows(self, records: &crate::member::storage::records::Records, what: &'static str) -> Error {
         let rotten = records.table.store().corrupt_reads() > 0;
         if rotten { Error::Rotten { what, source: Box::new(self) } } else { self }
     }
 
-    /// Whether the disk has no room.
+    /// Whether the disk is full.
     pub fn is_full(&self) -> bool {
         matches!(self, Error::Journal(lc_journal::Error::NoRoom { .. }) | Error::Store(lc_store::Error::Full { .. }))
     }
 
-    /// The kind of this error. A caller waits for room on a full disk, or for another resource that the system lacks; otherwise it can only stop and look.
+    /// The kind of this error. A caller waits for space on a full disk, or for another resource that the system lacks; otherwise it can only stop and look.
     pub fn fault(&self) -> Fault {
         match self {
             Error::Journal(lc_journal::Error::NoRoom { .. } | lc_journal::Error::Waits { .. })

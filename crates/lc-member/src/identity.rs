@@ -12,7 +12,7 @@ pub struct Identity {
     pub cluster: String,
     /// The node.
     pub node: NodeId,
-    /// How often the node's data began anew.
+    /// How often the node's data was reinitialized.
     pub incarnation: u16,
     /// The first sequence number that could be used after the last crash.
     pub first_seq: u64,
@@ -23,12 +23,12 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The replica that decides writes under this identity.
+    /// The replica that executes writes under this identity.
     pub fn replica(&self) -> ReplicaId {
         ReplicaId::new(self.node, self.incarnation)
     }
 
-    /// The identity of data that begins anew.
+    /// The identity of reinitialized data.
     pub(crate) fn new(cluster: &str, node: NodeId, incarnation: u16) -> Identity {
         Identity {
             cluster: cluster.to_owned(),
@@ -40,9 +40,9 @@ impl Identity {
         }
     }
 
-    /// How many writes this replica decided after one sequence and up to another.
+    /// How many writes this replica executed after one sequence and up to another.
     pub fn writes_between(&self, after: u64, last: u64) -> u64 {
-        // Earlier releases did not note what a crash skipped; the last time it was this, unless the life before decided nothing.
+        // Earlier releases did not note what a crash skipped; the last time it was this, unless the previous process executed no write.
         let unnoted = [(self.first_seq.saturating_sub(SEQ_SKIP + 1), self.first_seq)];
         let skipped = if self.skipped.is_empty() && self.first_seq > SEQ_SKIP { &unnoted[..] } else { &self.skipped };
         let within = |&(before, next): &(u64, u64)| next.min(last + 1).saturating_sub(before.max(after) + 1);
@@ -110,7 +110,7 @@ impl Identity {
 
     fn skip(&mut self, last_seq: u64, first_seq: u64) {
         self.first_seq = first_seq;
-        // A life that decided nothing only makes the last stretch longer.
+        // A process that executed no write only extends the last range.
         self.skipped.retain(|(before, _)| *before < last_seq);
         if self.skipped.len() >= SKIPPED_MAX {
             self.skipped.remove(0);
@@ -118,7 +118,7 @@ impl Identity {
         self.skipped.push((last_seq, self.first_seq));
     }
 
-    /// Goes on as another replica. The earlier one may have decided more writes than are here, so none of its sequence numbers is used
+    /// Continues as another replica. The earlier one may have executed more writes than are here, so none of its sequence numbers is used
     /// again.
     pub(crate) fn begin_incarnation(&mut self, disk: &dyn Disk, incarnation: u16) -> Result<(), Error> {
         (self.incarnation, self.first_seq) = (incarnation, 1);
@@ -193,7 +193,7 @@ mod tests {
 
     fn opened(text: &str) -> Result<(Identity, bool), Error> {
         let disk = MemoryDisk::new();
-        disk.write_atomic(FILE, text.as_bytes()).expect("room for it");
+        disk.write_atomic(FILE, text.as_bytes()).expect("the disk has space");
         Identity::open(&disk, "shop", NodeId(3))
     }
 
@@ -221,13 +221,13 @@ mod tests {
         let disk = MemoryDisk::new();
         let (mut identity, _) = Identity::open(&disk, "shop", NodeId(3)).expect("a new one");
         assert_eq!(identity.writes_between(2, 10), 8);
-        identity.begin_after_crash(&disk, 10).expect("room for it");
+        identity.begin_after_crash(&disk, 10).expect("the disk has space");
         let first = identity.first_seq;
         assert_eq!((identity.writes_between(7, first), identity.writes_between(10, 10)), (4, 0));
-        // One life decided nothing, the next five writes.
-        identity.begin_after_crash(&disk, 10).expect("room for it");
+        // One process executed no write, and the next executed five.
+        identity.begin_after_crash(&disk, 10).expect("the disk has space");
         let second = identity.first_seq;
-        identity.begin_after_crash(&disk, second + 4).expect("room for it");
+        identity.begin_after_crash(&disk, second + 4).expect("the disk has space");
         let third = identity.first_seq;
         let (identity, _) = Identity::open(&disk, "shop", NodeId(3)).expect("the same one");
         assert_eq!(identity.writes_between(7, third), 3 + 5 + 1);

@@ -2,7 +2,7 @@
 //!
 //! In:    losses that merging finds; the time, as the caller tells it; bounds for each table.
 //! Out:   rows beside the records, in the same batch, so that a crash takes both or none; pages of losses.
-//! Never: a clock; deciding which write lost. Its rows are this node's own and not part of digests.
+//! Never: a clock; determining which write lost. Its rows are this node's own and not part of digests.
 //! Proof: ledger/tests.rs; `docs/formats/ledger.md` draws the rows.
 //! Start: [`Ledger::note`].
 //!
@@ -174,7 +174,7 @@ impl Ledger {
             rows.put(format::evictions_row(table), Some(evicted.encode()));
         }
         if !gone.is_empty() {
-            // The forgotten losses may lie anywhere between those that stay, so each table's totals are read anew.
+            // The forgotten losses may lie anywhere between those that stay, so each table's totals are read again.
             self.tables = Ledger::open(rows)?.tables;
         }
         Ok(gone.len() as u64)

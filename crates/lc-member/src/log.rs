@@ -45,7 +45,7 @@ impl Cursors {
     }
 }
 
-/// A journal with its cursors, and the placements that decide which parts of an entry a peer may have.
+/// A journal with its cursors, and the placements that determine which parts of an entry a peer may have.
 pub(crate) struct JournalLog<'a> {
     pub journal: &'a Journal,
     pub cursors: &'a Cursors,

@@ -1,6 +1,6 @@
 //! The member itself: owns journal, records, clock and replication, and keeps their order.
 //!
-//! Order of a local write: decide and apply in memory, append to the journal, make durable, only then answer and ship.
+//! Order of a local write: execute and apply in memory, append to the journal, make durable, only then answer and ship.
 //! Order of a peer's entry: apply in causal order, append, make durable, only then acknowledge.
 
 use std::collections::BTreeMap;
@@ -139,7 +139,7 @@ struct Exchange {
     forwarding: Forwarding,
     /// Clients that wait for elements.
     waiters: Waiters,
-    /// The last writes of keys that one node decides.
+    /// The last writes of keys that have a primary.
     recently: RecentWrites,
     answered: ReplyCache,
     notifier: notices::Notifier,
@@ -323,7 +323,7 @@ impl Member {
         self.health.refuse_writes(why);
     }
 
-    /// Decides no write until this is taken back with `None`; peers' entries are taken meanwhile.
+    /// Refuses writes until it is called with `None`; peers' entries are still applied.
     pub fn wait_with_writes(&mut self, why: Option<String>) {
         self.health.wait(why);
     }
@@ -333,7 +333,7 @@ impl Member {
         self.health.wait_with_reads();
     }
 
-    /// Answers no client and decides nothing until this is taken back with `None`; other nodes get what they ask for.
+    /// Refuses clients and executes no write until it is called with `None`; requests of other nodes are still served.
     pub fn refuse_clients(&mut self, why: Option<String>) {
         self.health.refuse_clients(why);
     }

@@ -1,4 +1,4 @@
-//! Where bytes may be: which parts of an entry a region may have, decided before the entry leaves and again before it is kept.
+//! Where bytes may be: which parts of an entry a region may have, checked before the entry leaves and again before it is kept.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -91,7 +91,7 @@ struct Last {
     delivered: Option<Box<(Source, Delivered)>>,
     wrote: bool,
     ack: Ack,
-    /// The copies that its write was to have, the deciding node's among them.
+    /// The copies that its write was to have, the executing node's among them.
     promised: Copies,
     /// Bytes of its entry times the nodes that it is sent to.
     sent_bytes: u64,
@@ -328,7 +328,7 @@ impl<T> Request<T> {
         vector
     }
 
-    /// The write that this node is about to decide in place of a lost one, with what that one has made of it.
+    /// The write that this node is about to execute in place of a lost one, with what that one has made of it.
     pub fn again(&self) -> Option<Again> {
         match &self.answer {
             Answer::Here(delivered) => delivered.again.as_deref().cloned(),
@@ -341,7 +341,7 @@ impl<T> Request<T> {
         std::mem::take(&mut self.seen)
     }
 
-    /// The copies that the last write was to have, the deciding node's among them.
+    /// The copies that the last write was to have, the executing node's among them.
     pub fn promised(&self) -> Copies {
         self.last.promised
     }

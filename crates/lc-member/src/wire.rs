@@ -107,10 +107,10 @@ pub enum Ask {
         covers: VersionVector,
         /// How old the data may be at most, ms.
         fresh_ms: Option<u64>,
-        /// The catalogue's version at which a placement changed last, as the asking region knows it: which regions hold the table decides how old a reply is.
+        /// The catalogue's version at which a placement changed last, as the asking region knows it: which regions hold the table determines how old a reply is.
         placement: u64,
     },
-    /// Asks the node that decides a write to do so. Only nodes from [`lc_core::Level::HOMES`] on know this question.
+    /// Asks a write's primary to execute it. Only nodes from [`lc_core::Level::HOMES`] on know this request.
     Write(Box<WriteRequest>),
     /// Asks a node which of its writes no other region holds. Only nodes from [`lc_core::Level::FAILOVER`] on know this question.
     Unheld {
@@ -132,16 +132,16 @@ impl Ask {
     }
 }
 
-/// A write for the node that decides it, with what that node needs to decide it once, however often the question comes.
+/// A write for its primary, with what the primary needs to execute it once, however often the request arrives.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteRequest {
     /// The write.
     pub write: ForwardedWrite,
-    /// A random number of the asking process: a new process numbers its questions anew.
+    /// A random number of the requesting process: a new process restarts its request numbers.
     pub asker: u64,
     /// Every question of this process with a lower number is settled, and never repeated.
     pub settled_below: u64,
-    /// For a repeated question: the process of the deciding node that may have had it; 0: unknown.
+    /// For a repeated request: the process of the primary that may have had it; 0: unknown.
     pub repeated_to: Option<u64>,
     /// How long ago it was first asked, ms.
     pub asked_ms: u64,
@@ -176,7 +176,7 @@ pub enum Intent {
 /// The outcome of a forwarded write.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ForwardOutcome {
-    /// It was decided, or refused by its command.
+    /// The write was executed, or refused by its command.
     Reply {
         /// The reply; an error is one too.
         reply: Reply,
@@ -192,7 +192,7 @@ pub enum ForwardOutcome {
         /// The attempt that is answered so. A later one may have another outcome.
         attempt: u32,
     },
-    /// It may have been done before the deciding node started anew.
+    /// The write may have been executed before the primary restarted.
     Unknown,
 }
 
@@ -217,7 +217,7 @@ pub enum Answer {
     },
     /// The outcome of a write.
     ForwardOutcome {
-        /// The process that decided, by a random number.
+        /// The random number of the process that executed the write.
         by: u64,
         /// The outcome.
         outcome: ForwardOutcome,

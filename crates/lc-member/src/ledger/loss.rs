@@ -10,7 +10,7 @@ use lc_crdt::{Address, Kind, Sibling};
 /// A write that lost to another which did not know of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Loss<'a> {
-    /// The table whose rule decided.
+    /// The table whose rule chose the winner.
     pub table: &'a str,
     /// The cell.
     pub at: &'a Address,
@@ -88,7 +88,7 @@ impl FromStr for Cursor {
 pub struct KeptValue {
     /// The write.
     pub dot: Dot,
-    /// When it was decided.
+    /// When the write was executed.
     pub hlc: Hlc,
     /// The whole value, if it was kept; 8 bytes for a score, empty for a set member.
     pub value: Option<Bytes>,
@@ -127,7 +127,7 @@ pub struct LossRecord {
     pub id: LossId,
     /// A cursor to list the losses that were noted after this one.
     pub cursor: Cursor,
-    /// The table whose rule decided.
+    /// The table whose rule chose the winner.
     pub table: String,
     /// The key.
     pub key: Bytes,
@@ -135,14 +135,14 @@ pub struct LossRecord {
     pub kind: Kind,
     /// Field or member; empty for a string.
     pub field: Bytes,
-    /// The value that lost. It is whole, so that it can be put back, unless the table's bound has no room for it.
+    /// The value that lost. It is whole, so that it can be put back, unless it exceeds the table's limit.
     pub loser: KeptValue,
     /// The value that won when this node noticed; its first [`PREVIEW_BYTES_MAX`] bytes. Regions that learn of three or
     /// more concurrent writes in different orders may name different winners here.
     pub winner: KeptValue,
-    /// The rule that decided.
+    /// The rule that chose the winner.
     pub rule: String,
-    /// How much later the winner's clock was, ms; negative if a rule other than time decided.
+    /// How much later the winner's clock was, ms; negative if a rule other than time chose the winner.
     pub clock_gap_ms: i64,
     /// When this node noted it: not before either write, nor before a loss that it noted earlier.
     pub noted_hlc: Hlc,

@@ -18,7 +18,7 @@ pub struct Totals {
     pub noted_total: u64,
     /// Losses ever evicted, by age or bytes.
     pub evicted_total: u64,
-    /// Losses ever noted without room for the whole value, which cannot be put back from here.
+    /// Losses ever recorded without space for the whole value, which cannot be put back from here.
     pub too_large_total: u64,
 }
 

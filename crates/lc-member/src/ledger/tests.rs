@@ -1,4 +1,4 @@
-//! Stories of the ledger, each over a store that outlives it.
+//! Tests of the ledger, each over a store that outlives it.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Ack waiters: writes whose clients wait until nodes in several regions or zones have them.
 //!
 //! The write is done and sent like any other, and only its reply waits. Preparing it everywhere first, as in two-phase commit, would need
-//! somebody to decide its end when its coordinator is gone.
+//! another node to commit or abort it when its coordinator fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use super::Member;
 use super::commit::Dependency;
 use super::reads::requests::{Delivered, Settled, Ticket};
 
-/// Writes that wait, grouped by the copies they need, and in each group in the order in which they were decided.
+/// Writes that wait, grouped by the copies they need, and in each group in the order in which they were executed.
 #[derive(Default)]
 pub(super) struct AckWaiters {
     pub(super) by_need: BTreeMap<Need, Vec<AckWaiter>>,
@@ -41,7 +41,7 @@ impl AckWaiters {
 }
 
 impl Member {
-    /// Makes the write decided last wait for copies in several regions or zones. Its ticket settles once they have reported that they have the write durably, or with an error
+    /// Makes the last write wait for copies in several regions or zones. Its ticket settles once they have reported that they have the write durably, or with an error
     /// when the time is up. The write itself stays, whatever becomes of the ticket.
     pub fn hold(&mut self, now: Time, dot: Dot, ack_requirement: AckRequirement) -> Ticket {
         self.hold_then(now, (dot, ack_requirement), Dependency::default())

@@ -98,7 +98,7 @@ impl Member {
         }
     }
 
-    /// The catalogue's version that decides which rows are here; `None` while rows that must not be here are still looked for.
+    /// The catalogue's version that determines which rows are here; `None` while rows that must not be here are still looked for.
     pub fn placement_settled(&self) -> Option<u64> {
         (self.records.shares.walk_from().is_none() && !self.has_foreign_rows()).then(|| self.tables.placement_version())
     }

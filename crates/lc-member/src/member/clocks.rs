@@ -1,4 +1,4 @@
-//! A member's use of its wall clock: how far a stamp follows it, whether it may decide writes, and what the
+//! A member's use of its wall clock: how far a timestamp follows it, whether it may execute writes, and what the
 //! time probably is when it may not.
 
 use std::time::Duration as Time;
@@ -74,7 +74,7 @@ impl Clocks {
         if self.apart.is_some() || self.guard.is_some() { right_ms } else { right_ms.max(wall_ms) }
     }
 
-    /// The moment up to which keys have ended for everything that is decided here from now on; 0 as long as no peer's clock was heard, as this node's
+    /// The moment up to which keys have expired for every write that is executed here from now on; 0 as long as no peer's clock was heard, as this node's
     /// clock may be put back when one is.
     pub(super) fn ended_ms(&self) -> u64 {
         self.ticked.filter(|ticked| ticked.compared).map_or(0, |ticked| ticked.right_ms)
@@ -103,7 +103,7 @@ impl Clocks {
 }
 
 impl Member {
-    /// Decides whether writes may be stamped by this node's clock. Returns the time to go by until the next tick.
+    /// Determines whether writes may be timestamped by this node's clock. Returns the time to go by until the next tick.
     pub(super) fn judge_clock(&mut self, now: Time, wall_ms: u64) -> u64 {
         // A node without links has no clock to compare with.
         let (me, peers) = (self.settings.node, if self.is_offline() { &[][..] } else { &self.settings.peers[..] });
@@ -172,7 +172,7 @@ impl Member {
     }
 
     /// How far the next stamp would be ahead of this node's clock, ms, if that is more than peers accept. It can be because this clock showed a later time
-    /// when a write was decided, or because a peer's clock did with which this one agreed then.
+    /// when a write was executed, or because a peer's clock did with which this one agreed then.
     fn next_stamp_ahead(&self, wall_ms: u64) -> Option<u64> {
         let ahead_ms = self.write_path.clock.last().ms().saturating_sub(wall_ms);
         // Peers whose clocks are right may be ahead of this one by as much as the bound, and so may their stamps.

@@ -2,7 +2,7 @@
 //!
 //! Readers see a key that has ended as gone at once. Its rows go later, because another region may have prolonged the key in time, and that write may
 //! be on its way. So the rows wait until every replica has reported that it knows the end and that the end has passed there, and until everything that
-//! the replica had decided before is applied here. A region that is away holds that up, for `journal_retain_s` at most and while the disk has room.
+//! the replica had executed before is applied here. A region that is away holds that up, for `journal_retain_s` at most and while the disk has space.
 
 mod fields;
 
@@ -209,7 +209,7 @@ impl Search<'_> {
         let patience_ms = if head.is_hidden() { HIDDEN_KEPT_MS } else { 0 };
         let may = (end_ms <= bounds.others_ms || is_own)
             && (!early || end_ms.saturating_add(patience_ms) <= bounds.anyway_ms);
-        // Where one node decides, only that one removes.
+        // If a key has a primary, only the primary removes it.
         (may && (self.may_write)(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows, part })
     }
 }

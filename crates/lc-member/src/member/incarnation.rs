@@ -8,7 +8,7 @@ use super::{Member, Settled};
 use crate::{Error, Identity};
 
 impl Member {
-    /// How often the node's data began anew.
+    /// How often the node's data was reinitialized.
     pub fn incarnation(&self) -> u16 {
         self.identity.incarnation
     }
@@ -38,7 +38,7 @@ impl Member {
         told.map(|(node, peer)| (node, peer.have.iter().any(is_news))).collect()
     }
 
-    /// Decides writes as this incarnation from now on, if it is a later one; writes of the earlier one come from peers, like any replica's.
+    /// Executes writes as this incarnation from now on, if it is a later one; writes of the earlier one come from peers, like any replica's.
     /// A member that had refused writes because its data was too old takes them again.
     ///
     /// # Errors

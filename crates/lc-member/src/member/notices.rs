@@ -18,9 +18,9 @@ pub(super) struct Notifier {
     notices: Notices,
     messages: Vec<Message>,
     bytes: usize,
-    /// Messages that found no room since they were last asked for.
+    /// Messages dropped for lack of space since this count was last read.
     dropped: u64,
-    /// Whether the write that is being decided removes keys that have ended.
+    /// Whether the write that is being executed removes expired keys.
     pub removes_ended: bool,
     /// The events of the commands of the own entry that is being appended.
     pub events: Option<Vec<Event>>,
@@ -111,7 +111,7 @@ impl Member {
         self.notify_after(self.dependency_on_entry(entry), messages);
     }
 
-    /// Counts messages for which there was no room.
+    /// Counts messages that were dropped for lack of space.
     pub(super) fn count_dropped(&mut self, messages: usize) {
         self.exchange.notifier.dropped += messages as u64;
     }

@@ -181,7 +181,7 @@ fn counters(disk_repair: &super::DiskRepair, entries_replayed: u64, journal_cut_
 }
 
 /// Entries that waited for a missing one are applied all at once when it comes, and an entry that is applied must be
-/// appended. So beside the room for own writes there is room for a full inbox and a frame, headers included.
+/// appended. So beside the space for own writes there is space for a full inbox and a frame, headers included.
 fn journal_options(settings: &Settings) -> lc_journal::Options {
     let mut options = settings.journal.clone();
     options.pending_bytes_max += HEADERS_AT_MOST * (settings.replication.inbox_bytes + crate::MAX_FRAME_BYTES);

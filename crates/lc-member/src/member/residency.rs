@@ -1,4 +1,4 @@
-//! Keeping to placements: data that must not be in this region is not decided, kept or told here.
+//! Keeping to placements: data that must not be in this region is not written, stored or served here.
 
 use bytes::Bytes;
 use lc_core::NodeId;

@@ -1,4 +1,4 @@
-//! Values whose stamp lies ahead of the time: found, and written anew with a current stamp.
+//! Finds values whose timestamp is in the future, and rewrites them with a current one.
 //!
 //! Such a value was written by a node whose clock ran ahead. A write that has seen the value replaces it, whatever its stamp. But until the time has
 //! reached that stamp, the value wins over every write that has not seen it.

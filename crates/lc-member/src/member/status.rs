@@ -12,7 +12,7 @@ use super::Member;
 /// Things counted since the member opened.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    /// Entries decided here.
+    /// Entries executed here.
     pub entries_decided: u64,
     /// Bytes of these entries.
     pub entry_bytes_decided: u64,
@@ -24,7 +24,7 @@ pub struct Counters {
     pub journal_cut_bytes: u64,
     /// Entries refused because their stamp lies too far ahead.
     pub entries_from_the_future: u64,
-    /// Writes refused because the disk had no room.
+    /// Writes refused because the disk was full.
     pub writes_without_room: u64,
     /// Times that the oldest journal segments were dropped.
     pub truncations: u64,
@@ -62,9 +62,9 @@ pub struct Counters {
     pub repaired_stretches: u64,
     /// Times that a peer turned out to have the same entries but other records.
     pub divergences: u64,
-    /// Times that all records were hashed anew.
+    /// The number of scrubs, each of which hashes all records again.
     pub recounts: u64,
-    /// How many of these recounts found other records than had been written.
+    /// How many of these scrubs found other records than had been written.
     pub recounts_differed: u64,
     /// Ranges of rows that the disk did not give back.
     pub unreadable_stretches: u64,
@@ -80,7 +80,7 @@ pub struct Counters {
     pub mended_keys: u64,
     /// Bytes of records that came in place of lost ones.
     pub mended_bytes: u64,
-    /// Writes that were given back, because another node had taken the place of the one that decided them.
+    /// Writes that were rolled back because their primary was replaced in a failover.
     pub writes_stranded: u64,
     /// Writes that lost against a concurrent one, as far as this node noticed since it opened.
     pub conflicts: u64,
@@ -94,7 +94,7 @@ pub struct Health {
     is_refused: bool,
     /// Why this node's data counts as older than what it had acknowledged.
     stale_data: Option<String>,
-    /// Why no write is decided yet; peers' entries are taken.
+    /// Why no write is executed yet; peers' entries are still applied.
     waiting: Option<String>,
     /// Whether reads wait as long as writes do.
     reads_wait: bool,
@@ -304,7 +304,7 @@ impl Health {
 /// A member at one moment.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
-    /// The replica that decides writes here.
+    /// The replica that executes writes here.
     pub replica: ReplicaId,
     /// The applied vector.
     pub applied: VersionVector,
@@ -338,7 +338,7 @@ pub struct Snapshot {
     pub journal: super::JournalView,
     /// Peers' clocks compared with this node's.
     pub clocks: Vec<super::PeerClock>,
-    /// Room on the disk.
+    /// Disk space.
     pub room: super::Room,
     /// Things counted.
     pub counters: Counters,
@@ -423,7 +423,7 @@ impl Member {
         &self.health
     }
 
-    /// The entry decided last, and its bytes; for checkers.
+    /// The last entry executed here, and its bytes; for checkers.
     pub fn last_decided(&self) -> (Dot, &[u8]) {
         (Dot::new(self.me, self.write_path.last_seq), &self.write_path.scratch)
     }

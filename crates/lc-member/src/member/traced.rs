@@ -10,7 +10,7 @@ use super::Member;
 pub struct Traced {
     /// Its name.
     pub dot: Dot,
-    /// When it was decided.
+    /// When the write was executed.
     pub hlc: Hlc,
     /// Its size as an entry.
     pub bytes: usize,

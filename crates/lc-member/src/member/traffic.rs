@@ -1,4 +1,4 @@
-//! The writes of each table that this node has decided, with their bytes: what other regions have to be sent.
+//! The writes of each table that this node has executed, with their bytes: what other regions have to be sent.
 
 use hashbrown::HashMap;
 use lc_crdt::Op;
@@ -30,7 +30,7 @@ impl ByTable {
 }
 
 impl Member {
-    /// The traffic of each table that this node has decided since its start, by name.
+    /// The traffic of each table that this node has executed since its start, by name.
     pub fn traffic(&self) -> Vec<(String, Traffic)> {
         let mut traffic: Vec<_> = self.write_path.traffic.0.iter().map(|(name, of)| (name.clone(), *of)).collect();
         traffic.sort_by(|a, b| a.0.cmp(&b.0));

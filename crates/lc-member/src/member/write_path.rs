@@ -24,7 +24,7 @@ pub(super) struct WritePath {
     pub(super) next_seq: u64,
     /// The last own entry as encoded; kept for its buffer.
     pub(super) scratch: Vec<u8>,
-    /// The part of a write in several entries that is decided now; `None`: a whole write, or its first part.
+    /// The part of a write in several entries that is executed now; `None`: a whole write, or its first part.
     pub(super) part: Option<Part>,
     /// Every own entry since it was last asked for, where a checker listens.
     pub(super) heard: Option<Vec<(Dot, Bytes)>>,
@@ -64,7 +64,7 @@ impl Member {
         is_final.then_some(Dot::new(self.me, seq))
     }
 
-    /// The last write decided here.
+    /// The last write executed here.
     pub fn last_dot(&self) -> Dot {
         Dot::new(self.me, self.write_path.last_seq)
     }
@@ -91,7 +91,7 @@ impl Member {
         self.check_residency(ops).and_then(|()| self.check_primary(ops))
     }
 
-    /// Appends a decided entry, or undoes what it changed.
+    /// Appends an executed write's entry, or undoes what it changed.
     pub(super) fn append_own(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
         let expired = self.expired_before_own(entry);
         let end = self.append_entry(entry)?;
@@ -153,7 +153,7 @@ impl Member {
         Ok(end)
     }
 
-    /// The bound of own writes is checked here: the journal itself leaves room for what replication must append.
+    /// The limit for local writes is checked here: the journal itself leaves space for what replication must append.
     fn append_within_bound(&mut self, dot: Dot) -> Result<Position, lc_journal::Error> {
         if self.write_path.part.is_some() {
             // The first part is appended already, and the size of the whole write was checked before it.

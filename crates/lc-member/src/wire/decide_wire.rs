@@ -243,7 +243,7 @@ mod tests {
         let entry: VersionVector = [(ReplicaId(2), 9)].into_iter().collect();
         for outcome in [
             ForwardOutcome::Reply { reply: Reply::Int(3), entry, held_by: 2 },
-            ForwardOutcome::NotHere { why: "eu-west decides".to_owned(), attempt: 3 },
+            ForwardOutcome::NotHere { why: "eu-west is the primary".to_owned(), attempt: 3 },
             ForwardOutcome::Unknown,
         ] {
             let answer = Answer::ForwardOutcome { by: 5, outcome };

@@ -92,11 +92,11 @@ fn a_jump_that_no_tick_has_seen_yet_does_not_get_into_a_stamp_nor_into_an_expiry
     let mut cluster = Cluster::of(3);
     cluster.pass(1000);
     cluster.skew_ms[0] = 24 * HOUR_MS as i64;
-    assert_eq!(cluster.set(0, "a", "decided before the next tick"), Ok(()));
+    assert_eq!(cluster.set(0, "a", "executed before the next tick"), Ok(()));
     assert!(cluster.latest_stamp_ms() <= cluster.true_ms() + MAX_OFFSET_MS);
     cluster.pass(1000);
     assert!(cluster.set(0, "a", "refused").is_err());
-    assert_eq!(cluster.get(1, "a").as_deref(), Some("decided before the next tick"));
+    assert_eq!(cluster.get(1, "a").as_deref(), Some("executed before the next tick"));
 }
 
 /// With two nodes, neither knows which clock is wrong, so both go on. The edge keeps the later clock's stamps out until their time has come.

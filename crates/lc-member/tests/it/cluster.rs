@@ -102,7 +102,7 @@ impl Cluster {
         }
     }
 
-    /// Starts a member anew from its disk, with a link to each other one.
+    /// Restarts a member from its disk, with a link to each other one.
     pub fn restart(&mut self, index: usize) {
         self.unlink(index);
         let (settings, ..) = &mut self.places[index];

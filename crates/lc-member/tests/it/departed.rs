@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 const LOST: usize = 0;
 const HOLDER: usize = 1;
 const OUTSIDE: usize = 2;
-/// Another region that shares the table, in some stories.
+/// Another region that shares the table, in some tests.
 const WITNESS: usize = 3;
 
 fn tables(version: u64, holders: &[usize]) -> Arc<Tables> {

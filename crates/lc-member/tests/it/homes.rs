@@ -1,4 +1,4 @@
-//! A table with a home: one node decides its writes, and the others pass them on to it, once each.
+//! A table with a home: the primary executes its writes, and the other nodes forward them to it, once each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,9 +54,9 @@ pub fn ask(cluster: &mut Cluster, from: usize, write: ForwardedWrite) -> Option<
     Some(ticket)
 }
 
-/// The reply to a write that another node decides, after at most this long.
+/// The reply to a write that another node executes, after at most this long.
 pub fn reply(cluster: &mut Cluster, from: usize, write: ForwardedWrite, ms: u64) -> Result<(Reply, usize), Error> {
-    let ticket = ask(cluster, from, write).expect("another node decides");
+    let ticket = ask(cluster, from, write).expect("another node is the primary");
     for _ in 0..ms / 10 {
         cluster.pass(10);
         if let Some((settled, outcome)) = cluster.members[from].take_settled().pop() {
@@ -74,7 +74,7 @@ pub fn reply(cluster: &mut Cluster, from: usize, write: ForwardedWrite, ms: u64)
 #[test]
 fn one_node_decides_and_the_others_pass_writes_on() {
     let mut cluster = three_regions();
-    let refused = cluster.set(AFAR, "orders:1", "x").expect_err("another node decides");
+    let refused = cluster.set(AFAR, "orders:1", "x").expect_err("another node is the primary");
     assert!(refused.contains("the primary in region-0"), "{refused}");
     assert!(ask(&mut cluster, HOME, forwarded("INCR orders:1")).is_some(), "it settles at once, to run here");
     assert!(matches!(cluster.members[HOME].take_settled().as_slice(), [(_, Settled::Here(_))]));
@@ -124,7 +124,7 @@ fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it()
 fn a_question_that_comes_twice_is_decided_once() {
     let mut cluster = three_regions();
     assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 200), Ok((Reply::Int(1), 1)));
-    // The way back is cut after the write was decided, and comes back before the client gives up.
+    // The way back is cut after the write was executed, and comes back before the client gives up.
     let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.pass(20);
     cluster.cut_off = Some(AFAR);
@@ -181,7 +181,7 @@ fn a_region_that_takes_the_place_of_the_home_it_had_asked_knows_what_that_has_do
     adopt(&mut cluster, tables(3, "home(region-1)", &[(last.replica.0, last.seq)]));
     cluster.pass(3000);
     let settled = cluster.members[AFAR].take_settled();
-    let [(here, Settled::Here(delivered))] = settled.as_slice() else { panic!("it decides now") };
+    let [(here, Settled::Here(delivered))] = settled.as_slice() else { panic!("this node is the primary now") };
     assert_eq!(*here, ticket);
     let known = delivered.again.as_ref().expect("it had asked").reply.clone();
     assert!(known.is_some_and(|reply| !reply.is_empty()));
@@ -215,7 +215,7 @@ fn a_sealed_node_s_entries_are_not_applied_even_if_they_came_before_the_seal() {
     let orders = Table { policy, ..table("home(region-0)") };
     adopt(&mut cluster, Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
     cluster.pass(1500);
-    // The third region has the home's write, and not the one that it was decided after.
+    // The third region has the home's write, and not the write that it depends on.
     cluster.unlink(2);
     cluster.set(AFAR, "plain", "x").unwrap();
     cluster.pass(100);
@@ -229,7 +229,7 @@ fn a_sealed_node_s_entries_are_not_applied_even_if_they_came_before_the_seal() {
     cluster.pass(1500);
     cluster.cut_off = None;
     cluster.pass(4000);
-    assert_eq!(cluster.get(2, "plain").as_deref(), Some("x"), "what it was decided after comes now");
+    assert_eq!(cluster.get(2, "plain").as_deref(), Some("x"), "the write that it depends on arrives now");
     assert_eq!(cluster.get(2, "orders:1"), None);
 }
 
@@ -275,7 +275,7 @@ fn the_next_home_begins_with_everything_that_was_decided_before() {
     assert_eq!(cluster.members[HOME].is_ready_for(), Some(3));
     adopt(&mut cluster, tables(4, "home(region-1)", &[(last.replica.0, last.seq)]));
     cluster.pass(100);
-    assert!(cluster.set(AFAR, "orders:1", "7").is_err(), "it would decide over older records");
+    assert!(cluster.set(AFAR, "orders:1", "7").is_err(), "the write would execute on outdated records");
     cluster.cut_off = None;
     cluster.pass(3000);
     assert_eq!(cluster.get(AFAR, "orders:1").as_deref(), Some("5"));

@@ -1,4 +1,4 @@
-//! Records that rotted, or differ from those of the other regions: they are noticed, the differences are found, and a
+//! Records that are corrupt, or differ from those of the other regions: they are noticed, the differences are found, and a
 //! repair puts them right while all regions go on writing.
 
 pub mod cluster;
@@ -174,7 +174,7 @@ fn writes_that_the_peer_has_not_got_yet_are_waited_for_and_stay() {
     // Writes of this region do not arrive at the peer from here on, but the peer's answers do come.
     cluster.lose(1, 0);
     cluster.lose(1, 2);
-    cluster.set(1, "item:5", "written anew");
+    cluster.set(1, "item:5", "rewritten");
     cluster.set(1, "own", "not there yet");
     let now = cluster.now();
     cluster.members[1].begin_repair(now, node(0)).unwrap();
@@ -188,7 +188,7 @@ fn writes_that_the_peer_has_not_got_yet_are_waited_for_and_stay() {
     nobody_complains(&cluster);
     for at in 0..3 {
         assert_eq!(cluster.get(at, "own").as_deref(), Some("not there yet"));
-        assert_eq!(cluster.get(at, "item:5").as_deref(), Some("written anew"));
+        assert_eq!(cluster.get(at, "item:5").as_deref(), Some("rewritten"));
     }
 }
 

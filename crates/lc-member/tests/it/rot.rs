@@ -1,4 +1,4 @@
-//! Members whose record store has bytes that rotted: which commands they refuse, which records they ask their peers for, and how they end up.
+//! Members whose record store is corrupt: which commands they refuse, which records they ask their peers for, and how they end up.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -465,7 +465,7 @@ fn a_crash_between_any_two_steps_leaves_nothing_wrong() {
 struct Outcomes {
     /// Unreadable blocks, whose records came from the other node.
     mended: u32,
-    /// Table files that could not be opened and were written anew, without any missing key.
+    /// Table files that could not be opened and were rewritten, without any missing key.
     whole: u32,
     /// The same, with missing keys.
     in_part: u32,
@@ -732,13 +732,13 @@ fn a_crash_between_files_leaves_the_old_or_the_new_and_gaps_are_known_before() {
     std::fs::write(aside(&mut scene, 1).join("blocks"), b"some").unwrap();
     let mut outcomes = Outcomes::default();
     outcomes.look(&mut scene, "not replaced yet");
-    // The note of the gaps has rotted: without it nobody knows which keys are missing, so all of them are.
+    // The list of gaps is corrupt: without it nobody knows which keys are missing, so all of them are.
     scene.node(1).dir = copied(opened.path());
     let gaps = aside(&mut scene, 1).join("gaps");
     let mut bytes = std::fs::read(&gaps).unwrap();
     bytes[4] ^= 1;
     std::fs::write(&gaps, bytes).unwrap();
-    outcomes.look(&mut scene, "gaps have rotted");
+    outcomes.look(&mut scene, "the list of gaps is corrupt");
     // The whole store was put aside, and the empty one not begun.
     scene.node(1).dir = copied(rotten.path());
     std::fs::create_dir(aside(&mut scene, 1)).unwrap();
@@ -746,7 +746,7 @@ fn a_crash_between_files_leaves_the_old_or_the_new_and_gaps_are_known_before() {
     std::fs::rename(&records, aside(&mut scene, 1).join("store")).unwrap();
     outcomes.look(&mut scene, "nothing in the place of the store");
     assert_eq!((outcomes.in_part, outcomes.anew), (1, 2), "{outcomes:?}");
-    // The copied notes of a store that rotted with it.
+    // The copied notes of a store that were corrupted with it.
     scene.node(1).dir = copied(opened.path());
     rot_list_of_tables(&mut scene, 1);
     let notes = scene.node(1).dir.path().join("records/notes");
@@ -842,13 +842,13 @@ fn a_node_starts_with_a_journal_that_rotted_where_the_rows_have_it_all() {
     scene.settle();
     assert_eq!(scene.rows(1), scene.rows(2));
     assert_eq!(scene.get(2, b"after").unwrap().unwrap(), b"the start");
-    assert_eq!(scene.member(2).snapshot().counters.catch_ups, 1, "records in place of what rotted");
+    assert_eq!(scene.member(2).snapshot().counters.catch_ups, 1, "a state transfer replaces the corrupt entries");
     scene.set(1, b"later", b"entry").unwrap();
     scene.settle();
     assert_eq!(scene.get(2, b"later").unwrap().unwrap(), b"entry");
 }
 
-/// Rot in the last write looked like a torn write, which was cut. The next write then lay before the position from which a start reads.
+/// Corruption in the last write looked like a torn write, which was cut. The next write then lay before the position from which a start reads.
 #[test]
 fn what_follows_a_last_write_that_rotted_survives_the_next_crash() {
     let mut scene = Scene::new(1);

@@ -1,4 +1,4 @@
-//! Cells that a merge has left doubtful are written anew by an ordinary write: it waits wherever a client's write would be
+//! Cells that a merge has left doubtful are rewritten by an ordinary write: it waits wherever a client's write would be
 //! refused, and is not lost meanwhile.
 
 use std::sync::Arc;
@@ -31,7 +31,7 @@ fn opened(disk: &MemoryDisk, store: &MemoryStore) -> Member {
 }
 
 impl Scene {
-    /// A member that starts anew and finds in its store that the counter `n`, which stands at 7, is doubtful.
+    /// A member that restarts and finds in its store that the counter `n`, which stands at 7, is doubtful.
     fn of_a_doubtful_counter() -> Scene {
         let (disk, store) = (MemoryDisk::new(), MemoryStore::new());
         let member = opened(&disk, &store);

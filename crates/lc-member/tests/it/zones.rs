@@ -12,7 +12,7 @@ const SAME_ZONE: usize = 1;
 const OTHER_REGION: usize = 2;
 const OTHER_ZONE: usize = 3;
 
-/// The deciding node has a neighbour in its own zone and one in zone b; a node of another region has a zone of that name, too.
+/// The primary has a neighbour in its own zone and one in zone b; a node of another region has a zone of that name, too.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::of(4);
     let peer = |index: usize, region: &str, zone: Option<&str>| Peer {

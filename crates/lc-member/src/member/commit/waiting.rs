@@ -129,7 +129,7 @@ impl Member {
         Some(ticket)
     }
 
-    /// The one place that decides what the reply of a write waits for: the acknowledgements that the request requires,
+    /// The one place that determines what the reply of a write waits for: the acknowledgements that the request requires,
     /// and the commit of everything that the command saw. `before` is this node's last entry before the command.
     pub(crate) fn hold_reply(
         &mut self,

@@ -104,12 +104,12 @@ mod tests {
         let disk = MemoryDisk::new();
         let mut fences = Fences::open(&disk).expect("none");
         assert_eq!(fences, Fences::default());
-        fences.fence(&disk, NodeId(2), 5).expect("room for it");
-        fences.fence(&disk, NodeId(7), 0).expect("room for it");
+        fences.fence(&disk, NodeId(2), 5).expect("the disk has space");
+        fences.fence(&disk, NodeId(7), 0).expect("the disk has space");
         assert_eq!(disk.read(FILE).expect("written"), b"lightcone 1\nsealed 2 5\nsealed 7 0\n");
         let read = Fences::open(&disk).expect("its own format");
         assert_eq!((read.round_of(NodeId(2)), read.round_of(NodeId(3))), (Some(5), None));
-        disk.write_atomic(FILE, b"lightcone 2\n").expect("room for it");
+        disk.write_atomic(FILE, b"lightcone 2\n").expect("the disk has space");
         assert!(Fences::open(&disk).is_err(), "a later release");
     }
 }

@@ -86,7 +86,7 @@ impl Member {
         self.failover.health.fault_since.map(|since| now.saturating_sub(since))
     }
 
-    /// Detects a stalled disk, and decides whether to give up the lease. Call with each tick.
+    /// Detects a stalled disk, and determines whether to give up the lease. Call with each tick.
     pub(crate) fn look_at_write_health(&mut self, now: Time) {
         self.look_for_stall(now);
         if self.replicator.journal().is_read_only != self.is_read_only() {

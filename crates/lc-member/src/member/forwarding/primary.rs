@@ -93,7 +93,7 @@ struct Execution {
     /// The key under which the reply is stored, if every node can read that.
     mark: Option<Bytes>,
     attempt: Option<lc_db::AttemptId>,
-    /// The room for a large reply.
+    /// The memory reserved for a large reply.
     free_bytes: usize,
     messages: Vec<Message>,
     /// The size of the reply, if it is too large for the reply cache.

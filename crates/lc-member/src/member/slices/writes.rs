@@ -87,7 +87,7 @@ impl Written {
 impl Member {
     /// Runs a write, takes a snapshot for it, or says what it has to wait for.
     pub fn run_write(&mut self, mut write: Write<'_>, run: &mut Run<'_>) -> Written {
-        // A command that decides not to write has still read rows. Waiting for all rows is simpler than knowing which.
+        // A command that chooses not to write has still read rows. Waiting for all rows is simpler than knowing which.
         let (seen, mut fetches) = (self.write_path.unsynced.wait_for(&[]), Vec::new());
         if !write.watched.is_empty() && !self.observe_watched(write.wall_ms, write.watched) {
             return Written::Done(Ok(None), seen);
@@ -217,7 +217,7 @@ impl Member {
                 }
                 Ok(reply) => reply,
             };
-            // The claim depends on the keys that the write touches, and these are only known once it is decided.
+            // The claim depends on the keys that the write touches, and these are only known once it is executed.
             if !even && let Some(claim) = self.claims().instead_of(&deps, &ops, attempt) {
                 self.records.undo();
                 deps = claim;

@@ -79,7 +79,7 @@ impl LongRequests {
         self.running.contains(id) || self.parked.contains_key(id)
     }
 
-    /// False if there is no room.
+    /// False if there is not enough capacity.
     fn park(&mut self, route: Route, id: u64, request: &WriteRequest, attempts: Attempts) -> bool {
         let bytes = request_bytes(&request.write) + size_of::<Parked>();
         let fits = self.parked_bytes + bytes <= PARKED_BYTES_MAX;

@@ -4,17 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{NodeId, ReplicaId, VersionVector};
-use lc_env::MemoryDisk;
-use lc_member::{Member, Outgoing, Peer, Settings};
-use lc_policy::{Placement, Policy, Preparing, Table, Tables};
+use lc_member::{Member, Outgoing};
+use lc_policy::{Preparing, Tables};
 use lc_repl::{JournalState, Message, Time};
-use lc_store::MemoryStore;
+
+use crate::fixtures::{open_empty, placed_table, with_one_peer};
 
 /// Tables of which one is about to be placed in a single region.
 fn preparing(version: u64) -> Arc<Tables> {
-    let placement = Placement::Regions(vec!["there".to_owned()]);
-    let policy = Policy { placement, ..Policy::default() };
-    let table = Table { name: "eu".to_owned(), version: 1, policy, placement_version: 0, target: None };
+    let table = placed_table("eu", 0, &["there"]);
     Arc::new(Tables::new(version, Vec::new()).while_preparing(Some(Preparing {
         version,
         table,
@@ -33,9 +31,7 @@ fn hello(replica: ReplicaId, begins_after: u64, placement: u64) -> Bytes {
 
 #[test]
 fn a_region_is_ready_once_nobody_has_forgotten_what_it_lacks() {
-    let peers = vec![Peer { node: NodeId(2), region: "there".to_owned(), zone: None }];
-    let settings = Settings { peers, ..Settings::new("test", NodeId(1), "here") };
-    let mut member = Member::open(settings, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new())).unwrap();
+    let mut member = open_empty(with_one_peer());
     let (peer, mut out) = (ReplicaId::new(NodeId(2), 0), Vec::<Outgoing>::new());
     let mut hear = |member: &mut Member, frame: Bytes| {
         member.frame(Time::ZERO, 0, NodeId(2), frame, &mut out).unwrap();

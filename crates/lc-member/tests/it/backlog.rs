@@ -6,7 +6,7 @@ use lc_member::{Member, RepairState};
 use lc_store::Store;
 
 use crate::long_writes::{Client, cluster, is_locked, numbers, read, run, write};
-use crate::repair::cluster::{Cluster, alter, node};
+use crate::repair::cluster::{Cluster, alter};
 
 /// The member that uses no slices, and so can write anything at once.
 const WRITER: usize = 1;
@@ -61,8 +61,7 @@ fn a_large_collection_is_removed_in_bulk_during_a_repair() {
         rows.into_iter().for_each(|row| alter(store, row.to_vec(), |_| None));
     });
     cluster.pass(500);
-    let now = cluster.now();
-    cluster.members[RECEIVER].begin_repair(now, node(WRITER)).unwrap();
+    cluster.begin_repair(RECEIVER, WRITER);
     while read(&cluster, RECEIVER, "EXISTS lost") != Ok(Reply::Int(1)) {
         cluster.pass(10);
     }

@@ -13,6 +13,8 @@ use lc_member::backup::{Item, items, put_entry};
 use lc_member::{BackupMoment, Elsewhere, Member, Restoring, Settings, Write, frozen_rows};
 use lc_store::{MemoryStore, Store};
 
+use crate::fixtures::{execute, flush_rows, sync_journal};
+
 fn open(node: u16, disk: Arc<dyn Disk>, store: Arc<dyn Store>) -> Member {
     let settings = Settings {
         max_offset_ms: 500,
@@ -42,13 +44,8 @@ fn write(member: &mut Member, number: u64) {
 }
 
 fn sync_and_flush(member: &mut Member) {
-    if let Some(job) = member.begin_sync() {
-        let done = job.run();
-        member.finish_sync(Duration::ZERO, done, &mut Vec::new()).unwrap();
-    }
-    if let Some((job, _)) = member.begin_flush(false) {
-        drop(member.finish_flush(job.run()).unwrap());
-    }
+    sync_journal(member, Duration::ZERO, &mut Vec::new());
+    flush_rows(member, false);
 }
 
 fn entries(member: &Member, from: Position, upto: Position) -> Vec<u8> {
@@ -142,12 +139,7 @@ fn what_is_restored_is_what_the_member_had_at_the_backup_s_end() {
 fn a_restore_drops_the_locks_of_transactions() {
     let mut member = open(1, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()));
     let locks = lc_policy::Tables::default().of_key(b"").locks_key();
-    member
-        .run_write(Write::immediate(1, 1), &mut |txn| {
-            txn.put_element(&locks, Kind::Hash, b"\0key", b"lock").map(|_| Reply::OK)
-        })
-        .result()
-        .unwrap();
+    execute(&mut member, 1, |txn| txn.put_element(&locks, Kind::Hash, b"\0key", b"lock")).unwrap();
     let taken = backup(&mut member);
     let (store, disk) = (MemoryStore::new(), Arc::new(MemoryDisk::new()));
     let (_, moment) = restored(&store, &taken).unwrap().finish(disk.as_ref(), "test", NodeId(1), None).unwrap();

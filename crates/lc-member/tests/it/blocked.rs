@@ -3,22 +3,18 @@
 use lc_core::{Level, NodeId};
 use lc_db::{AckRequirement, Error, Reply};
 use lc_member::{FailoverStep, Settled};
-use lc_policy::{Ack, Copies, Homes, Policy, Table, Tables};
+use lc_policy::{Ack, Copies, Homes, Tables};
 
 use crate::cluster::{Blocker, Cluster};
-use crate::homes::{AFAR, HOME, adopt, ask, forwarded};
+use crate::fixtures::{region_nodes, table_with};
+use crate::homes::{AFAR, HOME, ask, forwarded};
 
 const THIRD: usize = 2;
 
 fn started(level: Level) -> Cluster {
-    let policy = Policy::from_words([("writers", "home(region-0)"), ("failover", "auto")]).unwrap();
-    let table = Table { name: "orders".to_owned(), version: 1, policy, placement_version: 0, target: None };
-    let nodes = (0..3).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
-    let homes = Homes { nodes, replaceable: [NodeId(1)].into(), ..Homes::default() };
-    let mut cluster = Cluster::of(3);
-    adopt(&mut cluster, Tables::new(2, vec![table]).at_level(level).decided_by(homes));
-    cluster.pass(1500);
-    cluster
+    let table = table_with("orders", 1, &[("writers", "home(region-0)"), ("failover", "auto")]);
+    let homes = Homes { nodes: region_nodes(3), replaceable: [NodeId(1)].into(), ..Homes::default() };
+    Cluster::running(3, Tables::new(2, vec![table]).at_level(level).decided_by(homes), 1500)
 }
 
 fn has_fenced(cluster: &mut Cluster, index: usize) -> bool {

@@ -7,14 +7,13 @@ use lc_core::Level;
 use lc_db::{Error, Reply, Run};
 use lc_env::{Random, SeededRandom};
 use lc_member::Write;
-use lc_policy::{Placement, Policy, Table, Tables};
+use lc_policy::Tables;
 
+use crate::fixtures::placed_table;
 use crate::repair::cluster::Cluster;
 
 fn restricted_tables() -> Arc<Tables> {
-    let placement = Placement::Regions(vec!["region-0".to_owned(), "region-1".to_owned()]);
-    let policy = Policy { placement, ..Policy::default() };
-    let restricted = Table { name: "eu".to_owned(), version: 1, policy, placement_version: 1, target: None };
+    let restricted = placed_table("eu", 1, &["region-0", "region-1"]);
     Arc::new(Tables::new(1, vec![restricted]).at_level(Level::NEWEST))
 }
 

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::NodeId;
 use lc_crdt::{Address, Kind};
 use lc_db::{AckRequirement, Expiry, ReadRequirement, Reply, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{Frame, Member, Outgoing, Peer, Settings, Ticket, Write, wire};
+use lc_member::{Frame, Member, Outgoing, Settings, Ticket, wire};
+use lc_policy::Tables;
 use lc_repl::Message;
 use lc_store::MemoryStore;
 
-const NOON_MS: u64 = 1_800_000_000_000;
+use crate::fixtures::{WALL_MS, execute, node, read_key, settings_at, sync_journal};
+
 const WAY_MS: u64 = 20;
 pub const HOUR_MS: u64 = 3_600_000;
 pub const MAX_OFFSET_MS: u64 = 500;
@@ -91,6 +92,20 @@ impl Cluster {
         cluster
     }
 
+    /// A cluster that has run with these tables for `ms`.
+    pub fn running(count: usize, tables: impl Into<Arc<Tables>>, ms: u64) -> Cluster {
+        let mut cluster = Cluster::of(count);
+        cluster.adopt(tables);
+        cluster.pass(ms);
+        cluster
+    }
+
+    /// Gives every member these tables.
+    pub fn adopt(&mut self, tables: impl Into<Arc<Tables>>) {
+        let tables = tables.into();
+        self.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+    }
+
     /// Ends all links of a member, as if it were off.
     pub fn unlink(&mut self, index: usize) {
         self.cut_off = Some(index);
@@ -125,7 +140,7 @@ impl Cluster {
     }
 
     pub fn true_ms(&self) -> u64 {
-        NOON_MS + self.now_ms
+        WALL_MS + self.now_ms
     }
 
     pub fn freeze(&mut self, index: usize) {
@@ -222,13 +237,7 @@ impl Cluster {
     }
 
     pub fn members_of(&self, index: usize, key: &str) -> usize {
-        let mut count = 0;
-        let outcome = self.members[index].read(self.wall_ms(index), 1, &[key.as_bytes()], &mut |view| {
-            count = view.fields(key.as_bytes(), Kind::Set)?.len();
-            Ok(Reply::OK)
-        });
-        outcome.0.unwrap();
-        count
+        read_key(&self.members[index], self.wall_ms(index), key, |view, key| Ok(view.fields(key, Kind::Set)?.len()))
     }
 
     pub fn rewrite(&mut self, index: usize, at: &[Address]) -> Result<i64, String> {
@@ -242,12 +251,7 @@ impl Cluster {
     }
 
     pub fn get(&self, index: usize, key: &str) -> Option<String> {
-        let mut found = None;
-        let outcome = self.members[index].read(self.wall_ms(index), 1, &[key.as_bytes()], &mut |view| {
-            found = view.string(key.as_bytes())?;
-            Ok(Reply::OK)
-        });
-        outcome.0.unwrap();
+        let found = read_key(&self.members[index], self.wall_ms(index), key, |view, key| view.string(key));
         found.map(|value| String::from_utf8(value.to_vec()).unwrap())
     }
 
@@ -269,19 +273,15 @@ impl Cluster {
         run: &mut dyn FnMut(&mut Txn<'_>) -> Result<(), lc_db::Error>,
     ) -> Result<(), String> {
         let wall_ms = self.wall_ms(index);
-        let outcome = self.members[index]
-            .run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn).map(|()| Reply::OK))
-            .result();
+        let outcome = execute(&mut self.members[index], wall_ms, run);
         self.sync(index);
         outcome.map(drop).map_err(|error| error.to_string())
     }
 
     fn sync(&mut self, index: usize) {
-        if let Some(job) = self.members[index].begin_sync() {
-            let (now, mut out) = (self.now(index), Vec::new());
-            self.members[index].finish_sync(now, job.run(), &mut out).unwrap();
-            self.send(index, out);
-        }
+        let (now, mut out) = (self.now(index), Vec::new());
+        sync_journal(&mut self.members[index], now, &mut out);
+        self.send(index, out);
     }
 
     /// Takes the frames that are on the wire, with their sender and receiver.
@@ -334,16 +334,8 @@ fn without_time(frame: Bytes) -> Bytes {
     }
 }
 
-pub fn node(index: usize) -> NodeId {
-    NodeId(index as u16 + 1)
-}
-
 fn place(index: usize, count: usize, change: &dyn Fn(&mut Settings)) -> (Settings, Arc<MemoryDisk>, Arc<MemoryStore>) {
-    let peer = |other: usize| Peer { node: node(other), region: format!("region-{other}"), zone: None };
-    let mut settings = Settings {
-        peers: (0..count).filter(|&other| other != index).map(peer).collect(),
-        ..Settings::new("test", node(index), &format!("region-{index}"))
-    };
+    let mut settings = settings_at(index, count);
     change(&mut settings);
     (settings, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()))
 }

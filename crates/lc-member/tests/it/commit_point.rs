@@ -6,9 +6,10 @@ use std::sync::Arc;
 use lc_core::{Level, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Notices, ReadRequirement, Reply, Work, read_command};
 use lc_member::{CommitState, Request, Settled, Step, Ticket};
-use lc_policy::{DiscardedRange, Excluded, Homes, Policy, Table, Tables, Witnesses};
+use lc_policy::{DiscardedRange, Excluded, Homes, Tables, Witnesses};
 
-use crate::cluster::{Cluster, node};
+use crate::cluster::Cluster;
+use crate::fixtures::{node, region_nodes, table_with};
 use crate::homes::{ask, forwarded};
 use crate::request::{At, request};
 
@@ -16,20 +17,14 @@ pub const PRIMARY: usize = 0;
 
 /// The table `t` with its home in a region. The default table is plain.
 pub fn tables(version: u64, (regions, home): (usize, usize), ack: &str, homes: Homes) -> Arc<Tables> {
-    let policy = Policy::from_words([("writers", &*format!("consensus(region-{home})")), ("ack", ack)]).unwrap();
-    let table = Table { name: "t".to_owned(), version, policy, placement_version: 0, target: None };
+    let table = table_with("t", version, &[("writers", &*format!("consensus(region-{home})")), ("ack", ack)]);
     let failed_over = if homes.discards.is_empty() { 0 } else { version };
-    let nodes = (0..regions).map(|index| (format!("region-{index}"), node(index))).collect();
     let tables = Tables::new(version, vec![table]).at_level(Level::NEWEST).placed_since(failed_over);
-    Arc::new(tables.decided_by(Homes { nodes, ..homes }))
+    Arc::new(tables.decided_by(Homes { nodes: region_nodes(regions), ..homes }))
 }
 
 pub fn cluster_of(regions: usize, ack: &str) -> Cluster {
-    let mut cluster = Cluster::of(regions);
-    let tables = tables(2, (regions, PRIMARY), ack, Homes::default());
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
-    cluster.pass(1500);
-    cluster
+    Cluster::running(regions, tables(2, (regions, PRIMARY), ack, Homes::default()), 1500)
 }
 
 /// The first primary has failed, and its entries after `last` are discarded.

@@ -2,35 +2,31 @@
 //! have changed both, so the catalogue must not record it before a majority has it. The tests play the catalogue.
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Cause, Handover, Homes, Move, Moving, Policy, Preparing, PrimaryStep, Table, Tables};
+use lc_policy::{Cause, Handover, Homes, Move, Moving, Preparing, PrimaryStep, Table, Tables};
 
 use crate::cluster::Cluster;
-use crate::homes::adopt;
+use crate::fixtures::{region_nodes, table_with};
 
 const OLD: usize = 0;
 const NEW: usize = 1;
 
 fn table(name: &str, home: usize, ack: &str) -> Table {
     let writers = format!("home(region-{home})");
-    let policy = Policy::from_words([("writers", writers.as_str()), ("failover", "auto"), ("ack", ack)]).unwrap();
-    Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
+    table_with(name, 1, &[("writers", writers.as_str()), ("failover", "auto"), ("ack", ack)])
 }
 
 fn tables(version: u64, orders_home: usize, stock_ack: &str, homes: Homes) -> Tables {
-    let nodes = (0..5).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
     let both = vec![table("orders", orders_home, "majority"), table("stock", OLD, stock_ack)];
-    Tables::new(version, both).at_level(Level::NEWEST).decided_by(Homes { nodes, ..homes })
+    Tables::new(version, both).at_level(Level::NEWEST).decided_by(Homes { nodes: region_nodes(5), ..homes })
 }
 
 /// Asserts that a step waits until a majority has the old primary's last entry, unless `stock` has another `ack`.
 fn assert_waits(leaving: impl Fn(&str) -> Tables, is_proposed: impl Fn(&mut Cluster) -> bool) {
     for (stock_ack, waits) in [("majority", true), ("all", false)] {
-        let mut cluster = Cluster::of(5);
-        adopt(&mut cluster, tables(2, OLD, stock_ack, Homes::default()));
-        cluster.pass(1500);
+        let mut cluster = Cluster::running(5, tables(2, OLD, stock_ack, Homes::default()), 1500);
         cluster.isolated = vec![2, 3, 4];
         cluster.set(OLD, "orders:1", "last").unwrap();
-        adopt(&mut cluster, leaving(stock_ack));
+        cluster.adopt(leaving(stock_ack));
         is_proposed(&mut cluster);
         cluster.pass(300);
         assert_eq!(is_proposed(&mut cluster), !waits, "with ack={stock_ack}");

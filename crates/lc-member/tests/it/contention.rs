@@ -5,7 +5,7 @@ use lc_db::{Error, ForwardedWrite, Reply};
 use lc_policy::Homes;
 
 use crate::cluster::Cluster;
-use crate::homes::{adopt, ask, forwarded};
+use crate::homes::{ask, forwarded};
 use crate::transactions::{ANN, BOB, EVE, answers, assert_clean, tables, three_regions, transaction};
 
 fn on_all_three() -> ForwardedWrite {
@@ -56,9 +56,7 @@ fn an_overloaded_queue_sheds_transactions_serves_a_plain_write_and_leaves_no_loc
 
 /// The retries of two transactions, of which the one that starts `lead_ms` later counts as older.
 fn retries_of_a_pair(level: Level, lead_ms: u64) -> u64 {
-    let mut cluster = Cluster::of(3);
-    adopt(&mut cluster, tables(2, "region-1", Homes::default()).at_level(level));
-    cluster.pass(500);
+    let mut cluster = Cluster::running(3, tables(2, "region-1", Homes::default()).at_level(level), 500);
     cluster.skew_ms[0] = -200;
     cluster.pass(10);
     ask(&mut cluster, 1, on_all_three());

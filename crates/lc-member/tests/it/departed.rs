@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use lc_core::NodeId;
 use lc_db::{Expiry, Reply};
-use lc_member::{Peer, Write};
+use lc_member::Write;
 use lc_policy::{Placement, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
+use crate::fixtures::peer_at;
 
 /// The lost region, a region that shares a table with it, and a region that must not have the table.
 const LOST: usize = 0;
@@ -27,7 +28,7 @@ fn tables(version: u64, holders: &[usize]) -> Arc<Tables> {
 fn written_last(count: usize) -> Cluster {
     let mut cluster = Cluster::of(count);
     let holders: Vec<usize> = (0..count).filter(|&region| region != OUTSIDE).collect();
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables(1, &holders)));
+    cluster.adopt(tables(1, &holders));
     cluster.set(LOST, "eu:first", "everywhere").unwrap();
     cluster.pass(500);
     cluster.cut_off = Some(HOLDER);
@@ -46,8 +47,7 @@ fn written_last(count: usize) -> Cluster {
 /// A region hears that the lost one is not part of the cluster any more.
 fn told(cluster: &mut Cluster, region: usize) {
     let count = cluster.members.len();
-    let peer = |other: usize| Peer { node: NodeId(other as u16 + 1), region: format!("region-{other}"), zone: None };
-    let peers = (0..count).filter(|&other| other != region && other != LOST).map(peer).collect();
+    let peers = (0..count).filter(|&other| other != region && other != LOST).map(peer_at).collect();
     let holders: Vec<usize> = (0..count).filter(|&other| other != OUTSIDE && other != LOST).collect();
     cluster.members[region].set_tables(tables(2, &holders));
     cluster.members[region].set_peers(peers, vec![NodeId(LOST as u16 + 1)]);

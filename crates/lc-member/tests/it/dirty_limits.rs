@@ -4,6 +4,7 @@ use lc_db::{Expiry, Txn};
 use lc_member::SliceSettings;
 
 use crate::cluster::Cluster;
+use crate::fixtures::flush_rows;
 
 const SENDER: usize = 0;
 const RECEIVER: usize = 1;
@@ -31,9 +32,7 @@ fn flush_until_settled(cluster: &mut Cluster) {
             receiver.apply_slice();
         }
         assert!(receiver.dirty_bytes() < 5 * MIB, "{}", receiver.dirty_bytes());
-        if let Some((job, _)) = receiver.begin_flush(false) {
-            receiver.finish_flush(job.run()).unwrap();
-        }
+        flush_rows(receiver, false);
         cluster.pass(1000);
     }
     assert!(cluster.is_settled());

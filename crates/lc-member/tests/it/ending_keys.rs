@@ -9,14 +9,10 @@ use lc_env::MemoryDisk;
 use lc_member::{Member, Settings, Write};
 use lc_store::MemoryStore;
 
-const WALL_MS: u64 = 1_800_000_000_000;
+use crate::fixtures::{WALL_MS, execute, flush_rows, sync_journal};
 
 fn opened(disk: &MemoryDisk, store: &MemoryStore) -> Member {
     Member::open(Settings::new("test", NodeId(1), "here"), Arc::new(disk.clone()), Arc::new(store.clone())).unwrap()
-}
-
-fn write(member: &mut Member, run: fn(&mut Txn<'_>) -> Result<(), Error>) -> Result<Reply, Error> {
-    member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| run(txn).map(|()| Reply::OK)).result()
 }
 
 #[test]
@@ -24,14 +20,14 @@ fn keys_with_an_end_are_counted_through_writes_a_refusal_and_a_restart() {
     let (disk, store) = (MemoryDisk::new(), MemoryStore::new());
     let mut member = opened(&disk, &store);
     assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((0, 0)));
-    write(&mut member, |txn| {
+    execute(&mut member, WALL_MS, |txn| {
         txn.set_string(b"a", b"1", Expiry::At(WALL_MS + 1_000))?;
         txn.set_string(b"b", b"1", Expiry::At(WALL_MS + 3_000))?;
         txn.set_string(b"c", b"1", Expiry::Never)
     })
     .unwrap();
     assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 2_000)));
-    let refused = write(&mut member, |txn| {
+    let refused = execute(&mut member, WALL_MS, |txn| {
         txn.set_string(b"d", b"1", Expiry::At(WALL_MS + 9_000))?;
         Err(Error::Syntax)
     });
@@ -39,15 +35,13 @@ fn keys_with_an_end_are_counted_through_writes_a_refusal_and_a_restart() {
         (refused, member.expiries_by_database(WALL_MS).map(|all| all[0])),
         (Err(Error::Syntax), Some((2, 2_000)))
     );
-    write(&mut member, |txn| txn.delete(b"a").map(drop)).unwrap();
+    execute(&mut member, WALL_MS, |txn| txn.delete(b"a").map(drop)).unwrap();
     assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((1, 3_000)));
-    write(&mut member, |txn| txn.expire(b"c", Some(WALL_MS + 5_000))).unwrap();
+    execute(&mut member, WALL_MS, |txn| txn.expire(b"c", Some(WALL_MS + 5_000))).unwrap();
     assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 4_000)));
 
-    let job = member.begin_sync().expect("something was written");
-    member.finish_sync(Duration::ZERO, job.run(), &mut Vec::new()).unwrap();
-    let (job, _) = member.begin_flush(true).expect("rows have changed");
-    member.finish_flush(job.run()).unwrap();
+    assert!(sync_journal(&mut member, Duration::ZERO, &mut Vec::new()), "something was written");
+    assert!(flush_rows(&mut member, true), "rows have changed");
     drop(member);
     assert_eq!(opened(&disk.reopen(), &store).expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 4_000)));
 }
@@ -61,10 +55,8 @@ fn a_store_without_counts_is_counted_while_its_keys_change() {
     };
     let fill = &mut |txn: &mut Txn<'_>| set_all(txn, "db1:", 9000).and(set_all(txn, "", 10)).map(|()| Reply::OK);
     member.run_write(Write::immediate(WALL_MS, 1), fill).result().unwrap();
-    let job = member.begin_sync().expect("something was written");
-    member.finish_sync(Duration::ZERO, job.run(), &mut Vec::new()).unwrap();
-    let (job, _) = member.begin_flush(true).expect("rows have changed");
-    member.finish_flush(job.run()).unwrap();
+    assert!(sync_journal(&mut member, Duration::ZERO, &mut Vec::new()), "something was written");
+    assert!(flush_rows(&mut member, true), "rows have changed");
     drop(member);
 
     // At the first format level, the checkpoint has no counts.

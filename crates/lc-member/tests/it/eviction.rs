@@ -1,11 +1,10 @@
 //! Cache tables stay within their limits, and keep the keys that any region uses.
 
-use std::sync::Arc;
-
 use lc_core::Level;
-use lc_policy::{Policy, Table, Tables};
+use lc_policy::Tables;
 
 use crate::cluster::Cluster;
+use crate::fixtures::table_with;
 use crate::long_writes::run;
 
 fn with_cache(count: usize, cache: &str) -> Cluster {
@@ -15,10 +14,9 @@ fn with_cache(count: usize, cache: &str) -> Cluster {
 }
 
 fn declare(cluster: &mut Cluster, version: u64, cache: &str) {
-    let policy = Policy::from_words([("cache", cache)]).unwrap();
-    let table = Table { name: "c".to_owned(), version, policy, placement_version: 0, target: None };
-    let tables = Arc::new(Tables::new(version, vec![table]).at_level(Level::NEWEST));
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+    let table = table_with("c", version, &[("cache", cache)]);
+    let tables = Tables::new(version, vec![table]).at_level(Level::NEWEST);
+    cluster.adopt(tables);
 }
 
 fn fill(cluster: &mut Cluster, at: usize, numbers: std::ops::Range<u32>) {

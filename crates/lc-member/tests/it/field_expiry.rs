@@ -1,7 +1,5 @@
 //! The removal of expired hash fields, with partitions and restarts.
 
-use std::sync::Arc;
-
 use lc_core::Level;
 use lc_crdt::{Kind, RowKind};
 use lc_db::Reply;
@@ -10,9 +8,7 @@ use lc_policy::Tables;
 use crate::cluster::Cluster;
 
 fn cluster_of(count: usize) -> Cluster {
-    let (mut cluster, tables) = (Cluster::of(count), Arc::new(Tables::default().at_level(Level::NEWEST)));
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
-    cluster
+    Cluster::running(count, Tables::default().at_level(Level::NEWEST), 0)
 }
 
 fn set(cluster: &mut Cluster, at: usize, fields: std::ops::Range<u32>, after_ms: u64) {

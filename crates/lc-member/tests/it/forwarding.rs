@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
 use lc_db::{Error, Forwardable, ForwardedWrite, Reply};
-use lc_member::{Redaction, Settled, Ticket, Write};
+use lc_member::{Redaction, Ticket, Write};
 use lc_policy::{DiscardedRange, Homes, Placement, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
-use crate::homes::{AFAR, HOME, adopt, ask, forwarded, reply, table, tables, three_regions};
+use crate::homes::{AFAR, HOME, ask, forwarded, reply, table, tables, three_regions};
+use crate::transactions::answers;
 
 const THIRD: usize = 2;
 
@@ -31,14 +32,9 @@ fn read(cluster: &Cluster, index: usize, line: &str) -> Reply {
 }
 
 fn replies(cluster: &mut Cluster, index: usize) -> Vec<Reply> {
-    let mut settled = cluster.members[index].take_settled();
-    settled.sort_by_key(|(ticket, _)| *ticket);
-    let reply = |(_, settled)| match settled {
-        Settled::Answered(reply, _) => reply,
-        Settled::Failed(error) => Reply::Error(error),
-        _ => panic!("a forwarded write is answered or fails"),
-    };
-    settled.into_iter().map(reply).collect()
+    let mut answers = answers(cluster, index);
+    answers.sort_by_key(|(ticket, _)| *ticket);
+    answers.into_iter().map(|(_, reply)| reply).collect()
 }
 
 fn ask_after(cluster: &mut Cluster, previous: Ticket, line: &str) -> Option<Ticket> {
@@ -59,12 +55,12 @@ fn delay_across_a_failback(cluster: &mut Cluster, line: &str, meanwhile: &str) -
     ask(cluster, AFAR, forwarded(line));
     let delayed = cluster.intercepted.take().unwrap().remove(0);
     cluster.cut_off = Some(HOME);
-    adopt(cluster, tables(3, "home(region-2)", &[]));
+    cluster.adopt(tables(3, "home(region-2)", &[]));
     cluster.pass(1000);
     let replies = replies(cluster, AFAR);
     cluster.cut_off = None;
     cluster.pass(3000);
-    adopt(cluster, tables(4, "home(region-0)", &[]));
+    cluster.adopt(tables(4, "home(region-0)", &[]));
     run_at(cluster, HOME, &forwarded(meanwhile)).unwrap();
     cluster.deliver(delayed);
     cluster.pass(500);
@@ -94,7 +90,7 @@ fn a_copy_of_a_write_that_reaches_the_next_process_is_not_executed() {
     cluster.pass(1000);
     assert_eq!(replies(&mut cluster, AFAR), [Reply::Int(1)], "the retry is executed");
     cluster.restart(HOME);
-    adopt(&mut cluster, tables(2, "home(region-0)", &[]));
+    cluster.adopt(tables(2, "home(region-0)", &[]));
     cluster.pass(1000);
     cluster.deliver(delayed);
     cluster.pass(500);
@@ -111,12 +107,12 @@ fn a_stored_reply_is_not_reported_as_redacted_while_its_primary_cannot_write() {
     cluster.members[HOME].run_write(Write::immediate(wall_ms, 1), store).result().unwrap();
     cluster.pass(300);
     // The new primary lacks writes of the old one.
-    adopt(&mut cluster, tables(3, "home(region-2)", &[(1, 1000)]));
+    cluster.adopt(tables(3, "home(region-2)", &[(1, 1000)]));
     let redact =
         |cluster: &mut Cluster| [HOME, THIRD].map(|at| cluster.members[at].redact_reply(wall_ms, &key).unwrap());
     assert_eq!(redact(&mut cluster), [Redaction::ByAnotherNode, Redaction::NotYet]);
     assert!(cluster.members[AFAR].reply_to_redact(&key, &|_| true).unwrap().is_some());
-    adopt(&mut cluster, tables(4, "home(region-2)", &[]));
+    cluster.adopt(tables(4, "home(region-2)", &[]));
     cluster.pass(300);
     assert_eq!(redact(&mut cluster), [Redaction::ByAnotherNode, Redaction::Done]);
     cluster.pass(300);
@@ -153,7 +149,7 @@ fn pipelined_writes_are_executed_in_order_whichever_are_lost() {
 #[test]
 fn a_write_for_another_primary_is_not_sent_ahead() {
     let mut cluster = three_regions();
-    adopt(&mut cluster, tables(3, "home(segment(2))", &[]));
+    cluster.adopt(tables(3, "home(segment(2))", &[]));
     let first = ask(&mut cluster, AFAR, forwarded("SET orders:region-0:data x")).unwrap();
     assert!(ask_after(&mut cluster, first, "SET orders:region-2:flag x").is_none());
 }
@@ -265,7 +261,7 @@ fn a_region_outside_the_placement_does_not_relay() {
     let orders = table("home(region-0)");
     let orders = Table { policy: Policy { placement, ..orders.policy.clone() }, placement_version: 3, ..orders };
     let homes = tables(3, "home(region-0)", &[]).homes().clone();
-    adopt(&mut cluster, Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
+    cluster.adopt(Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
     cluster.partition = Some((HOME, AFAR));
     cluster.pass(1000);
     assert!(matches!(reply(&mut cluster, AFAR, forwarded("INCR orders:n"), 3000), Err(Error::NoHome(_))));
@@ -284,7 +280,7 @@ fn a_primary_that_lacks_a_record_runs_no_part_of_a_transaction() {
     let discards =
         BTreeMap::from([("orders".to_owned(), vec![DiscardedRange { replica: ReplicaId(1), after: 1, upto: 1000 }])]);
     let homes = Homes { discards, ..back.homes().clone() };
-    adopt(&mut cluster, back.decided_by(homes));
+    cluster.adopt(back.decided_by(homes));
     let commands =
         ["DECR orders:ann", "INCR orders:bob"].map(|line| forwarded(line).commands[0].clone()).to_vec().into();
     let transfer = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };

@@ -1,28 +1,26 @@
 //! The steps that a primary proposes: handovers, failback, and the exclusion of failed peers. The tests play the catalogue.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use lc_core::{Level, NodeId};
 use lc_db::AckRequirement;
 use lc_member::Settled;
 use lc_policy::{
-    Ack, Cause, Copies, Excluded, Handover, Homes, Move, Policy, PrimaryStep, Table, Tables, TemporaryPrimary,
-    Witnesses,
+    Ack, Cause, Copies, Excluded, Handover, Homes, Move, PrimaryStep, Tables, TemporaryPrimary, Witnesses,
 };
 
 use crate::cluster::Cluster;
+use crate::fixtures::{region_nodes, table_with};
 
 const PRIMARY: usize = 0;
 
 /// Gives every member a catalogue in which node 1 is the primary of `orders`.
 fn adopt(cluster: &mut Cluster, version: u64, homes: Homes) {
-    let policy = Policy::from_words([("writers", "home(region-0)"), ("failover", "auto")]).unwrap();
-    let table = Table { name: "orders".to_owned(), version: 1, policy, placement_version: 0, target: None };
-    let nodes = (0..cluster.members.len() as u16).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
-    let tables =
-        Arc::new(Tables::new(version, vec![table]).at_level(Level::NEWEST).decided_by(Homes { nodes, ..homes }));
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+    let table = table_with("orders", 1, &[("writers", "home(region-0)"), ("failover", "auto")]);
+    let tables = Tables::new(version, vec![table])
+        .at_level(Level::NEWEST)
+        .decided_by(Homes { nodes: region_nodes(cluster.members.len()), ..homes });
+    cluster.adopt(tables);
 }
 
 fn started(count: usize, homes: Homes) -> Cluster {

@@ -1,7 +1,6 @@
 //! A table with a home: the primary executes its writes, and the other nodes forward them to it, once each.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId};
@@ -10,6 +9,7 @@ use lc_member::{Settled, Ticket};
 use lc_policy::{Ack, Copies, DiscardedRange, Homes, Policy, Preparing, Table, Tables};
 
 use crate::cluster::Cluster;
+use crate::fixtures::region_nodes;
 
 pub const HOME: usize = 0;
 pub const AFAR: usize = 1;
@@ -20,26 +20,14 @@ pub fn table(writers: &str) -> Table {
 }
 
 pub fn tables(version: u64, writers: &str, floor: &[(u16, u64)]) -> Tables {
-    let nodes = (0..3).map(|index| (format!("region-{index}"), NodeId(index + 1)));
     let floor = floor.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect();
     let floors = BTreeMap::from([("orders".to_owned(), floor)]);
-    Tables::new(version, vec![table(writers)]).at_level(Level::NEWEST).decided_by(Homes {
-        nodes: nodes.collect(),
-        floors,
-        ..Homes::default()
-    })
-}
-
-pub fn adopt(cluster: &mut Cluster, tables: Tables) {
-    let tables = Arc::new(tables);
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables.clone()));
+    let homes = Homes { nodes: region_nodes(3), floors, ..Homes::default() };
+    Tables::new(version, vec![table(writers)]).at_level(Level::NEWEST).decided_by(homes)
 }
 
 pub fn three_regions() -> Cluster {
-    let mut cluster = Cluster::of(3);
-    adopt(&mut cluster, tables(2, "home(region-0)", &[]));
-    cluster.pass(300);
-    cluster
+    Cluster::running(3, tables(2, "home(region-0)", &[]), 300)
 }
 
 pub fn forwarded(line: &str) -> ForwardedWrite {
@@ -113,7 +101,7 @@ fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it()
     let next = tables(3, "home(region-1)", &[]);
     let discards = BTreeMap::from([("orders".to_owned(), vec![discard])]);
     let homes = Homes { discards, ..next.homes().clone() };
-    adopt(&mut cluster, next.decided_by(homes));
+    cluster.adopt(next.decided_by(homes));
     let settled = cluster.members[HOME].take_settled();
     assert!(matches!(settled.as_slice(), [(held, Settled::Failed(Error::Unknown(_)))] if *held == ticket));
     cluster.set(HOME, "plain", "x").unwrap();
@@ -152,7 +140,7 @@ fn the_next_home_gives_the_reply_that_was_lost() {
     let mut cluster = three_regions();
     let ticket = answer_lost_with_its_home(&mut cluster);
     cluster.pass(500);
-    adopt(&mut cluster, tables(3, "home(region-2)", &[]));
+    cluster.adopt(tables(3, "home(region-2)", &[]));
     cluster.pass(500);
     let settled = cluster.members[AFAR].take_settled();
     assert!(matches!(settled.as_slice(), [(answered, Settled::Answered(Reply::Int(1), _))] if *answered == ticket));
@@ -166,7 +154,7 @@ fn the_next_home_carries_out_what_the_lost_one_has_not() {
     let ticket = ask(&mut cluster, AFAR, forwarded("INCR orders:1")).expect("passed on");
     cluster.unlink(HOME);
     cluster.pass(500);
-    adopt(&mut cluster, tables(3, "home(region-2)", &[]));
+    cluster.adopt(tables(3, "home(region-2)", &[]));
     cluster.pass(500);
     let settled = cluster.members[AFAR].take_settled();
     assert!(matches!(settled.as_slice(), [(answered, Settled::Answered(Reply::Int(1), _))] if *answered == ticket));
@@ -178,7 +166,7 @@ fn a_region_that_takes_the_place_of_the_home_it_had_asked_knows_what_that_has_do
     let ticket = answer_lost_with_its_home(&mut cluster);
     cluster.pass(500);
     let last = cluster.members[HOME].last_dot();
-    adopt(&mut cluster, tables(3, "home(region-1)", &[(last.replica.0, last.seq)]));
+    cluster.adopt(tables(3, "home(region-1)", &[(last.replica.0, last.seq)]));
     cluster.pass(3000);
     let settled = cluster.members[AFAR].take_settled();
     let [(here, Settled::Here(delivered))] = settled.as_slice() else { panic!("this node is the primary now") };
@@ -199,7 +187,7 @@ fn a_home_that_starts_anew_knows_what_it_has_answered() {
     cluster.pass(50);
     assert_eq!(cluster.get(HOME, "orders:1").as_deref(), Some("1"));
     cluster.restart(HOME);
-    adopt(&mut cluster, tables(3, "home(region-0)", &[]));
+    cluster.adopt(tables(3, "home(region-0)", &[]));
     cluster.pass(1500);
     let settled = cluster.members[AFAR].take_settled();
     assert!(matches!(settled.as_slice(), [(answered, Settled::Answered(Reply::Int(1), _))] if *answered == ticket));
@@ -213,7 +201,7 @@ fn a_sealed_node_s_entries_are_not_applied_even_if_they_came_before_the_seal() {
     let tables = tables(3, "home(region-0)", &[]);
     let homes = Homes { replaceable: [NodeId(1)].into(), ..tables.homes().clone() };
     let orders = Table { policy, ..table("home(region-0)") };
-    adopt(&mut cluster, Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
+    cluster.adopt(Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
     cluster.pass(1500);
     // The third region has the home's write, and not the write that it depends on.
     cluster.unlink(2);
@@ -269,11 +257,11 @@ fn the_next_home_begins_with_everything_that_was_decided_before() {
     cluster.set(HOME, "orders:1", "5").unwrap();
     let preparing =
         Preparing { version: 3, table: table("home(region-1)"), placement_changes: false, primary_changes: true };
-    adopt(&mut cluster, tables(3, "home(region-0)", &[]).while_preparing(Some(preparing)));
+    cluster.adopt(tables(3, "home(region-0)", &[]).while_preparing(Some(preparing)));
     assert!(cluster.set(HOME, "orders:1", "6").expect_err("it moves").contains("retry shortly"));
     let last = cluster.members[HOME].decided_before(3).expect("durable");
     assert_eq!(cluster.members[HOME].is_ready_for(), Some(3));
-    adopt(&mut cluster, tables(4, "home(region-1)", &[(last.replica.0, last.seq)]));
+    cluster.adopt(tables(4, "home(region-1)", &[(last.replica.0, last.seq)]));
     cluster.pass(100);
     assert!(cluster.set(AFAR, "orders:1", "7").is_err(), "the write would execute on outdated records");
     cluster.cut_off = None;

@@ -16,6 +16,7 @@ mod ending_keys;
 mod eviction;
 mod far_future;
 mod field_expiry;
+mod fixtures;
 mod forwarding;
 mod full_inbox;
 mod golden;

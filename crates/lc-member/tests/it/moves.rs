@@ -5,10 +5,11 @@ use std::sync::Arc;
 use lc_core::{Level, NodeId};
 use lc_db::Reply;
 use lc_member::{FailoverStep, Settled};
-use lc_policy::{Homes, Moving, Policy, PrimaryStep, Table, Tables};
+use lc_policy::{Homes, Moving, PrimaryStep, Tables};
 
 use crate::cluster::Cluster;
-use crate::homes::{adopt, ask, forwarded};
+use crate::fixtures::table_with;
+use crate::homes::{ask, forwarded};
 
 const OLD: usize = 0;
 const NEW: usize = 1;
@@ -16,8 +17,7 @@ const THIRD: usize = 2;
 
 fn tables(version: u64, home: usize, is_moving: bool) -> Arc<Tables> {
     let writers = format!("home(region-{home})");
-    let policy = Policy::from_words([("writers", writers.as_str()), ("failover", "auto")]).unwrap();
-    let table = Table { name: "orders".to_owned(), version, policy, placement_version: 0, target: None };
+    let table = table_with("orders", version, &[("writers", writers.as_str()), ("failover", "auto")]);
     let moving = Moving { version, from: 1, to: Some(2), witnesses: [2].into() };
     let homes = Homes {
         nodes: (0..3).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect(),
@@ -29,10 +29,7 @@ fn tables(version: u64, home: usize, is_moving: bool) -> Arc<Tables> {
 }
 
 fn started() -> Cluster {
-    let mut cluster = Cluster::of(3);
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables(2, OLD, false)));
-    cluster.pass(1500);
-    cluster
+    Cluster::running(3, tables(2, OLD, false), 1500)
 }
 
 fn learn_move(cluster: &mut Cluster, index: usize) {
@@ -105,9 +102,7 @@ fn a_fence_that_no_majority_will_join_is_lifted_although_the_link_stays_cut() {
 #[test]
 fn a_fence_of_a_primary_that_is_back_is_reported_only_if_the_round_could_not_end_otherwise() {
     for (level, is_reported) in [(Level::NEWEST, false), (Level::HANDOVER, true)] {
-        let mut cluster = Cluster::of(3);
-        adopt(&mut cluster, Tables::clone(&tables(2, OLD, false)).at_level(level));
-        cluster.pass(1500);
+        let mut cluster = Cluster::running(3, Tables::clone(&tables(2, OLD, false)).at_level(level), 1500);
         cluster.cut_off = Some(OLD);
         cluster.pass(1200);
         cluster.cut_off = None;

@@ -4,20 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
-use lc_db::{Expiry, Reply};
-use lc_env::MemoryDisk;
-use lc_member::{Frame, Member, Outgoing, Peer, Settings, Write, wire};
+use lc_db::Expiry;
+use lc_member::{Frame, Outgoing, Peer, Settings, wire};
 use lc_policy::{Placement, Policy, Table, Tables};
 use lc_repl::{JournalState, Message, Time};
-use lc_store::MemoryStore;
 
 use crate::cluster::Cluster;
+use crate::fixtures::{execute, open_empty};
 
 /// The nodes that a write is sent to at once, of two in another region, in a cluster of this level.
 fn receivers(level: Level) -> Vec<NodeId> {
     let peer = |node: u16| Peer { node: NodeId(node), region: "there".to_owned(), zone: None };
     let settings = Settings { peers: vec![peer(2), peer(3)], ..Settings::new("test", NodeId(1), "here") };
-    let mut member = Member::open(settings, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new())).unwrap();
+    let mut member = open_empty(settings);
     member.set_tables(Arc::new(Tables::default().at_level(level)));
     let mut out = Vec::<Outgoing>::new();
     for node in [2, 3].map(NodeId) {
@@ -27,10 +26,7 @@ fn receivers(level: Level) -> Vec<NodeId> {
         member.frame(Time::ZERO, 0, node, wire::encode(&hello), &mut out).unwrap();
     }
     out.clear();
-    let write = member.run_write(Write::immediate(1, 1), &mut |txn| {
-        txn.set_string(b"key", b"value", Expiry::Never).map(|()| Reply::OK)
-    });
-    write.result().unwrap();
+    execute(&mut member, 1, |txn| txn.set_string(b"key", b"value", Expiry::Never)).unwrap();
     let job = member.begin_sync().unwrap();
     member.finish_sync(Time::ZERO, job.run(), &mut out).unwrap();
     let entries = |frame: &Outgoing| matches!(wire::decode(frame.frame.clone()), Ok(Frame::Entries { .. }));

@@ -3,7 +3,8 @@
 use lc_core::NodeId;
 use lc_member::Peer;
 
-use crate::cluster::{Cluster, node};
+use crate::cluster::Cluster;
+use crate::fixtures::node;
 
 const ELSEWHERE: usize = 0;
 const NEIGHBOUR: usize = 1;

@@ -7,75 +7,69 @@ use std::time::Duration;
 use lc_core::{NodeId, ReplicaId};
 use lc_env::{Disk, MemoryDisk};
 use lc_member::{Member, Outgoing, Peer, Settings, Write};
-use town::Town;
+use lc_store::MemoryStore;
+
+use crate::fixtures::sync_journal;
 
 /// Two members that hear each other at once.
-mod town {
-    use super::{Arc, Disk, Duration, Member, NodeId, Outgoing, Peer, Settings, Write};
-    use lc_store::MemoryStore;
+struct Town {
+    members: Vec<Member>,
+    now: Duration,
+}
 
-    pub struct Town {
-        pub members: Vec<Member>,
-        now: Duration,
+fn open(node: u16, disk: Arc<dyn Disk>) -> Member {
+    let other = 3 - node;
+    let settings = Settings {
+        peers: vec![Peer { node: NodeId(other), region: format!("region{other}"), zone: None }],
+        max_offset_ms: 500,
+        dirty_bytes_max: 1 << 20,
+        ..Settings::new("test", NodeId(node), &format!("region{node}"))
+    };
+    Member::open(settings, disk, Arc::new(MemoryStore::new())).unwrap()
+}
+
+impl Town {
+    fn new(members: Vec<Member>) -> Town {
+        Town { members, now: Duration::ZERO }
     }
 
-    pub fn open(node: u16, disk: Arc<dyn Disk>) -> Member {
-        let other = 3 - node;
-        let settings = Settings {
-            peers: vec![Peer { node: NodeId(other), region: format!("region{other}"), zone: None }],
-            max_offset_ms: 500,
-            dirty_bytes_max: 1 << 20,
-            ..Settings::new("test", NodeId(node), &format!("region{node}"))
-        };
-        Member::open(settings, disk, Arc::new(MemoryStore::new())).unwrap()
-    }
-
-    impl Town {
-        pub fn new(members: Vec<Member>) -> Town {
-            Town { members, now: Duration::ZERO }
+    fn link(&mut self) {
+        for at in 0..2 {
+            let (mut out, peer) = (Vec::new(), NodeId(2 - at as u16));
+            self.members[at].link_up(self.now, peer, Duration::from_millis(1), &mut out);
+            self.carry(at, out);
         }
+        self.pass(600);
+    }
 
-        pub fn link(&mut self) {
+    /// Lets time pass, syncing and carrying every frame.
+    fn pass(&mut self, ms: u64) {
+        for _ in 0..ms / 10 {
+            self.now += Duration::from_millis(10);
             for at in 0..2 {
-                let (mut out, peer) = (Vec::new(), NodeId(2 - at as u16));
-                self.members[at].link_up(self.now, peer, Duration::from_millis(1), &mut out);
-                self.carry(at, out);
-            }
-            self.pass(600);
-        }
-
-        /// Lets time pass, syncing and carrying every frame.
-        pub fn pass(&mut self, ms: u64) {
-            for _ in 0..ms / 10 {
-                self.now += Duration::from_millis(10);
-                for at in 0..2 {
-                    let mut out = Vec::new();
-                    self.members[at].tick(self.now, 1000 + self.now.as_millis() as u64, &mut out);
-                    if let Some(job) = self.members[at].begin_sync() {
-                        let done = job.run();
-                        self.members[at].finish_sync(self.now, done, &mut out).unwrap();
-                    }
-                    self.carry(at, out);
-                }
-            }
-        }
-
-        fn carry(&mut self, from: usize, frames: Vec<Outgoing>) {
-            for Outgoing { to, frame, .. } in frames {
-                let (at, mut out) = (usize::from(to.0) - 1, Vec::new());
-                let wall_ms = 1000 + self.now.as_millis() as u64;
-                self.members[at].frame(self.now, wall_ms, NodeId(from as u16 + 1), frame, &mut out).unwrap();
+                let mut out = Vec::new();
+                self.members[at].tick(self.now, 1000 + self.now.as_millis() as u64, &mut out);
+                sync_journal(&mut self.members[at], self.now, &mut out);
                 self.carry(at, out);
             }
         }
+    }
 
-        pub fn set(&mut self, at: usize, key: &str) -> Result<(), lc_db::Error> {
+    fn carry(&mut self, from: usize, frames: Vec<Outgoing>) {
+        for Outgoing { to, frame, .. } in frames {
+            let (at, mut out) = (usize::from(to.0) - 1, Vec::new());
             let wall_ms = 1000 + self.now.as_millis() as u64;
-            let write = |txn: &mut lc_db::Txn<'_>| {
-                txn.set_string(key.as_bytes(), b"value", lc_db::Expiry::Never).map(|()| lc_db::Reply::OK)
-            };
-            self.members[at].run_write(Write::immediate(wall_ms, 0), &mut { write }).result().map(drop)
+            self.members[at].frame(self.now, wall_ms, NodeId(from as u16 + 1), frame, &mut out).unwrap();
+            self.carry(at, out);
         }
+    }
+
+    fn set(&mut self, at: usize, key: &str) -> Result<(), lc_db::Error> {
+        let wall_ms = 1000 + self.now.as_millis() as u64;
+        let write = |txn: &mut lc_db::Txn<'_>| {
+            txn.set_string(key.as_bytes(), b"value", lc_db::Expiry::Never).map(|()| lc_db::Reply::OK)
+        };
+        self.members[at].run_write(Write::immediate(wall_ms, 0), &mut { write }).result().map(drop)
     }
 }
 
@@ -91,7 +85,7 @@ fn copy(disk: &MemoryDisk) -> MemoryDisk {
 /// A town whose first node was started from a copy of its directory that lacks a write.
 fn with_an_old_directory() -> Town {
     let (disk, other) = (MemoryDisk::new(), Arc::new(MemoryDisk::new()));
-    let mut town = Town::new(vec![town::open(1, Arc::new(disk.reopen())), town::open(2, other)]);
+    let mut town = Town::new(vec![open(1, Arc::new(disk.reopen())), open(2, other)]);
     town.link();
     town.set(0, "kept").unwrap();
     town.pass(100);
@@ -101,7 +95,7 @@ fn with_an_old_directory() -> Town {
     assert_eq!(town.members[1].snapshot().applied.get(ReplicaId(1)), 2);
 
     // The crashed node starts from the copy. It skips sequence numbers that it may have used, but its history is not that of its peers.
-    town.members[0] = town::open(1, Arc::new(backup));
+    town.members[0] = open(1, Arc::new(backup));
     town.members[1].link_down(Duration::ZERO, NodeId(1));
     town.link();
     town

@@ -10,7 +10,7 @@ use lc_policy::Tables;
 use lc_store::DelayedBackend;
 
 use crate::long_writes::{random_write, run};
-use crate::repair::cluster::{Cluster, alter, node};
+use crate::repair::cluster::{Cluster, alter};
 
 fn cluster() -> Cluster {
     Cluster::with_settings(2, Arc::new(Tables::default().at_level(Level::NEWEST)), |_, settings: &mut Settings| {
@@ -140,8 +140,7 @@ fn a_state_transfer_does_not_wait_for_rows() {
     let (mut cluster, backend) = cold_cluster(|cluster| {
         cluster.alter_alive(0, |store| keys().for_each(|key| alter(store, head_row(key.as_bytes()), |_| None)));
     });
-    let now = cluster.now();
-    cluster.members[0].begin_repair(now, node(1)).unwrap();
+    cluster.begin_repair(0, 1);
     pass_until(&mut cluster, &backend, |cluster| !cluster.members[0].repair().unwrap().is_under_way());
     let repair = cluster.members[0].repair().unwrap();
     assert!(matches!(repair.state, RepairState::Done(_)), "{repair:?}");

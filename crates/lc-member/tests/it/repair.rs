@@ -5,11 +5,13 @@ pub mod cluster;
 
 use std::sync::Arc;
 
-use cluster::{Cluster, alter, node, rotten};
+use cluster::{Cluster, alter, rotten};
 use lc_crdt::{Kind, Number, element_row, head_row};
 use lc_db::Expiry;
 use lc_member::{Member, Repair, RepairRefused, RepairState};
-use lc_policy::{Placement, Policy, Table, Tables};
+use lc_policy::Tables;
+
+use crate::fixtures::{node, placed_table};
 
 /// Three regions with a thousand strings and a few of everything else, all equal.
 fn filled() -> Cluster {
@@ -36,8 +38,7 @@ fn has_ended(cluster: &Cluster, at: usize) -> bool {
 
 /// Repairs one region from another, and returns how the repair ended.
 fn repair(cluster: &mut Cluster, at: usize, from: usize) -> Repair {
-    let now = cluster.now();
-    cluster.members[at].begin_repair(now, node(from)).unwrap();
+    cluster.begin_repair(at, from);
     cluster.pass_until("the repair has ended", |cluster| has_ended(cluster, at));
     cluster.members[at].repair().unwrap().clone()
 }
@@ -140,8 +141,7 @@ fn everybody_writes_during_a_repair_and_nothing_of_it_is_lost() {
         alter(store, element_row(b"large", Kind::Hash, b"field-9"), |_| None);
     });
     cluster.pass(300);
-    let now = cluster.now();
-    cluster.members[1].begin_repair(now, node(0)).unwrap();
+    cluster.begin_repair(1, 0);
     let mut round = 0;
     cluster.pass_with(1500, |cluster| {
         round += 1;
@@ -176,8 +176,7 @@ fn writes_that_the_peer_has_not_got_yet_are_waited_for_and_stay() {
     cluster.lose(1, 2);
     cluster.set(1, "item:5", "rewritten");
     cluster.set(1, "own", "not there yet");
-    let now = cluster.now();
-    cluster.members[1].begin_repair(now, node(0)).unwrap();
+    cluster.begin_repair(1, 0);
     cluster.pass(2000);
     assert!(cluster.members[1].repair().unwrap().is_under_way());
     cluster.heal();
@@ -197,8 +196,7 @@ fn a_repair_whose_peer_leaves_in_the_middle_says_so_and_another_peer_does_it() {
     let mut cluster = filled();
     cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| rotten(row, "value-5")));
     cluster.pass(300);
-    let now = cluster.now();
-    cluster.members[1].begin_repair(now, node(0)).unwrap();
+    cluster.begin_repair(1, 0);
     cluster.pass(20);
     cluster.cut(0, 1);
     cluster.pass_until("the repair has ended", |cluster| has_ended(cluster, 1));
@@ -252,9 +250,7 @@ fn what_rots_under_a_member_that_still_has_it_in_memory_is_mended_on_the_disk() 
 
 #[test]
 fn a_table_that_not_everybody_has_is_compared_and_repaired_among_those_who_have_it() {
-    let placement = Placement::Regions(vec!["region-0".to_owned(), "region-1".to_owned()]);
-    let policy = Policy { placement, ..Policy::default() };
-    let table = Table { name: "eu".to_owned(), version: 1, policy, placement_version: 1, target: None };
+    let table = placed_table("eu", 1, &["region-0", "region-1"]);
     let mut cluster = Cluster::under(3, Arc::new(Tables::new(1, vec![table])));
     cluster.pass(500);
     for number in 0..200 {
@@ -292,9 +288,8 @@ fn both_sides_can_be_repaired_from_each_other_at_once() {
     cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| rotten(row, "value-5")));
     cluster.restart(0, |store| alter(store, head_row(b"item:6"), |row| rotten(row, "value-6")));
     cluster.pass(300);
-    let now = cluster.now();
-    cluster.members[1].begin_repair(now, node(2)).unwrap();
-    cluster.members[0].begin_repair(now, node(2)).unwrap();
+    cluster.begin_repair(1, 2);
+    cluster.begin_repair(0, 2);
     cluster.pass_until("both have ended", |cluster| has_ended(cluster, 0) && has_ended(cluster, 1));
     cluster.pass(1000);
     assert!(cluster.is_settled());

@@ -1,17 +1,15 @@
 //! The steps of a request on one member.
 
 use std::ops::Deref;
-use std::sync::Arc;
 use std::time::Duration;
 
 use lc_core::NodeId;
 use lc_db::{AckRequirement, Error, Expiry, Reply, Source, Txn};
-use lc_env::MemoryDisk;
-use lc_member::{Delivered, Member, Outgoing, Peer, Request, Runtime, Settings, Settled, Step, Ticket, Wait};
+use lc_member::{Delivered, Member, Outgoing, Request, Runtime, Settings, Settled, Step, Ticket, Wait};
 use lc_policy::{Ack, Copies};
-use lc_store::MemoryStore;
 
-const WALL_MS: u64 = 1_800_000_000_000;
+use crate::fixtures::{WALL_MS, open_empty, with_one_peer};
+
 const JOURNAL_WAIT: Duration = Duration::from_secs(5);
 
 /// A member, its monotonic time, and Unix ms.
@@ -48,11 +46,10 @@ pub fn request() -> Request {
 /// A member whose journal takes 4 KiB between two syncs.
 fn member() -> Member {
     let settings = Settings {
-        peers: vec![Peer { node: NodeId(2), region: "there".to_owned(), zone: None }],
         journal: lc_journal::Options { pending_bytes_max: 4096, ..lc_journal::Options::default() },
-        ..Settings::new("test", NodeId(1), "here")
+        ..with_one_peer()
     };
-    Member::open(settings, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new())).unwrap()
+    open_empty(settings)
 }
 
 fn set(request: &mut Request, mut runtime: At<'_>, value_bytes: usize) -> Step<Result<Option<Reply>, Error>> {

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_db::{Error, Expiry, Reply};
 use lc_env::{Disk, MemoryDisk};
-use lc_member::{Member, Outgoing, Peer, Settings, Write, open_records};
+use lc_member::{Member, Outgoing, Peer, Settings, open_records};
 use lc_store::{FjallOptions, Store};
 
-const WALL_MS: u64 = 1_800_000_000_000;
+use crate::fixtures::{WALL_MS, execute, flush_rows, sync_journal};
+
 const STEP: Duration = Duration::from_millis(10);
 /// Records of about 300 bytes each, so that a block of 4 KiB has a dozen.
 const KEYS: u32 = 4000;
@@ -134,7 +135,7 @@ impl Scene {
         id: u16,
         run: &mut dyn FnMut(&mut lc_db::Txn<'_>) -> Result<(), Error>,
     ) -> Result<Reply, Error> {
-        self.member(id).run_write(Write::immediate(WALL_MS, 1), &mut |txn| run(txn).map(|()| Reply::OK)).result()
+        execute(self.member(id), WALL_MS, run)
     }
 
     fn set(&mut self, id: u16, key: &[u8], value: &[u8]) -> Result<Reply, Error> {
@@ -155,12 +156,8 @@ impl Scene {
 
     fn sync_and_flush(node: &mut Node, now: Duration, even_if_small: bool, out: &mut Vec<Outgoing>) {
         let Some(member) = &mut node.member else { return };
-        if let Some(job) = member.begin_sync() {
-            member.finish_sync(now, job.run(), out).unwrap();
-        }
-        if let Some((job, _)) = member.begin_flush(even_if_small) {
-            drop(member.finish_flush(job.run()).unwrap());
-        }
+        sync_journal(member, now, out);
+        flush_rows(member, even_if_small);
     }
 
     fn step(&mut self) {
@@ -823,9 +820,7 @@ fn a_node_starts_with_a_journal_that_rotted_where_the_rows_have_it_all() {
     scene.flush_all();
     scene.set(1, b"in the journal", b"only").unwrap();
     let now = scene.now;
-    let one = scene.member(1);
-    let job = one.begin_sync().unwrap().run();
-    one.finish_sync(now, job, &mut Vec::new()).unwrap();
+    assert!(sync_journal(scene.member(1), now, &mut Vec::new()));
     scene.stop(1);
     let segments = segments(&scene.node(1).disk);
     // The first entry of all is among the damaged ones: nothing that can still be read says that it existed.
@@ -860,9 +855,7 @@ fn what_follows_a_last_write_that_rotted_survives_the_next_crash() {
     scene.start(1);
     scene.set(1, b"second", b"short").unwrap();
     let now = scene.now;
-    let one = scene.member(1);
-    let job = one.begin_sync().unwrap().run();
-    one.finish_sync(now, job, &mut Vec::new()).unwrap();
+    assert!(sync_journal(scene.member(1), now, &mut Vec::new()));
     scene.stop(1);
     scene.start(1);
     assert_eq!(scene.get(1, b"first").unwrap().unwrap(), value(1));
@@ -880,9 +873,7 @@ fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_d
         one.finish_sync(now, job.run(), &mut Vec::new()).unwrap();
     }
     scene.set(1, b"one more", b"write").unwrap();
-    let one = scene.member(1);
-    let job = one.begin_sync().unwrap().run();
-    one.finish_sync(now, job, &mut Vec::new()).unwrap();
+    assert!(sync_journal(scene.member(1), now, &mut Vec::new()));
     scene.stop(1);
     let segments = segments(&scene.node(1).disk);
     assert!(segments.len() > before);

@@ -4,14 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_core::NodeId;
 use lc_crdt::{Head, Kind, Number, Visible, head_row, place_of};
 use lc_db::{Error, Reply};
 use lc_env::MemoryDisk;
-use lc_member::{Member, Peer, Settings, Write};
+use lc_member::{Member, Settings};
 use lc_store::{MemoryStore, Store};
 
-const WALL_MS: u64 = 1_800_000_000_000;
+use crate::fixtures::{WALL_MS, execute, flush_rows, sync_journal, with_one_peer};
 
 struct Scene {
     disk: MemoryDisk,
@@ -22,10 +21,9 @@ struct Scene {
 
 fn opened(disk: &MemoryDisk, store: &MemoryStore) -> Member {
     let settings = Settings {
-        peers: vec![Peer { node: NodeId(2), region: "there".to_owned(), zone: None }],
         dirty_bytes_max: 1,
         journal: lc_journal::Options { pending_bytes_max: 4096, ..lc_journal::Options::default() },
-        ..Settings::new("test", NodeId(1), "here")
+        ..with_one_peer()
     };
     Member::open(settings, Arc::new(disk.clone()), Arc::new(store.clone())).unwrap()
 }
@@ -39,8 +37,7 @@ impl Scene {
         scene.add("n", 3).unwrap();
         scene.add("n", 4).unwrap();
         scene.sync();
-        let (job, _) = scene.member.begin_flush(true).expect("rows have changed");
-        scene.member.finish_flush(job.run()).unwrap();
+        assert!(flush_rows(&mut scene.member, true), "rows have changed");
         let doubt = [b"m\0doubt".as_slice(), &place_of(b"n", Kind::String, b"")].concat();
         scene.store.commit(&mut [(doubt.into(), Some(bytes::Bytes::new()))].iter()).unwrap();
         scene.disk = scene.disk.reopen();
@@ -49,16 +46,11 @@ impl Scene {
     }
 
     fn add(&mut self, key: &str, amount: i64) -> Result<Reply, Error> {
-        let add = self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| {
-            txn.add_string(key.as_bytes(), Number::Int(amount))?;
-            Ok(Reply::OK)
-        });
-        add.result()
+        execute(&mut self.member, WALL_MS, |txn| txn.add_string(key.as_bytes(), Number::Int(amount)))
     }
 
     fn sync(&mut self) {
-        let job = self.member.begin_sync().expect("something was written");
-        self.member.finish_sync(self.now, job.run(), &mut Vec::new()).unwrap();
+        assert!(sync_journal(&mut self.member, self.now, &mut Vec::new()), "something was written");
     }
 
     fn tick(&mut self) {

@@ -13,10 +13,9 @@ use lc_policy::Tables;
 use lc_repl::Message;
 use lc_store::MemoryStore;
 
+use crate::fixtures::{WALL_MS, execute};
 use crate::long_writes::run;
 use crate::repair::cluster::Cluster;
-
-const WALL_MS: u64 = 1_800_000_000_000;
 
 struct Scene {
     disk: MemoryDisk,
@@ -50,19 +49,11 @@ impl Scene {
     }
 
     fn set(&mut self, key: &str) -> Result<Reply, Error> {
-        let write = self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| {
-            txn.set_string(key.as_bytes(), &[b'v'; 500], Expiry::Never)?;
-            Ok(Reply::OK)
-        });
-        write.result()
+        execute(&mut self.member, WALL_MS, |txn| txn.set_string(key.as_bytes(), &[b'v'; 500], Expiry::Never))
     }
 
     fn delete(&mut self, key: &str) -> Result<Reply, Error> {
-        let write = self.member.run_write(Write::immediate(WALL_MS, 1), &mut |txn| {
-            txn.delete(key.as_bytes())?;
-            Ok(Reply::OK)
-        });
-        write.result()
+        execute(&mut self.member, WALL_MS, |txn| txn.delete(key.as_bytes()))
     }
 
     fn run(&mut self, line: &str) -> Result<Reply, Error> {

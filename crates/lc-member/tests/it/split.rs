@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use lc_core::{Level, VersionVector};
 use lc_db::Reply;
-use lc_member::{Peer, Write};
+use lc_member::Write;
 use lc_policy::{Shard, SlotRange, SplitPause, Splits, Tables};
 
-use crate::cluster::{Cluster, node};
+use crate::cluster::Cluster;
+use crate::fixtures::{node, peer_at};
 
 const SPLIT: u64 = 5;
 const LOWER: &str = "{b}";
@@ -28,10 +29,10 @@ fn half(number: u16) -> Arc<Tables> {
 
 /// Stops all members, and returns once each has confirmed the cut.
 fn stop_at_cut(cluster: &mut Cluster) {
-    cluster.members.iter_mut().for_each(|member| member.set_tables(paused(None)));
+    cluster.adopt(paused(None));
     let mut cut = VersionVector::new();
     cluster.members.iter().for_each(|member| cut.merge(&member.stopped_for_split(SPLIT).expect("durable")));
-    cluster.members.iter_mut().for_each(|member| member.set_tables(paused(Some(cut.clone()))));
+    cluster.adopt(paused(Some(cut.clone())));
     assert_eq!(cluster.members[1].digest_at_cut(SPLIT), None, "the last entries are still on their way");
     cluster.pass(500);
     assert!(cluster.members.iter().all(|member| member.digest_at_cut(SPLIT).is_some()));
@@ -40,9 +41,8 @@ fn stop_at_cut(cluster: &mut Cluster) {
 fn divide(cluster: &mut Cluster, index: usize) {
     let (own, gone): (Vec<usize>, Vec<usize>) =
         (0..3).filter(|other| *other != index).partition(|other| (*other == 2) == (index == 2));
-    let peer = |other: usize| Peer { node: node(other), region: format!("region-{other}"), zone: None };
     cluster.members[index].set_tables(half(u16::from(index == 2)));
-    cluster.members[index].set_peers(own.into_iter().map(peer).collect(), gone.into_iter().map(node).collect());
+    cluster.members[index].set_peers(own.into_iter().map(peer_at).collect(), gone.into_iter().map(node).collect());
 }
 
 fn listed_keys(cluster: &Cluster, index: usize) -> usize {

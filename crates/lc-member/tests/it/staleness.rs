@@ -7,7 +7,8 @@ use std::time::Duration;
 use lc_core::{Level, ReplicaId};
 use lc_policy::{Homes, Moving, Placement, Policy, Round, Table, Tables};
 
-use crate::cluster::{Cluster, node};
+use crate::cluster::Cluster;
+use crate::fixtures::{node, region_nodes};
 
 fn table(name: &str, policy: Policy) -> Table {
     Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
@@ -18,15 +19,11 @@ fn tables(version: u64, regions: usize, homes: Homes) -> Arc<Tables> {
     let users = table("users", Policy { writers: "home(segment(2))".parse().unwrap(), ..Policy::default() });
     let placement = Placement::Regions(vec!["region-0".to_owned()]);
     let tables = Tables::new(version, vec![users, table("local", Policy { placement, ..Policy::default() })]);
-    let nodes = (0..regions).map(|index| (format!("region-{index}"), node(index))).collect();
-    Arc::new(tables.at_level(Level::NEWEST).decided_by(Homes { nodes, ..homes }))
+    Arc::new(tables.at_level(Level::NEWEST).decided_by(Homes { nodes: region_nodes(regions), ..homes }))
 }
 
 fn cluster_of(regions: usize) -> Cluster {
-    let mut cluster = Cluster::of(regions);
-    cluster.members.iter_mut().for_each(|member| member.set_tables(tables(2, regions, Homes::default())));
-    cluster.pass(1500);
-    cluster
+    Cluster::running(regions, tables(2, regions, Homes::default()), 1500)
 }
 
 /// The keys of region-2 have moved to region-1 after the write `last` of region-2.

@@ -8,7 +8,7 @@ use lc_member::Write;
 use lc_policy::Tables;
 
 use crate::cluster::Cluster;
-use crate::homes::{adopt, forwarded};
+use crate::homes::forwarded;
 
 /// Runs a write, and rolls it back unless `keeps`.
 fn write(cluster: &mut Cluster, index: usize, line: &str, keeps: bool) {
@@ -63,7 +63,7 @@ fn check(cluster: &Cluster, index: usize) -> (Vec<String>, usize) {
 #[test]
 fn counts_are_exact_after_concurrent_changes_rollbacks_and_bulk_removals() {
     let mut cluster = Cluster::with(2, |settings| settings.bulk_removal_rows_min = 50);
-    adopt(&mut cluster, Tables::new(2, Vec::new()).at_level(Level::NEWEST));
+    cluster.adopt(Tables::new(2, Vec::new()).at_level(Level::NEWEST));
     let mut state = 7_u64;
     let mut below = |bound: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

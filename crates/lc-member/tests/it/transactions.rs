@@ -4,27 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Level, NodeId, ReplicaId};
+use lc_core::{Level, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Reply};
 use lc_member::{Settled, Ticket};
 use lc_policy::{DiscardedRange, Homes, KeyClass, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
-use crate::homes::{adopt, ask, forwarded, reply};
+use crate::fixtures::{flush_rows, region_nodes, table_with};
+use crate::homes::{ask, forwarded, reply};
 
 pub const ANN: &str = "bank:region-0:ann";
 pub const BOB: &str = "bank:region-1:bob";
 pub const EVE: &str = "bank:region-2:eve";
 
 pub fn tables(version: u64, stock_home: &str, homes: Homes) -> Tables {
-    let table = |name: &str, home: &str| {
-        let policy = Policy::from_words([("writers", format!("consensus({home})").as_str())]).unwrap();
-        Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
-    };
-    let nodes = (0..3).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
+    let table = |name: &str, home: &str| table_with(name, 1, &[("writers", format!("consensus({home})").as_str())]);
     let failed_over = if homes.discards.is_empty() { 0 } else { version };
     let tables = Tables::new(version, vec![table("bank", "segment(2)"), table("stock", stock_home)]);
-    tables.at_level(Level::NEWEST).placed_since(failed_over).decided_by(Homes { nodes, ..homes })
+    tables.at_level(Level::NEWEST).placed_since(failed_over).decided_by(Homes { nodes: region_nodes(3), ..homes })
 }
 
 /// The tables after region 2 has replaced the primary of `bank` in region `failed`, whose entries count up to `last`.
@@ -41,16 +38,12 @@ pub fn after_failover(failed: u16, last: u64) -> Tables {
 }
 
 pub fn in_five_regions(tables: Tables) -> Tables {
-    let nodes = (0..5).map(|index| (format!("region-{index}"), NodeId(index + 1))).collect();
-    let homes = Homes { nodes, ..tables.homes().clone() };
+    let homes = Homes { nodes: region_nodes(5), ..tables.homes().clone() };
     tables.decided_by(homes)
 }
 
 pub fn three_regions() -> Cluster {
-    let mut cluster = Cluster::of(3);
-    adopt(&mut cluster, tables(2, "region-1", Homes::default()));
-    cluster.pass(500);
-    cluster
+    Cluster::running(3, tables(2, "region-1", Homes::default()), 500)
 }
 
 pub fn transaction(lines: &[&str]) -> ForwardedWrite {
@@ -196,7 +189,7 @@ fn transactions_do_not_starve_a_script_that_uses_their_key_without_declaring_it(
 #[test]
 fn a_failover_of_the_coordinator_discards_its_entry_in_every_table() {
     let mut cluster = Cluster::of(5);
-    adopt(&mut cluster, in_five_regions(tables(2, "region-1", Homes::default())));
+    cluster.adopt(in_five_regions(tables(2, "region-1", Homes::default())));
     cluster.set(2, "cart", "full").unwrap();
     cluster.pass(500);
     lock_at_region_1(&mut cluster, transaction(&[&format!("DECR {ANN}"), "DECR stock:apple", "DEL cart"]));
@@ -227,10 +220,7 @@ fn with_weaker_stock(tables: Tables) -> Arc<Tables> {
 }
 
 fn five_regions_with_weaker_stock() -> Cluster {
-    let (mut cluster, before) = (Cluster::of(5), with_weaker_stock(tables(2, "region-1", Homes::default())));
-    cluster.members.iter_mut().for_each(|member| member.set_tables(before.clone()));
-    cluster.pass(500);
-    cluster
+    Cluster::running(5, with_weaker_stock(tables(2, "region-1", Homes::default())), 500)
 }
 
 #[test]
@@ -248,7 +238,7 @@ fn a_failover_of_one_of_two_tables_with_one_primary_does_not_split_a_transaction
         cluster.pass(1200);
         // With three fences `bank` fails over, and `stock` waits for a fourth.
         let failed_over = with_weaker_stock(after_failover(0, cluster.members[0].last_dot().seq - 1));
-        cluster.members.iter_mut().for_each(|member| member.set_tables(failed_over.clone()));
+        cluster.adopt(failed_over.clone());
         cluster.cut_off = None;
         cluster.pass(5000);
         assert!(cluster.is_settled());
@@ -281,7 +271,7 @@ fn a_record_that_is_fetched_after_a_failover_is_unavailable_and_not_corrupt() {
     let mut cluster = three_regions();
     cluster.cut_off = Some(0);
     cluster.set(0, ANN, "1").unwrap();
-    adopt(&mut cluster, after_failover(0, 0));
+    cluster.adopt(after_failover(0, 0));
     cluster.pass(50);
     let read = |cluster: &Cluster| {
         let (outcome, _) =
@@ -289,8 +279,7 @@ fn a_record_that_is_fetched_after_a_failover_is_unavailable_and_not_corrupt() {
         outcome.map_err(|error| error.code())
     };
     assert_eq!(read(&cluster), Err("UNAVAILABLE"));
-    let flushed = cluster.members[0].begin_flush(true).unwrap().0.run();
-    cluster.members[0].finish_flush(flushed).unwrap();
+    assert!(flush_rows(&mut cluster.members[0], true));
     cluster.restart(0);
     assert_eq!(read(&cluster), Err("UNAVAILABLE"));
 }
@@ -360,7 +349,7 @@ fn the_successor_of_a_participant_honours_its_locks() {
     // Region 2 has the lock entry. The coordinator's entry is delayed.
     (cluster.lost, cluster.cut_off) = (Some(1), Some(0));
     cluster.take_frames();
-    adopt(&mut cluster, after_failover(1, 1));
+    cluster.adopt(after_failover(1, 1));
     let write = ask(&mut cluster, 2, forwarded(&format!("INCRBY {BOB} 10"))).unwrap();
     cluster.pass(500);
     assert_eq!((answers(&mut cluster, 2), balance(&cluster, 2, BOB)), (vec![], 0));
@@ -375,7 +364,7 @@ fn a_successor_executes_its_own_clients_retry_itself_so_that_no_lock_can_fail_it
     cluster.cut_off = Some(1);
     let ticket = ask(&mut cluster, 2, forwarded(&format!("INCR {BOB}"))).unwrap();
     cluster.pass(1200);
-    adopt(&mut cluster, after_failover(1, 0));
+    cluster.adopt(after_failover(1, 0));
     cluster.pass(500);
     assert_eq!(answers(&mut cluster, 2), [(ticket, Reply::Int(1))]);
 }
@@ -452,11 +441,11 @@ fn a_transaction_waits_while_the_writers_of_one_of_its_tables_change() {
     let table =
         Table { name: "carts".to_owned(), policy: Policy::default(), ..Table::clone(before.named("stock").unwrap()) };
     let preparing = lc_policy::Preparing { version: 3, table, placement_changes: false, primary_changes: true };
-    adopt(&mut cluster, before.while_preparing(Some(preparing)));
+    cluster.adopt(before.while_preparing(Some(preparing)));
     ask(&mut cluster, 2, transfer("carts:ann", "carts:bob"));
     let spanning = ask(&mut cluster, 0, transaction(&[&format!("DECR {ANN}"), &format!("INCR {BOB}"), "INCR carts:n"]));
     cluster.pass(6000);
-    adopt(&mut cluster, tables(4, "region-1", Homes::default()));
+    cluster.adopt(tables(4, "region-1", Homes::default()));
     cluster.pass(500);
     assert!(matches!(cluster.members[2].take_settled()[..], [(_, Settled::Here(_))]));
     assert_eq!(answers(&mut cluster, 0), [(spanning.unwrap(), ints(&[-1, 1, 1]))]);

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_crdt::{Head, Kind, head_row};
-use lc_db::{Expiry, Reply};
+use lc_db::Expiry;
 use lc_member::{RepairState, SliceSettings};
 use lc_store::{MemoryStore, Store};
 
-use crate::repair::cluster::{Cluster, alter, node};
+use crate::fixtures::read_key;
+use crate::repair::cluster::{Cluster, alter};
 
 const SENDER: usize = 0;
 const RECEIVER: usize = 1;
@@ -31,12 +32,7 @@ fn filled() -> Cluster {
 }
 
 fn length(cluster: &Cluster) -> u64 {
-    let mut length = 0;
-    let (outcome, _) = cluster.members[RECEIVER].read(cluster.wall_ms(), 1, &[b"big".as_slice()], &mut |view| {
-        length = view.length(b"big", Kind::Set)?;
-        Ok(Reply::OK)
-    });
-    outcome.map(|_| length).unwrap()
+    read_key(&cluster.members[RECEIVER], cluster.wall_ms(), "big", |view, key| view.length(key, Kind::Set))
 }
 
 fn remove_set(store: &MemoryStore) {
@@ -48,8 +44,7 @@ fn remove_set(store: &MemoryStore) {
 /// Repairs the receiver, and calls `between` after each step.
 fn repair(cluster: &mut Cluster, mut between: impl FnMut(&mut Cluster)) {
     cluster.pass(500);
-    let now = cluster.now();
-    cluster.members[RECEIVER].begin_repair(now, node(SENDER)).unwrap();
+    cluster.begin_repair(RECEIVER, SENDER);
     for _ in 0..600 {
         cluster.pass_with(100, &mut between);
         if matches!(cluster.members[RECEIVER].repair().unwrap().state, RepairState::Done(_)) {
@@ -88,8 +83,7 @@ fn the_source_has_work() {
 fn replication_continues_while_a_transfer_waits_for_a_long_removal() {
     let mut cluster = filled();
     cluster.write(SENDER, &mut |txn| txn.delete(b"big").map(drop));
-    let now = cluster.now();
-    cluster.members[RECEIVER].begin_repair(now, node(SENDER)).unwrap();
+    cluster.begin_repair(RECEIVER, SENDER);
     cluster.pass(800);
     cluster
         .write(SENDER, &mut |txn| (0..100).try_for_each(|n| txn.put_element(b"new", Kind::Set, &[n], b"").map(drop)));

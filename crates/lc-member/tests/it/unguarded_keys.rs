@@ -8,7 +8,8 @@ use lc_policy::Homes;
 
 use crate::cluster::Cluster;
 use crate::commit_point::{read, waits, write};
-use crate::homes::{adopt, ask, forwarded, reply};
+use crate::fixtures::flush_rows;
+use crate::homes::{ask, forwarded, reply};
 use crate::transactions::{ANN, after_failover, in_five_regions, tables, transaction};
 
 /// Region 0 has executed a checkout, and has been isolated since just before. Also returns its last committed entry.
@@ -96,7 +97,7 @@ fn nothing_is_left_of_a_discarded_transaction() {
     assert!(is_refused(&mut cluster, "APPEND note !"));
     // The key `visit` has expired by now, but only according to the transaction.
     cluster.pass(3000);
-    adopt(&mut cluster, after_failover(0, last));
+    cluster.adopt(after_failover(0, last));
     let cart = read(&mut cluster, 0, &["EXISTS", "cart"]);
     assert!(cart.hold.is_some() || cart.reply.is_err(), "the discarded deletion is visible: {:?}", cart.reply);
     assert!(!waits(&mut cluster, 0, "other"));
@@ -111,8 +112,7 @@ fn a_restarted_node_still_knows_the_keys() {
     for is_flushed in [false, true] {
         let (mut cluster, _) = with_uncommitted_checkout();
         if is_flushed {
-            let flushed = cluster.members[0].begin_flush(true).unwrap().0.run();
-            cluster.members[0].finish_flush(flushed).unwrap();
+            assert!(flush_rows(&mut cluster.members[0], true));
         }
         cluster.restart(0);
         cluster.pass(100);
@@ -166,9 +166,7 @@ fn pass_with_flushes(cluster: &mut Cluster, ms: u64) {
     for _ in 0..ms / 100 {
         cluster.pass(100);
         for member in &mut cluster.members {
-            if let Some((job, _)) = member.begin_flush(true) {
-                member.finish_flush(job.run()).unwrap();
-            }
+            flush_rows(member, true);
         }
     }
 }
@@ -191,7 +189,7 @@ fn a_state_transfer_tells_which_keys_wait() {
 fn a_failover_during_a_state_transfer_discards_the_transferred_transaction() {
     let (mut cluster, last) = with_transferred_checkout();
     assert!(cluster.members[1].is_transferring());
-    adopt(&mut cluster, in_five_regions(after_failover(0, last)));
+    cluster.adopt(in_five_regions(after_failover(0, last)));
     cluster.pass(100);
     cluster.isolated.clear();
     pass_with_flushes(&mut cluster, 20_000);

@@ -1,15 +1,13 @@
 //! A later release may ask a region for more than records and commands. A region that does not know the kind of a question must refuse it: the records
 //! that the question may name as well are no answer to it.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use lc_core::NodeId;
-use lc_env::MemoryDisk;
+use lc_member::Frame;
 use lc_member::wire::{self, Answer};
-use lc_member::{Frame, Member, Peer, Settings};
 use lc_repl::Time;
-use lc_store::MemoryStore;
+
+use crate::fixtures::{open_empty, with_one_peer};
 
 /// A question for the records of `cart:1`, as the other region's node sends it, with more Protocol Buffers at its end.
 fn question(more: &[u8]) -> Bytes {
@@ -19,9 +17,7 @@ fn question(more: &[u8]) -> Bytes {
 
 #[test]
 fn a_question_of_an_unknown_kind_is_refused_and_not_taken_for_another_one() {
-    let peers = vec![Peer { node: NodeId(2), region: "there".to_owned(), zone: None }];
-    let settings = Settings { peers, ..Settings::new("test", NodeId(1), "here") };
-    let mut member = Member::open(settings, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new())).unwrap();
+    let mut member = open_empty(with_one_peer());
     let mut answer = |frame: Bytes| {
         let mut out = Vec::new();
         member.frame(Time::ZERO, 0, NodeId(2), frame, &mut out).unwrap();

@@ -1,12 +1,10 @@
 //! `EXEC` fails for what a client can notice of its watched keys, and for nothing else: as Redis judges it.
 
-use std::sync::Arc;
-
 use lc_core::NodeId;
 use lc_db::{Error, Reply, Run, WatchStamp};
-use lc_env::MemoryDisk;
 use lc_member::{Member, Settings, Write};
-use lc_store::MemoryStore;
+
+use crate::fixtures::open_empty;
 
 const START_MS: u64 = 1_800_000_000_000;
 
@@ -18,7 +16,7 @@ struct Scene {
 impl Scene {
     fn new() -> Scene {
         let settings = Settings::new("test", NodeId(1), "here");
-        let member = Member::open(settings, Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new())).unwrap();
+        let member = open_empty(settings);
         Scene { member, now_ms: START_MS }
     }
 

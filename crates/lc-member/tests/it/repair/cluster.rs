@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::NodeId;
-use lc_db::{Expiry, Reply, Txn};
+use lc_db::{Expiry, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{DiskBounds, Member, Outgoing, Peer, Settings, Write};
+use lc_member::{DiskBounds, Member, Outgoing, Settings};
 use lc_policy::Tables;
 use lc_store::{DelayedBackend, MemoryStore, RemoteStore, Store};
 
-const NOON_MS: u64 = 1_800_000_000_000;
+use crate::fixtures::{WALL_MS, execute, flush_rows, node, read_key, settings_at};
+
 const WAY_MS: u64 = 20;
 
 pub struct Cluster {
@@ -64,7 +64,7 @@ impl Cluster {
     /// Puts all rows into the store, ends the process in order, lets `alter` loose on the store, and starts again.
     pub fn restart(&mut self, at: usize, alter: impl FnOnce(&MemoryStore)) {
         self.sync(at);
-        self.flush(at);
+        flush_rows(&mut self.members[at], true);
         self.members[at].close().unwrap();
         alter(&self.stores[at]);
         self.start(at);
@@ -104,7 +104,7 @@ impl Cluster {
     /// Lets `alter` loose on the store of a member that goes on, once all of its rows are there.
     pub fn alter_alive(&mut self, at: usize, alter: impl FnOnce(&MemoryStore)) {
         self.sync(at);
-        self.flush(at);
+        flush_rows(&mut self.members[at], true);
         alter(&self.stores[at]);
     }
 
@@ -135,7 +135,7 @@ impl Cluster {
                 self.members[at].tick(now, wall_ms, &mut out);
                 self.send(at, out);
                 self.sync(at);
-                self.flush_if_wanted(at);
+                flush_rows(&mut self.members[at], false);
             }
             between(self);
         }
@@ -171,6 +171,11 @@ impl Cluster {
         self.disks.iter().enumerate().for_each(|(at, disk)| disk.set_full(full == Some(at)));
     }
 
+    pub fn begin_repair(&mut self, at: usize, from: usize) {
+        let now = self.now();
+        self.members[at].begin_repair(now, node(from)).unwrap();
+    }
+
     pub fn heal(&mut self) {
         self.cut.clear();
         (0..self.members.len()).for_each(|at| self.link(at));
@@ -178,10 +183,7 @@ impl Cluster {
 
     pub fn write(&mut self, at: usize, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<(), lc_db::Error>) {
         let wall_ms = self.wall_ms();
-        self.members[at]
-            .run_write(Write::immediate(wall_ms, 1), &mut |txn| run(txn).map(|()| Reply::OK))
-            .result()
-            .unwrap();
+        execute(&mut self.members[at], wall_ms, run).unwrap();
     }
 
     pub fn set(&mut self, at: usize, key: &str, value: &str) {
@@ -194,12 +196,7 @@ impl Cluster {
     }
 
     pub fn get(&self, at: usize, key: &str) -> Option<String> {
-        let mut found = None;
-        let outcome = self.members[at].read(self.wall_ms(), 1, &[key.as_bytes()], &mut |view| {
-            found = view.string(key.as_bytes())?;
-            Ok(Reply::OK)
-        });
-        outcome.0.unwrap();
+        let found = read_key(&self.members[at], self.wall_ms(), key, |view, key| view.string(key));
         found.map(|value| String::from_utf8_lossy(&value).into_owned())
     }
 
@@ -215,7 +212,7 @@ impl Cluster {
     }
 
     pub fn wall_ms(&self) -> u64 {
-        NOON_MS + self.now_ms
+        WALL_MS + self.now_ms
     }
 
     fn sync(&mut self, at: usize) {
@@ -224,18 +221,6 @@ impl Cluster {
             let synced = self.members[at].finish_sync(now, job.run(), &mut out);
             assert!(synced.is_ok() || self.full == Some(at), "{synced:?}");
             self.send(at, out);
-        }
-    }
-
-    fn flush(&mut self, at: usize) {
-        if let Some((job, _)) = self.members[at].begin_flush(true) {
-            drop(self.members[at].finish_flush(job.run()).unwrap());
-        }
-    }
-
-    fn flush_if_wanted(&mut self, at: usize) {
-        if let Some((job, _)) = self.members[at].begin_flush(false) {
-            drop(self.members[at].finish_flush(job.run()).unwrap());
         }
     }
 
@@ -263,25 +248,19 @@ pub fn rotten(mut bytes: Vec<u8>, part: &str) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-pub fn node(at: usize) -> NodeId {
-    NodeId(at as u16 + 1)
-}
-
 fn member(
     at: usize,
     count: usize,
     (tables, adjust): (&Arc<Tables>, Adjust),
     (disk, store): (&MemoryDisk, Arc<dyn Store>),
 ) -> Member {
-    let peer = |other: usize| Peer { node: node(other), region: format!("region-{other}"), zone: None };
     let mut settings = Settings {
-        peers: (0..count).filter(|&other| other != at).map(peer).collect(),
         tables: tables.clone(),
         max_offset_ms: 500,
         dirty_bytes_max: 1 << 20,
         bulk_removal_rows_min: if at == 1 { u64::MAX } else { 2 },
         disk: DiskBounds { recount_rows_per_second: 5_000, ..DiskBounds::default() },
-        ..Settings::new("test", node(at), &format!("region-{at}"))
+        ..settings_at(at, count)
     };
     adjust(at, &mut settings);
     Member::open(settings, Arc::new(disk.clone()), store).unwrap()

@@ -318,7 +318,7 @@ impl Ledger {
         let Some(table) = table else {
             let first = self.tables.values().filter(|tally| tally.losses > 0).map(|tally| tally.first).min();
             let from = format::loss_row(first.unwrap_or(self.last).max(after.0 + 1));
-            let scan = rows.scan(&from, Some(format::loss_rows_end()));
+            let scan = rows.scan(&from, Some(format::LOSS_END));
             return Box::new(scan.map(|row| row.map_err(Error::from).and_then(|(key, value)| record_of(&key, value))));
         };
         let first = self.tables.get(table).map_or(0, |tally| tally.first);

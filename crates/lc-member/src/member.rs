@@ -132,6 +132,7 @@ pub struct Member {
 }
 
 /// Commands and writes that wait for other regions, and what other regions ask this one.
+#[derive(Default)]
 struct Exchange {
     requests: Requests,
     ack_waiters: AckWaiters,
@@ -147,6 +148,7 @@ struct Exchange {
 }
 
 /// Work on the disk that no client waits for.
+#[derive(Default)]
 struct Upkeep {
     disk_repair: DiskRepair,
     room: Room,
@@ -335,7 +337,7 @@ impl Member {
 
     /// Refuses clients and executes no write until it is called with `None`; requests of other nodes are still served.
     pub fn refuse_clients(&mut self, why: Option<String>) {
-        self.health.refuse_clients(why);
+        self.health.refuses_clients = why;
     }
 
     /// Tells how many commands of clients were carried out since the last tick; call before [`Member::tick`]. The more, the more slowly other
@@ -607,10 +609,9 @@ impl Member {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let waits = waits || self.commits.has_waiting_replies() || self.upkeep.remote.has_losses();
         let waits = waits || self.replicator.has_ready() || self.has_slice_ticks() || self.has_long_requests();
-        let gives_out = !self.exchange.waiters.fresh.is_empty() || self.exchange.forwarding.has_blocked();
+        let gives_out = !self.exchange.waiters.fresh.is_empty();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.records.is_searching_increments();
-        let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_deferred();
-        let waits = waits || self.exchange.forwarding.has_transactions();
+        let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_work();
         // The source of a transfer scans and answers in its ticks.
         let transfers = self.is_transferring() || !self.state_transfer.ranges.is_idle();
         waits || gives_out || goes_through_rows || transfers || self.is_rebuilding() || self.passes.has_work()

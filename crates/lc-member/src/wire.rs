@@ -564,8 +564,7 @@ fn vector(pairs: &[u64]) -> Result<VersionVector, FrameError> {
     if pairs.len() % 2 == 1 || pairs.len() > 2 * limits::REPLICAS_MAX {
         return Err(Malformed::OutOfBounds("vector").into());
     }
-    let id = |id: u64| u32::try_from(id).map_err(|_| FrameError::from(Malformed::OutOfBounds("replica")));
-    pairs.chunks_exact(2).map(|pair| Ok((replica(id(pair[0])?)?, pair[1]))).collect()
+    pairs.chunks_exact(2).map(|pair| Ok((replica(pair[0])?, pair[1]))).collect()
 }
 
 /// Triples of replica, sequence number and another number, out of a flat list; `what` names the list in errors.
@@ -573,12 +572,11 @@ fn triples(flat: &[u64], what: &'static str) -> Result<Vec<(ReplicaId, u64, u64)
     if !flat.len().is_multiple_of(3) || flat.len() > 3 * limits::REPLICAS_MAX {
         return Err(Malformed::OutOfBounds(what).into());
     }
-    let id = |id: u64| u32::try_from(id).map_err(|_| FrameError::from(Malformed::OutOfBounds("replica")));
-    flat.chunks_exact(3).map(|three| Ok((replica(id(three[0])?)?, three[1], three[2]))).collect()
+    flat.chunks_exact(3).map(|three| Ok((replica(three[0])?, three[1], three[2]))).collect()
 }
 
-fn replica(id: u32) -> Result<ReplicaId, FrameError> {
-    u16::try_from(id).map(ReplicaId).map_err(|_| Malformed::OutOfBounds("replica").into())
+fn replica(id: impl TryInto<u16>) -> Result<ReplicaId, FrameError> {
+    id.try_into().map(ReplicaId).map_err(|_| Malformed::OutOfBounds("replica").into())
 }
 
 /// Version, replica, sequence, gap, stamp, dependencies and ops at their shortest.

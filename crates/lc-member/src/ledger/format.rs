@@ -20,11 +20,6 @@ pub(super) fn number_of(row: &[u8]) -> Result<u64, Malformed> {
     number.map(u64::from_be_bytes).ok_or(Malformed::Unknown("conflict row"))
 }
 
-/// The end of all loss rows.
-pub(super) fn loss_rows_end() -> &'static [u8] {
-    LOSS_END
-}
-
 /// The row that lists a loss among those of its table.
 pub(super) fn order_row(table: &str, number: u64) -> Bytes {
     let mut row = with_table(ORDER, table);
@@ -293,7 +288,7 @@ const EVICTIONS: &[u8] = b"le";
 const EVICTIONS_END: &[u8] = b"lf";
 const ID: &[u8] = b"li";
 const LOSS: &[u8] = b"ln";
-const LOSS_END: &[u8] = b"lo";
+pub(super) const LOSS_END: &[u8] = b"lo";
 const ORDER: &[u8] = b"lo";
 const ORDER_END: &[u8] = b"lp";
 /// More than any loss can have: two values, a key, a field, a table's name twice, and the rest.

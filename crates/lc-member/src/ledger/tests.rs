@@ -72,6 +72,16 @@ impl House {
         }
     }
 
+    /// Records many small losses, without the slow check after each.
+    fn note_empty_values(&mut self, table: &str, count: u64, bounds: Bounds) {
+        let at = Address::string(Bytes::from_static(b"k"));
+        for n in 1..=count {
+            let (loser, winner) = (write(1, n, NOON_MS, b""), write(2, n, NOON_MS, b""));
+            let loss = Loss { table, at: &at, loser: &loser, winner: &winner, rule: "max" };
+            self.ledger.note(&mut self.rows, &loss, bounds).unwrap();
+        }
+    }
+
     fn list(&self, table: Option<&str>, after: Option<Cursor>, limit: usize) -> super::Page {
         self.ledger.list(&self.rows, &Filter { table, after, limit }).unwrap()
     }
@@ -254,12 +264,7 @@ fn age_counts_from_the_noting_and_the_oldest_of_each_table_go_first() {
 fn lowered_bounds_are_reached_a_bounded_number_at_a_time_and_no_table_waits_for_another() {
     let mut house = House::new();
     let many = 2 * EVICTED_AT_ONCE;
-    for n in 1..=many {
-        let at = Address::string(Bytes::from_static(b"k"));
-        let (loser, winner) = (write(1, n, NOON_MS, b""), write(2, n, NOON_MS, b""));
-        let loss = Loss { table: "large", at: &at, loser: &loser, winner: &winner, rule: "max" };
-        house.ledger.note(&mut house.rows, &loss, WIDE).unwrap();
-    }
+    house.note_empty_values("large", many, WIDE);
     house.note_nth("small", many + 1, WIDE);
     let none = |_: &str| Bounds { bytes_max: 0, ..WIDE };
     let rounds: Vec<u64> = (0..4).map(|_| house.ledger.evict(&mut house.rows, NOON_MS, &none).unwrap()).collect();
@@ -273,12 +278,7 @@ fn lowered_bounds_are_reached_a_bounded_number_at_a_time_and_no_table_waits_for_
 #[test]
 fn a_small_table_is_not_held_up_by_a_large_one() {
     let mut house = House::new();
-    for n in 1..=3 * EVICTED_AT_ONCE {
-        let at = Address::string(Bytes::from_static(b"k"));
-        let (loser, winner) = (write(1, n, NOON_MS, b""), write(2, n, NOON_MS, b""));
-        let loss = Loss { table: "large", at: &at, loser: &loser, winner: &winner, rule: "max" };
-        house.ledger.note(&mut house.rows, &loss, WIDE).unwrap();
-    }
+    house.note_empty_values("large", 3 * EVICTED_AT_ONCE, WIDE);
     house.note_nth("small", 9_999, WIDE);
     for _ in 0..2 {
         house.ledger.evict(&mut house.rows, NOON_MS + 8 * DAY_MS, &|_| WIDE).unwrap();
@@ -291,14 +291,7 @@ fn a_small_table_is_not_held_up_by_a_large_one() {
 fn a_large_value_makes_room_for_itself_however_small_the_others_are() {
     let mut house = House::new();
     let bounds = Bounds { bytes_max: 1 << 20, ..WIDE };
-    for n in 1..=3 * EVICTED_AT_ONCE {
-        let at = Address::string(Bytes::from_static(b"k"));
-        let (loser, winner) = (write(1, n, NOON_MS, b""), write(2, n, NOON_MS, b""));
-        house
-            .ledger
-            .note(&mut house.rows, &Loss { table: "t", at: &at, loser: &loser, winner: &winner, rule: "max" }, bounds)
-            .unwrap();
-    }
+    house.note_empty_values("t", 3 * EVICTED_AT_ONCE, bounds);
     house.note("t", "k", &write(1, 9_999, NOON_MS, &vec![b'x'; 1_000_000]), &write(2, 9_999, NOON_MS, b""), bounds);
     assert!(house.totals("t").bytes <= bounds.bytes_max);
     let newest = house.list(Some("t"), None, LISTED_MAX).losses.pop().unwrap();

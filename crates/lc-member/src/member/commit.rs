@@ -175,7 +175,7 @@ impl Member {
         commits.points.retain(|rule, _| guards.values().any(|guard| guard.rule == *rule));
         guards.values().for_each(|guard| _ = commits.points.entry(guard.rule.clone()).or_default());
         commits.guards = guards;
-        commits.waiting.check_all_again();
+        commits.waiting.checks_all = true;
         new.iter().for_each(|table| self.assume_uncommitted(table));
     }
 
@@ -238,7 +238,7 @@ impl Member {
             let tables = (table, anchor.map_or(table, |(anchor, _)| anchor));
             commits.uncommitted.changed(tables, key_hash(key), entry.dot);
             if guard.rule.has_leases && entry.dot.replica != self.me {
-                commits.reports.acknowledge_to(entry.dot.replica.node());
+                commits.reports.unacknowledged.insert(entry.dot.replica.node());
             }
         }
     }

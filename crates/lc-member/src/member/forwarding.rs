@@ -96,19 +96,9 @@ impl Forwarding {
         self.primary.blocked.wake(ticket)
     }
 
-    /// Whether forwarded commands are blocked here.
-    pub(super) fn has_blocked(&self) -> bool {
-        !self.primary.blocked.is_empty()
-    }
-
-    /// Whether forwarded writes wait for this node to become their primary.
-    pub(super) fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty()
-    }
-
-    /// Whether transactions are running or hold locks here.
-    pub(super) fn has_transactions(&self) -> bool {
-        !self.transactions.is_idle()
+    /// Whether forwarded commands are blocked or deferred here, or transactions are running or hold locks.
+    pub(super) fn has_work(&self) -> bool {
+        !self.primary.blocked.is_empty() || !self.deferred.is_empty() || !self.transactions.is_idle()
     }
 
     /// Whether a reply to another node waits for the journal.

@@ -90,7 +90,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
         state_transfer,
         failover,
         commits: super::commit::Commits::of_process(settings.table.hash_seed),
-        upkeep: upkeep(rollback, disk_repair),
+        upkeep: super::Upkeep { disk_repair, rollback, ..Default::default() },
         settings,
     };
     begin(&mut member, &recovery.damage, &held);
@@ -117,17 +117,8 @@ fn write_path(journal: Journal, hlc: lc_core::Hlc, (last_seq, next_seq): (u64, u
 }
 
 fn exchange(recently: RecentWrites, random: u64) -> super::Exchange {
-    super::Exchange {
-        popped_twice: Default::default(),
-        requests: super::Requests::beginning_at(random),
-        ack_waiters: super::AckWaiters::default(),
-        answers: super::Answers::default(),
-        answered: super::ReplyCache::default(),
-        forwarding: super::Forwarding::of_process(random),
-        waiters: super::Waiters::default(),
-        recently,
-        notifier: super::notices::Notifier::default(),
-    }
+    let (requests, forwarding) = (super::Requests::beginning_at(random), super::Forwarding::of_process(random));
+    super::Exchange { requests, forwarding, recently, ..Default::default() }
 }
 
 /// Tells the parts of a member that was opened what it has.
@@ -153,17 +144,6 @@ fn held(records: &Records, standing: &Standing) -> Held {
     }
     let upto = standing.applied.iter().map(|(replica, seq)| (replica.0, seq)).collect();
     Held { before: standing.position, upto }
-}
-
-fn upkeep(rollback: Rollback, disk_repair: super::DiskRepair) -> super::Upkeep {
-    super::Upkeep {
-        disk_repair,
-        room: super::Room::default(),
-        flushes: super::Flushes::default(),
-        rollback,
-        remote: Default::default(),
-        evicted_ms: 0,
-    }
 }
 
 /// Counters of events from before the member existed.

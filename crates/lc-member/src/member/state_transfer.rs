@@ -22,6 +22,7 @@ use lc_repl::ranges::{CatchUpSettings, MerkleTree, Mode, RangeAnswer, RangeMessa
 use lc_repl::{Input, JournalState, Lacks, Replicator, Time};
 
 use super::slices::batches::Received;
+use super::storage::disk_repair::is_fetching_missing;
 use super::storage::records::{ADOPTED_ROW, Records};
 use super::{Member, Outgoing};
 use crate::log::begins_after;
@@ -187,10 +188,7 @@ impl StateTransfer {
     }
 
     pub(super) fn flush_succeeded(&mut self) {
-        let (begun, waiting) = std::mem::take(&mut self.waiting).into_iter().partition(|(_, begun)| *begun);
-        self.waiting = waiting;
-        let begun: Vec<(AfterFlush, bool)> = begun;
-        self.flushed.extend(begun.into_iter().map(|(after, _)| after));
+        self.flushed.extend(self.waiting.extract_if(.., |(_, begun)| *begun).map(|(after, _)| after));
     }
 
     fn then(&mut self, after: AfterFlush) {
@@ -214,11 +212,6 @@ impl StateTransfer {
     /// Whether records are only being compared with a peer's.
     pub(super) fn is_comparing(&self) -> bool {
         self.ranges.progress().is_some_and(|(purpose, _)| *purpose == Purpose::Compare)
-    }
-
-    /// The time of the last check whether records are needed.
-    pub(super) fn now(&self) -> Time {
-        self.now
     }
 
     /// Draws a random number that identifies a comparison, or the requests of this process.
@@ -573,7 +566,7 @@ impl Member {
                 }
                 let others = others.into_iter().filter(|node| !sources.contains(node));
                 self.state_transfer.ranges.set_sources(sources.iter().copied().chain(others).collect());
-            } else if self.is_repairing_disk() {
+            } else if is_fetching_missing(&self.state_transfer.ranges) {
                 // The first sources may themselves be waiting for this node's records, while other sources have become reachable.
                 let sources = self.sources_of_missing();
                 if !sources.is_empty() {
@@ -603,10 +596,6 @@ impl Member {
         }
     }
 
-    fn is_repairing_disk(&self) -> bool {
-        matches!(self.state_transfer.ranges.progress(), Some((Purpose::Mend(_), _)))
-    }
-
     /// Whether a state transfer is needed: the missing entries are unavailable, or so many that replaying them would take longer.
     fn is_far_behind(&mut self, now: Time, lacks: &Lacks, able: bool) -> bool {
         if !lacks.stranded {
@@ -631,7 +620,7 @@ impl Member {
     /// Reports missing writes that no reachable region can supply, once that has lasted longer than a restart.
     fn report_unavailable_writes(&mut self, now: Time, nobody_can: bool) {
         let lasts = self.state_transfer.stranded_since.is_some_and(|since| now.saturating_sub(since) >= STRANDED_TOLD);
-        self.health.strand((nobody_can && lasts).then_some(STRANDED_TEXT));
+        self.health.stranded = (nobody_can && lasts).then_some(STRANDED_TEXT);
     }
 
     /// Begins to transfer the first table that arrives in this region and is not here yet.

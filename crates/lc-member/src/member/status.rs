@@ -107,13 +107,13 @@ pub struct Health {
     /// Why this node's clock is not to be trusted with a write.
     clock_apart: Option<String>,
     /// Why writes that other regions have do not come.
-    stranded: Option<&'static str>,
+    pub(super) stranded: Option<&'static str>,
     /// Whether the first records of a new node are still on their way.
-    awaits_records: bool,
+    pub(super) awaits_records: bool,
     /// Why no client is answered for now, though all records are here.
-    refuses_clients: Option<String>,
+    pub(super) refuses_clients: Option<String>,
     /// Whether the writes that this node missed while it was away are still on their way.
-    awaits_missed: bool,
+    pub(super) awaits_missed: bool,
 }
 
 impl Health {
@@ -131,12 +131,9 @@ impl Health {
     /// Why this node executes no writes, if so. A restarted node executes forwarded writes, because no other node could.
     pub(super) fn may_execute(&self) -> Result<(), String> {
         // Comes first, because peers also turn away a directory that is too old, and that refusal tells less.
-        let stale = self.stale_data.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")));
-        stale?;
+        self.stale_data.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")))?;
         self.writable()?;
-        let apart =
-            self.clock_apart.as_ref().map_or(Ok(()), |why| Err(format!("this node temporarily refuses writes: {why}")));
-        apart?;
+        self.clock_apart.as_ref().map_or(Ok(()), |why| Err(format!("this node temporarily refuses writes: {why}")))?;
         self.complete()?;
         self.waiting.as_ref().map_or(Ok(()), |why| Err(format!("this node does not accept writes yet: {why}")))
     }
@@ -151,27 +148,15 @@ impl Health {
         }
     }
 
-    pub(super) fn await_records(&mut self, awaits: bool) {
-        self.awaits_records = awaits;
-    }
-
     /// Why no client is answered for now, if so, though everything is here.
     pub(super) fn answers_clients(&self) -> Result<(), String> {
         let why = self.refuses_clients.as_ref();
         why.map_or(Ok(()), |why| Err(format!("this node temporarily does not serve clients: {why}")))
     }
 
-    pub(super) fn refuse_clients(&mut self, why: Option<String>) {
-        self.refuses_clients = why;
-    }
-
     /// Why no client is answered until missed writes are here, if so.
     pub(super) fn caught_up(&self) -> Result<(), String> {
         if self.awaits_missed { Err(BEHIND.to_owned()) } else { Ok(()) }
-    }
-
-    pub(super) fn await_missed(&mut self, awaits: bool) {
-        self.awaits_missed = awaits;
     }
 
     /// Whether records of other regions may be taken: not while this node's data is older than what it had acknowledged.
@@ -232,11 +217,6 @@ impl Health {
         self.is_refused || self.stale_data.is_some() || self.waiting.is_some()
     }
 
-    /// Notes that this node's data is too old. The first report stays. Peers' entries are taken all the same.
-    fn data_is_stale(&mut self, why: String) {
-        self.stale_data.get_or_insert(why);
-    }
-
     pub(super) fn forget_stale_data(&mut self) {
         self.stale_data = None;
         self.last_alarm.take_if(|alarm| matches!(alarm, Alarm::StaleData { .. }));
@@ -247,7 +227,7 @@ impl Health {
         let mut news = self.last_alarm.as_ref() != Some(&alarm);
         if let Alarm::StaleData { theirs, ours, peer } = &alarm {
             news = self.stale_data.is_none();
-            self.data_is_stale(format!(
+            self.stale_data.get_or_insert(format!(
                 "peer {peer} has {theirs} of this node's writes, but the data directory has only {ours}: the directory \
                     is outdated and lacks acknowledged writes"
             ));
@@ -281,10 +261,6 @@ impl Health {
     /// Why writes that other regions have do not come here, if that has lasted for a while. Reads and new writes go on.
     pub fn stranded(&self) -> Option<&str> {
         self.stranded
-    }
-
-    pub(super) fn strand(&mut self, why: Option<&'static str>) {
-        self.stranded = why;
     }
 
     pub(super) fn forget_corruption(&mut self) {

@@ -49,7 +49,7 @@ impl Member {
         keys: &[&[u8]],
         takes: bool,
     ) -> (Ticket, bool) {
-        self.records.listen(true);
+        self.records.listens = true;
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
         let hashes: Vec<u64> = keys.iter().map(|key| key_hash(key)).collect();
         let runs_again = self.exchange.waiters.enter(now, ticket, &hashes, takes);
@@ -110,7 +110,7 @@ impl Member {
             }
         }
         waiters.tick(now);
-        self.records.listen(waiters.listens(now));
+        self.records.listens = waiters.listens(now);
         self.call_waiters();
     }
 }

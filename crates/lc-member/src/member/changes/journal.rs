@@ -16,6 +16,7 @@ use super::{Change, FeedError, Step, is_in_feed};
 use crate::Member;
 
 /// A feed's place in one node's journal.
+#[derive(Default)]
 pub(super) struct JournalReader {
     /// Where the next read begins.
     position: Position,
@@ -62,14 +63,7 @@ impl JournalReader {
         let journal = &member.write_path.journal;
         let ahead = member.replicator.applied().iter().filter(|&(replica, seq)| seq > passed.get(replica));
         let position = ahead.map(|(replica, _)| journal.seek(replica.0, passed.get(replica) + 1)).min();
-        JournalReader {
-            position: position.unwrap_or(journal.appended()),
-            job: None,
-            tables: None,
-            payloads: VecDeque::new(),
-            open: None,
-            slices: VecDeque::new(),
-        }
+        JournalReader { position: position.unwrap_or(journal.appended()), ..JournalReader::default() }
     }
 
     /// Whether every entry before a position has been taken.

@@ -17,13 +17,7 @@ pub(super) struct Reports {
     /// When the next periodic reports are due.
     due: Time,
     /// The primaries that wait to hear that their entries are applied here.
-    unacknowledged: BTreeSet<NodeId>,
-}
-
-impl Reports {
-    pub(super) fn acknowledge_to(&mut self, primary: NodeId) {
-        self.unacknowledged.insert(primary);
-    }
+    pub(super) unacknowledged: BTreeSet<NodeId>,
 }
 
 impl Member {

@@ -24,7 +24,7 @@ pub(super) struct Waiting {
     next_timeout: Time,
     message_bytes: usize,
     /// True if the tables have changed, so that any write may have been discarded.
-    checks_all: bool,
+    pub(super) checks_all: bool,
     /// Messages that wait only for the node to take them.
     published: Vec<Message>,
 }
@@ -59,10 +59,6 @@ impl Waiting {
 
     pub(super) fn has_replies(&self) -> bool {
         self.replies > 0
-    }
-
-    pub(super) fn check_all_again(&mut self) {
-        self.checks_all = true;
     }
 
     pub(super) fn delay(&mut self, by: Time) {

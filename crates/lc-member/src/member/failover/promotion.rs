@@ -235,7 +235,7 @@ impl Member {
                 self.replicator.retain_waiting(|waiting| waiting.entry.dot.replica.node() != node);
                 if let Err(error) = fenced {
                     // Without a durable fence this node must not take part in the failover. The other nodes may be enough.
-                    self.health.strand(Some("it cannot record on disk that it has fenced a failed node"));
+                    self.health.stranded = Some("it cannot record on disk that it has fenced a failed node");
                     let _ = error;
                 }
                 self.failover.fences.pin(node, self.replicator.applied());

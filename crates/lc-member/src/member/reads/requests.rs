@@ -438,8 +438,6 @@ impl Member {
                     pending.delivered.seen.merge(&applied);
                     pending.sides.insert(from, Side { applied, rows });
                     pending.delivered.regions = pending.sides.keys().copied().collect();
-                    let seen = pending.sides.values().map(|side| &side.applied);
-                    seen.for_each(|applied| pending.delivered.seen.merge(applied));
                 }
             }
             Answer::Reply { reply, applied, staleness_ms } => {

@@ -129,7 +129,7 @@ impl Member {
             None => false,
         };
         // An unreachable peer may have received the whole entry after it last reported it missing.
-        let lasts = |since: Time| self.state_transfer.now().saturating_sub(since) >= KNOWN_WITHIN;
+        let lasts = |since: Time| self.state_transfer.now.saturating_sub(since) >= KNOWN_WITHIN;
         self.state_transfer.departed.together.is_some_and(lasts) && self.settings.peers.iter().all(has_no_more)
     }
 
@@ -182,7 +182,7 @@ impl Member {
     /// Stops waiting for removed nodes' writes that only a remote node has, in the way of [`Member::close_departed`].
     /// Returns false if another node may have some of them, or could not fetch its records from here.
     pub(crate) fn skip_departed(&mut self, lost: &VersionVector) -> bool {
-        let lasts = |since: Time| self.state_transfer.now().saturating_sub(since) >= KNOWN_WITHIN;
+        let lasts = |since: Time| self.state_transfer.now.saturating_sub(since) >= KNOWN_WITHIN;
         let may_skip = self.state_transfer.departed.together.is_some_and(lasts)
             && lost.iter().all(|(replica, _)| self.is_nowhere_else(replica))
             && self.can_refill_everybody();

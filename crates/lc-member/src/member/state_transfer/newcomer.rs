@@ -54,7 +54,7 @@ impl Member {
     }
 
     fn await_as(&mut self, newcomer: Option<Newcomer>) {
-        self.health.await_records(newcomer.is_some());
+        self.health.awaits_records = newcomer.is_some();
         self.state_transfer.newcomer = newcomer;
     }
 

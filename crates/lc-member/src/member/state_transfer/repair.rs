@@ -263,7 +263,7 @@ impl Member {
     }
 
     pub(crate) fn end_repair(&mut self, outcome: Result<(), String>) {
-        let now = self.state_transfer.now();
+        let now = self.state_transfer.now;
         if let Some(repair) = self.state_transfer.repairs.repair.as_mut().filter(|repair| repair.is_under_way()) {
             repair.state = match outcome {
                 Ok(()) => {

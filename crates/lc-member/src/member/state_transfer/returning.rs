@@ -37,7 +37,7 @@ impl Member {
     }
 
     fn await_with(&mut self, returning: Option<Returning>) {
-        self.health.await_missed(returning.is_some());
+        self.health.awaits_missed = returning.is_some();
         self.state_transfer.returning = returning;
     }
 

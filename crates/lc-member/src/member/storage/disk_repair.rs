@@ -14,7 +14,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use lc_core::{NodeId, ReplicaId, Span};
 use lc_crdt::{Entry, Op, RowError, Rows, key_of_span, key_span};
 use lc_journal::{Damage, Held, Position};
@@ -28,6 +27,7 @@ use super::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_openin
 use crate::ledger::Ledger;
 use crate::log::unreadable_upto;
 use crate::member::Member;
+use crate::member::state_transfer::adopted_bytes;
 use crate::member::state_transfer::ranges::{Purpose, Ranges};
 use crate::watches::Change;
 
@@ -177,7 +177,7 @@ pub(crate) fn is_applied_to_missing(records: &Records, ranges: &Ranges, op: &Op)
     is_of_missing(records, op) && is_fetching_missing(ranges)
 }
 
-fn is_fetching_missing(ranges: &Ranges) -> bool {
+pub(crate) fn is_fetching_missing(ranges: &Ranges) -> bool {
     ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)))
 }
 
@@ -227,20 +227,17 @@ impl Member {
 
     /// Starts a disk repair if any read has failed, including a client's.
     pub(crate) fn check_for_corruption(&mut self, now: Time) {
-        self.upkeep.disk_repair.now = now;
+        let repair = &mut self.upkeep.disk_repair;
+        repair.now = now;
         self.records.alone = self.settings.peers.is_empty();
         let store = self.records.table.store();
         let (failed, suspicions) = (store.corrupt_reads(), store.suspicions());
-        let met = failed > self.upkeep.disk_repair.seen || suspicions > self.upkeep.disk_repair.suspected;
-        if self.upkeep.disk_repair.stage != Stage::Healthy
-            || !met
-            || now < self.upkeep.disk_repair.again_at
-            || self.health.writable().is_err()
-        {
+        let met = failed > repair.seen || suspicions > repair.suspected;
+        if repair.stage != Stage::Healthy || !met || now < repair.again_at || self.health.writable().is_err() {
             return;
         }
-        self.upkeep.disk_repair.stage = Stage::Look;
-        self.counters.alarms += u64::from(failed > self.upkeep.disk_repair.seen);
+        repair.stage = Stage::Look;
+        self.counters.alarms += u64::from(failed > repair.seen);
         self.report_corruption();
     }
 
@@ -278,29 +275,29 @@ impl Member {
 
     /// The next step of the repair that needs exclusive use of the store, as a job that runs like a flush.
     pub(crate) fn begin_disk_repair_job(&mut self) -> Option<FlushJob<dyn Store>> {
-        if self.upkeep.disk_repair.now < self.upkeep.disk_repair.again_at {
+        let repair = &mut self.upkeep.disk_repair;
+        if repair.now < repair.again_at {
             return None;
         }
-        let outcome = self.upkeep.disk_repair.outcome.clone();
-        match self.upkeep.disk_repair.stage {
+        let outcome = repair.outcome.clone();
+        match repair.stage {
             Stage::Look => {
                 let store = self.records.table.store();
                 let (failed, suspicions) = (store.corrupt_reads(), store.suspicions());
-                let known = self.upkeep.disk_repair.known.clone();
+                let known = repair.known.clone();
                 let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Looked(look(store, &known)));
                 let job = self.records.table.begin_work(0, Box::new(work))?;
-                self.upkeep.disk_repair.has_failed |= failed > self.upkeep.disk_repair.seen;
-                (self.upkeep.disk_repair.seen, self.upkeep.disk_repair.suspected, self.upkeep.disk_repair.stage) =
-                    (failed, suspicions, Stage::Looking);
+                repair.has_failed |= failed > repair.seen;
+                (repair.seen, repair.suspected, repair.stage) = (failed, suspicions, Stage::Looking);
                 Some(job)
             }
             Stage::Rebuild => {
                 let plan = Plan {
-                    lost: self.upkeep.disk_repair.lost.clone(),
+                    lost: repair.lost.clone(),
                     missing: self.records.missing.clone(),
-                    standing: self.upkeep.disk_repair.flushed.clone(),
+                    standing: repair.flushed.clone(),
                     // During a state transfer only a part of the ledger can be lost, at startup. The rest of it is copied then.
-                    notes: (self.upkeep.disk_repair.lost.own && self.knows_own_notes()).then(|| self.own_notes()),
+                    notes: (repair.lost.own && self.knows_own_notes()).then(|| self.own_notes()),
                 };
                 let bytes = usize::try_from(self.records.table.store().approximate_bytes()).unwrap_or(usize::MAX);
                 let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Rebuilt(rebuild(store, &plan)));
@@ -308,10 +305,10 @@ impl Member {
                 self.upkeep.disk_repair.stage = Stage::Rebuilding;
                 Some(job)
             }
-            Stage::Healthy if !self.upkeep.disk_repair.aside.is_empty() && self.records.missing.is_empty() => {
+            Stage::Healthy if !repair.aside.is_empty() && self.records.missing.is_empty() => {
                 let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Dropped(store.drop_aside()));
                 let job = self.records.table.begin_work(0, Box::new(work))?;
-                self.upkeep.disk_repair.stage = Stage::Dropping;
+                repair.stage = Stage::Dropping;
                 Some(job)
             }
             _ => None,
@@ -360,9 +357,10 @@ impl Member {
 
     /// Retries from this step after a delay. No error means that the disk had no space.
     fn retry_disk_repair(&mut self, stage: Stage, error: Option<&lc_store::Error>) {
-        self.upkeep.disk_repair.stage = stage;
-        self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + AGAIN_AFTER;
-        self.upkeep.disk_repair.trouble =
+        let repair = &mut self.upkeep.disk_repair;
+        repair.stage = stage;
+        repair.again_at = repair.now + AGAIN_AFTER;
+        repair.trouble =
             Some(error.map_or_else(
                 || "the disk has no space for a second copy of the records".to_owned(),
                 ToString::to_string,
@@ -403,7 +401,8 @@ impl Member {
     }
 
     fn own_notes(&self) -> Notes {
-        Notes { adopted: self.state_transfer.adopted_row(), missing: self.records.missing.clone() }
+        let adopted = &self.state_transfer.adopted;
+        Notes { adopted: (!adopted.is_empty()).then(|| adopted_bytes(adopted)), missing: self.records.missing.clone() }
     }
 
     fn rebuilt(&mut self, sums: &Sums) -> Result<(), crate::Error> {
@@ -519,13 +518,6 @@ impl Member {
         let trouble = view.trouble.map(|why| format!(": {why}")).unwrap_or_default();
         let _ =
             self.health.rot(format!("some records on this node's disk cannot be read{lost}; {}{trouble}", view.doing));
-    }
-}
-
-impl crate::member::StateTransfer {
-    /// The value of the row that stores the adopted vector; `None` if nothing was adopted.
-    pub(crate) fn adopted_row(&self) -> Option<Bytes> {
-        (!self.adopted.is_empty()).then(|| crate::member::state_transfer::adopted_bytes(&self.adopted))
     }
 }
 

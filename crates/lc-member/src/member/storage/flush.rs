@@ -40,7 +40,7 @@ impl Member {
         }
         if let Some(job) = self.begin_disk_repair_job() {
             self.upkeep.flushes.under_way = true;
-            return Some((job, self.passes.retention.flushing()));
+            return Some((job, self.passes.retention.flushing));
         }
         // A repeated flush has only rows from before the backlog.
         let waits = self.backlog_delays(Delayed::Flush, wanted && !again) || self.upkeep.disk_repair.blocks_flush;
@@ -52,7 +52,7 @@ impl Member {
         let job = self.records.table.begin_flush(standing.clone())?;
         if !again {
             self.upkeep.flushes.wish.begins(self.counters.flushes);
-            self.passes.retention.flush_begins(standing.position);
+            self.passes.retention.flushing = standing.position;
             self.state_transfer.flush_begins();
             if self.records.is_digest_pending() {
                 self.upkeep.flushes.freed_at = Some(self.last_time());
@@ -62,7 +62,7 @@ impl Member {
             }
         }
         self.upkeep.flushes.under_way = true;
-        Some((job, self.passes.retention.flushing()))
+        Some((job, self.passes.retention.flushing))
     }
 
     /// Handles the outcome of a flush job. If the disk is full (`Fault::Unavailable`), the rows stay in memory and

@@ -146,7 +146,7 @@ pub(crate) struct Records {
     undo: Undo,
     undoable: bool,
     /// Whether keys that other nodes change are recorded in `heard`.
-    listens: bool,
+    pub(crate) listens: bool,
     /// Hashes of keys that writes of other regions have changed; `None`: all keys.
     heard: Vec<Option<u64>>,
 }
@@ -307,13 +307,8 @@ impl Records {
         self.table.forget_clean();
         self.cache_index.iter_mut().for_each(CacheIndex::reset);
         self.invalidate_all();
-        self.range_counts = RangeCounts::default();
-        self.digest.0 = self.digest.0.wrapping_sub(was.0.0).wrapping_add(is.0.0);
-        self.keys = self.keys.saturating_sub(was.1.saturating_sub(is.1));
-        self.ended.begin_anew();
-        self.ends = Ends::default();
-        self.databases = Databases::new(self.keys, None);
-        self.shares = Shares::new(region, &self.tables);
+        let digest = Digest(self.digest.0.wrapping_sub(was.0.0).wrapping_add(is.0.0));
+        self.scrubbed(region, (digest, self.keys.saturating_sub(was.1.saturating_sub(is.1))));
         self.scrub_pass = None;
     }
 
@@ -405,11 +400,6 @@ impl Records {
         self.ends = Ends::default();
         self.databases = Databases::new(self.keys, None);
         self.shares = Shares::new(region, &self.tables);
-    }
-
-    /// Sets whether to record the keys that writes of other regions change.
-    pub(crate) fn listen(&mut self, listens: bool) {
-        self.listens = listens;
     }
 
     /// Takes the hashes of the recorded keys.

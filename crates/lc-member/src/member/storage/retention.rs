@@ -21,7 +21,7 @@ pub(crate) struct Retention {
     /// The store has everything before this position durably.
     flushed: Position,
     /// The store has everything before this position once the current flush has succeeded.
-    flushing: Position,
+    pub(super) flushing: Position,
     looked_at: Option<Time>,
     /// The end of the part that can be dropped, as of the last check.
     before: Position,
@@ -80,15 +80,6 @@ impl Retention {
     /// A journal of which the store has everything before `flushed`.
     pub(crate) fn new(flushed: Position) -> Retention {
         Retention { flushed, ..Retention::default() }
-    }
-
-    pub(crate) fn flush_begins(&mut self, at: Position) {
-        self.flushing = at;
-    }
-
-    /// The position before which the store has everything once the flush that was begun last has succeeded.
-    pub(crate) fn flushing(&self) -> Position {
-        self.flushing
     }
 
     pub(crate) fn flush_succeeded(&mut self) {

@@ -29,7 +29,7 @@ fn keys_with_an_end_are_counted_through_writes_a_refusal_and_a_restart() {
     assert_eq!(member.expiries_by_database(WALL_MS).map(|all| all[0]), Some((2, 2_000)));
     let refused = execute(&mut member, WALL_MS, |txn| {
         txn.set_string(b"d", b"1", Expiry::At(WALL_MS + 9_000))?;
-        Err(Error::Syntax)
+        Err::<(), _>(Error::Syntax)
     });
     assert_eq!(
         (refused, member.expiries_by_database(WALL_MS).map(|all| all[0])),

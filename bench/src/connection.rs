@@ -31,8 +31,8 @@ impl Connection {
     pub fn skip(&mut self, count: usize) -> Result<(), Failure> {
         let mut left = count;
         while left > 0 {
-            let room = left.min(self.scratch.len());
-            let got = self.stream.read(&mut self.scratch[..room])?;
+            let space = left.min(self.scratch.len());
+            let got = self.stream.read(&mut self.scratch[..space])?;
             if got == 0 {
                 return Err("the server closed the connection".into());
             }

@@ -19,7 +19,7 @@ const MARKER_EVERY: u64 = 10;
 const POLL_PAUSE: Duration = Duration::from_micros(150);
 
 /// How long the reader waits for the last writes.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// When writes are due.
 #[derive(Clone, Copy)]
@@ -100,7 +100,7 @@ fn watch(mut connection: Connection, table: Timetable, stop: &AtomicBool) -> Res
     let mut replies = connection.replies()?;
     let mut question = Vec::new();
     push_get(&mut question, &table.marker());
-    let deadline = table.due(table.writes) + PATIENCE;
+    let deadline = table.due(table.writes) + TIMEOUT;
     let mut delays = Vec::new();
     let mut expected = 0;
     while expected < table.writes && !stop.load(Ordering::Relaxed) {
@@ -112,7 +112,7 @@ fn watch(mut connection: Connection, table: Timetable, stop: &AtomicBool) -> Res
             expected += MARKER_EVERY;
         }
         if now > deadline {
-            return Err(format!("write {expected} was not visible within {PATIENCE:?}").into());
+            return Err(format!("write {expected} was not visible within {TIMEOUT:?}").into());
         }
         std::thread::sleep(POLL_PAUSE);
     }

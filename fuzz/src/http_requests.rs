@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_db::Reply;
 use lc_db::testing::{Replica, merging};
-use lc_http::{BoxFuture, Call, Database, Done, Doorway, Inside, LinkEmulation, Problem, Receipt};
+use lc_http::{BoxFuture, Call, Database, Done, InMemoryEndpoint, Inside, LinkEmulation, Problem, Receipt};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::{Builder, Runtime};
@@ -17,18 +17,18 @@ use tokio::runtime::{Builder, Runtime};
 /// # Panics
 /// If the server answers 500, or does not end the connection.
 pub fn run(data: &[u8]) {
-    WORLD.with(|World { runtime, node, door }| {
+    WORLD.with(|World { runtime, node, endpoint }| {
         *node.replica.lock().expect("no panic before") = furnished();
-        let answer = runtime.block_on(async { tokio::time::timeout(PATIENCE, converse(door, data)).await });
+        let answer = runtime.block_on(async { tokio::time::timeout(TIMEOUT, converse(endpoint, data)).await });
         let answer = answer.expect("a connection whose client has closed comes to its end");
         let status = answer.strip_prefix(b"HTTP/1.1 ").and_then(|rest| rest.get(..3));
         assert_ne!(status, Some(b"500".as_slice()), "{}", answer.escape_ascii());
     });
 }
 
-async fn converse(door: &Doorway, data: &[u8]) -> Vec<u8> {
+async fn converse(endpoint: &InMemoryEndpoint, data: &[u8]) -> Vec<u8> {
     let (ours, theirs) = tokio::io::duplex(BUFFER_BYTES);
-    let serving = door.serve(theirs);
+    let serving = endpoint.serve(theirs);
     let (mut from, mut to) = tokio::io::split(ours);
     let sending = async {
         // The server may close the connection before it has read everything.
@@ -91,18 +91,18 @@ struct World {
     /// Its time stands still while there is something to do, and jumps when there is nothing: a wait costs nothing.
     runtime: Runtime,
     node: Arc<Node>,
-    door: Doorway,
+    endpoint: InMemoryEndpoint,
 }
 
 thread_local! {
     static WORLD: World = {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
         let node = Arc::new(Node { replica: Mutex::new(Replica::new(1)) });
-        let door = Doorway::new(node.clone(), Some(node.clone()), None);
-        World { runtime, node, door }
+        let endpoint = InMemoryEndpoint::new(node.clone(), Some(node.clone()), None);
+        World { runtime, node, endpoint }
     };
 }
 
 /// Longer than every limit of the server.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const BUFFER_BYTES: usize = 64 * 1024;

@@ -31,7 +31,7 @@ pub fn run(data: &[u8]) {
     drop(journal);
     match written {
         // A journal whose oldest segments are gone looks like one that was truncated.
-        Some(written) => assert!(found.is_empty() || is_stretch(&found, &written), "not what was written"),
+        Some(written) => assert!(found.is_empty() || is_contiguous_part(&found, &written), "not what was written"),
         None => found.iter().for_each(|record| assert!(on_disk(&disk, record), "{record:?} is not on the disk")),
     }
     go_on(&disk, found);
@@ -63,21 +63,24 @@ fn beside(disk: &MemoryDisk, written: &[Record], count: usize) {
     assert_eq!(first_from(&journal, end).expect("what was just written").payload.as_ref(), b"new");
 }
 
-fn is_stretch(found: &[Record], written: &[Record]) -> bool {
-    written.windows(found.len()).any(|stretch| stretch == found)
+fn is_contiguous_part(found: &[Record], written: &[Record]) -> bool {
+    written.windows(found.len()).any(|window| window == found)
 }
 
 /// Records shown after a restart are shown after the next, and appended records come behind them.
 fn go_on(disk: &MemoryDisk, found: Vec<Record>) {
     let mut journal = open(disk).expect("what was opened once is opened again");
-    let room = u64::MAX - journal.appended().0 > 1 << 40;
-    if room {
+    let has_space = u64::MAX - journal.appended().0 > 1 << 40;
+    if has_space {
         journal.append(9, 1, b"new").expect("there is space");
         sync(&mut journal);
         assert_eq!(read(&journal).expect("what was just written"), read(&open(disk).expect("again")).expect("again"));
     }
     let again = read(&open(disk).expect("once more")).expect("once more");
-    assert!(again.starts_with(&found) && again.len() == found.len() + usize::from(room), "a restart changed records");
+    assert!(
+        again.starts_with(&found) && again.len() == found.len() + usize::from(has_space),
+        "a restart changed records"
+    );
 }
 
 fn open(disk: &MemoryDisk) -> Result<Journal, lc_journal::Error> {

@@ -30,7 +30,7 @@ fn written(frame: Frame) -> Option<Bytes> {
         Frame::Ask { id, ask } => wire::encode_ask(id, &ask),
         Frame::UnknownAsk { .. } => return None,
         Frame::Answer { id, answer } => wire::encode_answer(id, &answer),
-        Frame::Lease(pulse) => wire::encode_lease(&pulse),
+        Frame::Lease(heartbeat) => wire::encode_lease(&heartbeat),
         Frame::Cache(report) => wire::encode_cache(&report),
         Frame::Commit(report) => wire::encode_commit(&report),
         Frame::Ranges(message) => wire::encode_ranges(&message),

@@ -101,7 +101,7 @@ def looks_often(scene: Scene) -> None:
 
 def corrupt_value(node: Any, text: str) -> None:
     # An example of lc-store, which `cargo xtask catchup` builds beside the server.
-    corrupter = Path(node.binary).parent / "examples" / "rot_row"
+    corrupter = Path(node.binary).parent / "examples" / "corrupt_row"
     subprocess.run([corrupter, node.data / "records", text], check=True, timeout=60)
 
 

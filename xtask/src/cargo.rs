@@ -64,5 +64,5 @@ pub fn build(programs: &[&str]) -> Result<(), Failure> {
 pub fn build_test_programs() -> Result<(), Failure> {
     debian::cxx()?;
     let programs = ["lightcone", "lc-sim", "lc-model", "lc-bench"].map(|name| format!("--bin={name}"));
-    process::run(in_workspace("build").args(programs).args(["--example=rot_row", "--example=shell"]))
+    process::run(in_workspace("build").args(programs).args(["--example=corrupt_row", "--example=shell"]))
 }

@@ -14,54 +14,54 @@ use crate::{cargo, process};
 /// How near to the world a crate is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ring {
-    Decide,
+    Pure,
     Engine,
     World,
 }
 
 /// A crate, its ring, and which of our crates it may import.
-struct Room {
+struct Crate {
     name: &'static str,
     ring: Ring,
     below: &'static [&'static str],
 }
 
 /// The crates from the lowest layer up: a crate may only import those listed before it.
-const ROOMS: &[Room] = &[
-    Room { name: "lc-core", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-crdt", ring: Ring::Decide, below: &["lc-core"] },
-    Room { name: "lc-repl", ring: Ring::Decide, below: &["lc-core"] },
-    Room { name: "lc-policy", ring: Ring::Decide, below: &["lc-core", "lc-crdt"] },
-    Room { name: "lc-route", ring: Ring::Decide, below: &["lc-policy"] },
-    Room { name: "lc-acl", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-catalogue", ring: Ring::Decide, below: &["lc-acl", "lc-core", "lc-policy", "lc-route"] },
-    Room { name: "lc-plan", ring: Ring::Decide, below: &["lc-core", "lc-policy"] },
-    Room { name: "lc-script", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-api", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-watch", ring: Ring::Decide, below: &[] },
-    Room { name: "lc-rdb", ring: Ring::Decide, below: &[] },
-    Room {
+const CRATES: &[Crate] = &[
+    Crate { name: "lc-core", ring: Ring::Pure, below: &[] },
+    Crate { name: "lc-crdt", ring: Ring::Pure, below: &["lc-core"] },
+    Crate { name: "lc-repl", ring: Ring::Pure, below: &["lc-core"] },
+    Crate { name: "lc-policy", ring: Ring::Pure, below: &["lc-core", "lc-crdt"] },
+    Crate { name: "lc-route", ring: Ring::Pure, below: &["lc-policy"] },
+    Crate { name: "lc-acl", ring: Ring::Pure, below: &[] },
+    Crate { name: "lc-catalogue", ring: Ring::Pure, below: &["lc-acl", "lc-core", "lc-policy", "lc-route"] },
+    Crate { name: "lc-plan", ring: Ring::Pure, below: &["lc-core", "lc-policy"] },
+    Crate { name: "lc-script", ring: Ring::Pure, below: &[] },
+    Crate { name: "lc-api", ring: Ring::Pure, below: &[] },
+    Crate { name: "lc-watch", ring: Ring::Pure, below: &[] },
+    Crate { name: "lc-rdb", ring: Ring::Pure, below: &[] },
+    Crate {
         name: "lc-db",
-        ring: Ring::Decide,
+        ring: Ring::Pure,
         below: &["lc-acl", "lc-core", "lc-crdt", "lc-policy", "lc-rdb", "lc-script"],
     },
-    Room { name: "lc-env", ring: Ring::Engine, below: &["lc-core"] },
-    Room { name: "lc-audit", ring: Ring::Engine, below: &["lc-api", "lc-env"] },
-    Room { name: "lc-journal", ring: Ring::Engine, below: &["lc-core", "lc-env"] },
-    Room { name: "lc-store", ring: Ring::Engine, below: &["lc-core", "lc-env"] },
-    Room {
+    Crate { name: "lc-env", ring: Ring::Engine, below: &["lc-core"] },
+    Crate { name: "lc-audit", ring: Ring::Engine, below: &["lc-api", "lc-env"] },
+    Crate { name: "lc-journal", ring: Ring::Engine, below: &["lc-core", "lc-env"] },
+    Crate { name: "lc-store", ring: Ring::Engine, below: &["lc-core", "lc-env"] },
+    Crate {
         name: "lc-member",
         ring: Ring::Engine,
         below: &["lc-core", "lc-crdt", "lc-policy", "lc-repl", "lc-db", "lc-env", "lc-journal", "lc-store"],
     },
     // It belongs to the world, because openraft runs its timers and tasks on tokio; lc-catalogue applies the commands that were agreed on.
-    Room { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
-    Room { name: "lc-alloc", ring: Ring::World, below: &["lc-env"] },
-    Room { name: "lc-keys", ring: Ring::World, below: &["lc-env"] },
-    Room { name: "lc-bucket", ring: Ring::World, below: &["lc-env", "lc-store"] },
-    Room { name: "lc-bundle", ring: Ring::World, below: &["lc-core"] },
-    Room { name: "lc-net", ring: Ring::World, below: &["lc-core", "lc-env"] },
-    Room {
+    Crate { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
+    Crate { name: "lc-alloc", ring: Ring::World, below: &["lc-env"] },
+    Crate { name: "lc-keys", ring: Ring::World, below: &["lc-env"] },
+    Crate { name: "lc-bucket", ring: Ring::World, below: &["lc-env", "lc-store"] },
+    Crate { name: "lc-bundle", ring: Ring::World, below: &["lc-core"] },
+    Crate { name: "lc-net", ring: Ring::World, below: &["lc-core", "lc-env"] },
+    Crate {
         name: "lc-node",
         ring: Ring::World,
         below: &[
@@ -86,20 +86,20 @@ const ROOMS: &[Room] = &[
             "lc-route",
         ],
     },
-    Room { name: "lc-dns", ring: Ring::World, below: &["lc-env", "lc-route"] },
-    Room { name: "lc-acme", ring: Ring::World, below: &["lc-env", "lc-net"] },
-    Room { name: "lc-gateway", ring: Ring::World, below: &["lc-api", "lc-env", "lc-net", "lc-route"] },
-    Room { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
-    Room {
+    Crate { name: "lc-dns", ring: Ring::World, below: &["lc-env", "lc-route"] },
+    Crate { name: "lc-acme", ring: Ring::World, below: &["lc-env", "lc-net"] },
+    Crate { name: "lc-gateway", ring: Ring::World, below: &["lc-api", "lc-env", "lc-net", "lc-route"] },
+    Crate { name: "lc-resp", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env"] },
+    Crate {
         name: "lc-edge",
         ring: Ring::World,
         below: &["lc-core", "lc-policy", "lc-db", "lc-env", "lc-journal", "lc-net", "lc-resp"],
     },
-    Room { name: "lc-resp-server", ring: Ring::World, below: &["lc-db", "lc-net", "lc-node", "lc-resp"] },
-    Room { name: "lc-docs", ring: Ring::World, below: &["lc-edge", "lc-env", "lc-net"] },
-    Room { name: "lc-migration", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env", "lc-net", "lc-rdb"] },
-    Room { name: "lightcone-client", ring: Ring::World, below: &[] },
-    Room {
+    Crate { name: "lc-resp-server", ring: Ring::World, below: &["lc-db", "lc-net", "lc-node", "lc-resp"] },
+    Crate { name: "lc-docs", ring: Ring::World, below: &["lc-edge", "lc-env", "lc-net"] },
+    Crate { name: "lc-migration", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env", "lc-net", "lc-rdb"] },
+    Crate { name: "lightcone-client", ring: Ring::World, below: &[] },
+    Crate {
         name: "lc-http",
         ring: Ring::World,
         below: &[
@@ -115,7 +115,7 @@ const ROOMS: &[Room] = &[
             "lc-route",
         ],
     },
-    Room {
+    Crate {
         name: "lc-sim",
         ring: Ring::World,
         below: &[
@@ -133,7 +133,7 @@ const ROOMS: &[Room] = &[
             "lc-node",
         ],
     },
-    Room {
+    Crate {
         name: "lightcone",
         ring: Ring::World,
         below: &[
@@ -167,7 +167,7 @@ const ROOMS: &[Room] = &[
         ],
     },
     // The targets of fuzz/, as tests.
-    Room {
+    Crate {
         name: "lc-replay",
         ring: Ring::World,
         below: &[
@@ -190,9 +190,9 @@ const ROOMS: &[Room] = &[
         ],
     },
     // A program of its own that shares no code with what it models. Its clock only ends a search.
-    Room { name: "lc-model", ring: Ring::World, below: &["lc-env"] },
-    Room { name: "lc-bench", ring: Ring::World, below: &[] },
-    Room { name: "xtask", ring: Ring::World, below: &[] },
+    Crate { name: "lc-model", ring: Ring::World, below: &["lc-env"] },
+    Crate { name: "lc-bench", ring: Ring::World, below: &[] },
+    Crate { name: "xtask", ring: Ring::World, below: &[] },
 ];
 
 /// One vendor, one crate.
@@ -269,9 +269,9 @@ fn word(value: &Value) -> String {
 fn findings(imports: &Imports) -> Vec<String> {
     let mut findings = Vec::new();
     for (name, imported) in imports {
-        match ROOMS.iter().find(|room| room.name == name) {
-            None => findings.push(format!("{name} is not in the crate graph (ROOMS in xtask/src/graph.rs)")),
-            Some(room) => imported.iter().for_each(|other| findings.extend(edge(room, other, imports))),
+        match CRATES.iter().find(|krate| krate.name == name) {
+            None => findings.push(format!("{name} is not in the crate graph (CRATES in xtask/src/graph.rs)")),
+            Some(krate) => imported.iter().for_each(|other| findings.extend(edge(krate, other, imports))),
         }
     }
     for name in imports.keys() {
@@ -284,17 +284,17 @@ fn findings(imports: &Imports) -> Vec<String> {
 }
 
 /// The defect of one import, if there is one.
-fn edge(room: &Room, other: &str, imports: &Imports) -> Option<String> {
-    let name = room.name;
+fn edge(krate: &Crate, other: &str, imports: &Imports) -> Option<String> {
+    let name = krate.name;
     if imports.contains_key(other) {
-        return (!room.below.contains(&other))
+        return (!krate.below.contains(&other))
             .then(|| format!("{name} imports {other}, which the crate graph does not allow"));
     }
     if let Some((_, owner)) = OWNERS.iter().find(|(vendor, owner)| *vendor == other && *owner != name) {
         return Some(format!("{name} depends on {other}, which only {owner} may use"));
     }
-    match room.ring {
-        Ring::Decide if !PURE_VENDORS.contains(&other) => Some(format!(
+    match krate.ring {
+        Ring::Pure if !PURE_VENDORS.contains(&other) => Some(format!(
             "{name} is a pure crate but depends on {other}; pure crates may use {}",
             PURE_VENDORS.join(", ")
         )),
@@ -312,20 +312,20 @@ fn depth(name: &str, imports: &Imports) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{Imports, ROOMS, Ring, findings};
+    use super::{CRATES, Imports, Ring, findings};
 
     fn graph(edges: &[(&str, &[&str])]) -> Imports {
         edges.iter().map(|(name, below)| ((*name).to_owned(), below.iter().map(|&b| b.to_owned()).collect())).collect()
     }
 
     #[test]
-    fn the_drawing_itself_only_points_down_and_never_from_a_pure_room_to_an_engine() {
-        for (height, room) in ROOMS.iter().enumerate() {
-            for below in room.below {
-                let (place, other) = ROOMS.iter().enumerate().find(|(_, r)| r.name == *below).expect("drawn");
-                assert!(place < height, "{} points up to {below}", room.name);
-                assert!(room.ring != Ring::Decide || other.ring == Ring::Decide, "{} leaves its ring", room.name);
-                assert!(room.ring != Ring::Engine || other.ring != Ring::World, "{} leaves its ring", room.name);
+    fn the_drawing_itself_only_points_down_and_never_from_a_pure_crate_to_an_engine() {
+        for (height, krate) in CRATES.iter().enumerate() {
+            for below in krate.below {
+                let (place, other) = CRATES.iter().enumerate().find(|(_, r)| r.name == *below).expect("drawn");
+                assert!(place < height, "{} points up to {below}", krate.name);
+                assert!(krate.ring != Ring::Pure || other.ring == Ring::Pure, "{} leaves its ring", krate.name);
+                assert!(krate.ring != Ring::Engine || other.ring != Ring::World, "{} leaves its ring", krate.name);
             }
         }
     }
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vendor_outside_its_room_is_found() {
+    fn a_vendor_outside_its_crate_is_found() {
         assert_eq!(
             findings(&graph(&[("lc-http", &["quinn"])])),
             ["lc-http depends on quinn, which only lc-net may use"]
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pure_room_may_not_wait() {
+    fn a_pure_crate_may_not_wait() {
         assert_eq!(findings(&graph(&[("lc-repl", &["tokio"])])).len(), 1);
     }
 

@@ -110,7 +110,7 @@ impl Archive {
         if moved.is_err() {
             let _ = std::fs::remove_file(&new);
         }
-        make_room(home);
+        make_space(home);
         moved
     }
 }
@@ -151,7 +151,7 @@ pub fn home() -> Option<PathBuf> {
 }
 
 /// Removes what was not used for longest, and what an earlier run left half-made, until the rest fits.
-fn make_room(home: &Path) {
+fn make_space(home: &Path) {
     let Ok(entries) = std::fs::read_dir(home) else { return };
     let mut files: Vec<(SystemTime, u64, PathBuf)> = entries
         .flatten()

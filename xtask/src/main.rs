@@ -38,9 +38,9 @@ use std::process::ExitCode;
 use failure::Failure;
 
 /// A task: its name, what it is for, and the function that does it with the remaining arguments.
-type Chore = (&'static str, &'static str, fn(&[String]) -> Result<(), Failure>);
+type Task = (&'static str, &'static str, fn(&[String]) -> Result<(), Failure>);
 
-const COMMANDS: &[Chore] = &[
+const COMMANDS: &[Task] = &[
     ("dev", "build and start a three-region dev cluster on this machine (arguments go to `lightcone dev`)", dev::run),
     (
         "check",
@@ -88,8 +88,8 @@ fn main() -> ExitCode {
         print_usage();
         return ExitCode::FAILURE;
     };
-    let chore = COMMANDS.iter().find(|(known, _, _)| known == name).map(|(_, _, chore)| chore(rest));
-    let Some(done) = chore.or_else(|| suites::named(name).map(|suite| suite.run(rest))) else {
+    let task = COMMANDS.iter().find(|(known, _, _)| known == name).map(|(_, _, task)| task(rest));
+    let Some(done) = task.or_else(|| suites::named(name).map(|suite| suite.run(rest))) else {
         print_usage();
         return if name == "help" || name == "--help" { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     };

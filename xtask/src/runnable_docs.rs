@@ -20,7 +20,7 @@ use crate::tally::Tally;
 use crate::{cargo, process, workspace, world};
 
 /// How long a line has to print what it promises.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A line to run, and what it must print, if it promises something.
 #[derive(Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ fn run_line(line: &Line, world: &mut Option<Running>) -> Result<(), Failure> {
     let Some(prints) = &line.prints else {
         return process::output(&mut shell(&line.command)).map(drop);
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let printed = process::output(&mut shell(&line.command));
         let holds = |text: &String| if line.pasted { has_in_order(text, prints) } else { text.trim() == prints };

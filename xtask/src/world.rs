@@ -111,12 +111,12 @@ impl Drop for World {
 
 /// Starts a program that says `ready` on a line of its own, with its output in `log`.
 /// A program that ends first, or says nothing in time, is a failure that shows the end of the log.
-pub fn start_until_ready(command: &mut Command, log: &Path, patience: Duration) -> Result<Child, Failure> {
+pub fn start_until_ready(command: &mut Command, log: &Path, timeout: Duration) -> Result<Child, Failure> {
     let file = File::create(log).during(format!("create {}", log.display()))?;
     command.stdin(Stdio::null()).stdout(file.try_clone().during("copy a file handle")?).stderr(file);
     let shown = process::shown(command);
     let mut child = command.spawn().during(format!("start `{shown}`"))?;
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         let said = std::fs::read_to_string(log).unwrap_or_default();
         if said.lines().any(|line| line.trim() == "ready") {

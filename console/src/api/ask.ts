@@ -19,7 +19,7 @@ export async function ask<Answer>(verb: Verb, path: string, body?: unknown, term
   if (shown !== null) headers.set("Authorization", `Bearer ${shown}`);
   const shard = chosenShard();
   if (shard !== null) headers.set("Lightcone-Shard", shard);
-  const signal = AbortSignal.timeout(terms.within_ms ?? PATIENCE_MS);
+  const signal = AbortSignal.timeout(terms.within_ms ?? TIMEOUT_MS);
   const request: RequestInit = { method: verb, headers, cache: "no-store", signal };
   if (body !== undefined) {
     headers.set("Content-Type", "application/json");
@@ -40,4 +40,4 @@ export function path(parts: TemplateStringsArray, ...names: (string | number)[])
 }
 
 /** Longer than any wait that a table's dials usually ask for. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;

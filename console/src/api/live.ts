@@ -39,7 +39,7 @@ export function useLive(): Live {
       // A token that was refused once is not shown again and again: the node counts and logs that.
       if (refused !== undefined && refused === token()) return;
       try {
-        const overview = await ask<Overview>("GET", "/v1/overview", undefined, { within_ms: PATIENCE_MS });
+        const overview = await ask<Overview>("GET", "/v1/overview", undefined, { within_ms: TIMEOUT_MS });
         setLive({ overview, problem: null, answered_ms: Date.now() });
       } catch (error) {
         const problem = Problem.from(error);
@@ -81,4 +81,4 @@ export function repeatedly(every_ms: number, act: () => Promise<void>): { now: (
 }
 
 const ASK_EVERY_MS = 500;
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;

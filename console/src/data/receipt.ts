@@ -16,10 +16,10 @@ export function spoken({ region, receipt }: Answered): string {
 }
 
 /** The level is an `ack`, and how many copies there were if it was more than one: `regions(2), held by 3`. */
-function written({ level, "decided-by": decider }: Receipt, region: string): string[] {
+function written({ level, "decided-by": primary }: Receipt, region: string): string[] {
   const copies = /held by (\d+)/.exec(level)?.[1];
   const places = level.startsWith("zones") ? "zones" : "regions";
-  const where = decider ?? region;
+  const where = primary ?? region;
   return [
     `Executed in ${where}`,
     copies === undefined ? "on its disk before OK" : `on disk in ${copies} ${places} before OK`,

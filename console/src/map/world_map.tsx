@@ -196,11 +196,11 @@ function LinkLine({ pair, regions, view, told }: LineProperties) {
   const width = 14 + 7.2 * label.length;
   const [[fromX, fromY], [toX, toY]] = [at(view, place(a)), at(view, place(b))];
   const isKnown = pair.up === false || pair.rtt_ms !== null;
-  const hasRoom = Math.hypot(toX - fromX, toY - fromY) > width + ROOM;
+  const hasSpace = Math.hypot(toX - fromX, toY - fromY) > width + LABEL_MARGIN;
   return (
     <g class={`link ${quality(pair)} ${told ? "" : "faint"}`} data-link={`${pair.a} ${pair.b}`}>
       <path d={view.draw({ type: "LineString", coordinates: [place(a), place(b)] })} />
-      {told && isKnown && hasRoom && (
+      {told && isKnown && hasSpace && (
         <g transform={`translate(${middle.map(Math.round).join(" ")})`}>
           <rect x={-width / 2} y={-11} width={width} height={22} rx={11} />
           <text y={4}>{label}</text>
@@ -272,7 +272,7 @@ const LIGHT_MS = [10, 50, 100];
 /** Light in fibre does about 200 km in a millisecond; a degree of a great circle is 111.2 km. */
 const FIBRE_DEGREES_PER_MS = 200 / 111.2;
 /** A label nearer to the names of both regions would cover them; the list of links has its number, too. */
-const ROOM = 60;
+const LABEL_MARGIN = 60;
 const NARROW = 500;
 const HEIGHT_MIN = 250;
 const HEIGHT_MAX = 560;

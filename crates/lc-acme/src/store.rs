@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use instant_acme::AccountCredentials;
-use lc_net::{DoorTls, Validity};
+use lc_net::{ListenerTls, Validity};
 use serde_json::Value;
 use tokio::fs;
 use tokio::io::AsyncWriteExt;
@@ -146,7 +146,7 @@ fn heading(directory_url: &str, names: &Names) -> String {
 
 /// Also checks that the key belongs to the certificate.
 fn validity(path: &Path) -> Result<Validity, Error> {
-    DoorTls::load(path, path, None).map(|tls| tls.validity()).map_err(|error| Error::file(path, error))
+    ListenerTls::load(path, path, None).map(|tls| tls.validity()).map_err(|error| Error::file(path, error))
 }
 
 async fn read(path: &Path) -> Result<Option<String>, Error> {

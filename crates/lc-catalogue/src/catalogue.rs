@@ -277,7 +277,7 @@ impl Catalogue {
             .placed_since(placed.unwrap_or(0).max(self.primaries.taken_at))
             .while_preparing(preparing)
             .at_level(self.level())
-            .decided_by(homes)
+            .with_homes(homes)
             .with_remotes(self.remotes())
             .in_shard(self.shard())
             .with_splits(self.shown_splits())

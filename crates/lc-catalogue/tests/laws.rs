@@ -191,7 +191,7 @@ fn has_arrived(catalogue: &Catalogue, command: &Command, who: &str) -> bool {
 }
 
 /// Whether this command may reinitialize a table, without records, in this region.
-fn may_begin_anew(command: &Command, who: &str) -> bool {
+fn may_reinitialize(command: &Command, who: &str) -> bool {
     matches!(&command.change, Change::LoseRegion { anew_in, .. } if anew_in == who)
 }
 
@@ -310,7 +310,7 @@ proptest! {
             for region in regions.intersection(&regions_now) {
                 for key in KEYS {
                     let (held, holds) = (tables.may_hold(region, key), tables_now.may_hold(region, key));
-                    if holds && !held && !may_begin_anew(&command, region) {
+                    if holds && !held && !may_reinitialize(&command, region) {
                         prop_assert!(has_arrived(&catalogue, &command, region), "{} {:?}", region, command);
                         prop_assert!(tables.of_key(key).is_arriving_in(region));
                     }

@@ -224,13 +224,13 @@ impl Contexts {
 
     /// Called after a merge and before [`Contexts::cover`]: the records that a crash had lost are back, so the writes
     /// that replaced them are applied to them again.
-    pub fn mend(&self, rows: &mut dyn Rows, incoming: &Incoming<'_>) -> Result<(), RowError> {
+    pub fn repair(&self, rows: &mut dyn Rows, incoming: &Incoming<'_>) -> Result<(), RowError> {
         self.torn.values().try_for_each(|entry| replace_within(rows, entry, incoming.span, incoming.settles))
     }
 
     /// Repairs all torn ranges, if every lost entry has arrived again by journal: the writes that had replaced the lost
     /// records replace them again. Returns false if some of the entries are not `applied` yet.
-    pub fn mend_applied(&mut self, rows: &mut dyn Rows, applied: &VersionVector) -> Result<bool, RowError> {
+    pub fn repair_applied(&mut self, rows: &mut dyn Rows, applied: &VersionVector) -> Result<bool, RowError> {
         if !applied.covers_all(&self.owed(&Span::all())) {
             return Ok(false);
         }

@@ -72,6 +72,6 @@ pub use row::{
 };
 pub use sliced_deletion::{DeletionSlice, SlicedDeletion};
 pub use slicing::{keys_slice, rows_changed_by};
-pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, Room, SpanRows, SpanWriter, fingerprints};
+pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, SpanLimits, SpanRows, SpanWriter, fingerprints};
 pub use tail::{Tail, Touched};
 pub use usage::KeyUsage;

@@ -97,8 +97,8 @@ pub(crate) fn hash32_of(bytes: &[u8]) -> u32 {
     bytes.get(..4).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_be_bytes)
 }
 
-fn key_place(key: &[u8], room: usize) -> Vec<u8> {
-    let mut place = Vec::with_capacity(key.len() + 6 + room);
+fn key_place(key: &[u8], space: usize) -> Vec<u8> {
+    let mut place = Vec::with_capacity(key.len() + 6 + space);
     place.extend_from_slice(&hash32(key));
     for &byte in key {
         place.push(byte);
@@ -118,7 +118,7 @@ mod tests {
     use crate::{Address, Kind, head_row};
 
     #[test]
-    fn places_sort_as_head_rows_do_and_a_key_is_one_stretch() {
+    fn places_sort_as_head_rows_do_and_a_key_is_one_range() {
         let mut keys: Vec<&[u8]> = vec![b"", b"\0", b"\0\0", b"\0\xff", b"a", b"a\0", b"a\0b", b"ab", b"\xff"];
         keys.sort_by_key(|key| head_row(key));
         let place = |key: &[u8]| place_of(key, Kind::String, b"");
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stretch_of_hashes_holds_its_keys() {
+    fn a_range_of_hashes_holds_its_keys() {
         let hash = u32::from_be_bytes(place_of(b"k", Kind::String, b"")[..4].try_into().unwrap());
         assert!(hash_span(hash, Some(hash + 1)).contains(&place_of(b"k", Kind::Set, b"x")));
         assert!(!hash_span(hash + 1, None).contains(&place_of(b"k", Kind::String, b"")));

@@ -60,7 +60,7 @@ pub fn install(rows: &mut dyn Rows, incoming: &Incoming<'_>, since: &[Cow<'_, En
 /// the range. Returns the doubtful cells. Afterwards the range has every entry that either side had applied.
 ///
 /// A torn range ([`crate::Contexts::is_torn`]) may only be merged if the sender had every entry that the crash lost
-/// ([`crate::Contexts::owed`]), and [`crate::Contexts::mend`] has to follow at once.
+/// ([`crate::Contexts::owed`]), and [`crate::Contexts::repair`] has to follow at once.
 pub fn merge(rows: &mut dyn Rows, incoming: &Incoming<'_>, covered: &VersionVector) -> Result<Vec<Address>, RowError> {
     let mut doubtful = Vec::new();
     incoming.each_key(rows, &mut |rows, met| {
@@ -243,8 +243,8 @@ impl Incoming<'_> {
             let computed = (own.lengths[at] + come).saturating_sub(gone);
             head.lengths[at] = match whole {
                 true => length(rows, key, kind, u64::MAX)?,
-                false if ends_here && computed < RECOUNTED_MAX => {
-                    Some(length(rows, key, kind, RECOUNTED_MAX)?).filter(|n| *n < RECOUNTED_MAX).unwrap_or(computed)
+                false if ends_here && computed < COUNTED_MAX => {
+                    Some(length(rows, key, kind, COUNTED_MAX)?).filter(|n| *n < COUNTED_MAX).unwrap_or(computed)
                 }
                 false => computed,
             };
@@ -297,7 +297,7 @@ struct Change {
 }
 
 /// As many elements as one answer can have.
-const RECOUNTED_MAX: u64 = 20_000;
+const COUNTED_MAX: u64 = 20_000;
 
 /// Counts the elements of a kind, up to `max`.
 fn length(rows: &dyn Rows, key: &[u8], kind: Kind, max: u64) -> Result<u64, RowError> {

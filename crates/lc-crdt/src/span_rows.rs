@@ -18,7 +18,7 @@ use crate::{Digest, RowError, Rows};
 pub use digests::DigestScan;
 use walk::walk;
 pub(crate) use walk::{heads_from, holds_head, meets, scan_elements};
-pub use writer::{Room, SpanWriter};
+pub use writer::{SpanLimits, SpanWriter};
 
 /// The records of some ranges. If a key has cells outside of the ranges, or cells that the asker has already, these are
 /// left out, and the head's lengths count only the cells included.

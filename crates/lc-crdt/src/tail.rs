@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_whose_entries_are_gone_is_void() {
+    fn a_mark_whose_entries_are_gone_is_discarded() {
         let mut tail = Tail::new(100);
         let begin = tail.mark();
         (1..=4).for_each(|seq| tail.push(entry(seq), 30));

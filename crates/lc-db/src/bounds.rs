@@ -43,7 +43,7 @@ impl Bounds {
         match reply {
             Reply::Bulk(bytes) if bytes.len() <= self.reply_bytes_max => Ok(()),
             Reply::Word(_) | Reply::Int(_) | Reply::Nil => Ok(()),
-            _ => Room::for_reply(*self).take_reply(reply),
+            _ => Capacity::for_reply(*self).take_reply(reply),
         }
     }
 }
@@ -51,23 +51,23 @@ impl Bounds {
 /// The remaining budget for data that a command gathers. It is charged before each piece is kept, so that no oversized result
 /// is built in vain.
 #[derive(Clone, Debug)]
-pub struct Room {
+pub struct Capacity {
     elements: Cell<usize>,
     bytes: Cell<usize>,
     /// The limits, if the data is gathered for a reply; `None`: it goes into an entry, which has a limit of its own.
     reply: Option<Bounds>,
 }
 
-impl Room {
+impl Capacity {
     /// The budget for one reply.
-    pub fn for_reply(bounds: Bounds) -> Room {
+    pub fn for_reply(bounds: Bounds) -> Capacity {
         let (elements, bytes) = (Cell::new(bounds.reply_elements_max), Cell::new(bounds.reply_bytes_max));
-        Room { elements, bytes, reply: Some(bounds) }
+        Capacity { elements, bytes, reply: Some(bounds) }
     }
 
     /// The budget for one entry, which will contain every gathered piece.
-    pub fn for_entry() -> Room {
-        Room { elements: Cell::new(usize::MAX), bytes: Cell::new(limits::ENTRY_BYTES_MAX), reply: None }
+    pub fn for_entry() -> Capacity {
+        Capacity { elements: Cell::new(usize::MAX), bytes: Cell::new(limits::ENTRY_BYTES_MAX), reply: None }
     }
 
     /// The limits for one page of a scan, in elements and bytes. They leave space for the last element, because a full
@@ -171,21 +171,21 @@ const FRAMING_BYTES: usize = 16;
 
 #[cfg(test)]
 mod tests {
-    use super::{Bounds, Room};
+    use super::{Bounds, Capacity};
     use crate::testing::Replica;
     use crate::{Error, Reply};
 
     #[test]
-    fn room_ends_at_the_bound_that_comes_first() {
+    fn capacity_ends_at_the_bound_that_comes_first() {
         let bounds = Bounds { reply_elements_max: 2, reply_bytes_max: 10, ..Bounds::default() };
-        let room = Room::for_reply(bounds);
-        assert_eq!((room.take(4), room.take(6)), (Ok(()), Ok(())));
-        assert_eq!(room.take(0), Err(Error::ReplyTooLarge { unit: "elements", max: 2 }));
-        let room = Room::for_reply(bounds);
-        assert_eq!(room.take(11), Err(Error::ReplyTooLarge { unit: "bytes", max: 10 }));
-        assert_eq!(room.take(10), Ok(()), "what was refused took nothing");
+        let capacity = Capacity::for_reply(bounds);
+        assert_eq!((capacity.take(4), capacity.take(6)), (Ok(()), Ok(())));
+        assert_eq!(capacity.take(0), Err(Error::ReplyTooLarge { unit: "elements", max: 2 }));
+        let capacity = Capacity::for_reply(bounds);
+        assert_eq!(capacity.take(11), Err(Error::ReplyTooLarge { unit: "bytes", max: 10 }));
+        assert_eq!(capacity.take(10), Ok(()), "what was refused took nothing");
         let nested = Reply::Array(vec![Reply::Array(vec![Reply::Int(1)]), Reply::Int(2)]);
-        assert!(Room::for_reply(bounds).take_reply(&nested).is_err());
+        assert!(Capacity::for_reply(bounds).take_reply(&nested).is_err());
     }
 
     /// Every command whose reply is a whole collection, run on a collection with three elements of 10 bytes.

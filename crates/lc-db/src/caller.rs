@@ -13,7 +13,7 @@ use crate::access_notes::refusal_code;
 use crate::consistency::Dials;
 use crate::coordination::Isolation;
 use crate::permissions::keys::Need;
-use crate::routing::Routing;
+use crate::routing::ForwardingState;
 use crate::{
     AckRequirement, Beyond, ConsistencyOverride, Error, Forwardable, ReadRequirement, RecordAccess, Reply, Txn, View,
     held_here, primary_of,
@@ -36,7 +36,7 @@ pub struct Caller {
     pub(crate) required: VersionVector,
     /// Further entries that quorum reads showed; later reads must include them.
     pub(crate) glimpsed: VersionVector,
-    pub(crate) routing: Routing,
+    pub(crate) routing: ForwardingState,
 }
 
 /// The access that an operation declares. Rights, placement, dials and the audit log go by it.

@@ -52,7 +52,7 @@ pub(crate) mod strings;
 mod subcommand;
 pub(crate) mod transactions;
 
-pub(crate) use blocking::blpop::{can_wait, may_block, patience};
+pub(crate) use blocking::blpop::{block_timeout, can_wait, may_block};
 pub(crate) use quotas::before_wait;
 pub(crate) use server::command::key_positions;
 pub(crate) use streams::xread::with_last_ids;

@@ -167,7 +167,7 @@ mod tests {
             table("fast", &[("writers", "home(a)")]),
         ];
         let nodes = ["a", "b", "c", "d"].map(str::to_owned).into_iter().zip((1..).map(NodeId)).collect();
-        Tables::new(1, all).at_level(level).decided_by(Homes { nodes, ..Homes::default() })
+        Tables::new(1, all).at_level(level).with_homes(Homes { nodes, ..Homes::default() })
     }
 
     fn keys(text: &str) -> Vec<&[u8]> {

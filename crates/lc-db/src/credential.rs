@@ -44,13 +44,13 @@ mod tests {
     #[test]
     fn only_the_whole_secret_is_it_and_a_new_one_takes_its_place_everywhere() {
         let credential = Credential::new("abc".to_owned());
-        let at_a_door = credential.clone();
-        assert!(at_a_door.is(b"abc"));
+        let at_a_listener = credential.clone();
+        assert!(at_a_listener.is(b"abc"));
         for wrong in [&b"abd"[..], b"ab", b"abcd", b"abc\0", b""] {
-            assert!(!at_a_door.is(wrong), "{wrong:?}");
+            assert!(!at_a_listener.is(wrong), "{wrong:?}");
         }
         credential.replace("xyz".to_owned());
-        assert!(at_a_door.is(b"xyz") && !at_a_door.is(b"abc"));
+        assert!(at_a_listener.is(b"xyz") && !at_a_listener.is(b"abc"));
         assert!(!format!("{credential:?}").contains("xyz"));
     }
 }

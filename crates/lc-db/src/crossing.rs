@@ -21,7 +21,7 @@ pub enum Crossing {
 
 /// A request that a region of its tables executes for a region outside their placement.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Fetch {
+pub struct RemoteFetch {
     /// Its commands: name and arguments.
     pub commands: Vec<Vec<Bytes>>,
     /// Whether the commands are a transaction, so that the reply is a list.
@@ -34,13 +34,13 @@ pub struct Fetch {
     pub seen: VersionVector,
 }
 
-impl Fetch {
+impl RemoteFetch {
     /// How long the request may wait for the units of a quota.
     pub fn wait_ms(&self) -> u64 {
         let of_command = |words: &Vec<Bytes>| {
             let args: Vec<&[u8]> = words.iter().skip(1).map(AsRef::as_ref).collect();
             let command = commands::find(words.first()?).filter(|command| command.group == Group::Quotas)?;
-            commands::patience(command, &args).ok()??.ms
+            commands::block_timeout(command, &args).ok()??.ms
         };
         self.commands.first().filter(|_| !self.is_transaction).and_then(of_command).unwrap_or(0)
     }
@@ -86,8 +86,8 @@ impl Fetch {
         }
     }
 
-    /// Reads the output of [`Fetch::encode`], to the end of the reader.
-    pub fn decode(reader: &mut Reader) -> Result<Fetch, Malformed> {
+    /// Reads the output of [`RemoteFetch::encode`], to the end of the reader.
+    pub fn decode(reader: &mut Reader) -> Result<RemoteFetch, Malformed> {
         let is_transaction = reader.byte("kind of request")? != 0;
         let overrides = ConsistencyOverride { ack: level(reader)?, read: level(reader)? };
         let id = Some(reader.bytes(OPTION_BYTES_MAX, "request id")?).filter(|id| !id.is_empty());
@@ -97,7 +97,7 @@ impl Fetch {
             let words = (0..count).map(|_| reader.bytes(ENTRY_BYTES_MAX, "word of a command"));
             commands.push(words.collect::<Result<Vec<_>, _>>()?);
         }
-        Ok(Fetch { commands, is_transaction, overrides, id, seen })
+        Ok(RemoteFetch { commands, is_transaction, overrides, id, seen })
     }
 }
 

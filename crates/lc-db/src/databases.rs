@@ -278,14 +278,14 @@ pub(crate) fn flush_all(txn: &mut Txn<'_>) -> Result<Reply, Error> {
 fn delete_keys(txn: &mut Txn<'_>, of_database: Option<u8>) -> Result<Reply, Error> {
     let from = if let Some(Part::From(from)) = txn.part() { from } else { 0 };
     let (mut keys, mut bytes, mut last, mut next) = (Vec::new(), 0, from, None);
-    let (room, length_max) = (txn.bounds().copy_entry_bytes, txn.part_length_max());
+    let (capacity, length_max) = (txn.bounds().copy_entry_bytes, txn.part_length_max());
     txn.view().each_key(from, &mut |hash, key, _| {
         // No entry begins at another database's key. An empty last entry would not wait for acknowledgements.
         if of_database.is_some_and(|number| number_of(key) != number) || !KeyClass::of(key).is_flushed() {
             return true;
         }
         // The next entry begins with a hash, so keys with equal ones stay together.
-        if (bytes > room || keys.len() >= length_max) && hash != last {
+        if (bytes > capacity || keys.len() >= length_max) && hash != last {
             next = Some(Part::From(hash));
             return false;
         }

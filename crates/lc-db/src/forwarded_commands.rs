@@ -92,8 +92,8 @@ fn find_wait(commands: &[Vec<Bytes>]) -> Option<Duration> {
     let [words] = commands else { return None };
     let command = commands::find(words.first()?).filter(|command| commands::can_wait(command))?;
     let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
-    let patience = command.arity.allows(args.len()).then(|| commands::patience(command, &args))?.ok()??;
-    Some(Duration::from_millis(patience.ms.map_or(WAIT_ELSEWHERE_MS, |ms| ms.min(WAIT_ELSEWHERE_MS))))
+    let timeout = command.arity.allows(args.len()).then(|| commands::block_timeout(command, &args))?.ok()??;
+    Some(Duration::from_millis(timeout.ms.map_or(WAIT_ELSEWHERE_MS, |ms| ms.min(WAIT_ELSEWHERE_MS))))
 }
 
 const FEW_WORDS_MAX: usize = 256;

@@ -14,7 +14,7 @@ use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, ob
 use crate::reply_scope::{reply_key, unlisted};
 use crate::request_id::{RequestId, earlier_reply, run_once, run_queue_once};
 use crate::session::{FORWARDED, Queued};
-use crate::{Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Room, Txn, View, commands};
+use crate::{Capacity, Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Txn, View, commands};
 
 /// One write, as it is forwarded to the primary.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -183,7 +183,7 @@ impl ForwardedWrite {
         if self.is_read() {
             txn.isolation = Isolation::Strong;
         }
-        let replies = run_queue_once(txn, id, &queue, &Room::for_reply(FORWARDED), &mut Lookups::default())?;
+        let replies = run_queue_once(txn, id, &queue, &Capacity::for_reply(FORWARDED), &mut Lookups::default())?;
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))
     }
 
@@ -437,7 +437,7 @@ mod tests {
             heirs: BTreeMap::from([("users".into(), BTreeMap::from([("oslo".into(), "rome".into())]))]),
             ..Homes::default()
         };
-        Tables::new(1, tables.into()).decided_by(homes)
+        Tables::new(1, tables.into()).with_homes(homes)
     }
 
     fn keys(text: &str) -> Vec<&[u8]> {

@@ -65,7 +65,7 @@ mod txn;
 mod view;
 
 pub use access_notes::{AccessNotes, SCRIPT_ACCESS, ScriptAccess, TableAccess};
-pub use bounds::{Bounds, Room};
+pub use bounds::{Bounds, Capacity};
 pub use caller::{Caller, Operation};
 pub use channel_scope::tables_named_by;
 pub use command_spec::{Arity, Command, Group, KeySpec, Run};
@@ -80,7 +80,7 @@ pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequiremen
 pub use context::Context;
 pub use coordination::{Anchor, anchors, fail_over_separately, needs_coordinator, supports_locks};
 pub use credential::Credential;
-pub use crossing::{Crossing, Fetch};
+pub use crossing::{Crossing, RemoteFetch};
 pub use error::Error;
 pub use forwarded_commands::ForwardedCommands;
 pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};

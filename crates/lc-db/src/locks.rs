@@ -125,11 +125,11 @@ impl Lock {
 
     /// Whether `attempt` can become a holder, or is one.
     pub fn admits(&self, mode: LockMode, attempt: AttemptId) -> bool {
-        self.is_held_by(attempt) || self.has_room_for(mode)
+        self.is_held_by(attempt) || self.has_space_for(mode)
     }
 
     /// Whether a further attempt can become a holder.
-    pub fn has_room_for(&self, mode: LockMode) -> bool {
+    pub fn has_space_for(&self, mode: LockMode) -> bool {
         !self.mode.conflicts_with(mode) && self.holders.len() < HOLDERS_MAX
     }
 

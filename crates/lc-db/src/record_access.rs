@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_core::{NodeId, VersionVector};
 use lc_policy::Tables;
 
-use crate::{AckRequirement, Again, Error, Fetch, Forwardable, Host, ReadRequirement, Receipt, Reply, Txn, View};
+use crate::{AckRequirement, Again, Error, Forwardable, Host, ReadRequirement, Receipt, RemoteFetch, Reply, Txn, View};
 
 /// The place where operations run: a node, a simulated node, or a replica in a test. No method has a default, so that the
 /// simulator cannot skip a path by omission.
@@ -70,7 +70,7 @@ pub trait RecordAccess {
     fn forward(&mut self, write: Forwardable) -> Result<Option<Reply>, Error>;
 
     /// Has a region that stores the tables execute a request, and waits in the same way. `None`: it cannot be sent.
-    fn fetch(&mut self, fetch: Fetch) -> Result<Option<Reply>, Error>;
+    fn fetch(&mut self, fetch: RemoteFetch) -> Result<Option<Reply>, Error>;
 
     /// The last forwarded write with its earlier outcome, if its primary has failed and this node has been promoted.
     fn again(&self) -> Option<Again>;

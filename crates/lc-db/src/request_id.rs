@@ -20,7 +20,7 @@ use crate::permissions::ScriptScope;
 use crate::permissions::keys::{Need, needed};
 use crate::reply_scope::{possible_reply_keys, reply_key, unlisted};
 use crate::session::{Queued, is_of_records, run_queue};
-use crate::{Bounds, Command, Error, Expiry, Group, Lookups, Reply, Room, Txn, View, commands};
+use crate::{Bounds, Capacity, Command, Error, Expiry, Group, Lookups, Reply, Txn, View, commands};
 pub use sources::may_show_erased;
 use sources::{Sources, has_text};
 
@@ -100,14 +100,14 @@ pub(crate) fn run_queue_once(
     txn: &mut Txn<'_>,
     id: Option<RequestId<'_>>,
     queue: &[Queued],
-    room: &Room,
+    capacity: &Capacity,
     lookups: &mut Lookups,
 ) -> Result<Vec<Option<Reply>>, Error> {
     if id.is_none() || !queue.iter().any(|queued| queued.command.run.writes()) {
-        return run_queue(txn, queue, room, lookups);
+        return run_queue(txn, queue, capacity, lookups);
     }
     let run =
-        |txn: &mut Txn<'_>| Ok(Reply::Array(run_queue(txn, queue, room, lookups)?.into_iter().flatten().collect()));
+        |txn: &mut Txn<'_>| Ok(Reply::Array(run_queue(txn, queue, capacity, lookups)?.into_iter().flatten().collect()));
     let replies =
         with_commands(queue, |commands, keys| one_for_each(commands, run_once(txn, id, commands, keys, run)?));
     let mut replies = replies?.into_iter();

@@ -1,6 +1,6 @@
 //! Where a connection's writes are executed: on this node, or on the primary that they are forwarded to.
 //!
-//! A forwarded command returns [`Error::Later`], and its connection executes it again once the outcome is there. [`Routing`]
+//! A forwarded command returns [`Error::Later`], and its connection executes it again once the outcome is there. [`ForwardingState`]
 //! keeps what must survive between these executions. It knows nothing of Redis commands.
 
 use lc_core::VersionVector;
@@ -11,7 +11,7 @@ use crate::{Again, Error, ForwardedWrite, LockMode, RecordAccess, Reply, Txn};
 
 /// The forwarding state of one connection.
 #[derive(Default)]
-pub(crate) struct Routing {
+pub(crate) struct ForwardingState {
     phase: Phase,
     /// How many of the next commands were forwarded ahead of their turn.
     ahead: usize,
@@ -40,7 +40,7 @@ pub struct Forwardable {
     pub wait_ms: u64,
 }
 
-impl Routing {
+impl ForwardingState {
     /// Whether no command of the connection is waiting or forwarded.
     pub(crate) fn is_idle(&self) -> bool {
         self.phase == Phase::Local && self.ahead == 0 && self.earlier.is_none()
@@ -192,7 +192,7 @@ mod tests {
         let policy = Policy::from_words([("writers", "home(oslo)")]).expect("valid");
         let table = Table { name: "jobs".to_owned(), version: 1, policy, placement_version: 0, target: None };
         let homes = Homes { nodes: BTreeMap::from([("oslo".to_owned(), NodeId(2))]), ..Homes::default() };
-        Arc::new(Tables::new(1, vec![table]).decided_by(homes))
+        Arc::new(Tables::new(1, vec![table]).with_homes(homes))
     }
 
     #[test]

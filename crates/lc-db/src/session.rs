@@ -27,7 +27,7 @@ use crate::command_spec::{Command, Run};
 use crate::consistency::{Dials, ReadRequirement, Work, held_here};
 use crate::coordination::Isolation;
 use crate::databases::{self, Named};
-use crate::{Arity, Bounds, Caller, Error, Lookups, Message, Reply, Room, Topic, Txn, View, commands};
+use crate::{Arity, Bounds, Caller, Capacity, Error, Lookups, Message, Reply, Topic, Txn, View, commands};
 
 use crate::forwarded_write::{ForwardedWrite, check_clears};
 use crate::request_id::{RequestId, run_once};
@@ -646,8 +646,8 @@ fn bounded_at(
     bounds: Bounds,
     run: impl FnOnce(&View<'_>) -> Result<Reply, Error>,
 ) -> Result<Reply, Error> {
-    let room = Room::for_reply(bounds);
-    let within = view.within(&room).isolated(isolation);
+    let capacity = Capacity::for_reply(bounds);
+    let within = view.within(&capacity).isolated(isolation);
     let outcome = run(&within);
     view.add_lookups(within.lookups());
     let reply = outcome?;

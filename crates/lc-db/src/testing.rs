@@ -315,7 +315,7 @@ macro_rules! single_node_engine {
         fn forward(&mut self, _write: $crate::Forwardable) -> Result<Option<$crate::Reply>, $crate::Error> {
             self.require($crate::ReadRequirement::default())
         }
-        fn fetch(&mut self, _fetch: $crate::Fetch) -> Result<Option<$crate::Reply>, $crate::Error> {
+        fn fetch(&mut self, _fetch: $crate::RemoteFetch) -> Result<Option<$crate::Reply>, $crate::Error> {
             self.require($crate::ReadRequirement::default())
         }
         fn read_latest(

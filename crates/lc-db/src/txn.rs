@@ -18,7 +18,7 @@ use crate::forwarded_write::kept;
 use crate::quotas::QuotaContext;
 use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
-use crate::{AttemptId, Bounds, Error, Lookups, Message, Reply, Room, View};
+use crate::{AttemptId, Bounds, Capacity, Error, Lookups, Message, Reply, View};
 
 mod events;
 mod eviction;
@@ -50,7 +50,7 @@ pub struct Txn<'a> {
     level: Level,
     bounds: Bounds,
     /// The budget for data that its commands gather from existing records.
-    room: Room,
+    capacity: Capacity,
     parts: parts::Parts,
     lookups: StdCell<Lookups>,
     messages: Vec<Message>,
@@ -88,7 +88,7 @@ impl<'a> Txn<'a> {
     /// An entry with this stamp, executed at `now_ms` over `rows`.
     #[inline]
     pub fn new(rows: &'a mut dyn Rows, stamp: Stamp<'a>, now_ms: u64, seed: u64) -> Txn<'a> {
-        let (bounds, room) = (Bounds::default(), Room::for_entry());
+        let (bounds, capacity) = (Bounds::default(), Capacity::for_entry());
         let level = Level::FIRST;
         let parts = parts::Parts::default();
         let lookups = StdCell::default();
@@ -103,7 +103,7 @@ impl<'a> Txn<'a> {
             catalogue: None,
             level,
             bounds,
-            room,
+            capacity,
             parts,
             lookups,
             messages,
@@ -199,7 +199,8 @@ impl<'a> Txn<'a> {
 
     /// The records, with this entry's earlier ops applied.
     pub fn view(&self) -> View<'_> {
-        let view = View::new(self.rows, self.now_ms, self.seed.wrapping_add(self.ops.len() as u64)).roomy(&self.room);
+        let view = View::new(self.rows, self.now_ms, self.seed.wrapping_add(self.ops.len() as u64))
+            .with_capacity(&self.capacity);
         let view = view.with_quotas(self.quotas);
         match self.tables {
             Some(tables) => {

@@ -14,7 +14,7 @@ use lc_policy::{KeyClass, Tables, client_key};
 
 use crate::coordination::Isolation;
 use crate::quotas::QuotaContext;
-use crate::{AttemptId, Error, Room};
+use crate::{AttemptId, Capacity, Error};
 
 mod budget;
 mod field_expiry;
@@ -51,7 +51,7 @@ pub struct View<'a> {
     /// Tables whose keys are left out of key listings.
     unlisted: &'a [String],
     /// The budget for gathered data; `None`: the caller limits it.
-    room: Option<&'a Room>,
+    capacity: Option<&'a Capacity>,
     beyond: Option<Box<Beyond>>,
     attempt: Option<&'a AttemptId>,
     isolation: Isolation,
@@ -95,7 +95,7 @@ impl<'a> View<'a> {
             random: StdCell::new(seed),
             tables: None,
             unlisted: &[],
-            room: None,
+            capacity: None,
             beyond: None,
             attempt: None,
             isolation: Isolation::Weak,
@@ -123,15 +123,15 @@ impl<'a> View<'a> {
     }
 
     /// The same view, with this budget for gathered data.
-    pub fn within<'b>(&'b self, room: &'b Room) -> View<'b> {
-        View { room: Some(room), ..self.leaving_out(self.unlisted) }
+    pub fn within<'b>(&'b self, capacity: &'b Capacity) -> View<'b> {
+        View { capacity: Some(capacity), ..self.leaving_out(self.unlisted) }
     }
 
     /// The same view, whose key listings leave out the tables with these names.
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        let View { tables, room, attempt, isolation, quotas, .. } = *self;
-        View { random, tables, unlisted, room, attempt, isolation, quotas, ..View::new(self.rows, self.now_ms, 0) }
+        let View { tables, capacity, attempt, isolation, quotas, .. } = *self;
+        View { random, tables, unlisted, capacity, attempt, isolation, quotas, ..View::new(self.rows, self.now_ms, 0) }
     }
 
     /// Sets how current the values must be.
@@ -179,18 +179,18 @@ impl<'a> View<'a> {
     }
 
     /// Limits gathered data to this budget.
-    pub(crate) fn roomy(self, room: &'a Room) -> View<'a> {
-        View { room: Some(room), ..self }
+    pub(crate) fn with_capacity(self, capacity: &'a Capacity) -> View<'a> {
+        View { capacity: Some(capacity), ..self }
     }
 
     /// The limits for one page of a scan, in elements and bytes.
-    pub(crate) fn page_room(&self) -> (usize, usize) {
-        self.room.map_or((usize::MAX, usize::MAX), Room::page)
+    pub(crate) fn page_limits(&self) -> (usize, usize) {
+        self.capacity.map_or((usize::MAX, usize::MAX), Capacity::page)
     }
 
     /// Charges the budget for one more element of `bytes` bytes. To be called before the element is kept.
     pub fn take(&self, bytes: usize) -> Result<(), Error> {
-        self.room.map_or(Ok(()), |room| room.take(bytes))
+        self.capacity.map_or(Ok(()), |capacity| capacity.take(bytes))
     }
 
     /// The table with dials of its own that one of these keys belongs to, unless a key of it is among `named`, for which its dials were looked at.

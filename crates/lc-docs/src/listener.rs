@@ -19,7 +19,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper::{Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use lc_env::{Clock, RealClock};
-use lc_net::DoorTls;
+use lc_net::ListenerTls;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use sha1::{Digest, Sha1};
@@ -40,7 +40,7 @@ pub struct Settings {
     /// The address for editors.
     pub listen: SocketAddr,
     /// TLS for editors.
-    pub tls: Option<DoorTls>,
+    pub tls: Option<ListenerTls>,
     /// The nodes to use.
     pub nodes: Nodes,
     /// The table of the documents: the room `42` has the key `TABLE:42`.

@@ -56,7 +56,7 @@ impl<V> Cache<V> {
         self.order.push_back((request.clone(), self.last_id));
         self.entries.insert(request, Entry { id: self.last_id, keys, value, bytes, was_used: false });
         self.bytes += bytes;
-        self.make_room();
+        self.make_space();
         self.last_id
     }
 
@@ -70,7 +70,7 @@ impl<V> Cache<V> {
                 entry.value = value;
                 entry.bytes += bytes;
                 self.bytes += bytes;
-                self.make_room();
+                self.make_space();
             }
         }
     }
@@ -106,7 +106,7 @@ impl<V> Cache<V> {
         }
     }
 
-    fn make_room(&mut self) {
+    fn make_space(&mut self) {
         while self.bytes > self.bytes_max
             && let Some((request, id)) = self.order.pop_front()
         {

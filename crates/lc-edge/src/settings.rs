@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lc_net::DoorTls;
+use lc_net::ListenerTls;
 
 use crate::Address;
 
@@ -14,7 +14,7 @@ pub struct Settings {
     /// The address for Redis clients.
     pub listen: SocketAddr,
     /// TLS for clients.
-    pub tls: Option<DoorTls>,
+    pub tls: Option<ListenerTls>,
     /// The nodes to use, in order of preference; at least one.
     pub nodes: Vec<Address>,
     /// The edge's own user; `None`: the default user.

@@ -36,7 +36,7 @@ pub trait Disk: Send + Sync + 'static {
 
     /// Bytes that may still be written here before the disk is full; `u64::MAX` if no bound is known. Other programs
     /// may use this space meanwhile.
-    fn room(&self) -> Result<u64> {
+    fn free_space(&self) -> Result<u64> {
         Ok(u64::MAX)
     }
 

@@ -64,8 +64,8 @@ impl<D: Disk> Disk for EncryptedDisk<D> {
         self.decrypt(name, self.disk.read(name)?)
     }
 
-    fn room(&self) -> Result<u64> {
-        self.disk.room()
+    fn free_space(&self) -> Result<u64> {
+        self.disk.free_space()
     }
 
     fn write_atomic(&self, name: &str, bytes: &[u8]) -> Result<()> {

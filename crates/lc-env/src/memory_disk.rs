@@ -89,10 +89,10 @@ impl MemoryDisk {
     ///
     /// # Panics
     /// If there is no such file or it is shorter.
-    pub fn rot(&self, name: &str, offset: u64, bits: u8) {
+    pub fn corrupt(&self, name: &str, offset: u64, bits: u8) {
         let mut world = self.owner.world.lock();
         let id = world.names.find(name).expect("the file to corrupt exists");
-        world.files.get_mut(&id).expect("a name leads to a file").rot(offset as usize, bits);
+        world.files.get_mut(&id).expect("a name leads to a file").corrupt(offset as usize, bits);
     }
 
     fn owner(world: Arc<Mutex<World>>) -> MemoryDisk {
@@ -165,8 +165,8 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn room(&self) -> Result<u64> {
-        self.with(".", |world| Ok(world.room()))
+    fn free_space(&self) -> Result<u64> {
+        self.with(".", |world| Ok(world.free_space()))
     }
 
     fn lock(&self) -> Result<()> {
@@ -221,7 +221,7 @@ impl World {
         id
     }
 
-    fn room(&self) -> u64 {
+    fn free_space(&self) -> u64 {
         match self.capacity {
             _ if self.full => 0,
             None => u64::MAX,
@@ -279,7 +279,7 @@ impl MemoryFile {
                 return Err(Error::Full { doing: "write", file: self.name.clone() });
             }
             let wanted = change.end().saturating_sub(contents(world, self.id).seen().len()) as u64;
-            let lacking = wanted.saturating_sub(world.room()) as usize;
+            let lacking = wanted.saturating_sub(world.free_space()) as usize;
             contents(world, self.id).apply(change.shortened_by(lacking));
             if lacking == 0 { Ok(()) } else { Err(Error::Full { doing: "write", file: self.name.clone() }) }
         })

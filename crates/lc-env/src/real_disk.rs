@@ -92,7 +92,7 @@ impl Disk for RealDisk {
         std::fs::read(self.whole(name)).map_err(|source| self.error("read", name, source))
     }
 
-    fn room(&self) -> Result<u64> {
+    fn free_space(&self) -> Result<u64> {
         let found = rustix::fs::statvfs(&self.dir).map_err(|source| self.error("measure", "", source.into()))?;
         // `f_bavail` leaves out the blocks that the system reserves for its administrator.
         Ok(found.f_bavail.saturating_mul(found.f_frsize))
@@ -201,10 +201,10 @@ mod tests {
     }
 
     #[test]
-    fn the_room_on_a_real_disk_is_known() {
+    fn the_free_space_on_a_real_disk_is_known() {
         let dir = tempfile::tempdir().unwrap();
-        let room = RealDisk::open(dir.path()).unwrap().room().unwrap();
-        assert!(room > 0 && room < 1 << 60, "{room}");
+        let space = RealDisk::open(dir.path()).unwrap().free_space().unwrap();
+        assert!(space > 0 && space < 1 << 60, "{space}");
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub fn about_path(path: &Path, error: io::Error) -> io::Error {
 /// The position where the text ends, and the remedy.
 pub fn text_of(bytes: &[u8]) -> Result<String, String> {
     let text = match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(format!("it is UTF-32: {SAVE_ANEW}")),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(format!("it is UTF-32: {SAVE_AS_UTF8}")),
         [0xff, 0xfe, units @ ..] => utf_16(units, u16::from_le_bytes)?,
         [0xfe, 0xff, units @ ..] => utf_16(units, u16::from_be_bytes)?,
         [0xef, 0xbb, 0xbf, text @ ..] | text => utf_8(text)?,
@@ -95,14 +95,14 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
     let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
     let whole = bytes.len().is_multiple_of(2);
     let text = String::from_utf16(&units).ok().filter(|_| whole);
-    text.ok_or_else(|| format!("it starts with a UTF-16 byte order mark but is not valid UTF-16: {SAVE_ANEW}"))
+    text.ok_or_else(|| format!("it starts with a UTF-16 byte order mark but is not valid UTF-16: {SAVE_AS_UTF8}"))
 }
 
 fn utf_8(bytes: &[u8]) -> Result<String, String> {
     let line_of = |at: usize| 1 + bytes[..at].iter().filter(|&&byte| byte == b'\n').count();
     if let Some(at) = bytes.iter().position(|&byte| byte == 0) {
         return Err(format!(
-            "line {} has a zero byte, which suggests UTF-16 without a byte order mark: {SAVE_ANEW}",
+            "line {} has a zero byte, which suggests UTF-16 without a byte order mark: {SAVE_AS_UTF8}",
             line_of(at)
         ));
     }
@@ -111,12 +111,12 @@ fn utf_8(bytes: &[u8]) -> Result<String, String> {
         // The byte is left out of the message, because it may be part of a secret.
         Err(error) => {
             let line = line_of(error.valid_up_to());
-            Err(format!("line {line} is not UTF-8, and may use a Windows code page: {SAVE_ANEW}"))
+            Err(format!("line {line} is not UTF-8, and may use a Windows code page: {SAVE_AS_UTF8}"))
         }
     }
 }
 
-const SAVE_ANEW: &str = "save it as UTF-8";
+const SAVE_AS_UTF8: &str = "save it as UTF-8";
 
 #[cfg(test)]
 mod tests {

@@ -17,17 +17,17 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::access::{Access, Caller, SignedIn};
+use crate::body_memory::{BodyMemory, Share, held};
 use crate::errors::Kind;
 use crate::exchange::Exchange;
 use crate::parameter::{Parameter, places};
-use crate::room::{Room, Share, held};
 use crate::{Database, Inside, Problem, percent};
 
 /// The services behind the HTTP API.
 pub(crate) struct Behind {
     pub inside: Arc<dyn Inside>,
     pub database: Option<Arc<dyn Database>>,
-    pub room: Room,
+    pub body_memory: BodyMemory,
     /// The description of every route.
     pub description: fn() -> Value,
 }
@@ -80,7 +80,7 @@ impl Asked {
             places: places.ok_or_else(undecodable)?,
             query: query(known, parts.uri.query().unwrap_or_default())?,
             body: Some(body),
-            share: behind.room.share(),
+            share: behind.body_memory.share(),
             behind,
         })
     }
@@ -248,7 +248,7 @@ impl Asked {
         kind: HeaderValue,
         bytes: Bytes,
     ) -> Result<Response, Problem> {
-        let mut share = self.behind.room.share();
+        let mut share = self.behind.body_memory.share();
         share.grow(bytes.len())?;
         // Clients choose the stored content, so a browser must not interpret it as a page from this origin.
         let headers = [

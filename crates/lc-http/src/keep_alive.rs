@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_connection_makes_room_where_all_are_in_use() {
+    async fn an_idle_connection_makes_space_where_all_are_in_use() {
         let (mut kept, _far, _, crowded) = kept();
         crowded.store(true, Ordering::SeqCst);
         assert!(!ends_within(&mut kept, 14).await);

@@ -3,44 +3,44 @@
 //! In:    HTTP/1.1 requests over TCP or TLS; the node behind the HTTP API through [`Inside`] and [`Database`].
 //! Out:   typed records, policies, health, status as JSON, metrics as text; a description of itself; problems with stable codes.
 //! Never: the effect of a command (lc-db), the meaning of a policy (lc-policy), certificates (lc-net), another client protocol.
-//! Proof: unit tests beside each file; tests/door/ over real TCP, with each answer checked against the description.
+//! Proof: unit tests beside each file; tests/api/ over real TCP, with each answer checked against the description.
 //! Start: `all` in routes.rs, the list of routes; then `handle` in route.rs.
 
 mod access;
 mod admission;
 mod api_page;
 mod asked;
+mod body_memory;
 mod condition;
 mod console;
 mod control;
 mod database;
-mod door;
 mod errors;
 mod exchange;
 mod inside;
 mod json_bytes;
 mod keep_alive;
+mod listener;
 mod openapi;
 mod parameter;
-mod patience;
 mod percent;
 mod prometheus;
 mod rate_limit;
 mod record_key;
 mod reply_shape;
 mod rights;
-mod room;
 mod route;
 mod routes;
 mod shard_scope;
 mod siblings;
+mod stall_limit;
 mod watching;
 
 pub use api_page::api_page;
 pub use control::{Control, control_router};
 pub use database::{BoxFuture, Call, Database, Done, Receipt};
-pub use door::{Door, Doorway, Settings, serve_router};
 pub use errors::{Error, Problem};
 pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation};
+pub use listener::{InMemoryEndpoint, Listener, Settings, serve_router};
 pub use routes::guard;
 pub use watching::WatchRequest;

@@ -244,7 +244,7 @@ impl Route {
         self.verb != Verb::Get && !is_of_clients && !is_report
     }
 
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         if self.needs_database() { DATABASE_MAX } else { MEMORY_MAX }
     }
 }
@@ -268,7 +268,7 @@ pub(crate) async fn handle(route: &'static Route, behind: Arc<Behind>, request: 
     if let Err(problem) = crate::rights::check(route, &mut asked) {
         return problem.into_response();
     }
-    let outcome = match tokio::time::timeout(route.patience(), crate::shard_scope::answer(route, &mut asked)).await {
+    let outcome = match tokio::time::timeout(route.timeout(), crate::shard_scope::answer(route, &mut asked)).await {
         Ok(Ok(response)) if crate::rights::hides_keys(route, &asked) => crate::rights::without_keys(response).await,
         Ok(outcome) => outcome,
         Err(_) => Err(Problem::slow()),

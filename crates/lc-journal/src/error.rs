@@ -61,11 +61,11 @@ pub enum Error {
     },
     /// The disk is full. Nothing is lost or done: the next [`crate::SyncJob`] tries to write the waiting entries again.
     #[error("no disk space for the journal: {why}")]
-    NoRoom {
+    NoSpace {
         /// The disk's error.
         why: String,
     },
-    /// The system lacked a resource for the moment, such as file descriptors; the disk is well. As with [`Error::NoRoom`], nothing is lost or
+    /// The system lacked a resource for the moment, such as file descriptors; the disk is well. As with [`Error::NoSpace`], nothing is lost or
     /// done.
     #[error("the journal is temporarily blocked: {why}")]
     Waits {
@@ -97,7 +97,7 @@ impl Error {
         match self {
             Error::Full { .. } | Error::Busy => Fault::Retry,
             Error::TooLarge { .. } => Fault::Caller,
-            Error::Gone { .. } | Error::NoRoom { .. } | Error::Waits { .. } => Fault::Unavailable,
+            Error::Gone { .. } | Error::NoSpace { .. } | Error::Waits { .. } => Fault::Unavailable,
             Error::Disk(error) if error.is_worth_waiting() => Fault::Unavailable,
             Error::Disk(_)
             | Error::Corrupt { .. }

@@ -193,7 +193,7 @@ impl Journal {
     /// Takes the outcome of the job; returns the position up to which the journal is durable.
     ///
     /// # Errors
-    /// [`Error::NoRoom`] if the disk is full, [`Error::Waits`] if the system lacked another resource: nothing is lost, and [`Journal::begin_sync`] gives
+    /// [`Error::NoSpace`] if the disk is full, [`Error::Waits`] if the system lacked another resource: nothing is lost, and [`Journal::begin_sync`] gives
     /// the same job again. [`Error::Stopped`] if it failed otherwise, now and for every later append: no waiting entry was acknowledged, and none will be.
     ///
     /// # Panics
@@ -212,7 +212,7 @@ impl Journal {
             Outcome::Again { job, why } => {
                 self.again = Some(job);
                 let (is_full, why) = (why.is_full(), why.to_string());
-                Err(if is_full { Error::NoRoom { why } } else { Error::Waits { why } })
+                Err(if is_full { Error::NoSpace { why } } else { Error::Waits { why } })
             }
             Outcome::Failed(error) => {
                 self.in_flight_bytes = None;
@@ -331,8 +331,8 @@ impl Journal {
     }
 
     /// Bytes that may still be written to the journal's disk before it is full.
-    pub fn room(&self) -> Result<u64, Error> {
-        Ok(self.disk.room()?)
+    pub fn free_space(&self) -> Result<u64, Error> {
+        Ok(self.disk.free_space()?)
     }
 
     /// Makes the next sync start a new segment, so that everything which is durable now can be dropped. Returns the end

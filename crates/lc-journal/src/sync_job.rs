@@ -86,7 +86,7 @@ impl SyncJob {
             self.segment = Segment::create(disk.as_ref(), self.start)?;
             self.rotate = None;
         }
-        self.make_room()?;
+        self.make_space()?;
         let segment = &mut self.segment;
         segment.file().write_at(segment.offset(self.start), &self.bytes)?;
         segment.file().sync().map_err(Failed::ForGood)?;
@@ -96,7 +96,7 @@ impl SyncJob {
     }
 
     /// Keeps zeros written ahead of the records: a sync that changes no metadata costs about half of a sync that does.
-    fn make_room(&mut self) -> Result<(), Failed> {
+    fn make_space(&mut self) -> Result<(), Failed> {
         let segment = &mut self.segment;
         let needed = segment.offset(self.start) + self.bytes.len() as u64;
         if needed <= segment.file_bytes {
@@ -106,9 +106,9 @@ impl SyncJob {
         if self.bytes.len() >= LARGE_WRITE_BYTES {
             return Ok(());
         }
-        let room = (needed + ROOM_STEP_BYTES).min(segment.offset(segment.first + self.segment_bytes)).max(needed);
-        match segment.file().preallocate(room) {
-            Ok(()) => segment.file_bytes = room,
+        let space = (needed + SPACE_STEP_BYTES).min(segment.offset(segment.first + self.segment_bytes)).max(needed);
+        match segment.file().preallocate(space) {
+            Ok(()) => segment.file_bytes = space,
             // The last bytes of a disk are for records, not for zeros.
             Err(error) if error.is_full() => segment.file_bytes = segment.file().len()?,
             Err(error) => return Err(error.into()),
@@ -121,6 +121,6 @@ impl SyncJob {
 const SPARE_BYTES_MAX: usize = 4 << 20;
 
 /// One sync in about four thousand entries of 250 bytes also writes these zeros, about a millisecond.
-const ROOM_STEP_BYTES: u64 = 1024 * 1024;
+const SPACE_STEP_BYTES: u64 = 1024 * 1024;
 /// A write from this size on, of about five hundred entries of 250 bytes, gets no zeros ahead.
 const LARGE_WRITE_BYTES: usize = 128 * 1024;

@@ -26,7 +26,7 @@ pub enum Error {
             data directory away, start the node with an empty one, and reinitialize it with `lightcone region \
             reinitialize-node`. In a single-region cluster, restore a backup"
     )]
-    Rotten {
+    Corrupt {
         /// The part that cannot be read.
         what: &'static str,
         /// The error that reading it gave.
@@ -91,30 +91,30 @@ impl Error {
 
     /// Says what to do if the cause is corruption of `what`.
     pub(crate) fn of(self, what: &'static str) -> Error {
-        let rotten = matches!(
+        let is_corrupt = matches!(
             self,
             Error::JournalTooShort { .. }
                 | Error::Journal(lc_journal::Error::Corrupt { .. } | lc_journal::Error::Gap { .. })
                 | Error::Store(lc_store::Error::Corrupt { .. })
         );
-        if rotten { Error::Rotten { what, source: Box::new(self) } } else { self }
+        if is_corrupt { Error::Corrupt { what, source: Box::new(self) } } else { self }
     }
 
     /// As [`Error::of`], for an error that does not say whether data is corrupt.
     pub(crate) fn of_rows(self, records: &crate::member::storage::records::Records, what: &'static str) -> Error {
-        let rotten = records.table.store().corrupt_reads() > 0;
-        if rotten { Error::Rotten { what, source: Box::new(self) } } else { self }
+        let is_corrupt = records.table.store().corrupt_reads() > 0;
+        if is_corrupt { Error::Corrupt { what, source: Box::new(self) } } else { self }
     }
 
     /// Whether the disk is full.
     pub fn is_full(&self) -> bool {
-        matches!(self, Error::Journal(lc_journal::Error::NoRoom { .. }) | Error::Store(lc_store::Error::Full { .. }))
+        matches!(self, Error::Journal(lc_journal::Error::NoSpace { .. }) | Error::Store(lc_store::Error::Full { .. }))
     }
 
     /// The kind of this error. A caller waits for space on a full disk, or for another resource that the system lacks; otherwise it can only stop and look.
     pub fn fault(&self) -> Fault {
         match self {
-            Error::Journal(lc_journal::Error::NoRoom { .. } | lc_journal::Error::Waits { .. })
+            Error::Journal(lc_journal::Error::NoSpace { .. } | lc_journal::Error::Waits { .. })
             | Error::Store(lc_store::Error::Full { .. } | lc_store::Error::Passing { .. }) => Fault::Unavailable,
             _ => Fault::Stop,
         }

@@ -69,14 +69,14 @@ pub use clock_watch::PeerClock;
 pub use conflicts::{Collapse, Conflicts};
 pub use erasure::Redaction;
 pub use failover::promotion::FailoverStep;
-pub use failover::rpo::{Unheld, UnheldRequest, UnheldSearch, UnheldTable};
+pub use failover::rpo::{Unreplicated, UnreplicatedRequest, UnreplicatedSearch, UnreplicatedTable};
 pub use reads::requests::{Delivered, Settled, Ticket};
 pub use restoring::{Elsewhere, Restoring};
 pub use stamps::{AheadStamp, AheadStamps};
 pub use state_transfer::StateTransferView;
 pub use state_transfer::repair::{Differences, Divergence, Repair, RepairRefused, RepairState};
 pub use status::{Counters, Health, Snapshot};
-pub use storage::disk::Room;
+pub use storage::disk::DiskSpace;
 pub use storage::disk_repair::DiskRepairView;
 pub use storage::retention::{JournalView, Kept};
 pub use traced::Traced;
@@ -151,7 +151,7 @@ struct Exchange {
 #[derive(Default)]
 struct Upkeep {
     disk_repair: DiskRepair,
-    room: Room,
+    space: DiskSpace,
     flushes: Flushes,
     rollback: Rollback,
     remote: storage::remote_rows::RemoteRows,
@@ -236,7 +236,7 @@ impl Member {
     /// Goes by these tables from the next command on.
     pub fn set_tables(&mut self, tables: Arc<Tables>) {
         self.records.set_tables(&self.settings.region, tables.clone());
-        self.recount_holds(&tables);
+        self.reevaluate_holds(&tables);
         self.fence(&tables);
         self.exchange.forwarding.set_tables(&self.tables, &tables);
         let before = std::mem::replace(&mut self.tables, tables);
@@ -445,7 +445,7 @@ impl Member {
             wire::Frame::Entries { entries, urgent } => {
                 self.entries(now, wall_ms, peer, EntryBatch::decode(entries, urgent)?, out);
             }
-            wire::Frame::Lease(pulse) => self.on_lease(now, peer, &pulse),
+            wire::Frame::Lease(heartbeat) => self.on_lease(now, peer, &heartbeat),
             wire::Frame::Cache(report) => self.on_cache_report((now, wall_ms), peer, report),
             wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
             // The sender may have completed a split, and have removed or written records since.
@@ -480,7 +480,7 @@ impl Member {
         (now, wall_ms): (Time, u64),
         entries: Vec<Received>,
     ) -> Vec<Arrival<Received>> {
-        let room = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
+        let space = self.settings.journal.pending_bytes_max.saturating_sub(self.write_path.journal.pending_bytes());
         let (mut arrivals, mut taken, mut waits) = (Vec::with_capacity(entries.len()), 0, false);
         let is_full = self.refuses_all_entries();
         let mut entries = entries.into_iter();
@@ -492,7 +492,7 @@ impl Member {
                 self.counters.entries_of_strangers += 1;
                 continue;
             }
-            if is_full || taken > room || self.backlog_refuses(entry) {
+            if is_full || taken > space || self.backlog_refuses(entry) {
                 self.note_dropped(now, from, std::iter::once(received).chain(entries).map(|it| it.entry));
                 self.counters.entries_put_off += 1;
                 break;
@@ -570,23 +570,23 @@ impl Member {
         self.advance_transactions(now, out);
         self.look_at_disk(now);
         let Member { settings, tables, records, replicator, .. } = self;
-        let (journal, is_disk_low) = (&self.write_path.journal, self.upkeep.room.is_low());
+        let (journal, is_disk_low) = (&self.write_path.journal, self.upkeep.space.is_low());
         let inputs = RetentionInputs { settings, tables, records, replicator, journal, is_disk_low };
         self.passes.retention.step(now, right_ms, &inputs);
-        let decided = self.counters.entries_decided;
+        let executed = self.counters.entries_decided;
         self.check_for_corruption(now);
         self.fill(now, out);
         self.note_stranded(wall_ms);
         // The passes over all keys pause while some cannot be read.
         let is_unlocked = self.records.locked.is_empty();
-        if self.counters.entries_decided == decided && is_unlocked {
+        if self.counters.entries_decided == executed && is_unlocked {
             self.remove_expired(now, wall_ms);
         }
         self.update_quota_holders();
-        if self.counters.entries_decided == decided {
+        if self.counters.entries_decided == executed {
             self.rebalance_quotas(wall_ms);
         }
-        self.tick_caches((now, wall_ms), self.counters.entries_decided == decided, out);
+        self.tick_caches((now, wall_ms), self.counters.entries_decided == executed, out);
         self.forget_old_conflicts(right_ms);
         if self.has_exact_rows() {
             self.records.enable_bulk_removal(self.settings.bulk_removal_rows_min, self.replicator.applied());

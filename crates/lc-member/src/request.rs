@@ -224,8 +224,8 @@ impl<T> Request<T> {
             Settled::Answered(reply, delivered) => {
                 self.seen = delivered.seen.clone();
                 self.last = Last {
-                    wrote: delivered.decided.is_some(),
-                    ack: delivered.decided.unwrap_or_default(),
+                    wrote: delivered.write_ack.is_some(),
+                    ack: delivered.write_ack.unwrap_or_default(),
                     delivered: Some(Box::new((Source::Forwarded, delivered))),
                     ..Last::default()
                 };
@@ -233,7 +233,7 @@ impl<T> Request<T> {
             }
             Settled::Failed(error) | Settled::NotHeld(error, _) => return Err(error),
             // Only questions of operators are answered so.
-            Settled::Unheld(_) => {}
+            Settled::Unreplicated(_) => {}
         }
         Ok(None)
     }

@@ -9,10 +9,10 @@
 
 mod cache_wire;
 mod commit_wire;
-mod decide_wire;
 mod forwarding_wire;
 mod lease_wire;
-mod unheld_wire;
+mod unreplicated_wire;
+mod write_wire;
 
 use std::sync::Arc;
 
@@ -22,10 +22,10 @@ use lc_core::{Hlc, ReplicaId, VersionVector, limits};
 use lc_crdt::KeyRows;
 use lc_db::{ForwardedWrite, KeyList, Reply, Work};
 use lc_repl::ranges::RangeMessage;
-use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
+use lc_repl::{HeartbeatTimes, JournalState, Known, Message, Shared, Standing, Watermark};
 use prost::Message as _;
 
-use crate::{Label, LeaseHeartbeat, UnheldTable};
+use crate::{Label, LeaseHeartbeat, UnreplicatedTable};
 
 pub use cache_wire::CacheReport;
 pub use commit_wire::{CommitReport, CommitRule, ReadGrant};
@@ -113,7 +113,7 @@ pub enum Ask {
     /// Asks a write's primary to execute it. Only nodes from [`lc_core::Level::HOMES`] on know this request.
     Write(Box<WriteRequest>),
     /// Asks a node which of its writes no other region holds. Only nodes from [`lc_core::Level::FAILOVER`] on know this question.
-    Unheld {
+    Unreplicated {
         /// How many keys it may name for each table.
         keys_max: u32,
     },
@@ -126,8 +126,8 @@ impl Ask {
             Ask::Rows { keys } if keys.is_empty() => Label::of_keys(keys),
             Ask::Rows { keys } => Label::of_list(keys),
             Ask::Read { work, .. } => Label::of_list(&work.commands().key_list()),
-            Ask::Write(decide) => Label::of_write(&decide.write),
-            Ask::Unheld { .. } => Label::Metadata,
+            Ask::Write(write) => Label::of_write(&write.write),
+            Ask::Unreplicated { .. } => Label::Metadata,
         }
     }
 }
@@ -223,9 +223,9 @@ pub enum Answer {
         outcome: ForwardOutcome,
     },
     /// Writes of the asked node that no other region holds.
-    Unheld {
+    Unreplicated {
         /// By table; tables without such writes are left out.
-        tables: Vec<UnheldTable>,
+        tables: Vec<UnreplicatedTable>,
     },
     /// The region cannot answer.
     Refused {
@@ -247,7 +247,7 @@ pub fn encode(message: &Message) -> Bytes {
             };
             Control { hello: Some(hello), ..Control::default() }
         }
-        Message::Have { replica, durable, placement, journal, applied, hlc, pulse, known, watermarks } => Control {
+        Message::Have { replica, durable, placement, journal, applied, hlc, heartbeat, known, watermarks } => Control {
             have: Some(Have {
                 replica: replica.0.into(),
                 durable: pairs(durable),
@@ -257,12 +257,12 @@ pub fn encode(message: &Message) -> Bytes {
                 placement: *placement,
                 journal: journal.as_ref().map(JournalMessage::of),
                 hlc: hlc.0,
-                sent_ns: pulse.sent_ns,
-                echo_ns: pulse.echo.map(|(ours, _)| ours),
-                held_ns: pulse.echo.map_or(0, |(_, held)| held),
-                wall_ms: pulse.wall_ms,
-                standing_version: pulse.standing.map(|standing| standing.version),
-                standing_age_ms: pulse.standing.map_or(0, |standing| standing.age_ms),
+                sent_ns: heartbeat.sent_ns,
+                echo_ns: heartbeat.echo.map(|(ours, _)| ours),
+                held_ns: heartbeat.echo.map_or(0, |(_, held)| held),
+                wall_ms: heartbeat.wall_ms,
+                standing_version: heartbeat.standing.map(|standing| standing.version),
+                standing_age_ms: heartbeat.standing.map_or(0, |standing| standing.age_ms),
                 known: known.iter().flat_map(|known| [u64::from(known.origin.0), known.seq, known.age_ms]).collect(),
                 watermarks: watermarks
                     .iter()
@@ -287,11 +287,11 @@ pub fn encode_ask(id: u64, ask: &Ask) -> Bytes {
             let (words, covers) = (work.read_words().to_vec(), pairs(covers));
             AskMessage { id, words, covers, fresh_ms: *fresh_ms, placement: *placement, ..AskMessage::default() }
         }
-        Ask::Write(decide) => {
-            AskMessage { id, kind: DECIDE, decide: Some(decide_wire::of(decide)), ..AskMessage::default() }
+        Ask::Write(write) => {
+            AskMessage { id, kind: WRITE, write: Some(write_wire::of(write)), ..AskMessage::default() }
         }
-        Ask::Unheld { keys_max } => {
-            AskMessage { id, kind: UNHELD, placement: (*keys_max).into(), ..AskMessage::default() }
+        Ask::Unreplicated { keys_max } => {
+            AskMessage { id, kind: UNREPLICATED, placement: (*keys_max).into(), ..AskMessage::default() }
         }
     };
     Control { ask: Some(ask), ..Control::default() }.frame()
@@ -312,11 +312,15 @@ pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {
             ..AnswerMessage::default()
         },
         Answer::ForwardOutcome { by, outcome } => {
-            AnswerMessage { id, decided: Some(decide_wire::of_outcome(*by, outcome)), ..AnswerMessage::default() }
+            AnswerMessage { id, write_outcome: Some(write_wire::of_outcome(*by, outcome)), ..AnswerMessage::default() }
         }
-        Answer::Unheld { tables } => {
-            let tables = tables.iter().map(unheld_wire::of).collect();
-            AnswerMessage { id, unheld: Some(unheld_wire::UnheldsMessage { tables }), ..AnswerMessage::default() }
+        Answer::Unreplicated { tables } => {
+            let tables = tables.iter().map(unreplicated_wire::of).collect();
+            AnswerMessage {
+                id,
+                unreplicated: Some(unreplicated_wire::UnreplicatedTablesMessage { tables }),
+                ..AnswerMessage::default()
+            }
         }
         Answer::Refused { why } => AnswerMessage { id, refused: Some(why.clone()), ..AnswerMessage::default() },
     };
@@ -324,14 +328,14 @@ pub fn encode_answer(id: u64, answer: &Answer) -> Bytes {
 }
 
 /// The bytes of a lease heartbeat.
-pub fn encode_lease(pulse: &LeaseHeartbeat) -> Bytes {
-    Control { lease: Some(lease_wire::of(pulse)), ..Control::default() }.frame()
+pub fn encode_lease(heartbeat: &LeaseHeartbeat) -> Bytes {
+    Control { lease: Some(lease_wire::of(heartbeat)), ..Control::default() }.frame()
 }
 
 /// The lease heartbeat in a frame; `None` for any other frame, which is recognized by its first bytes.
 pub(crate) fn decode_lease(frame: &Bytes) -> Option<LeaseHeartbeat> {
     match frame.starts_with(LEASE_START).then(|| decode(frame.clone()))? {
-        Ok(Frame::Lease(pulse)) => Some(pulse),
+        Ok(Frame::Lease(heartbeat)) => Some(heartbeat),
         _ => None,
     }
 }
@@ -425,13 +429,13 @@ fn decode_control(bytes: Bytes) -> Result<Frame, FrameError> {
     if let Some(ask) = control.ask {
         return match ask.kind {
             BY_WORDS => Ok(Frame::Ask { id: ask.id, ask: ask.decoded()? }),
-            DECIDE => {
-                let decide = ask.decide.ok_or(Malformed::Unknown("forwarded write"))?;
-                Ok(Frame::Ask { id: ask.id, ask: Ask::Write(Box::new(decide_wire::decoded(decide)?)) })
+            WRITE => {
+                let write = ask.write.ok_or(Malformed::Unknown("forwarded write"))?;
+                Ok(Frame::Ask { id: ask.id, ask: Ask::Write(Box::new(write_wire::decoded(write)?)) })
             }
-            UNHELD => {
+            UNREPLICATED => {
                 let keys_max = u32::try_from(ask.placement).unwrap_or(u32::MAX);
-                Ok(Frame::Ask { id: ask.id, ask: Ask::Unheld { keys_max } })
+                Ok(Frame::Ask { id: ask.id, ask: Ask::Unreplicated { keys_max } })
             }
             kind => Ok(Frame::UnknownAsk { id: ask.id, kind }),
         };
@@ -502,7 +506,7 @@ impl Have {
             journal: self.journal.map(JournalMessage::decoded).transpose()?,
             applied: digest.map(|digest| Shared { at: applied, digest, placement: self.compared_by }),
             hlc: Hlc(self.hlc),
-            pulse: Pulse {
+            heartbeat: HeartbeatTimes {
                 sent_ns: self.sent_ns,
                 echo: self.echo_ns.map(|ours| (ours, self.held_ns)),
                 wall_ms: self.wall_ms,
@@ -533,11 +537,13 @@ impl AnswerMessage {
         if let Some(why) = self.refused {
             return Ok(Answer::Refused { why });
         }
-        if let Some(unheld) = self.unheld {
-            return Ok(Answer::Unheld { tables: unheld.tables.into_iter().map(unheld_wire::decoded).collect() });
+        if let Some(unreplicated) = self.unreplicated {
+            return Ok(Answer::Unreplicated {
+                tables: unreplicated.tables.into_iter().map(unreplicated_wire::decoded).collect(),
+            });
         }
-        if let Some(decided) = self.decided {
-            return decide_wire::decoded_outcome(decided);
+        if let Some(write_outcome) = self.write_outcome {
+            return write_wire::decoded_outcome(write_outcome);
         }
         let applied = vector(&self.applied)?;
         if let Some(bytes) = self.reply {
@@ -588,9 +594,9 @@ const RANGES: u8 = 4;
 /// The kind of a question that does not name its kind: it asks for the reply to a command if it has words, and for rows if not.
 const BY_WORDS: u32 = 0;
 /// The kind of a question that passes a write on.
-const DECIDE: u32 = 1;
+const WRITE: u32 = 1;
 /// The kind of a question about the asked node's writes that no other region holds; `placement` is how many keys it may name.
-const UNHELD: u32 = 2;
+const UNREPLICATED: u32 = 2;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Control {
@@ -633,7 +639,7 @@ struct AskMessage {
     #[prost(uint32, tag = "7")]
     kind: u32,
     #[prost(message, optional, tag = "8")]
-    decide: Option<decide_wire::WriteRequestMessage>,
+    write: Option<write_wire::WriteRequestMessage>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -651,9 +657,9 @@ struct AnswerMessage {
     #[prost(uint64, optional, tag = "6")]
     staleness_ms: Option<u64>,
     #[prost(message, optional, tag = "7")]
-    decided: Option<decide_wire::OutcomeMessage>,
+    write_outcome: Option<write_wire::OutcomeMessage>,
     #[prost(message, optional, tag = "8")]
-    unheld: Option<unheld_wire::UnheldsMessage>,
+    unreplicated: Option<unreplicated_wire::UnreplicatedTablesMessage>,
 }
 
 /// Vectors are flat lists: replica, sequence, replica, sequence...
@@ -738,7 +744,7 @@ mod tests {
     use super::{Frame, decode, encode};
     use bytes::Bytes;
     use lc_core::{Hlc, ReplicaId, VersionVector};
-    use lc_repl::{JournalState, Known, Message, Pulse, Shared, Standing, Watermark};
+    use lc_repl::{HeartbeatTimes, JournalState, Known, Message, Shared, Standing, Watermark};
 
     #[test]
     fn control_messages_come_back() {
@@ -752,7 +758,7 @@ mod tests {
                 journal: Some(JournalState { begins_after: durable.clone(), paused: true, is_read_only: true }),
                 applied: Some(Shared { at: durable.clone(), digest: 1 << 100, placement: 7 }),
                 hlc: Hlc(99),
-                pulse: Pulse {
+                heartbeat: HeartbeatTimes {
                     sent_ns: 5,
                     echo: Some((1 << 60, 7)),
                     wall_ms: 1_800_000_000_000,
@@ -768,7 +774,7 @@ mod tests {
                 journal: None,
                 applied: None,
                 hlc: Hlc(99),
-                pulse: Pulse::default(),
+                heartbeat: HeartbeatTimes::default(),
                 known: Vec::new(),
                 watermarks: Vec::new(),
             },

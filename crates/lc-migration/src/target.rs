@@ -74,7 +74,7 @@ impl Content {
     /// What is left of the key at this time.
     pub(super) fn at(mut self, now_ms: u64) -> Option<Content> {
         self.value.remove_expired(now_ms);
-        (!self.value.is_void() && self.expires_ms.is_none_or(|at_ms| at_ms > now_ms)).then_some(self)
+        (!self.value.is_empty_collection() && self.expires_ms.is_none_or(|at_ms| at_ms > now_ms)).then_some(self)
     }
 }
 

@@ -46,7 +46,7 @@ How often things may happen:
   writes=1  restarts=0  reads=0 (strong reads)  moves=0 (planned switch-overs)  unfences=0
   slow=0 (ticks that one clock misses)  abdications=0 (an operator makes a home fence)
 The search:
-  heal=0         1: try from every world whether some region decides again; 100: from one in 100
+  heal=0         1: try from every world whether some region writes again; 100: from one in 100
   states=60000000 seconds=60     stop after so many worlds, or so long";
 
 impl Default for Dials {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_world_that_the_model_has_no_room_for_is_refused() {
+    fn a_world_that_the_model_has_no_capacity_for_is_refused() {
         for words in
             ["epochs=5", "regions=4", "regions=7", "ack=4", "ack=3 witness=1", "writes=-1", "writes", "wrote=1"]
         {

@@ -85,7 +85,7 @@ impl<const N: usize> Schedule<'_, N> {
         let held = self.healthy.iter().fold(0, |set, region| set | self.w.regions[*region].rows);
         for region in self.healthy.clone() {
             while numbers(held).any(|number| self.go(|rules, w| rules.take(w, region, number))) {}
-            self.go_in_each(|rules, w, from| rules.pulse(w, from, region));
+            self.go_in_each(|rules, w, from| rules.heartbeat(w, from, region));
             if let (Lost::Deaf(from), true) = (self.lost, self.rules.makes(Mistake::DeafAnswered)) {
                 self.w.regions[region].promised[from] = self.rules.promise;
             }

@@ -43,7 +43,7 @@ mod tests {
     use super::{ENTRIES, bit, epoch_of, first_of, highest, numbers};
 
     #[test]
-    fn every_epoch_begins_where_the_one_before_has_no_room_left() {
+    fn every_epoch_begins_where_the_one_before_has_no_space_left() {
         for number in 1..ENTRIES {
             let begins = epoch_of(number) != epoch_of(number - 1);
             assert_eq!(begins, number == first_of(epoch_of(number)), "{number}");

@@ -21,7 +21,7 @@ pub fn broken<const N: usize>(rules: &Rules, w: &World<N>) -> Option<&'static st
             "a number on the chain is cut off, so no region sends it",
         ),
         (w.regions.iter().any(|region| region.rows != w.chain(region.last())), "equal vectors, other rows"),
-        (numbers(w.decided()).any(forgotten), "a committed write is neither in the rows nor listed as stranded"),
+        (numbers(w.executed()).any(forgotten), "a committed write is neither in the rows nor listed as stranded"),
         (w.regions.iter().any(|region| region.stranded & settled != 0), "a write on the chain is listed as stranded"),
         (w.regions.iter().any(|region| has_request_twice(w, region.rows)), "a request id is on the chain twice"),
     ];

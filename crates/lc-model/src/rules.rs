@@ -2,7 +2,7 @@
 //!
 //! Each rule is a function from a world to the next one, or to `None` where the rules forbid it.
 
-mod deciding;
+mod executing;
 mod fences;
 mod leases;
 mod replies;
@@ -83,7 +83,7 @@ impl Rules {
             next.into_iter().for_each(|next| found(Step { event, region: r, with }, next.tidied()));
         };
         add("tick with a slow clock", None, self.slow_tick(w, r));
-        add("hand over", None, self.decide(w, r, Op::HandOver));
+        add("hand over", None, self.execute(w, r, Op::HandOver));
         add("fence", None, self.fence(w, r));
         add("fence reaches catalogue", None, self.fence_arrives(w, r));
         add("unfence", None, self.unfence(w, r));
@@ -91,10 +91,10 @@ impl Rules {
         add("moving to", None, self.moving(w, r));
         add("learn", None, self.learn(w, r));
         add("strong read begins", None, self.read_rows(w, r));
-        (0..N).for_each(|to| add("heartbeat", Some(to as u8), self.pulse(w, r, to)));
-        (0..self.ids).for_each(|id| add("commit", Some(id), self.decide(w, r, Op::Write(id))));
+        (0..N).for_each(|to| add("heartbeat", Some(to as u8), self.heartbeat(w, r, to)));
+        (0..self.ids).for_each(|id| add("commit", Some(id), self.execute(w, r, Op::Write(id))));
         (0..=w.regions[r].seen).for_each(|seen| add("restart", Some(seen), self.restart(w, r, seen)));
-        for number in numbers(w.decided()) {
+        for number in numbers(w.executed()) {
             add("take entry", Some(number), self.take(w, r, number));
             add("retry finds mark", Some(number), self.retry_finds_mark(w, r, number));
         }

@@ -213,7 +213,7 @@ impl<const N: usize> World<N> {
     }
 
     /// All numbers that were given to an entry.
-    pub fn decided(&self) -> u16 {
+    pub fn executed(&self) -> u16 {
         self.saying(|op| op != Op::Nothing)
     }
 

@@ -24,12 +24,11 @@ pub(crate) async fn keep_dialling(node: Arc<Node>, peer: Arc<Peer>) {
     let mut backoff = Backoff::new(node.seed ^ u64::from(peer.node_id));
     let mut places = Places::default();
     loop {
-        let patience =
-            if node.dials(&peer.name) { Duration::ZERO } else { PATIENCE + node.delays.of(peer.node_id) * 6 };
+        let timeout = if node.dials(&peer.name) { Duration::ZERO } else { TIMEOUT + node.delays.of(peer.node_id) * 6 };
         tokio::select! {
             biased;
             () = peer.stopped() => return,
-            () = peer.without_link(patience) => {}
+            () = peer.without_link(timeout) => {}
         }
         let started = moment::now();
         let error = tokio::select! {
@@ -110,7 +109,7 @@ impl Backoff {
 }
 
 /// How long the node with the greater id waits to be dialled: longer than the other node needs after a restart or a cut.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const PAUSE_TURNED_AWAY_MAX: Duration = Duration::from_millis(250);

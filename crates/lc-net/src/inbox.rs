@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The memory budget for one peer's frames.
 #[derive(Debug)]
 pub(crate) struct Inbox {
-    room: Arc<Semaphore>,
+    space: Arc<Semaphore>,
     limit_bytes: usize,
 }
 
@@ -17,12 +17,12 @@ pub(crate) struct Inbox {
 #[derive(Debug)]
 pub struct Unread {
     /// `None` only for a frame that took no memory.
-    _room: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Inbox {
     pub(crate) fn new(limit_bytes: usize) -> Inbox {
-        Inbox { room: Arc::new(Semaphore::new(limit_bytes)), limit_bytes }
+        Inbox { space: Arc::new(Semaphore::new(limit_bytes)), limit_bytes }
     }
 
     /// Waits until a frame of this size fits. A frame larger than the budget takes all of it. Safe to drop.
@@ -30,11 +30,11 @@ impl Inbox {
         let wanted = (frame_bytes + FRAME_COST_BYTES).min(self.limit_bytes);
         let wanted = u32::try_from(wanted).expect("the limit is checked to fit");
         // An error would mean that the semaphore is closed, which never happens.
-        Unread { _room: self.room.clone().acquire_many_owned(wanted).await.ok() }
+        Unread { _permit: self.space.clone().acquire_many_owned(wanted).await.ok() }
     }
 
     pub(crate) fn unread_bytes(&self) -> usize {
-        self.limit_bytes.saturating_sub(self.room.available_permits())
+        self.limit_bytes.saturating_sub(self.space.available_permits())
     }
 }
 

@@ -32,12 +32,12 @@ pub(crate) async fn settle(node: &Node, peer: &Peer, newcomer: &Present) -> Resu
     }
 }
 
-/// Whether the rival sends anything within `patience`. A live connection sends a packet in each keep-alive interval.
-async fn lives(rival: &Present, patience: Duration) -> bool {
+/// Whether the rival sends anything within `timeout`. A live connection sends a packet in each keep-alive interval.
+async fn lives(rival: &Present, timeout: Duration) -> bool {
     let heard = rival.connection.stats().udp_rx.datagrams;
-    let until = moment::now() + patience;
+    let until = moment::now() + timeout;
     loop {
-        sleep(LOOK_EVERY.min(patience)).await;
+        sleep(LOOK_EVERY.min(timeout)).await;
         // Checked before counting, because the packet that closed the connection counts as a datagram too.
         if rival.connection.close_reason().is_some() {
             return false;

@@ -262,10 +262,10 @@ impl Writer {
     /// Returns the number of written bytes; more may still be buffered.
     async fn compress(&mut self, peer: &Peer, connection: &Connection, frame: &Bytes) -> Result<usize, Error> {
         let mut written = 0;
-        self.leave_room();
+        self.leave_space();
         self.encoder.begin(frame.len(), &mut self.compressed)?;
         for piece in frame.chunks(CHUNK_BYTES) {
-            self.leave_room();
+            self.leave_space();
             self.encoder.put(piece, &mut self.compressed)?;
             if self.compressed.len() >= CHUNK_BYTES {
                 written += self.write_compressed(peer, connection).await?;
@@ -275,13 +275,13 @@ impl Writer {
     }
 
     async fn flush(&mut self, peer: &Peer, connection: &Connection) -> Result<usize, Error> {
-        self.leave_room();
+        self.leave_space();
         self.encoder.flush(&mut self.compressed)?;
         self.write_compressed(peer, connection).await
     }
 
     /// Reserves space for the head of a piece.
-    fn leave_room(&mut self) {
+    fn leave_space(&mut self) {
         if self.compressed.is_empty() {
             self.compressed.reserve(WRITTEN_BYTES_USUAL);
             self.compressed.resize(self.head_bytes, 0);

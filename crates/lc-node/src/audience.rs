@@ -150,14 +150,14 @@ type Told = Vec<(Topic, Bytes, usize)>;
 fn decode(frame: Bytes) -> Result<(bool, Told), Malformed> {
     let mut reader = Reader::new(frame);
     reader.byte("tag of an audience")?;
-    let begins_anew = reader.byte("begin of an audience")? == 1;
+    let is_reset = reader.byte("begin of an audience")? == 1;
     let mut told = Vec::new();
     while reader.remaining() > 0 {
         let topic = *TOPICS.get(usize::from(reader.byte("topic")?)).ok_or(Malformed::Unknown("topic"))?;
         let count = reader.bounded(u64::from(u32::MAX), "subscribers")? as usize;
         told.push((topic, reader.bytes(limits::VALUE_BYTES_MAX, "channel")?, count));
     }
-    Ok((begins_anew, told))
+    Ok((is_reset, told))
 }
 
 /// In the order of their bytes.

@@ -71,9 +71,9 @@ pub enum ClientExcess {
     /// The client sent a part of a large request and then too little; closed.
     Unfinished,
     /// The client's large request exceeded the shared buffer budget; closed.
-    NoRoomToRead,
+    NoSpaceToRead,
     /// The client's large reply exceeded the shared buffer budget; replaced by an error.
-    NoRoomToReply,
+    NoSpaceToReply,
     /// The client did not read its answer over HTTP; closed.
     HttpUnread,
 }
@@ -83,8 +83,8 @@ impl ClientExcess {
     pub const ALL: [ClientExcess; 5] = [
         ClientExcess::Unread,
         ClientExcess::Unfinished,
-        ClientExcess::NoRoomToRead,
-        ClientExcess::NoRoomToReply,
+        ClientExcess::NoSpaceToRead,
+        ClientExcess::NoSpaceToReply,
         ClientExcess::HttpUnread,
     ];
 
@@ -93,8 +93,8 @@ impl ClientExcess {
         match self {
             ClientExcess::Unread => "replies_not_taken",
             ClientExcess::Unfinished => "request_not_finished",
-            ClientExcess::NoRoomToRead => "no_room_for_request",
-            ClientExcess::NoRoomToReply => "no_room_for_reply",
+            ClientExcess::NoSpaceToRead => "no_room_for_request",
+            ClientExcess::NoSpaceToReply => "no_room_for_reply",
             ClientExcess::HttpUnread => "http_answer_not_taken",
         }
     }

@@ -72,7 +72,7 @@ impl Connection {
         self.client.killed.load(Ordering::Relaxed)
     }
 
-    /// Resolves once [`Connection::killed`] does; lives apart from the connection, so that a door can wait for both.
+    /// Resolves once [`Connection::killed`] does. It does not borrow the connection, so a listener can wait for both.
     pub fn kill_signal(&self) -> impl Future<Output = ()> + Send + 'static {
         let client = self.client.clone();
         async move { client.kill.notified().await }
@@ -131,7 +131,7 @@ impl Connection {
         self.node.clients.written_bytes.fetch_add(written, Ordering::Relaxed);
     }
 
-    /// The client's share of the room for large requests and replies changed from `before` to `after` bytes.
+    /// The client's share of the memory for large requests and replies changed from `before` to `after` bytes.
     pub fn count_buffers(&self, before: usize, after: usize) {
         let bytes = &self.node.clients.buffer_bytes;
         bytes.fetch_add(after as u64, Ordering::Relaxed);

@@ -290,11 +290,11 @@ impl ControlPlane {
         let _ = tokio::time::timeout(Duration::from_secs(2), reached).await;
     }
 
-    /// Waits until the catalogue known here meets a condition. Returns false if it does not do so within `patience`.
-    pub(crate) async fn wait_until(&self, patience: Duration, is_so: impl Fn(&Catalogue) -> bool) -> bool {
+    /// Waits until the catalogue known here meets a condition. Returns false if it does not do so within `within`.
+    pub(crate) async fn wait_until(&self, within: Duration, is_so: impl Fn(&Catalogue) -> bool) -> bool {
         let mut published = self.published.clone();
         let reached = published.wait_for(|catalogue| is_so(catalogue));
-        tokio::time::timeout(patience, reached).await.is_ok()
+        tokio::time::timeout(within, reached).await.is_ok()
     }
 
     /// The leader and the voters, as this node knows them.
@@ -385,7 +385,7 @@ async fn apply_changes(node: Arc<Node>) {
         apply(&node, &catalogue);
         if node.config.remote.is_some() {
             remote::follow(&node);
-        } else if let Err(error) = node.control_plane.group().tell_decided().await {
+        } else if let Err(error) = node.control_plane.group().announce_commit().await {
             tracing::debug!(%error, "cannot announce this change; other nodes will receive it with the next change");
         }
     }

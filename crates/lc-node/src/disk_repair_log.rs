@@ -31,7 +31,7 @@ impl DiskRepairLog {
             let member = node.member.read();
             self.look_aside(&member);
             self.look_at_journal(&member);
-            let view = member.mending();
+            let view = member.disk_repair_view();
             if view.is_none() && self.doing.is_none() {
                 return;
             }
@@ -48,7 +48,7 @@ impl DiskRepairLog {
             return;
         };
         if self.doing != Some(view.doing) {
-            let (keys, stretches) = (view.keys, view.stretches);
+            let (keys, stretches) = (view.keys, view.ranges);
             tracing::error!(keys, stretches, "some records on the disk cannot be read; {}", view.doing);
             self.doing = Some(view.doing);
         }

@@ -127,7 +127,7 @@ fn sync(node: &Node, job: SyncJob) -> ControlFlow<(), Option<SyncJob>> {
             ControlFlow::Continue(next)
         }
         Err(error) if error.fault() == Fault::Unavailable => {
-            wait_for_disk(node, &Waits { why: error.to_string(), for_room: error.is_full() });
+            wait_for_disk(node, &Waits { why: error.to_string(), is_disk_full: error.is_full() });
             ControlFlow::Break(())
         }
         Err(error) => {
@@ -143,7 +143,7 @@ fn wait_for_disk(node: &Node, waits: &Waits) {
         let news = durable.waits.is_none();
         if news {
             let why = &waits.why;
-            match waits.for_room {
+            match waits.is_disk_full {
                 true => tracing::error!(why, "the disk is full: writes wait, reads continue"),
                 false => tracing::error!(why, "a system resource is exhausted: writes wait, reads continue"),
             }
@@ -152,7 +152,7 @@ fn wait_for_disk(node: &Node, waits: &Waits) {
         news
     });
     if !node.stopping.load(Ordering::SeqCst) {
-        lc_env::pause(ROOM_LOOK);
+        lc_env::pause(SPACE_CHECK_INTERVAL);
         node.wakeup.soon();
     }
 }
@@ -185,7 +185,7 @@ fn flush_once(node: &Node, even_if_small: bool) -> bool {
     if let Some((job, position)) = begun {
         node.wakeup.urgent();
         // Do not wait on a full disk: this thread also truncates the journal, which frees space.
-        let goes = wait_durable(node, position) && has_room_for(node, job.bytes());
+        let goes = wait_durable(node, position) && has_space_for(node, job.bytes());
         let done = if goes { lc_env::run_in_background(|| job.run()) } else { job.put_off(why_put_off(node)) };
         // Bound to a name, so that the flushed rows are dropped after the lock is released.
         let flushed = node.member.write().finish_flush(done);
@@ -206,7 +206,7 @@ fn flush_once(node: &Node, even_if_small: bool) -> bool {
 fn why_put_off(node: &Node) -> lc_store::Error {
     let doing = "commit rows";
     match &node.durable.borrow().waits {
-        Some(Waits { why, for_room: false }) => lc_store::Error::Passing { doing, why: why.clone() },
+        Some(Waits { why, is_disk_full: false }) => lc_store::Error::Passing { doing, why: why.clone() },
         _ => lc_store::Error::Full { doing },
     }
 }
@@ -214,22 +214,22 @@ fn why_put_off(node: &Node) -> lc_store::Error {
 /// A commit that fails half-way leaves its files behind, so a large commit that would run out of space is not begun. A small one is tried on the fullest
 /// disk: a compaction may have taken the last byte, the store removes its files just before the commit, and removals have to reach the store before the next
 /// compaction takes that space again.
-fn has_room_for(node: &Node, bytes: usize) -> bool {
-    let free = node.member.read().room().free_bytes;
-    bytes <= SMALL_FLUSH_BYTES || free.is_none_or(|free| free > (bytes as u64).saturating_add(FLUSH_ROOM_BYTES))
+fn has_space_for(node: &Node, bytes: usize) -> bool {
+    let free = node.member.read().space().free_bytes;
+    bytes <= SMALL_FLUSH_BYTES || free.is_none_or(|free| free > (bytes as u64).saturating_add(FLUSH_SPACE_BYTES))
 }
 
 /// Waits a little, and lets the store repair the damage of a full disk. The repair needs no space and frees some: a commit or a compaction that ran
 /// out of space has left files behind, which may be all that fills the disk, and only opening the store again removes them.
 fn flush_waits(node: &Node) {
-    if let Err(error) = node.store.mend() {
+    if let Err(error) = node.store.repair() {
         tracing::error!(%error, "the record store has not recovered from the full disk");
     }
     for _ in 0..FLUSH_WAIT_LOOKS {
         if node.stopping.load(Ordering::SeqCst) {
             return;
         }
-        lc_env::pause(ROOM_LOOK);
+        lc_env::pause(SPACE_CHECK_INTERVAL);
     }
 }
 
@@ -276,12 +276,12 @@ const IDLE: Duration = Duration::from_secs(1);
 /// How long peers' entries wait to share a sync; acknowledgements go out every 10 ms anyway.
 const SOON: Duration = Duration::from_millis(5);
 /// Interval between checks for free space.
-const ROOM_LOOK: Duration = Duration::from_millis(200);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const TRUNCATE_PAUSE_MS: u64 = 5_000;
 const FLUSH_WAIT_LOOKS: u32 = 5;
 /// Disk space that a commit needs beyond its rows, for tables, the manifest and the store's own files. Kept small, because flushing removals, which gives space
 /// back, needs some space itself.
-const FLUSH_ROOM_BYTES: u64 = 512 << 10;
+const FLUSH_SPACE_BYTES: u64 = 512 << 10;
 const SMALL_FLUSH_BYTES: usize = 4 << 20;
 const FLUSH_LOOK: Duration = Duration::from_millis(20);
 const FLUSH_LOOK_IDLE: Duration = Duration::from_millis(100);

@@ -10,7 +10,7 @@ use crate::status::{DivergenceStatus, FillingStatus};
 pub(crate) struct DivergenceLog {
     /// By node: whether the differences were logged, too.
     diverged: BTreeMap<u16, bool>,
-    rotten: bool,
+    is_corrupt: bool,
     filling: Option<String>,
     ticks: u32,
 }
@@ -24,19 +24,19 @@ impl DivergenceLog {
         }
         let quiet = {
             let member = node.member.read();
-            member.filling().is_none() && member.diverged().next().is_none() && member.health().rotten().is_none()
+            member.filling().is_none() && member.diverged().next().is_none() && member.health().corruption().is_none()
         };
-        if quiet && self.diverged.is_empty() && !self.rotten && self.filling.is_none() {
+        if quiet && self.diverged.is_empty() && !self.is_corrupt && self.filling.is_none() {
             return;
         }
         let (filling, diverged, _) = node.of_records();
         self.tell_of_filling(filling.as_ref());
         self.tell_of_divergence(&diverged);
-        let rotten = node.member.read().health().rotten().map(str::to_owned);
-        if let Some(what) = rotten.as_ref().filter(|_| !self.rotten) {
+        let is_corrupt = node.member.read().health().corruption().map(str::to_owned);
+        if let Some(what) = is_corrupt.as_ref().filter(|_| !self.is_corrupt) {
             tracing::error!("{what}");
         }
-        self.rotten = rotten.is_some();
+        self.is_corrupt = is_corrupt.is_some();
     }
 
     fn tell_of_filling(&mut self, filling: Option<&FillingStatus>) {

@@ -16,5 +16,5 @@ pub(crate) struct Durable {
 pub(crate) struct Waits {
     pub why: String,
     /// The disk is full; otherwise the system lacks another resource for the moment.
-    pub for_room: bool,
+    pub is_disk_full: bool,
 }

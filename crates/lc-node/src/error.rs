@@ -36,7 +36,7 @@ pub enum Error {
         "control plane: {0}. Move the data directory away, start with an empty one, and reinitialize the node \
          with `lightcone region reinitialize-node`; in a single-region cluster, restore a backup"
     )]
-    RottenGroup(lc_raft::Error),
+    CorruptGroup(lc_raft::Error),
     /// A file of the data directory cannot be read or written.
     #[error("data directory: {0}")]
     Disk(#[from] lc_env::Error),
@@ -73,7 +73,7 @@ impl From<lc_raft::Error> for Error {
     fn from(error: lc_raft::Error) -> Error {
         use lc_journal::Error::{Corrupt, Gap};
         match error {
-            lc_raft::Error::Journal(Corrupt { .. } | Gap { .. }) => Error::RottenGroup(error),
+            lc_raft::Error::Journal(Corrupt { .. } | Gap { .. }) => Error::CorruptGroup(error),
             _ => Error::Group(error),
         }
     }

@@ -2,7 +2,7 @@
 //! goes to the client and is stored nowhere.
 //!
 //! ```text
-//! 60  number varint  purpose byte  lc_db::Fetch
+//! 60  number varint  purpose byte  lc_db::RemoteFetch
 //! 61  number varint  version vector  reply
 //! ```
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader};
 use lc_core::{NodeId, VersionVector};
-use lc_db::{Crossing, Error, Fetch, Reply, Session, held_here, primary_of};
+use lc_db::{Crossing, Error, RemoteFetch, Reply, Session, held_here, primary_of};
 use lc_member::{Delivered, Label, MAX_FRAME_BYTES, Settled};
 use lc_policy::{Primary, Tables, Topology};
 
@@ -42,7 +42,7 @@ pub(crate) enum Purpose {
 
 impl Node {
     /// Starts a client's request. Dropping the result ends the wait, not the request.
-    pub(crate) fn start_fetch(self: &Arc<Node>, fetch: Fetch) -> Awaited {
+    pub(crate) fn start_fetch(self: &Arc<Node>, fetch: RemoteFetch) -> Awaited {
         let (node, (sender, awaited)) = (self.clone(), Awaited::detached());
         tokio::spawn(async move {
             let settled = match node.fetch(&fetch, Purpose::Client).await {
@@ -57,7 +57,7 @@ impl Node {
 
     /// Has another region execute a request. A read tries each reachable node of its tables; a write is sent only once.
     /// If the future is dropped, a write may still be executed.
-    pub(crate) async fn fetch(&self, fetch: &Fetch, purpose: Purpose) -> Result<(Reply, Delivered), Error> {
+    pub(crate) async fn fetch(&self, fetch: &RemoteFetch, purpose: Purpose) -> Result<(Reply, Delivered), Error> {
         let (tables, keys, started) = (self.tables(), fetch.keys(), self.now());
         let Some(table) = keys.iter().map(|key| tables.of_key(key)).find(|it| !it.is_held_in(&self.config.region))
         else {
@@ -88,7 +88,7 @@ impl Node {
                     waited: self.now().saturating_sub(started),
                     seen,
                     fallback: Some(format!("this region does not store table {}", table.name)),
-                    decided: is_write.then_some(ack),
+                    write_ack: is_write.then_some(ack),
                     ..Delivered::default()
                 };
                 return Ok((reply, delivered));
@@ -126,7 +126,7 @@ impl Node {
     async fn serve_fetch(
         self: &Arc<Node>,
         peer: u16,
-        fetch: &Fetch,
+        fetch: &RemoteFetch,
         purpose: Purpose,
     ) -> (Reply, VersionVector, Label) {
         let region = self.region_of(peer);
@@ -163,7 +163,7 @@ impl Node {
 
     /// Executes a request here, and returns once its reply may be sent. If the future is dropped, a write may still
     /// have been applied.
-    pub(crate) async fn execute_fetch(self: &Arc<Node>, fetch: &Fetch) -> (Reply, VersionVector) {
+    pub(crate) async fn execute_fetch(self: &Arc<Node>, fetch: &RemoteFetch) -> (Reply, VersionVector) {
         let mut connection = self.connect(ClientInfo { address: "forwarded".to_owned(), ..ClientInfo::default() });
         let mut session = Session::for_fetch(connection.id(), fetch);
         let word = |word: &'static str| Bytes::from_static(word.as_bytes());
@@ -187,7 +187,7 @@ impl Node {
 pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) -> Result<(), Malformed> {
     let mut reader = Reader::new(body.clone());
     let purpose = if reader.byte("purpose")? == Purpose::Move as u8 { Purpose::Move } else { Purpose::Client };
-    let (fetch, node, bytes) = (Fetch::decode(&mut reader)?, node.clone(), body.len() + REQUEST_OVERHEAD_BYTES);
+    let (fetch, node, bytes) = (RemoteFetch::decode(&mut reader)?, node.clone(), body.len() + REQUEST_OVERHEAD_BYTES);
     let is_full = node.fetches.running_bytes.fetch_add(bytes, Ordering::Relaxed) > RUNNING_BYTES_MAX;
     tokio::spawn(async move {
         let (reply, seen, label) = match is_full {

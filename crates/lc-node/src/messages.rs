@@ -48,7 +48,7 @@ pub(crate) struct Messages {
     /// For each node the messages that have come or are known to be lost.
     received: Mutex<BTreeMap<u16, Tally>>,
     /// Messages of writes that this node has executed for others, to be published once the member is not locked.
-    pub decided: Mutex<Vec<Message>>,
+    pub unpublished: Mutex<Vec<Message>>,
     /// Messages about keys that have changed, for this node's subscribers alone.
     pub changes: Mutex<Vec<Message>>,
     /// Messages published here.
@@ -172,8 +172,8 @@ impl Node {
 
     /// Delivers messages of other nodes whose writes are applied by now, or have not come in time.
     pub(crate) fn deliver_late(&self) {
-        let decided = std::mem::take(&mut *self.messages.decided.lock());
-        for message in &decided {
+        let unpublished = std::mem::take(&mut *self.messages.unpublished.lock());
+        for message in &unpublished {
             self.publish_message(message);
         }
         let changes = std::mem::take(&mut *self.messages.changes.lock());

@@ -69,14 +69,14 @@ pub struct Node {
     pub(crate) observation: crate::clients::Observation,
     pub(crate) traces: crate::traces::Traces,
     pub(crate) reports: crate::reports::Reports,
-    pub(crate) routing: crate::routing::Routing,
+    pub(crate) routing: crate::routing::RoutingState,
     pub(crate) remote: crate::remote::RemoteState,
     pub(crate) shards: crate::shards::Shards,
     pub(crate) peer_requests: crate::peers::PeerRequests,
     pub(crate) monitor: std::sync::OnceLock<crate::Monitor>,
     pub(crate) glances: crate::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
-    pub(crate) errands: crate::relayed_commands::Errands,
+    pub(crate) relayed_commands: crate::relayed_commands::RelayedCommands,
     pub(crate) fetches: crate::fetching::Fetches,
     seeds: AtomicU64,
     /// Frames that the placement check has dropped.
@@ -150,14 +150,14 @@ impl Node {
             observation: Default::default(),
             traces: crate::traces::Traces::default(),
             reports: crate::reports::Reports::default(),
-            routing: crate::routing::Routing::default(),
+            routing: crate::routing::RoutingState::default(),
             remote: crate::remote::RemoteState::default(),
             shards: crate::shards::Shards::default(),
             peer_requests: crate::peers::PeerRequests::new(RealRandom.u64()),
             monitor: Default::default(),
             glances: crate::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
-            errands: crate::relayed_commands::Errands::default(),
+            relayed_commands: crate::relayed_commands::RelayedCommands::default(),
             fetches: crate::fetching::Fetches::default(),
             seeds: AtomicU64::new(RealRandom.u64()),
             frames_withheld: AtomicU64::new(0),
@@ -246,7 +246,7 @@ impl Node {
         let settled = |durable: &Durable| durable.position >= position || durable.failed.is_some();
         let outcome = match waits {
             None => durable.wait_for(settled).await,
-            Some(waits) => match tokio::time::timeout(ROOM_PATIENCE, durable.wait_for(settled)).await {
+            Some(waits) => match tokio::time::timeout(SPACE_TIMEOUT, durable.wait_for(settled)).await {
                 Ok(outcome) => outcome,
                 Err(_) => return Err(in_doubt(&waits)),
             },
@@ -476,17 +476,17 @@ fn settings(config: &Config, known: &Known) -> Settings {
 }
 
 /// The error for a write that was executed and may or may not survive: the journal still waits for space.
-fn in_doubt(Waits { why, for_room }: &Waits) -> lc_db::Error {
-    let ms = ROOM_PATIENCE.as_millis();
+fn in_doubt(Waits { why, is_disk_full }: &Waits) -> lc_db::Error {
+    let ms = SPACE_TIMEOUT.as_millis();
     let doubt = format!(
         "a write that this command made or read is not durable after {ms} ms; it is not rolled back, and \
          becomes durable once"
     );
-    match for_room {
+    match is_disk_full {
         true => lc_db::Error::DiskFull(format!("the disk is full ({why}): {doubt} there is free space")),
         false => lc_db::Error::Unavailable(format!("{why}: {doubt} the problem is resolved")),
     }
 }
 
 /// A write that was executed just before the journal had to wait for the disk waits this long before its client is told.
-const ROOM_PATIENCE: Duration = Duration::from_secs(2);
+const SPACE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -49,7 +49,7 @@ impl Reclaiming {
         let is_short = self.is_short(node);
         let is_tight = || {
             let member = node.member.read();
-            (is_short || member.room().is_tight()) && member.dirty_bytes() > 0
+            (is_short || member.space().is_tight()) && member.dirty_bytes() > 0
         };
         let wanted = now >= self.flush_at && is_tight();
         if wanted {
@@ -59,11 +59,11 @@ impl Reclaiming {
     }
 
     fn is_short(&mut self, node: &Node) -> bool {
-        let lacks_room = {
+        let lacks_space = {
             let member = node.member.read();
-            member.room().is_low() || member.room().is_used_up()
+            member.space().is_low() || member.space().is_used_up()
         };
-        if lacks_room {
+        if lacks_space {
             self.short_until = node.now() + SHORT_FOR;
         }
         node.now() < self.short_until
@@ -82,11 +82,11 @@ impl Reclaiming {
             return;
         }
         self.again_at = now + AGAIN_EVERY;
-        let free = node.member.read().room().free_bytes.unwrap_or(0);
+        let free = node.member.read().space().free_bytes.unwrap_or(0);
         // Other writers need some space meanwhile.
-        let room = free.saturating_sub(KEPT_BYTES) / 4 * 3;
+        let space = free.saturating_sub(KEPT_BYTES) / 4 * 3;
         self.busy.store(true, Ordering::Release);
-        self.is_due = self.orders.try_send(room).is_err();
+        self.is_due = self.orders.try_send(space).is_err();
     }
 }
 

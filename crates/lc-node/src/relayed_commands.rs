@@ -23,7 +23,7 @@ use crate::{Answered, Asked, ClientInfo, Node};
 
 /// The commands that this node executes for others.
 #[derive(Default)]
-pub(crate) struct Errands {
+pub(crate) struct RelayedCommands {
     running: AtomicU64,
 }
 
@@ -38,20 +38,20 @@ impl Node {
     ) -> Result<Value, Refusal> {
         let mut answer = match region.filter(|region| *region != self.config.region) {
             None => self.carry_out(words, asked).await,
-            Some(region) => self.send_errand(region, &words, &asked).await?,
+            Some(region) => self.relay_command(region, &words, &asked).await?,
         };
         answer["region"] = json!(region.unwrap_or(&self.config.region));
         Ok(answer)
     }
 
-    /// Runs a command here, for at most [`PATIENCE`].
+    /// Runs a command here, for at most [`TIMEOUT`].
     async fn carry_out(self: &Arc<Node>, words: Vec<Bytes>, asked: Asked) -> Value {
         let mut connection = self.connect(ClientInfo { address: "http".to_owned(), ..ClientInfo::default() });
-        match tokio::time::timeout(PATIENCE, connection.call_in_any_shard(&words, asked)).await {
+        match tokio::time::timeout(TIMEOUT, connection.call_in_any_shard(&words, asked)).await {
             Ok(Ok(answered)) => shown(answered),
             Ok(Err(error)) => refused(&error),
             Err(_) => {
-                let waits = format!("the command timed out after {} s", PATIENCE.as_secs());
+                let waits = format!("the command timed out after {} s", TIMEOUT.as_secs());
                 json!({ "reply": { "error": waits }, "receipt": null, "session": null })
             }
         }
@@ -60,7 +60,7 @@ impl Node {
     /// Runs a command for a peer; returns the answer and its label. Placement is checked at both ends, because either
     /// node's catalogue may be behind.
     async fn carry_out_for(self: &Arc<Node>, peer: u16, words: Vec<Bytes>, asked: Asked) -> (Value, Label) {
-        let check = |tables: &Tables| check_errand(tables, &words, &self.region_of(peer), &self.config.region);
+        let check = |tables: &Tables| check_command(tables, &words, &self.region_of(peer), &self.config.region);
         if let Err(error) = check(&self.tables()) {
             return (refused(&error), Label::Metadata);
         }
@@ -76,13 +76,13 @@ impl Node {
         }
     }
 
-    async fn send_errand(&self, region: &str, words: &[Bytes], asked: &Asked) -> Result<Value, Refusal> {
+    async fn relay_command(&self, region: &str, words: &[Bytes], asked: &Asked) -> Result<Value, Refusal> {
         let known = self.known();
         let of_region = || known.peers.iter().filter(|peer| peer.region == region);
         if of_region().next().is_none() {
             return Err(Refusal::new(RefusalKind::NotFound, format!("there is no other region {region:?}")));
         }
-        let label = match check_errand(&known.tables, words, &self.config.region, region) {
+        let label = match check_command(&known.tables, words, &self.config.region, region) {
             Ok(label) => label,
             Err(error) => return Ok(refused(&error)),
         };
@@ -95,7 +95,7 @@ impl Node {
                 format!("{region} runs an earlier release, which does not accept commands relayed by another region");
             return Err(Refusal::new(RefusalKind::NotOffered, text));
         }
-        let (body, timeout) = (encode(words, asked), PATIENCE + ON_THE_WAY);
+        let (body, timeout) = (encode(words, asked), TIMEOUT + ON_THE_WAY);
         let request = PeerRequest { to: peer.node_id, tag: Tag::Command, body: &body, label, timeout };
         let answer = request.send(self).ok_or_else(away)?.wait().await;
         answer.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
@@ -109,7 +109,7 @@ pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)
     let (words, asked) = decode(body)?;
     let node = node.clone();
     tokio::spawn(async move {
-        let is_crowded = node.errands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
+        let is_crowded = node.relayed_commands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
         let (answer, label) = match is_crowded {
             true => (
                 json!({ "reply": { "error": "BUSY this node is running too many commands for other regions; retry" } }),
@@ -117,7 +117,7 @@ pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)
             ),
             false => node.carry_out_for(requester.peer, words, asked).await,
         };
-        node.errands.running.fetch_sub(1, Ordering::Relaxed);
+        node.relayed_commands.running.fetch_sub(1, Ordering::Relaxed);
         let mut json = answer.to_string();
         if json.len() > MAX_FRAME_BYTES / 2 {
             json = json!({ "reply": { "error": format!("the reply of {} bytes is too large to relay", json.len()) } })
@@ -129,7 +129,7 @@ pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)
 }
 
 /// Checks that placement lets a command go from one region to another; returns the label of its frame.
-fn check_errand(tables: &Tables, words: &[Bytes], from: &str, to: &str) -> Result<Label, Error> {
+fn check_command(tables: &Tables, words: &[Bytes], from: &str, to: &str) -> Result<Label, Error> {
     let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
     check_relayed(tables, &words, from, to).map(|keys| Label::of_keys(&keys))
 }
@@ -200,7 +200,7 @@ fn shown_reply(reply: &Reply) -> Value {
 }
 
 /// A person waits for the reply. A blocking command ends before, or is given up.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Two ways around the Earth, plus a margin.
 const ON_THE_WAY: Duration = Duration::from_secs(2);
 /// People send these; more at once are a program, which should connect to the region itself.

@@ -61,8 +61,8 @@ impl Report {
 
 /// Whether a node is linked and was heard lately. A link that is cut counts as up until its time is over, which is too long for somebody who watches.
 pub(crate) fn is_heard(peer: &PeerStatus) -> bool {
-    let patience_ms = SILENT_MS + peer.rtt_ms.unwrap_or_default() as u64;
-    peer.up && peer.silent_ms.is_some_and(|ms| ms < patience_ms)
+    let timeout_ms = SILENT_MS + peer.rtt_ms.unwrap_or_default() as u64;
+    peer.up && peer.silent_ms.is_some_and(|ms| ms < timeout_ms)
 }
 
 impl Reports {

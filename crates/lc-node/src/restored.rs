@@ -207,7 +207,7 @@ impl Draft {
 
     /// Makes this a restore from an archive, which leaves out discarded writes and the entries from `before_ms` on.
     pub fn stop_at(&mut self, before_ms: Option<u64>, definitions: &Definitions) -> Result<(), Error> {
-        let tables = self.tables.as_ref().clone().decided_by(definitions.discards.homes());
+        let tables = self.tables.as_ref().clone().with_homes(definitions.discards.homes());
         self.restoring.stop_at(before_ms, Arc::new(tables.at_level(Level(definitions.level))));
         if definitions.legacy_numbering {
             Numbering::Legacy.adopt();

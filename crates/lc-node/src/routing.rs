@@ -34,7 +34,7 @@ pub type Locator = Arc<dyn Fn(IpAddr) -> (Option<Location>, Option<String>) + Se
 
 /// A node's routing state.
 #[derive(Default)]
-pub(crate) struct Routing {
+pub(crate) struct RoutingState {
     map: watch::Sender<Arc<RouteMap>>,
     observer: Mutex<Observer>,
     /// The lag of each region. It changes all the time, so it does not cause a new map.

@@ -165,7 +165,7 @@ pub struct DiskStatus {
     /// Parts of the journal that were unreadable at the start, and reads for other nodes that failed since.
     pub journal_read_errors: u64,
     /// The repair of unreadable records; null: all records can be read.
-    pub mending: Option<MendingStatus>,
+    pub mending: Option<DiskRepairStatus>,
     /// Key ranges that could not be read, since start.
     pub unreadable_stretches: u64,
     /// How often the record store was rebuilt from its readable part, since start.
@@ -193,7 +193,7 @@ pub struct PutAside {
 
 /// Repair of unreadable records. Commands on them are refused with `CORRUPT`; everything else is served.
 #[derive(Clone, Debug, Serialize)]
-pub struct MendingStatus {
+pub struct DiskRepairStatus {
     /// The current step, in words.
     pub doing: &'static str,
     /// Keys that are lost here until another region has sent them; 0 until their number is known.
@@ -336,7 +336,7 @@ impl Node {
             node_id: self.config.node_id,
             replica: snapshot.replica.to_string(),
             uptime_s: self.now().as_secs(),
-            takes_writes: snapshot.health.executes_writes().is_ok() && snapshot.room.refuses().is_none(),
+            takes_writes: snapshot.health.executes_writes().is_ok() && snapshot.space.refuses().is_none(),
             trouble: trouble.unwrap_or_default(),
             applied: named(&snapshot.applied),
             applied_text: snapshot.applied.to_string(),
@@ -414,7 +414,7 @@ impl Node {
         JournalStatus {
             dropped_bytes: journal.dropped_bytes,
             unflushed_bytes: journal.unflushed_bytes,
-            oldest_s: journal.oldest_ms.map(|decided_ms| self.wall_ms().saturating_sub(decided_ms) / 1000),
+            oldest_s: journal.oldest_ms.map(|executed_ms| self.wall_ms().saturating_sub(executed_ms) / 1000),
             kept_for,
         }
     }
@@ -428,20 +428,20 @@ impl Node {
         // Read outside the expression below, which holds the member's read lock to its end: a writer waiting between two nested reads would deadlock both.
         let put_aside = self.put_aside();
         DiskStatus {
-            free_bytes: snapshot.room.free_bytes,
+            free_bytes: snapshot.space.free_bytes,
             reserve_bytes: self.config.disk_reserve_bytes,
-            refuses: snapshot.room.refuses(),
-            failure: match (snapshot.health.disk_failure(), snapshot.room.stalled) {
+            refuses: snapshot.space.refuses(),
+            failure: match (snapshot.health.disk_failure(), snapshot.space.stalled) {
                 (Some(error), _) => Some(error.to_owned()),
                 (None, stalled) => stalled.map(|operation| format!("{operation} has not finished for several seconds")),
             },
-            writes_refused: snapshot.counters.writes_without_room,
+            writes_refused: snapshot.counters.writes_without_space,
             corrupt_reads: self.store.corrupt_reads(),
             journal_read_errors: snapshot.counters.journal_read_errors,
-            mending: self.member.read().mending().map(|view| MendingStatus {
+            mending: self.member.read().disk_repair_view().map(|view| DiskRepairStatus {
                 doing: view.doing,
                 keys: view.keys,
-                stretches: view.stretches,
+                stretches: view.ranges,
                 trouble: view.trouble,
             }),
             unreadable_stretches: snapshot.counters.unreadable_stretches,
@@ -510,13 +510,13 @@ fn trouble(snapshot: &Snapshot, diverged: &[DivergenceStatus]) -> Option<String>
     };
     let other = |alarm: &&Alarm| !matches!(alarm, Alarm::Diverged { .. });
     let alarm = || health.last_alarm().filter(other).map(|alarm| format!("{alarm:?}"));
-    let rotten = || health.rotten().map(str::to_owned);
+    let corruption = || health.corruption().map(str::to_owned);
     let diverged = || diverged.first().map(DivergenceStatus::text);
     let failed =
         health.disk_failure().map(|error| format!("this node rejects writes because its disk has failed: {error}"));
-    let stopped = failed.or_else(|| health.executes_writes().err()).or_else(|| snapshot.room.refuses());
+    let stopped = failed.or_else(|| health.executes_writes().err()).or_else(|| snapshot.space.refuses());
     let stranded = || health.stranded().map(str::to_owned);
-    stopped.or_else(alarm).or_else(rotten).or_else(diverged).or_else(damage).or_else(stranded)
+    stopped.or_else(alarm).or_else(corruption).or_else(diverged).or_else(damage).or_else(stranded)
 }
 
 fn named(vector: &VersionVector) -> BTreeMap<String, u64> {

@@ -93,7 +93,7 @@ impl Node {
             self.waiting.tell(settled);
         }
         // Publishing looks at the member, which is locked here.
-        self.messages.decided.lock().extend(member.take_messages());
+        self.messages.unpublished.lock().extend(member.take_messages());
         let (changes, dropped) = member.take_notices();
         if !changes.is_empty() {
             self.messages.changes.lock().extend(changes);

@@ -92,7 +92,7 @@ mod tests {
     use super::{Slot, WriteQueue};
     use crate::durable::Durable;
 
-    const PATIENCE: Duration = Duration::from_secs(5);
+    const TIMEOUT: Duration = Duration::from_secs(5);
     const SOON: Duration = Duration::from_millis(20);
 
     fn tried(line: &Arc<WriteQueue>, durable: &watch::Sender<Durable>) -> Slot {
@@ -105,13 +105,13 @@ mod tests {
     async fn the_first_in_line_is_tried_when_something_became_durable_and_the_next_after_it() {
         let (line, durable) = (Arc::new(WriteQueue::default()), watch::Sender::new(Durable::default()));
         let (mut one, mut other) = (tried(&line, &durable), tried(&line, &durable));
-        assert!(timeout(SOON, one.wait(PATIENCE)).await.is_err());
-        assert!(timeout(SOON, other.wait(PATIENCE)).await.is_err());
+        assert!(timeout(SOON, one.wait(TIMEOUT)).await.is_err());
+        assert!(timeout(SOON, other.wait(TIMEOUT)).await.is_err());
         durable.send_modify(|_| {});
-        assert!(timeout(SOON, other.wait(PATIENCE)).await.is_err(), "not before the first");
-        one.wait(PATIENCE).await;
+        assert!(timeout(SOON, other.wait(TIMEOUT)).await.is_err(), "not before the first");
+        one.wait(TIMEOUT).await;
         drop(one);
-        other.wait(PATIENCE).await;
+        other.wait(TIMEOUT).await;
         assert_eq!(line.waiting(), 1);
         drop(other);
         assert_eq!(line.waiting(), 0);
@@ -120,9 +120,7 @@ mod tests {
     #[tokio::test]
     async fn a_writer_is_tried_once_more_when_its_time_is_over() {
         let (line, durable) = (Arc::new(WriteQueue::default()), watch::Sender::new(Durable::default()));
-        timeout(PATIENCE, tried(&line, &durable).wait(SOON))
-            .await
-            .expect("it does not wait for the journal any longer");
+        timeout(TIMEOUT, tried(&line, &durable).wait(SOON)).await.expect("it does not wait for the journal any longer");
         assert_eq!(line.waiting(), 0);
     }
 }

@@ -92,8 +92,8 @@ fn taken_over(plan: &Plan, lost: &Region, distances: &Distances) -> Vec<(String,
     let mut left = lost.requests_per_s;
     let mut takers: Vec<(String, f64)> = Vec::new();
     for name in distances.nearest(&lost.name) {
-        let room = plan.region(name).map_or(0.0, |region| room(plan, region));
-        let load = left.min(room);
+        let spare = plan.region(name).map_or(0.0, |region| spare(plan, region));
+        let load = left.min(spare);
         takers.push((name.to_owned(), load));
         left -= load;
     }
@@ -106,7 +106,7 @@ fn taken_over(plan: &Plan, lost: &Region, distances: &Distances) -> Vec<(String,
 }
 
 /// Today's requests that a region can take beside its own, so that all of them can still grow.
-fn room(plan: &Plan, region: &Region) -> f64 {
+fn spare(plan: &Plan, region: &Region) -> f64 {
     let capacity = region.capacity_per_s.map(|capacity| capacity / growth(plan));
     capacity.map_or(f64::INFINITY, |capacity| (capacity - region.requests_per_s).max(0.0))
 }

@@ -235,7 +235,7 @@ fn two_meanings(name: &str, text: &str, small: &str, large: &str) -> String {
 
 /// The text with a point in each decimal number that has a comma: `price = 1,5` has one meaning, though not in TOML. Bytes keep their places.
 fn with_points(text: &str) -> Result<Cow<'_, str>, Error> {
-    let mut mended = Cow::Borrowed(text);
+    let mut corrected = Cow::Borrowed(text);
     let mut start = 0;
     for (line, number) in text.split_inclusive('\n').zip(1..) {
         if let Some((name, value)) = line.split_once('=') {
@@ -246,12 +246,12 @@ fn with_points(text: &str) -> Result<Cow<'_, str>, Error> {
                     return Err(Error::at(number, two_meanings(name.trim(), value, &small, &large)));
                 }
                 let comma = start + line.find(value).unwrap_or_default() + whole.len();
-                mended.to_mut().replace_range(comma..=comma, ".");
+                corrected.to_mut().replace_range(comma..=comma, ".");
             }
         }
         start += line.len();
     }
-    Ok(mended)
+    Ok(corrected)
 }
 
 fn is_number(whole: &str, fraction: &str) -> bool {

@@ -70,17 +70,17 @@ pub(crate) fn dns_ttl_s(plan: &Plan) -> Option<f64> {
 fn phases(policy: &Policy, explained: &Explanation, plan: &Plan) -> Vec<Phase> {
     let figures = &plan.figures;
     let phase = |name, (least_s, most_s): (f64, f64)| Phase { name, least_s, most_s };
-    let is_decided_by_one = policy.writers != Writers::Any;
+    let has_one_primary = policy.writers != Writers::Any;
     // lc-policy knows whether writes and reads go on by themselves: not if each one needs the lost region, or if nobody replaces a lost home.
     let needs_a_person = explained.failures_write == 0 || explained.failures_read == 0;
     let mut phases = Vec::new();
     if needs_a_person {
         phases.push(phase("an operator responds and removes the region", PERSON_S));
-    } else if is_decided_by_one {
+    } else if has_one_primary {
         phases.push(phase("the home's failure is detected", HOME_NOTICED_S));
     }
     // Where every region already accepts writes, only the clients have to move.
-    if is_decided_by_one {
+    if has_one_primary {
         phases.push(phase("the table fails over", HOME_REPLACED_S));
     }
     match (figures.clients_know_regions, dns_ttl_s(plan)) {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_that_every_region_decides_only_wait_for_their_clients() {
+    fn tables_that_every_region_writes_only_wait_for_their_clients() {
         let any = after("clients_know_regions = true\nwarm_up_s = 0", &[]);
         assert_eq!((any.least_s, any.most_s), (2.0, Some(2.0)));
         // Behind DNS: 10 to 30 checks + 300 to 900 DNS + 60 to 180 warm-up = 370 to 1,110 s.

@@ -12,7 +12,7 @@ pub(crate) fn check(plan: &Plan) -> Result<(), Error> {
         nothing_lost_needs_a_second_region(plan, table)?;
         nobody_takes_over_for_the_only_region(plan, table)?;
         a_copy_elsewhere_takes_a_round_trip(plan, table, &distances)?;
-        one_decider_is_far_from_somebody(plan, table, &distances)?;
+        one_primary_is_far_from_somebody(plan, table, &distances)?;
     }
     Ok(())
 }
@@ -71,7 +71,7 @@ fn a_copy_elsewhere_takes_a_round_trip(plan: &Plan, table: &Table, distances: &D
 }
 
 /// Money and unique names have one home region, and all other regions are a round trip away.
-fn one_decider_is_far_from_somebody(plan: &Plan, table: &Table, distances: &Distances) -> Result<(), Error> {
+fn one_primary_is_far_from_somebody(plan: &Plan, table: &Table, distances: &Distances) -> Result<(), Error> {
     let Some(write) = table.wishes.write_ms.as_ref().filter(|_| table.exact) else { return Ok(()) };
     let holders = holders(plan, table);
     let homes = holders.iter().filter(|region| table.home.as_ref().is_none_or(|home| *home == region.name));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn one_decider_cannot_be_near_to_everybody() {
+    fn one_primary_cannot_be_near_to_everybody() {
         let error = refused("exact = true\nwrite_ms = 20");
         assert!(error.starts_with("line 2: write_ms = 20 contradicts exact = true in line 1"), "{error}");
     }

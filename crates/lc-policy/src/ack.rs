@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_needed_counts_the_deciding_region() {
+    fn what_is_needed_counts_the_executing_region() {
         let needed = |ack: Ack| [1, 2, 3, 4, 5].map(|regions| ack.needed(regions));
         assert_eq!(needed(Ack::Local), [1; 5]);
         assert_eq!(needed(Ack::Regions(2)), [2; 5]);

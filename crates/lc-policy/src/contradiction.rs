@@ -48,7 +48,7 @@ const RULES: &[Rule] = &[
     read_counts_the_asked,
     read_finds_enough_regions,
     a_read_is_no_fresher_than_news,
-    a_strong_read_has_one_decider,
+    a_strong_read_has_one_primary,
     a_failover_needs_a_majority,
     successors_hold_the_table,
     failback_needs_a_home,
@@ -260,7 +260,7 @@ fn a_read_is_no_fresher_than_news(policy: &Policy, topology: &Topology) -> Optio
     contradiction(Dial::Read, reason, Policy { read, ..policy.clone() })
 }
 
-fn a_strong_read_has_one_decider(policy: &Policy, topology: &Topology) -> Option<Problem> {
+fn a_strong_read_has_one_primary(policy: &Policy, topology: &Topology) -> Option<Problem> {
     if policy.read != Read::Strong || policy.writers != Writers::Any {
         return None;
     }

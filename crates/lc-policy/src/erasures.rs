@@ -41,7 +41,7 @@ mod tests {
         let table = Table { name: "default".to_owned(), version: 1, policy, placement_version: 0, target: None };
         let range = DiscardedRange { replica: ReplicaId(1), after: 4, upto: 9 };
         let homes = Homes { discards: [(table.name.clone(), vec![range])].into(), ..Homes::default() };
-        let at = |level| Tables::new(1, vec![table.clone()]).decided_by(homes.clone()).at_level(level);
+        let at = |level| Tables::new(1, vec![table.clone()]).with_homes(homes.clone()).at_level(level);
         let (tables, late) = (at(Level::LIFECYCLE), Dot::new(ReplicaId(1), 5));
         assert!(tables.is_discarded(b"record", late));
         for key in [erasure_list_key("default"), erasure_list_key(GLOBAL_ERASURE_LIST), ERASURE_INDEX_KEY.to_vec()] {

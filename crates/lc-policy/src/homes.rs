@@ -145,7 +145,7 @@ mod tests {
     use super::DiscardedRange;
 
     #[test]
-    fn writes_between_the_loss_of_the_place_and_its_return_are_void() {
+    fn writes_between_the_loss_of_the_place_and_its_return_are_discarded() {
         let discard = DiscardedRange { replica: ReplicaId(2), after: 5, upto: 9 };
         assert_eq!([5, 6, 9, 10].map(|seq| discard.has(Dot::new(ReplicaId(2), seq))), [false, true, true, false]);
         assert!(!discard.has(Dot::new(ReplicaId(3), 7)), "another node's");

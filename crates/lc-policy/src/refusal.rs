@@ -60,7 +60,7 @@ impl Policy {
 
 /// Repairs one problem after the other, because repairing one dial may reveal the next problem.
 fn keepable(mut policy: Policy, topology: &Topology) -> Policy {
-    for _ in 0..MENDS_MAX {
+    for _ in 0..CORRECTIONS_MAX {
         match first_problem(&policy, topology) {
             None => return policy,
             Some(problem) => policy = problem.instead,
@@ -96,4 +96,4 @@ impl Serialize for Why {
 }
 
 /// An upper bound: there are fewer rules than this, and no repair undoes an earlier one.
-const MENDS_MAX: usize = 32;
+const CORRECTIONS_MAX: usize = 32;

@@ -246,7 +246,7 @@ impl Tables {
     }
 
     /// The same tables with these primaries.
-    pub fn decided_by(self, homes: Homes) -> Tables {
+    pub fn with_homes(self, homes: Homes) -> Tables {
         Tables { homes, ..self }
     }
 
@@ -271,8 +271,8 @@ impl Tables {
         }
         let heirs = self.homes.heirs.get(&table.name);
         let region = named.as_ref().map(|name| heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name));
-        let decides = region.and_then(|region| self.homes.node_in(&table.name, region));
-        match decides.filter(|(region, _)| table.is_held_in(region)) {
+        let primary = region.and_then(|region| self.homes.node_in(&table.name, region));
+        match primary.filter(|(region, _)| table.is_held_in(region)) {
             Some((_, node)) if self.homes.is_handing_over(node, &table.name) => Ok(Primary::Changing),
             Some((region, node)) => Ok(Primary::Node(node, region)),
             None => {
@@ -431,7 +431,7 @@ impl Tables {
             Table { policy, target: None, ..Table::clone(table) }
         };
         let tables = Tables::new(self.version, self.iter().map(everywhere).collect());
-        tables.at_level(self.level).decided_by(self.homes.clone()).in_shard(self.shard)
+        tables.at_level(self.level).with_homes(self.homes.clone()).in_shard(self.shard)
     }
 
     /// The table of keys that begin with this text and a `:`, apart from those in its partitions.
@@ -672,7 +672,7 @@ mod tests {
     }
 
     #[test]
-    fn a_home_table_is_decided_by_one_node_and_by_nobody_while_that_changes() {
+    fn a_home_table_has_one_primary_and_none_while_that_changes() {
         let homed = |name: &str, writers: &str| {
             let policy = Policy { writers: writers.parse().expect("a setting"), ..Policy::default() };
             Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None }
@@ -682,7 +682,7 @@ mod tests {
         let heirs = BTreeMap::from([("users".to_owned(), heirs)]);
         let homes = Homes { nodes, heirs, ..Homes::default() };
         let all = || vec![homed("orders", "home(oslo)"), homed("users", "home(segment(2))")];
-        let tables = Tables::new(3, all()).decided_by(homes);
+        let tables = Tables::new(3, all()).with_homes(homes);
         let by = |key: &str| tables.primary(key.as_bytes());
         assert_eq!(by("orders:1"), Ok(Primary::Node(NodeId(2), "oslo")));
         assert_eq!(by("users:kyiv:1"), Ok(Primary::Node(NodeId(1), "kyiv")));

@@ -1,9 +1,9 @@
 //! One member of a consensus group.
 
 mod beginning;
-mod decide;
 mod inbound;
 mod keeper;
+mod leader_requests;
 mod newcomer;
 mod purge;
 mod voters;
@@ -185,7 +185,7 @@ impl Group {
     ///
     /// # Errors
     /// [`Error::Stopped`].
-    pub async fn tell_decided(&self) -> Result<(), Error> {
+    pub async fn announce_commit(&self) -> Result<(), Error> {
         if self.status().leader != Some(self.member.settings.me) {
             return Ok(());
         }
@@ -208,13 +208,13 @@ impl Group {
     ///
     /// # Errors
     /// As [`Group::start`]; [`Error::Refused`] if there is no group. After an error nothing has changed.
-    pub fn begin_anew(
+    pub fn reinitialize(
         settings: Settings,
         disk: Arc<dyn Disk>,
         machine: Box<dyn Machine>,
         id: u64,
     ) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send>> {
-        Box::pin(async move { beginning::begin_anew(&settings, files(disk), machine, id).await })
+        Box::pin(async move { beginning::reinitialize(&settings, files(disk), machine, id).await })
     }
 
     /// Moves the member whose files are on `disk` to a new group of these voters, whose machines begin with `state`.
@@ -306,7 +306,7 @@ impl Group {
     pub async fn read_barrier(&self) -> Result<(), Error> {
         let timeout_ms = self.member.settings.propose_timeout_ms;
         let deadline = deadline(timeout_ms);
-        let index = decide::read_index(&self.ask(Ask::Read, timeout_ms).await?)?;
+        let index = leader_requests::read_index(&self.ask(Ask::Read, timeout_ms).await?)?;
         let left = deadline.saturating_duration_since_now();
         match self.member.core.wait(Some(left)).applied_index_at_least(Some(index), "read barrier").await {
             Ok(_) => Ok(()),

@@ -163,7 +163,7 @@ impl Shared {
             };
             if !self.synced(done) {
                 // The disk is full, or the system lacks another resource. The same records are written again later.
-                tokio::time::sleep(ROOM_LOOK).await;
+                tokio::time::sleep(SPACE_CHECK_INTERVAL).await;
             }
             self.drop_old_segments().await;
             let copied = self.state.lock().copy_under_current_key();
@@ -250,5 +250,5 @@ fn complete(callbacks: Vec<IOFlushed<Types>>, outcome: impl Fn() -> io::Result<(
 }
 
 /// Interval between attempts to write to a full disk.
-const ROOM_LOOK: std::time::Duration = std::time::Duration::from_millis(500);
+const SPACE_CHECK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(500);
 const KEY_POLL: std::time::Duration = std::time::Duration::from_secs(1);

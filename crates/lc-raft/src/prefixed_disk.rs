@@ -53,8 +53,8 @@ impl Disk for PrefixedDisk {
         self.disk.read(&self.whole(name))
     }
 
-    fn room(&self) -> Result<u64> {
-        self.disk.room()
+    fn free_space(&self) -> Result<u64> {
+        self.disk.free_space()
     }
 
     fn write_atomic(&self, name: &str, bytes: &[u8]) -> Result<()> {

@@ -184,15 +184,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_rotten_byte_anywhere_is_found() {
+    async fn a_corrupted_byte_anywhere_is_found() {
         let disk = MemoryDisk::new();
         let snapshots = Snapshots::open(Arc::new(disk.clone()), DiskWork::Inline).await.unwrap();
         snapshots.keep(snapshot(7)).await.unwrap();
         for offset in 0..disk.read(FILE).unwrap().len() as u64 {
-            disk.rot(FILE, offset, 1);
+            disk.corrupt(FILE, offset, 1);
             let opened = Snapshots::open(Arc::new(disk.clone()), DiskWork::Inline).await;
             assert!(matches!(opened, Err(Error::Corrupt { .. })), "byte {offset}");
-            disk.rot(FILE, offset, 1);
+            disk.corrupt(FILE, offset, 1);
         }
     }
 }

@@ -65,7 +65,7 @@ impl Wire {
             put_varint(&mut marked, self.group);
         }
         if self.beginning != 0 {
-            marked.push(ANEW_FRAME);
+            marked.push(REINITIALIZE_FRAME);
             marked.extend_from_slice(&self.beginning.to_le_bytes());
         }
         marked.extend_from_slice(&frame);
@@ -75,7 +75,7 @@ impl Wire {
     /// Finds out where a frame belongs, and takes its marks off.
     pub(crate) fn heard(&self, frame: Bytes) -> Heard {
         let Some(frame) = self.of_group(frame) else { return Heard::OtherGroup };
-        let marked = frame.first() == Some(&ANEW_FRAME) && frame.len() > MARK_BYTES;
+        let marked = frame.first() == Some(&REINITIALIZE_FRAME) && frame.len() > MARK_BYTES;
         let own = if self.beginning == 0 {
             (!marked).then_some(frame)
         } else {
@@ -141,7 +141,7 @@ impl Drop for Call {
 }
 
 /// Precedes each frame of a group that was reinitialized, with the number of its beginning. Releases that do not know such groups drop the frame.
-const ANEW_FRAME: u8 = 14;
+const REINITIALIZE_FRAME: u8 = 14;
 const MARK_BYTES: usize = 9;
 /// Precedes each frame of a group other than 0, with the group's number.
 const GROUP_FRAME: u8 = 17;

@@ -1,7 +1,5 @@
 //! Whole groups over simulated links, disks and time.
 
-#[path = "group/anew.rs"]
-mod anew;
 #[path = "group/crashes.rs"]
 mod crashes;
 #[path = "group/disk.rs"]
@@ -12,6 +10,8 @@ mod elections;
 mod members;
 #[path = "group/post.rs"]
 mod post;
+#[path = "group/reinitialization.rs"]
+mod reinitialization;
 #[path = "group/throughput.rs"]
 mod throughput;
 #[path = "group/world.rs"]

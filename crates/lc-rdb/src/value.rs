@@ -129,7 +129,7 @@ impl Value {
     }
 
     /// Whether this is a collection without elements, which no key can hold. A stream may be empty.
-    pub fn is_void(&self) -> bool {
+    pub fn is_empty_collection(&self) -> bool {
         match self {
             Value::List(elements) | Value::Set(elements) => elements.is_empty(),
             Value::Sorted(members) => members.is_empty(),

@@ -12,7 +12,7 @@ use crate::{Standing, Time};
 
 /// The time stamps in a heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Pulse {
+pub struct HeartbeatTimes {
     /// The sender's monotonic time in ns, at most a moment before the message was made. Only the sender can interpret
     /// it.
     pub sent_ns: u64,
@@ -146,14 +146,14 @@ impl Freshness {
 
 /// Our heartbeats that one peer may still echo, and the peer's last heartbeat, which we echo.
 #[derive(Debug, Default)]
-pub(crate) struct Pulses {
+pub(crate) struct Echoes {
     sent: VecDeque<u64>,
     heard: Option<(u64, Time)>,
 }
 
-impl Pulses {
+impl Echoes {
     /// The heartbeat of a message that leaves now, while our wall clock shows `wall_ms`; 0: not given.
-    pub(crate) fn next(&mut self, now: Time, wall_ms: u64) -> Pulse {
+    pub(crate) fn next(&mut self, now: Time, wall_ms: u64) -> HeartbeatTimes {
         let now_ns = now.as_nanos() as u64;
         // Messages in quick succession share a time stamp, so that the queue covers the same period however many are
         // sent. An echo of the first such message is as good, because the time for which the peer held it counts from
@@ -167,20 +167,20 @@ impl Pulses {
             now_ns
         });
         let echo = self.heard.map(|(theirs, at)| (theirs, now.saturating_sub(at).as_nanos() as u64));
-        Pulse { sent_ns, echo, wall_ms, standing: None }
+        HeartbeatTimes { sent_ns, echo, wall_ms, standing: None }
     }
 
     /// Takes a peer's heartbeat. Returns a moment of our own clock at or before which the peer made the message.
-    pub(crate) fn heard(&mut self, now: Time, pulse: &Pulse) -> Option<Time> {
+    pub(crate) fn heard(&mut self, now: Time, heartbeat: &HeartbeatTimes) -> Option<Time> {
         // A late or doubled message must not make the next echo older than it is. But a restarted peer begins with a
         // lower time. So a time stamp that no higher one follows for a while belongs to an earlier run of the peer. An
         // echo is true in either case.
         let overtaken =
-            |(theirs, at): (u64, Time)| theirs < pulse.sent_ns || now.saturating_sub(at) > EARLIER_LIFE_AFTER;
+            |(theirs, at): (u64, Time)| theirs < heartbeat.sent_ns || now.saturating_sub(at) > EARLIER_LIFE_AFTER;
         if self.heard.is_none_or(overtaken) {
-            self.heard = Some((pulse.sent_ns, now));
+            self.heard = Some((heartbeat.sent_ns, now));
         }
-        let (ours, held_ns) = pulse.echo?;
+        let (ours, held_ns) = heartbeat.echo?;
         // An echo of an earlier run of this node says nothing about this run's clock.
         if self.sent.binary_search(&ours).is_err() {
             return None;
@@ -210,7 +210,7 @@ const CLOCK_RATE_SLACK: Time = Time::from_millis(1);
 mod tests {
     use std::collections::VecDeque;
 
-    use super::{Freshness, Pulse, Pulses};
+    use super::{Echoes, Freshness, HeartbeatTimes};
     use crate::Time;
     use lc_core::{ReplicaId, VersionVector};
 
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_late_heartbeat_makes_nothing_younger() {
-        let (mut paris, mut tokyo) = (Pulses::default(), Pulses::default());
+        let (mut paris, mut tokyo) = (Echoes::default(), Echoes::default());
         let sent = paris.next(MS(1000), 0);
         // Tokyo's clock has nothing to do with ours; it holds the echo for 40 ms.
         tokyo.heard(MS(77_000), &sent);
@@ -246,12 +246,15 @@ mod tests {
         // The same message, doubled and much later, yields the same moment.
         assert_eq!(paris.heard(MS(9000), &answer), Some(MS(1039)));
         // An echo of a heartbeat from another run yields nothing.
-        assert_eq!(paris.heard(MS(9000), &Pulse { sent_ns: 1, echo: Some((123, 0)), ..Pulse::default() }), None);
+        assert_eq!(
+            paris.heard(MS(9000), &HeartbeatTimes { sent_ns: 1, echo: Some((123, 0)), ..HeartbeatTimes::default() }),
+            None
+        );
     }
 
     #[test]
     fn an_echo_is_known_however_many_messages_left_since() {
-        let (mut paris, mut tokyo) = (Pulses::default(), Pulses::default());
+        let (mut paris, mut tokyo) = (Echoes::default(), Echoes::default());
         let (way, mut to_tokyo, mut to_paris) = (MS(75), VecDeque::new(), VecDeque::new());
         let mut ages = Vec::new();
         // Five syncs in a millisecond, for two seconds; each is told, and tokyo answers each.
@@ -259,21 +262,21 @@ mod tests {
             let now = Time::from_micros(200 * fifth);
             to_tokyo.push_back((now + way, paris.next(now, 0)));
             while to_tokyo.front().is_some_and(|(at, _)| *at <= now) {
-                let (_, pulse) = to_tokyo.pop_front().expect("looked at");
-                tokyo.heard(now, &pulse);
+                let (_, heartbeat) = to_tokyo.pop_front().expect("looked at");
+                tokyo.heard(now, &heartbeat);
                 to_paris.push_back((now + way, tokyo.next(now, 0)));
             }
             while to_paris.front().is_some_and(|(at, _)| *at <= now) {
-                let (_, pulse) = to_paris.pop_front().expect("looked at");
-                ages.push(now - paris.heard(now, &pulse).expect("paris knows its own times"));
+                let (_, heartbeat) = to_paris.pop_front().expect("looked at");
+                ages.push(now - paris.heard(now, &heartbeat).expect("paris knows its own times"));
             }
         }
         assert!(ages.len() > 9000 && ages.iter().all(|age| (way * 2..=way * 2 + MS(2)).contains(age)));
     }
 
     #[test]
-    fn a_peer_that_started_anew_is_echoed_although_its_clock_began_at_zero() {
-        let (mut earlier, mut paris, mut tokyo) = (Pulses::default(), Pulses::default(), Pulses::default());
+    fn a_peer_that_restarted_is_echoed_although_its_clock_began_at_zero() {
+        let (mut earlier, mut paris, mut tokyo) = (Echoes::default(), Echoes::default(), Echoes::default());
         tokyo.heard(MS(500), &earlier.next(MS(70_000), 0));
         for beat in 0..6 {
             tokyo.heard(MS(700 + 250 * beat), &paris.next(MS(100 + 250 * beat), 0));

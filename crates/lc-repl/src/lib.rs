@@ -19,7 +19,7 @@ mod replicator;
 mod stream;
 mod watermarks;
 
-pub use freshness::{Known, Pulse};
+pub use freshness::{HeartbeatTimes, Known};
 pub use inbox::Arrival;
 pub use message::{JournalState, Message, Shared};
 pub use peer::PeerView;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Hlc, ReplicaId, VersionVector};
 
-use crate::{Known, Pulse, Watermark};
+use crate::{HeartbeatTimes, Known, Watermark};
 
 /// The digest of the rows that both sides of a link may have, as the speaker has them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -69,7 +69,7 @@ pub enum Message {
         /// The speaker's clock.
         hlc: Hlc,
         /// The time at which the message was made, in a form that the receiver can use.
-        pulse: Pulse,
+        heartbeat: HeartbeatTimes,
         /// The speaker's freshness claims about other origins; in heartbeats.
         known: Vec<Known>,
         /// Up to which moment keys have ended for the speaker, and the same as it has heard it from others; in

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use lc_core::{Hlc, ReplicaId, VersionVector};
 
 use crate::Time;
-use crate::freshness::Pulses;
+use crate::freshness::Echoes;
 use crate::message::JournalState;
 use crate::stream::Stream;
 
@@ -40,7 +40,7 @@ pub(crate) struct Peer {
     pub told_at: Time,
     /// When the peer was last sent the version vector, in a heartbeat or between two.
     pub acknowledged_at: Time,
-    pub pulses: Pulses,
+    pub echoes: Echoes,
     /// Whether the peer's rows equalled ours the last time both sides had applied the same entries; `None`: not
     /// compared yet.
     pub agrees: Option<bool>,

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use lc_core::{Dot, Hlc, NodeId, ReplicaId, VersionVector};
 
 use crate::Time;
-use crate::freshness::{Freshness, Known, Pulse};
+use crate::freshness::{Freshness, HeartbeatTimes, Known};
 use crate::inbox::{Arrival, Inbox};
 use crate::message::{JournalState, Message, Shared};
 use crate::peer::{Peer, PeerView, Reception};
@@ -260,7 +260,7 @@ impl<P> Replicator<P> {
 
     /// This replica committed an entry and applied it. Not a [`Replicator::step`]: it happens at every write, and nothing
     /// follows from it before the entry is durable.
-    pub fn decided(&mut self, dot: Dot) {
+    pub fn note_executed(&mut self, dot: Dot) {
         self.applied.raise(dot.replica, dot.seq);
     }
 
@@ -311,7 +311,7 @@ impl<P> Replicator<P> {
                 peer.told_journal(journal, placement);
                 self.greet(now, from, replica, &durable, out);
             }
-            Message::Have { replica, durable, placement, journal, applied, hlc, pulse, known, watermarks } => {
+            Message::Have { replica, durable, placement, journal, applied, hlc, heartbeat, known, watermarks } => {
                 peer.placement = peer.placement.max(placement);
                 let beat = journal.is_some();
                 if journal.is_some() {
@@ -319,17 +319,17 @@ impl<P> Replicator<P> {
                 }
                 peer.hlc = peer.hlc.max(hlc);
                 if beat {
-                    let silent = || Watermark::guessed(replica, &durable, pulse.wall_ms);
+                    let silent = || Watermark::guessed(replica, &durable, heartbeat.wall_ms);
                     self.on_watermarks(replica, &durable, if watermarks.is_empty() { silent() } else { watermarks });
                 }
                 let Some(peer) = self.peers.get_mut(&from) else { return };
-                if let Some(made_at) = peer.pulses.heard(now, &pulse) {
+                if let Some(made_at) = peer.echoes.heard(now, &heartbeat) {
                     peer.beat_at = if beat { peer.beat_at.max(Some(made_at)) } else { peer.beat_at };
-                    if pulse.wall_ms > 0 {
+                    if heartbeat.wall_ms > 0 {
                         let way_max = now.saturating_sub(made_at);
-                        out.push(Output::Clock { peer: from, wall_ms: pulse.wall_ms, way_max });
+                        out.push(Output::Clock { peer: from, wall_ms: heartbeat.wall_ms, way_max });
                     }
-                    self.standings.heard(from, made_at, pulse.standing);
+                    self.standings.heard(from, made_at, heartbeat.standing);
                     self.freshness.told(now, replica, durable.get(replica), made_at, &self.applied);
                     for Known { origin, seq, age_ms } in known.into_iter().filter(|known| known.origin != self.me) {
                         let at = made_at.saturating_sub(Time::from_millis(age_ms));
@@ -503,7 +503,7 @@ impl<P> Replicator<P> {
         let tells = |to: &NodeId, peer: &Peer| peer.up && peer.greeted && self.routes.tells_at_once(now, *to, peer);
         for (&to, peer) in self.peers.iter_mut().filter(|(to, peer)| tells(to, peer)) {
             // The wall clock is known at ticks only.
-            let (durable, pulse) = (self.durable.clone(), peer.pulses.next(now, 0));
+            let (durable, heartbeat) = (self.durable.clone(), peer.echoes.next(now, 0));
             let message = Message::Have {
                 replica: self.me,
                 durable,
@@ -511,7 +511,7 @@ impl<P> Replicator<P> {
                 journal: None,
                 applied: None,
                 hlc: self.hlc_now,
-                pulse,
+                heartbeat,
                 known: Vec::new(),
                 watermarks: Vec::new(),
             };
@@ -534,10 +534,10 @@ impl<P> Replicator<P> {
         self.hlc_now = hlc;
         self.ask(now, out);
         for peer in self.peers.values_mut() {
-            let patience = (peer.rtt * 4).max(PATIENCE_MIN);
+            let timeout = (peer.rtt * 4).max(TIMEOUT_MIN);
             peer.streams.retain(|_, stream| stream.until.is_none_or(|until| until > now));
             for (&origin, stream) in &mut peer.streams {
-                if stream.check_stall(now, patience) && origin == self.me {
+                if stream.check_stall(now, timeout) && origin == self.me {
                     peer.reception.stall(self.durable.get(origin));
                 }
             }
@@ -568,13 +568,14 @@ impl<P> Replicator<P> {
                 let applied = if beat { digests.with(to).map(shared) } else { None };
                 let known = if beat { self.freshness.known(now) } else { Vec::new() };
                 let standing = self.standings.claim(now).filter(|_| beat);
-                let (durable, pulse) = (self.durable.clone(), Pulse { standing, ..peer.pulses.next(now, wall_ms) });
+                let (durable, heartbeat) =
+                    (self.durable.clone(), HeartbeatTimes { standing, ..peer.echoes.next(now, wall_ms) });
                 let placement = self.placement;
                 let journal = beat.then(|| self.journal.clone());
                 let watermarks = if beat { self.watermarks.beside(self.watermark) } else { Vec::new() };
                 let replica = self.me;
                 let message =
-                    Message::Have { replica, durable, placement, journal, applied, hlc, pulse, known, watermarks };
+                    Message::Have { replica, durable, placement, journal, applied, hlc, heartbeat, known, watermarks };
                 out.push(Output::Send { to, message });
             }
             if beat {
@@ -676,4 +677,4 @@ fn pump_peer<P>(
 /// How long a relayed stream runs unless the request is repeated.
 const LEASE: Time = Time::from_millis(1500);
 /// Shortest time before unacknowledged entries are sent again.
-const PATIENCE_MIN: Time = Time::from_millis(1000);
+const TIMEOUT_MIN: Time = Time::from_millis(1000);

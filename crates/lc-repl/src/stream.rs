@@ -73,11 +73,11 @@ impl Stream {
         true
     }
 
-    /// Sends unacknowledged entries again when nothing has moved for `patience`, doubled at each further stall. Returns
+    /// Sends unacknowledged entries again when nothing has moved for `timeout`, doubled at each further stall. Returns
     /// whether that is the case.
-    pub(crate) fn check_stall(&mut self, now: Time, patience: Time) -> bool {
-        let patience = patience * (1 << self.stalls.min(STALL_DOUBLINGS_MAX));
-        let stalls = self.sent > self.acked && now.saturating_sub(self.progress_at) > patience;
+    pub(crate) fn check_stall(&mut self, now: Time, timeout: Time) -> bool {
+        let timeout = timeout * (1 << self.stalls.min(STALL_DOUBLINGS_MAX));
+        let stalls = self.sent > self.acked && now.saturating_sub(self.progress_at) > timeout;
         if stalls {
             self.rewind(now, self.acked);
             self.stalls += 1;
@@ -116,7 +116,7 @@ impl Stream {
 }
 
 const WINDOW_BYTES_MIN: usize = 1 << 20;
-/// The pause between two attempts grows to at most 16 times `patience`.
+/// The pause between two attempts grows to at most 16 times `timeout`.
 const STALL_DOUBLINGS_MAX: u32 = 4;
 
 #[cfg(test)]

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_has_passed_once_all_that_was_decided_before_it_is_applied() {
+    fn a_moment_has_passed_once_all_that_was_executed_before_it_is_applied() {
         let mut marks = Watermarks::default();
         assert_eq!(passed_ms(&marks), 0);
         marks.told(mark(0, 100), &VersionVector::new(), &applied(0));

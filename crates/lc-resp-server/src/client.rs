@@ -137,8 +137,8 @@ impl Client for NodeClient {
         self.connection.exceeded(match what {
             Excess::Unread => ClientExcess::Unread,
             Excess::Unfinished => ClientExcess::Unfinished,
-            Excess::NoRoomToRead => ClientExcess::NoRoomToRead,
-            Excess::NoRoomToReply => ClientExcess::NoRoomToReply,
+            Excess::NoSpaceToRead => ClientExcess::NoSpaceToRead,
+            Excess::NoSpaceToReply => ClientExcess::NoSpaceToReply,
         });
     }
 }

@@ -17,9 +17,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use lc_db::ClientKind;
-use lc_net::{DoorStream, DoorTls};
+use lc_net::{ListenerStream, ListenerTls};
 use lc_node::Node;
-use lc_resp::{Door, Error, Plain, Secure, Settings};
+use lc_resp::{Error, Listener, Plain, Secure, Settings};
 use tokio::net::TcpStream;
 
 use client::Clients;
@@ -40,7 +40,7 @@ impl Listeners {
     pub async fn open(
         main: SocketAddr,
         cluster: Option<SocketAddr>,
-        tls: Option<DoorTls>,
+        tls: Option<ListenerTls>,
         settings: Settings,
     ) -> Result<Listeners, Error> {
         Ok(Listeners(match tls {
@@ -59,8 +59,8 @@ impl Listeners {
 }
 
 struct Pair<S> {
-    main: Door<S>,
-    cluster: Option<Door<S>>,
+    main: Listener<S>,
+    cluster: Option<Listener<S>>,
 }
 
 impl<S: Secure> Pair<S> {
@@ -70,9 +70,9 @@ impl<S: Secure> Pair<S> {
         secure: impl Fn() -> S,
         settings: Settings,
     ) -> Result<Self, Error> {
-        let main = Door::open(main, secure(), settings.clone()).await?;
+        let main = Listener::open(main, secure(), settings.clone()).await?;
         let Some(address) = cluster else { return Ok(Pair { main, cluster: None }) };
-        let mut cluster = Door::open(address, secure(), settings).await?;
+        let mut cluster = Listener::open(address, secure(), settings).await?;
         cluster.share_buffers_of(&main);
         Ok(Pair { main, cluster: Some(cluster) })
     }
@@ -90,16 +90,16 @@ impl<S: Secure> Pair<S> {
 }
 
 /// Puts TLS below RESP.
-struct OverTls(DoorTls);
+struct OverTls(ListenerTls);
 
 impl Secure for OverTls {
-    type Stream = DoorStream;
+    type Stream = ListenerStream;
 
-    async fn secure(&self, stream: TcpStream) -> io::Result<DoorStream> {
+    async fn secure(&self, stream: TcpStream) -> io::Result<ListenerStream> {
         self.0.accept(stream).await
     }
 
-    fn server_name(stream: &DoorStream) -> Option<&str> {
+    fn server_name(stream: &ListenerStream) -> Option<&str> {
         stream.get_ref().1.server_name()
     }
 }

@@ -95,7 +95,7 @@ mod tests {
     use super::{Buffers, OWN_BYTES};
 
     #[test]
-    fn small_buffers_need_no_room_and_large_ones_share_it() {
+    fn small_buffers_need_no_space_and_large_ones_share_it() {
         let buffers = Buffers::new(4096);
         let (mut one, mut other) = (buffers.share(), buffers.share());
         assert!(one.try_hold(OWN_BYTES) && one.bytes() == 0);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_goes_on_when_another_gives_room_back() {
+    async fn who_waits_goes_on_when_another_gives_space_back() {
         let buffers = Buffers::new(4096);
         let (mut one, mut other) = (buffers.share(), buffers.share());
         assert!(one.try_hold(OWN_BYTES + 4096));

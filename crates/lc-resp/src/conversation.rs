@@ -139,9 +139,9 @@ pub enum Excess {
     /// The client sent a part of a large request and then too little; closed.
     Unfinished,
     /// The client's large request exceeded the shared budget; closed.
-    NoRoomToRead,
+    NoSpaceToRead,
     /// The client's large reply exceeded the shared budget; replaced by an error.
-    NoRoomToReply,
+    NoSpaceToReply,
 }
 
 impl fmt::Display for Excess {
@@ -149,8 +149,8 @@ impl fmt::Display for Excess {
         f.write_str(match self {
             Excess::Unread => "the client did not read its replies in time",
             Excess::Unfinished => "the client did not finish sending a large request in time",
-            Excess::NoRoomToRead => "timed out waiting for buffer space for a large request",
-            Excess::NoRoomToReply => "no buffer space for a large reply",
+            Excess::NoSpaceToRead => "timed out waiting for buffer space for a large request",
+            Excess::NoSpaceToReply => "no buffer space for a large reply",
         })
     }
 }
@@ -175,8 +175,8 @@ pub(crate) struct Conversation<S, C: Client> {
     settings: Arc<Settings>,
     shares: Shares,
     /// Time limit for the next part of a large request; set while one is being received.
-    patience: Option<Pin<Box<Sleep>>>,
-    /// Bytes received since `patience` was set.
+    stall_timer: Option<Pin<Box<Sleep>>>,
+    /// Bytes received since `stall_timer` was set.
     came_bytes: usize,
     /// Size of the replies in `held`, bytes.
     held_bytes: usize,
@@ -245,7 +245,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             told: Told::default(),
             settings,
             shares: Shares { input: buffers.share(), output: buffers.share(), told: 0 },
-            patience: None,
+            stall_timer: None,
             came_bytes: 0,
             held_bytes: 0,
             crowded: false,
@@ -336,11 +336,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         let mut settled = pin!(self.client.wait());
         loop {
             // Requests that the client sends meanwhile wait for their turn, up to the connection's buffer limit.
-            let has_room = self.session.is_waiting() && self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
-            self.input.reserve(if has_room { READ_BYTES_MIN } else { 0 });
+            let has_space = self.session.is_waiting() && self.input.len() + READ_BYTES_MIN <= OWN_BYTES;
+            self.input.reserve(if has_space { READ_BYTES_MIN } else { 0 });
             tokio::select! {
                 biased;
-                count = self.stream.read_buf(&mut self.input), if has_room => match count? {
+                count = self.stream.read_buf(&mut self.input), if has_space => match count? {
                     0 => return Ok(false),
                     count => self.read_bytes += count as u64,
                 },
@@ -499,11 +499,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Reads more of a large request. The client may occupy the memory only while it keeps sending.
     async fn read_large(&mut self, more: usize) -> Result<bool, Error> {
-        let room = self.shares.input.hold(self.input.len() + more);
+        let has_space = self.shares.input.hold(self.input.len() + more);
         let limit = self.settings.stall_timeout.or(self.settings.idle_timeout);
         match limit {
-            None => room.await,
-            Some(limit) => timeout(limit, room).await.map_err(|_| Error::Excess(Excess::NoRoomToRead))?,
+            None => has_space.await,
+            Some(limit) => timeout(limit, has_space).await.map_err(|_| Error::Excess(Excess::NoSpaceToRead))?,
         }
         self.tell_shares();
         self.input.reserve(more);
@@ -511,11 +511,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         let count = match limit {
             None => read.await?,
             Some(limit) => {
-                let patience = self.patience.get_or_insert_with(|| Box::pin(sleep(limit)));
+                let stall_timer = self.stall_timer.get_or_insert_with(|| Box::pin(sleep(limit)));
                 tokio::select! {
                     biased;
                     count = read => count?,
-                    () = patience => return Err(Error::Excess(Excess::Unfinished)),
+                    () = stall_timer => return Err(Error::Excess(Excess::Unfinished)),
                 }
             }
         };
@@ -528,7 +528,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     }
 
     fn be_patient_again(&mut self) {
-        (self.patience, self.came_bytes) = (None, 0);
+        (self.stall_timer, self.came_bytes) = (None, 0);
     }
 
     fn tell_shares(&mut self) {
@@ -653,10 +653,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             }
         };
         let bytes = reply.bytes();
-        let room = self.shares.output.try_hold(self.output.len() + self.held_bytes + bytes);
-        let reads = !room && lc_db::find(name).is_some_and(|command| matches!(command.run, lc_db::Run::Read(_)));
+        let has_space = self.shares.output.try_hold(self.output.len() + self.held_bytes + bytes);
+        let reads = !has_space && lc_db::find(name).is_some_and(|command| matches!(command.run, lc_db::Run::Read(_)));
         drop(words);
-        let reply = if room { reply } else { self.without_room(reply, bytes, reads) };
+        let reply = if has_space { reply } else { self.without_space(reply, bytes, reads) };
         // Done for each command and not for each batch, because the next command may be `CLIENT LIST`.
         if std::mem::take(&mut self.session.changed) {
             self.describe();
@@ -677,13 +677,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
     }
 
     /// The reply for lack of memory: a small reply unchanged, otherwise an error.
-    fn without_room(&mut self, reply: Reply, bytes: usize, only_read: bool) -> Reply {
+    fn without_space(&mut self, reply: Reply, bytes: usize, only_read: bool) -> Reply {
         if bytes <= OWN_BYTES {
             // A small reply is sent, and there may be memory again by the next batch.
             self.crowded = true;
             return reply;
         }
-        self.client.exceeded(Excess::NoRoomToReply);
+        self.client.exceeded(Excess::NoSpaceToReply);
         Reply::Error(lc_db::Error::Unavailable(format!(
             "{} of {bytes} bytes: unread replies of other clients fill the buffers (resp.buffers_bytes_max)",
             match only_read {

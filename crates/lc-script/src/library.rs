@@ -103,7 +103,7 @@ mod tests {
     use super::{EVALUATED_BYTES_MAX, find, forget_all, load, remember, sha1_of};
 
     #[test]
-    fn only_unused_texts_that_nobody_loaded_make_room() {
+    fn only_unused_texts_that_nobody_loaded_make_space() {
         assert_eq!(sha1_of(b"return 1"), "e0e1f9fabfc9d4800c877a703b823ac0578ff8db");
         let (loaded, used, unused) = (load(b"return 1"), remember(b"return 2"), remember(b"return 3"));
         for number in 0..6_u8 {

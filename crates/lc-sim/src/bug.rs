@@ -8,7 +8,7 @@ mod frames;
 mod journal;
 mod ranges;
 
-pub(crate) use frames::{Arrival, pulse_of};
+pub(crate) use frames::{Arrival, heartbeat_time_of};
 pub(crate) use journal::falsify_journal;
 pub(crate) use ranges::{Said, forget_rows};
 

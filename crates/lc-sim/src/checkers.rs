@@ -23,7 +23,7 @@ use crate::region::Region;
 use crate::report::Violation;
 
 pub(crate) use reference::{claims, unpredictable_keys};
-pub(crate) use unaltered::check_one as unlike_decided;
+pub(crate) use unaltered::check_one as altered_entry;
 
 pub(crate) fn check_all(regions: &[Region], history: &History) -> Vec<Violation> {
     let checkers = [

@@ -75,8 +75,8 @@ impl SimDisk {
     }
 
     /// From now on all files together may grow by this many bytes.
-    pub(crate) fn leave_room(&self, bytes: u64) {
-        self.owner.medium.lock().leave_room(bytes);
+    pub(crate) fn leave_space(&self, bytes: u64) {
+        self.owner.medium.lock().leave_space(bytes);
     }
 
     /// A block of some file can no longer be read.
@@ -87,13 +87,13 @@ impl SimDisk {
     /// Corrupts a bit of the journal, before the last write that was synced or before the position `held`.
     ///
     /// A corrupt last write looks like a torn one, so it is left alone unless the store has it.
-    pub(crate) fn rot_bit(&self, held: u64) {
-        self.owner.medium.lock().rot_bit(held);
+    pub(crate) fn corrupt_bit(&self, held: u64) {
+        self.owner.medium.lock().corrupt_bit(held);
     }
 
     /// Restores unreadable and corrupt bytes, frees space, and lets syncs succeed.
-    pub(crate) fn mend(&self) {
-        self.owner.medium.lock().mend();
+    pub(crate) fn repair(&self) {
+        self.owner.medium.lock().repair();
     }
 
     /// Whether the disk takes no changes until the power was off.
@@ -148,8 +148,8 @@ impl Disk for SimDisk {
         self.with(name, |medium| medium.read_all(name))
     }
 
-    fn room(&self) -> Result<u64> {
-        self.with(".", |medium| Ok(medium.room()))
+    fn free_space(&self) -> Result<u64> {
+        self.with(".", |medium| Ok(medium.free_space()))
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) struct History {
     /// Writes whose client heard OK, or heard that too few regions had reported in time that they have the write.
     pub acknowledged: Vec<Dot>,
     /// Every entry ever committed, with a hash of its bytes, lost ones too.
-    pub decided: BTreeMap<Dot, u128>,
+    pub executed: BTreeMap<Dot, u128>,
     /// Highest value of each pure counter that a client of a region was told since the region last started.
     pub counters_told: BTreeMap<(usize, Vec<u8>), i64>,
     /// Highest value of each pure counter that any client was ever told.
@@ -64,7 +64,7 @@ impl History {
         self.acknowledged.retain(|dot| !gone.contains(dot));
         let mut unowed = BTreeSet::new();
         for step in &mut self.steps {
-            if let Step::Decided { key, number, dot, lost, .. } = step
+            if let Step::Executed { key, number, dot, lost, .. } = step
                 && gone.contains(&*dot)
             {
                 *lost = true;
@@ -91,7 +91,7 @@ pub(crate) struct Removal {
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Step {
     /// A region committed a write. `lost`: with the only machine that had it.
-    Decided { session: usize, key: String, number: u64, removes: bool, dot: Dot, lost: bool },
+    Executed { session: usize, key: String, number: u64, removes: bool, dot: Dot, lost: bool },
     /// The write's client was answered at `at`: OK if at least `held_by` regions, one or more, have the write; 0: the client heard that too few
     /// have it.
     Told { session: usize, key: String, number: u64, held_by: usize, at: Duration },

@@ -35,8 +35,8 @@ impl Disk for MistakenDisk {
     fn read(&self, name: &str) -> Result<Vec<u8>> {
         self.disk.read(name)
     }
-    fn room(&self) -> Result<u64> {
-        if self.bug == Bug::FullTakenForWritten { Ok(u64::MAX) } else { self.disk.room() }
+    fn free_space(&self) -> Result<u64> {
+        if self.bug == Bug::FullTakenForWritten { Ok(u64::MAX) } else { self.disk.free_space() }
     }
 }
 

@@ -13,7 +13,7 @@ impl Removals {
     pub(crate) fn of(steps: &[Step]) -> Removals {
         let mut removals = Removals::default();
         for step in steps {
-            if let Step::Decided { key, number, removes: true, .. } = step {
+            if let Step::Executed { key, number, removes: true, .. } = step {
                 removals.0.entry(key.clone()).or_default().insert(*number);
             }
         }

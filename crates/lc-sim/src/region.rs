@@ -133,9 +133,9 @@ impl Region {
     }
 
     /// Ends the faults of disk and store, and gives back all bytes as they were written.
-    pub(crate) fn mend(&mut self) {
-        self.disk.mend();
-        self.store.mend();
+    pub(crate) fn repair(&mut self) {
+        self.disk.repair();
+        self.store.repair();
     }
 
     /// How often disk and store have failed a caller.

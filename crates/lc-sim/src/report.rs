@@ -38,7 +38,7 @@ pub struct Report {
     /// Starts that a broken disk prevented, or a crash interrupted.
     pub failed_starts: u64,
     /// Starts with a journal that was corrupt only where the rows contain its entries.
-    pub rotten_starts: u64,
+    pub corrupt_starts: u64,
     /// Regions in the world.
     pub regions: usize,
     /// Reads of numbered keys that were checked against the promises of their sessions, bounds and quorums.

@@ -124,7 +124,7 @@ impl Roamer {
     }
 
     /// Forgets its session, and leaves alone the keys that it has written: it cannot know which of these writes a region has.
-    pub(crate) fn begin_anew(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.sessions += 1;
         self.token = None;
         self.leave_keys();

@@ -47,7 +47,7 @@ impl SimStore {
     }
 
     /// Makes all rows readable, and lets commits succeed.
-    pub(crate) fn mend(&self) {
+    pub(crate) fn repair(&self) {
         let mut state = self.state.lock();
         (state.unreadable, state.commit) = ((0, 0), Commit::Made);
     }

@@ -28,7 +28,7 @@ impl Sum {
             ("kills", report.kills),
             ("members given up", report.given_up),
             ("failed starts", report.failed_starts),
-            ("starts with a corrupt journal", report.rotten_starts),
+            ("starts with a corrupt journal", report.corrupt_starts),
             ("numbered reads", report.numbered_reads),
             ("held writes", report.held),
             ("policy changes", report.policy_changes),

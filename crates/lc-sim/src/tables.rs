@@ -37,7 +37,7 @@ impl Plan {
         let home = layout.region_name_of(rng.below(layout.node_count() as u64) as usize);
         let policy = Policy { writers: Writers::Home(Home::Region(home)), ..Policy::default() };
         let homed = Table { name: HOMED.to_owned(), version: 1, policy, placement_version: 0, target: None };
-        let first = Tables::new(1, tables.chain([homed]).collect()).decided_by(homes(layout));
+        let first = Tables::new(1, tables.chain([homed]).collect()).with_homes(homes(layout));
         Plan { versions: vec![Arc::new(first)], merge_changed: BTreeSet::new(), layout }
     }
 
@@ -78,7 +78,7 @@ impl Plan {
         }
         (table.policy, table.version) = (policy, version);
         // At first nobody may write what is new; regions hear at different times that they may.
-        let tables = Tables::new(version, tables).at_level(Level::NEWEST).decided_by(homes(self.layout));
+        let tables = Tables::new(version, tables).at_level(Level::NEWEST).with_homes(homes(self.layout));
         self.versions.push(Arc::new(tables));
         format!("{name} {}", self.last().named(name).map_or_else(String::new, |table| shown(&table.policy)))
     }

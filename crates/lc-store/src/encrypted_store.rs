@@ -244,14 +244,14 @@ impl Store for EncryptedStore {
         self.shared.runs().iter().map(|run| run.info.bytes()).sum()
     }
 
-    fn reclaim(&self, room_bytes: u64) -> Result<Option<u64>, Error> {
+    fn reclaim(&self, spare_bytes: u64) -> Result<Option<u64>, Error> {
         self.shared.without_compaction(|| {
             let runs = self.shared.runs();
             let (mut count, mut bytes) = (0, 0);
             for row in visible(Scan::new(&runs, b"", None, false, None)) {
                 let (key, value) = row?;
                 (count, bytes) = (count + 1, bytes + (key.len() + value.len()) as u64);
-                if bytes > room_bytes {
+                if bytes > spare_bytes {
                     return Ok(None);
                 }
             }

@@ -24,27 +24,27 @@ pub(crate) enum Mode {
 thread_local! {
     static MODE: Cell<Mode> = const { Cell::new(Mode::Waiting) };
     static SCANNED_BYTES: Cell<usize> = const { Cell::new(0) };
-    static FETCHES: RefCell<Vec<Fetch>> = const { RefCell::new(Vec::new()) };
+    static FETCHES: RefCell<Vec<RowFetch>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Runs reads that must not wait for the network. If any fetch is returned, a read has failed: discard the result, and
 /// run again once the fetches have finished.
-pub fn without_waiting<T>(run: impl FnOnce() -> T) -> (T, Vec<Fetch>) {
+pub fn without_waiting<T>(run: impl FnOnce() -> T) -> (T, Vec<RowFetch>) {
     in_mode(Mode::Fetching, run)
 }
 
 /// Like [`without_waiting`] if `is_remote`. Otherwise it only calls `run`.
 #[inline]
-pub fn without_waiting_if<T>(is_remote: bool, run: impl FnOnce() -> T) -> (T, Vec<Fetch>) {
+pub fn without_waiting_if<T>(is_remote: bool, run: impl FnOnce() -> T) -> (T, Vec<RowFetch>) {
     if is_remote { without_waiting(run) } else { (run(), Vec::new()) }
 }
 
 /// Like [`without_waiting`], for rows that no command is waiting for yet.
-pub fn prefetching(run: impl FnOnce()) -> Vec<Fetch> {
+pub fn prefetching(run: impl FnOnce()) -> Vec<RowFetch> {
     in_mode(Mode::Prefetching, run).1
 }
 
-fn in_mode<T>(mode: Mode, run: impl FnOnce() -> T) -> (T, Vec<Fetch>) {
+fn in_mode<T>(mode: Mode, run: impl FnOnce() -> T) -> (T, Vec<RowFetch>) {
     let outer = (MODE.replace(mode), SCANNED_BYTES.replace(0), FETCHES.take());
     let result = run();
     MODE.set(outer.0);
@@ -62,7 +62,7 @@ pub(crate) fn count_scanned(bytes: usize) {
     SCANNED_BYTES.set(SCANNED_BYTES.get().saturating_add(bytes));
 }
 
-pub(crate) fn report(fetch: Fetch) {
+pub(crate) fn report(fetch: RowFetch) {
     FETCHES.with_borrow_mut(|fetches| {
         if fetches.len() < REPORTED_MAX {
             fetches.push(fetch);
@@ -72,7 +72,7 @@ pub(crate) fn report(fetch: Fetch) {
 
 /// A fetch of rows. The future resolves when it has succeeded or failed. Dropping it does not stop the fetch.
 #[derive(Clone, Default)]
-pub struct Fetch(Arc<(Mutex<State>, Condvar)>);
+pub struct RowFetch(Arc<(Mutex<State>, Condvar)>);
 
 #[derive(Default)]
 struct State {
@@ -80,13 +80,13 @@ struct State {
     wakers: Vec<Waker>,
 }
 
-impl Fetch {
+impl RowFetch {
     /// Blocks until the fetch has finished.
     pub fn wait(&self) {
         self.0.1.wait_while(&mut self.0.0.lock(), |state| !state.is_finished);
     }
 
-    /// Like [`Fetch::wait`], with a timeout.
+    /// Like [`RowFetch::wait`], with a timeout.
     pub fn wait_for(&self, timeout: std::time::Duration) {
         self.0.1.wait_while_for(&mut self.0.0.lock(), |state| !state.is_finished, timeout);
     }
@@ -98,7 +98,7 @@ impl Fetch {
     }
 }
 
-impl Future for Fetch {
+impl Future for RowFetch {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {

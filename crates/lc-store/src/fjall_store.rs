@@ -51,7 +51,7 @@ impl Default for FjallOptions {
 /// A fjall database with one keyspace; two only while it is rebuilt.
 ///
 /// A full disk ends fjall's compaction for good, and a commit that failed leaves files behind that only opening the database again removes.
-/// So the database is closed and opened again before the next commit, or when [`Store::mend`] is called.
+/// So the database is closed and opened again before the next commit, or when [`Store::repair`] is called.
 pub struct FjallStore {
     dir: PathBuf,
     options: FjallOptions,
@@ -251,7 +251,7 @@ impl Store for FjallStore {
     }
 
     fn commit_with(&self, produce: &mut dyn FnMut(&mut Sink<'_>) -> Result<(), Error>) -> Result<(), Error> {
-        self.mend()?;
+        self.repair()?;
         let outcome = self.commit_now(produce);
         if matches!(outcome, Err(Error::Full { .. } | Error::Passing { .. })) {
             self.unwell.store(true, Ordering::Relaxed);
@@ -266,7 +266,7 @@ impl Store for FjallStore {
         self.open.read_recursive().as_ref().map_or(0, |open| open.tables().bytes())
     }
 
-    fn mend(&self) -> Result<(), Error> {
+    fn repair(&self) -> Result<(), Error> {
         if !self.is_unwell() {
             return Ok(());
         }
@@ -279,9 +279,9 @@ impl Store for FjallStore {
         Ok(())
     }
 
-    fn reclaim(&self, room_bytes: u64) -> Result<Option<u64>, Error> {
-        self.mend()?;
-        let outcome = self.reclaim_now(room_bytes);
+    fn reclaim(&self, spare_bytes: u64) -> Result<Option<u64>, Error> {
+        self.repair()?;
+        let outcome = self.reclaim_now(spare_bytes);
         if matches!(outcome, Err(Error::Full { .. } | Error::Passing { .. })) {
             self.unwell.store(true, Ordering::Relaxed);
         }
@@ -289,7 +289,7 @@ impl Store for FjallStore {
     }
 
     fn purge(&self) -> Result<bool, Error> {
-        self.mend()?;
+        self.repair()?;
         let outcome = self.purge_now();
         if matches!(outcome, Err(Error::Full { .. } | Error::Passing { .. })) {
             self.unwell.store(true, Ordering::Relaxed);
@@ -652,7 +652,7 @@ mod tests {
                 // A file like the one that a commit leaves behind on a full disk.
                 std::fs::write(&orphan, b"half a table").unwrap();
                 store.unwell.store(true, Ordering::Relaxed);
-                store.mend().unwrap();
+                store.repair().unwrap();
                 assert!(!orphan.exists() && !store.is_unwell());
             }
         });
@@ -661,7 +661,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_whose_bytes_rotted_is_corrupt_and_counted_and_others_are_read() {
+    fn a_row_whose_bytes_was_corrupted_is_corrupt_and_counted_and_others_are_read() {
         let dir = tempfile::tempdir().unwrap();
         open(&dir).commit(&mut some(0..2000, row).iter()).unwrap();
         let tables = std::fs::read_dir(dir.path().join("keyspaces/1/tables")).unwrap();
@@ -676,7 +676,7 @@ mod tests {
         assert!(store.scan(b"", None).any(|row| matches!(row, Err(Error::Corrupt { .. }))));
     }
 
-    fn rot(dir: &tempfile::TempDir, places: impl Fn(usize) -> Vec<usize>) {
+    fn corrupt(dir: &tempfile::TempDir, places: impl Fn(usize) -> Vec<usize>) {
         let tables = std::fs::read_dir(dir.path().join("keyspaces/1/tables")).unwrap();
         let table = tables.map(|entry| entry.unwrap().path()).next().expect("a commit makes a table");
         let mut bytes = std::fs::read(&table).unwrap();
@@ -708,7 +708,7 @@ mod tests {
     fn a_store_is_rebuilt_from_what_can_be_read_and_scans_commits_and_opening_it_work_again() {
         let dir = tempfile::tempdir().unwrap();
         open(&dir).commit(&mut some(0..20_000, random_row).iter()).unwrap();
-        rot(&dir, |bytes| vec![300, bytes / 3, bytes / 2]);
+        corrupt(&dir, |bytes| vec![300, bytes / 3, bytes / 2]);
         let store = open(&dir);
         let gaps = survey(&store).unwrap();
         assert_eq!((gaps.len(), store.corrupt_reads()), (3, 0), "{gaps:?}");
@@ -768,10 +768,10 @@ mod tests {
     }
 
     #[test]
-    fn compaction_that_meets_rot_is_suspicious_and_commits_go_on() {
+    fn compaction_that_meets_corruption_is_suspicious_and_commits_go_on() {
         let dir = tempfile::tempdir().unwrap();
         open(&dir).commit(&mut some(0..20_000, random_row).iter()).unwrap();
-        rot(&dir, |bytes| vec![bytes / 2]);
+        corrupt(&dir, |bytes| vec![bytes / 2]);
         let store = open(&dir);
         for round in 1..40 {
             let some = (0..20_000).step_by(50).map(|number| random_row(number + round));

@@ -22,7 +22,7 @@ mod survey;
 
 pub use encrypted_store::EncryptedStore;
 pub use error::Error;
-pub use fetch::{Fetch, prefetching, without_waiting, without_waiting_if};
+pub use fetch::{RowFetch, prefetching, without_waiting, without_waiting_if};
 pub use fjall_store::{FjallOptions, FjallStore};
 pub use frozen::Frozen;
 pub use memory_store::MemoryStore;

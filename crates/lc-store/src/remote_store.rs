@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::fetch::{self, Fetch, Mode};
+use crate::fetch::{self, Mode, RowFetch};
 use crate::store::{KeyCheck, is_span, key_after};
 use crate::{ChangeIter, Error, Frozen, ROW_KEY_BYTES_MAX, Row, RowChange, RowIter, Store};
 pub use delayed::DelayedBackend;
@@ -66,7 +66,7 @@ struct Shared {
 
 struct State {
     pages: Pages,
-    running: BTreeMap<Start, Fetch>,
+    running: BTreeMap<Start, RowFetch>,
     /// The errors of fetches, until a reader takes them.
     failed: BTreeMap<Start, Error>,
     /// The number of commits. A load that has overlapped the end of one may have outdated rows.
@@ -156,7 +156,7 @@ impl Drop for Load {
         let fetch = state.running.remove(&self.start);
         drop(state);
         self.shared.fetches.fetch_add(1, Relaxed);
-        fetch.iter().for_each(Fetch::finish);
+        fetch.iter().for_each(RowFetch::finish);
     }
 }
 

@@ -80,17 +80,17 @@ pub trait Store: Send + Sync + 'static {
     ///
     /// # Errors
     /// The repair failed; until it succeeds, reads may fail, too.
-    fn mend(&self) -> Result<(), Error> {
+    fn repair(&self) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Rewrites the rows without those that were removed or replaced, to reclaim their space, if the rest takes less than `room_bytes`. Returns how many
+    /// Rewrites the rows without those that were removed or replaced, to reclaim their space, if the rest takes less than `spare_bytes`. Returns how many
     /// bytes less the store takes; `None` if the rest takes more, and no space could be released otherwise. Reads and commits continue meanwhile.
     ///
     /// # Errors
     /// [`Error::Full`] if there was less space than that. After any error every row is as it was.
-    fn reclaim(&self, room_bytes: u64) -> Result<Option<u64>, Error> {
-        let _ = room_bytes;
+    fn reclaim(&self, spare_bytes: u64) -> Result<Option<u64>, Error> {
+        let _ = spare_bytes;
         Ok(Some(0))
     }
 

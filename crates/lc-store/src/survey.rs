@@ -136,7 +136,7 @@ mod tests {
     use crate::{Error, MemoryStore, Row, RowChange, RowIter, Store};
 
     /// A store with blocks of ten rows, some of which cannot be read.
-    struct Rotten {
+    struct CorruptStore {
         rows: MemoryStore,
         blocks: Vec<u32>,
     }
@@ -149,20 +149,20 @@ mod tests {
         Error::Corrupt { doing: "scan rows", why: "told to".to_owned() }
     }
 
-    impl Rotten {
-        fn of(blocks: &[u32]) -> Rotten {
+    impl CorruptStore {
+        fn of(blocks: &[u32]) -> CorruptStore {
             let rows = MemoryStore::new();
             let each = (0..1000).map(|number| (key(number), Some(Bytes::from_static(b"row"))));
             rows.commit(&mut each.collect::<Vec<_>>().iter()).unwrap();
-            Rotten { rows, blocks: blocks.to_vec() }
+            CorruptStore { rows, blocks: blocks.to_vec() }
         }
 
         /// The rows of a range, and an error for each unreadable block that overlaps it, whether any of the block's rows lies there or not.
         fn walk(&self, from: &[u8], to: Option<&[u8]>) -> Vec<Result<Row, Error>> {
-            let in_stretch = |first: &[u8], last: &[u8]| last >= from && to.is_none_or(|to| first < to);
-            let rotten =
-                |block: u32| self.blocks.contains(&block) && in_stretch(&key(block * 10), &key(block * 10 + 9));
-            let of_block = |block: u32| match rotten(block) {
+            let in_range = |first: &[u8], last: &[u8]| last >= from && to.is_none_or(|to| first < to);
+            let corrupted =
+                |block: u32| self.blocks.contains(&block) && in_range(&key(block * 10), &key(block * 10 + 9));
+            let of_block = |block: u32| match corrupted(block) {
                 true => vec![Err(corrupt())],
                 false => {
                     let (first, end) = (key(block * 10).max(Bytes::copy_from_slice(from)), key(block * 10 + 10));
@@ -174,7 +174,7 @@ mod tests {
         }
     }
 
-    impl Store for Rotten {
+    impl Store for CorruptStore {
         fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
             self.rows.get(key)
         }
@@ -208,12 +208,12 @@ mod tests {
 
     #[test]
     fn a_store_that_can_be_read_has_no_gaps() {
-        assert_eq!(survey(&Rotten::of(&[])).unwrap(), []);
+        assert_eq!(survey(&CorruptStore::of(&[])).unwrap(), []);
     }
 
     #[test]
     fn gaps_are_the_blocks_that_cannot_be_read_wherever_they_are() {
-        let found = |blocks: &[u32]| lost(&survey(&Rotten::of(blocks)).unwrap());
+        let found = |blocks: &[u32]| lost(&survey(&CorruptStore::of(blocks)).unwrap());
         assert_eq!(found(&[0]), [0..=9]);
         assert_eq!(found(&[99]), [990..=999]);
         assert_eq!(found(&[7]), [70..=79]);
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn when_nothing_can_be_read_all_of_it_is_lost() {
-        assert_eq!(lost(&survey(&Rotten::of(&(0..100).collect::<Vec<_>>())).unwrap()), [0..=999]);
+        assert_eq!(lost(&survey(&CorruptStore::of(&(0..100).collect::<Vec<_>>())).unwrap()), [0..=999]);
     }
 
     #[test]

@@ -24,6 +24,6 @@ pub use reading::{
     BrokenDisk, Budget, Certificate, Peer, PeerState, PoppedTwice, Reading, Shortfall, TemporaryPrimary, Thresholds,
 };
 pub use rules::archive::Archive;
-pub use rules::routing::Routing;
+pub use rules::routing::RoutingProblems;
 pub use rules::shards::Shards;
 pub use watch::Watch;

@@ -80,7 +80,7 @@ pub struct Reading {
     /// Continuous backup, if the node has it.
     pub archive: Option<crate::Archive>,
     /// Rollbacks of canaries, and failing probes.
-    pub routing: crate::Routing,
+    pub routing: crate::RoutingProblems,
     /// Connections refused at the connection limit since start.
     pub clients_refused: u64,
     /// For every table, the writes that have lost a conflict.

@@ -22,17 +22,17 @@ pub(crate) struct Finding {
     pub text: String,
     pub action: String,
     /// How long the condition must hold before it is an alarm, ms.
-    pub patience_ms: u64,
+    pub delay_ms: u64,
 }
 
 impl Finding {
     pub(crate) fn new(kind: Kind, severity: Severity, subject: &str, text: String, action: &str) -> Finding {
         let (subject, action) = (subject.to_owned(), action.to_owned());
-        Finding { kind, severity, state: State::Firing, subject, text, action, patience_ms: 0 }
+        Finding { kind, severity, state: State::Firing, subject, text, action, delay_ms: 0 }
     }
 
-    pub(crate) fn after(self, patience_ms: u64) -> Finding {
-        Finding { patience_ms, ..self }
+    pub(crate) fn after(self, delay_ms: u64) -> Finding {
+        Finding { delay_ms, ..self }
     }
 }
 
@@ -84,14 +84,14 @@ fn regions(reading: &Reading) -> Vec<Finding> {
             let text = format!("{region} is unreachable from this node");
             let action = "`lightcone rpo` shows the writes that only this region has; for tables with their home there, run `lightcone home failover` unless they have already failed over";
             let finding = Finding::new(Kind::RegionLost, Severity::Critical, region, text, action);
-            found.push(finding.after(patience_ms(&away, LOST_MS)));
+            found.push(finding.after(delay_ms(&away, LOST_MS)));
         } else {
             found.extend(away.iter().map(|peer| {
                 let text = format!("node {} of {region} is unreachable from this node", peer.node);
                 let subject = format!("{region}/{}", peer.node);
                 let action = "start or replace the node: docs/operate/several-machines.md";
                 Finding::new(Kind::NodeLost, Severity::Warning, &subject, text, action)
-                    .after(patience_ms(&[peer], NODE_LOST_MS))
+                    .after(delay_ms(&[peer], NODE_LOST_MS))
             }));
         }
         found.extend(lag(region, &peers));
@@ -100,7 +100,7 @@ fn regions(reading: &Reading) -> Vec<Finding> {
 }
 
 /// A link counts as down only after seconds of silence, and that time is part of the outage.
-fn patience_ms(unreachable: &[&Peer], outage_ms: u64) -> u64 {
+fn delay_ms(unreachable: &[&Peer], outage_ms: u64) -> u64 {
     let is_silent = |peer: &&Peer| peer.silent_ms.is_some_and(|ms| ms >= outage_ms);
     if unreachable.iter().all(is_silent) { 0 } else { outage_ms }
 }

@@ -23,7 +23,7 @@ pub struct Watch {
 struct Condition {
     alarm: Alarm,
     seen_ms: u64,
-    patience_ms: u64,
+    delay_ms: u64,
     /// The severity and state that were told of last; `None`: nothing was.
     told: Option<(crate::Severity, State)>,
 }
@@ -63,13 +63,13 @@ impl Watch {
     }
 
     fn note(&mut self, now_ms: u64, id: String, finding: Finding) {
-        let Finding { kind, severity, state, subject, text, action, patience_ms } = finding;
+        let Finding { kind, severity, state, subject, text, action, delay_ms } = finding;
         let known = self.conditions.get(&id);
         let since_ms = known.map_or(now_ms, |condition| condition.alarm.since_ms);
         let told = known.and_then(|condition| condition.told);
         let alarm =
             Alarm { id: id.clone(), kind, severity, state, subject, since_ms, text, action, silenced_until_ms: None };
-        self.conditions.insert(id, Condition { alarm, seen_ms: now_ms, patience_ms, told });
+        self.conditions.insert(id, Condition { alarm, seen_ms: now_ms, delay_ms, told });
     }
 
     /// All alarms, the gravest first, silenced ones last.
@@ -91,7 +91,7 @@ impl Watch {
     pub fn resume(&mut self, alarms: Vec<Alarm>, now_ms: u64) {
         for alarm in alarms {
             let told = Some((alarm.severity, alarm.state));
-            let condition = Condition { alarm, seen_ms: now_ms, patience_ms: 0, told };
+            let condition = Condition { alarm, seen_ms: now_ms, delay_ms: 0, told };
             self.conditions.insert(condition.alarm.id.clone(), condition);
         }
     }
@@ -121,13 +121,13 @@ impl Watch {
 impl Condition {
     /// Follows a clock that was set back. Otherwise the alarm would last until the clock has caught up.
     fn move_back_to(&mut self, now_ms: u64) {
-        let waited_ms = self.seen_ms.saturating_sub(self.alarm.since_ms).min(self.patience_ms);
+        let waited_ms = self.seen_ms.saturating_sub(self.alarm.since_ms).min(self.delay_ms);
         self.seen_ms = self.seen_ms.min(now_ms);
         self.alarm.since_ms = self.alarm.since_ms.min(self.seen_ms.saturating_sub(waited_ms));
     }
 
     fn is_alarm(&self) -> bool {
-        self.seen_ms.saturating_sub(self.alarm.since_ms) >= self.patience_ms
+        self.seen_ms.saturating_sub(self.alarm.since_ms) >= self.delay_ms
     }
 }
 
@@ -155,7 +155,7 @@ mod tests {
     }
 
     /// The seconds at which something was told, while the region is away as `is_away` says.
-    fn story(watch: &mut Watch, seconds: std::ops::Range<u64>, is_away: impl Fn(u64) -> bool) -> Vec<String> {
+    fn events_during(watch: &mut Watch, seconds: std::ops::Range<u64>, is_away: impl Fn(u64) -> bool) -> Vec<String> {
         let mut told = Vec::new();
         for second in seconds {
             for news in watch.step(&reading(second, !is_away(second))) {
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn a_region_is_lost_after_five_seconds_and_back_after_ten() {
-        let told = story(&mut Watch::default(), 0..60, |second| (10..30).contains(&second));
+        let told = events_during(&mut Watch::default(), 0..60, |second| (10..30).contains(&second));
         assert_eq!(told, ["15 region-lost:oslo begins", "39 region-lost:oslo ends"]);
     }
 
@@ -186,28 +186,28 @@ mod tests {
 
     #[test]
     fn a_link_that_flaps_is_one_alarm() {
-        let told = story(&mut Watch::default(), 0..100, |second| (10..60).contains(&second) && second % 4 != 0);
+        let told = events_during(&mut Watch::default(), 0..100, |second| (10..60).contains(&second) && second % 4 != 0);
         assert_eq!(told, ["15 region-lost:oslo begins", "69 region-lost:oslo ends"]);
-        assert_eq!(story(&mut Watch::default(), 0..60, |second| second == 20), [""; 0]);
+        assert_eq!(events_during(&mut Watch::default(), 0..60, |second| second == 20), [""; 0]);
     }
 
     #[test]
     fn an_alarm_from_a_clock_that_was_ahead_gets_a_past_start_and_ends() {
         let mut watch = Watch::default();
-        story(&mut watch, 9000..9030, |_| true);
-        assert_eq!(story(&mut watch, 100..101, |_| false), [""; 0]);
+        events_during(&mut watch, 9000..9030, |_| true);
+        assert_eq!(events_during(&mut watch, 100..101, |_| false), [""; 0]);
         assert!(watch.alarms()[0].since_ms <= 100_000);
-        assert_eq!(story(&mut watch, 101..120, |_| false), ["110 region-lost:oslo ends"]);
+        assert_eq!(events_during(&mut watch, 101..120, |_| false), ["110 region-lost:oslo ends"]);
     }
 
     #[test]
     fn alarms_outlive_a_restart() {
         for (comes_back, told) in [(false, vec![]), (true, vec!["50 region-lost:oslo ends".to_owned()])] {
             let mut watch = Watch::default();
-            story(&mut watch, 0..30, |second| second >= 10);
+            events_during(&mut watch, 0..30, |second| second >= 10);
             let mut again = Watch::default();
             again.resume(watch.alarms(), 40_000);
-            assert_eq!(story(&mut again, 40..60, |_| !comes_back), told);
+            assert_eq!(events_during(&mut again, 40..60, |_| !comes_back), told);
             assert!(comes_back || again.alarms()[0].since_ms == 10_000, "{:?}", again.alarms());
         }
     }
@@ -216,13 +216,13 @@ mod tests {
     fn a_silenced_alarm_is_shown_and_not_told_of_until_its_time_is_over() {
         let mut watch = Watch::default();
         watch.silence("region-lost:oslo", 30_000);
-        assert_eq!(story(&mut watch, 10..30, |_| true), [""; 0]);
+        assert_eq!(events_during(&mut watch, 10..30, |_| true), [""; 0]);
         let alarms = watch.alarms();
         assert_eq!((alarms.len(), alarms[0].silenced_until_ms), (1, Some(30_000)));
         assert_eq!(alarms[0].severity, Severity::Critical);
-        assert_eq!(story(&mut watch, 30..40, |_| true), ["30 region-lost:oslo begins"]);
+        assert_eq!(events_during(&mut watch, 30..40, |_| true), ["30 region-lost:oslo begins"]);
         watch.silence("region-lost:oslo", 1_000_000);
         assert!(watch.unsilence("region-lost:oslo") && !watch.unsilence("region-lost:oslo"));
-        assert_eq!(story(&mut watch, 40..42, |_| true), ["40 region-lost:oslo begins"]);
+        assert_eq!(events_during(&mut watch, 40..42, |_| true), ["40 region-lost:oslo begins"]);
     }
 }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, Args, FromArgMatches, Parser, Subcommand};
 
-pub use crate::client::options::{DEFAULT_AT, DoorOptions};
+pub use crate::client::options::{DEFAULT_AT, EndpointOptions};
 pub use crate::commands::archive::ArchiveOptions;
 pub use crate::commands::backup::options::{BackupOptions, RestoreOptions, RestoreTablesOptions};
 pub use crate::commands::canary::options::CanaryOptions;
@@ -363,7 +363,7 @@ pub enum Fault {
 pub struct StatusOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
 }
 
 /// `lightcone config`.

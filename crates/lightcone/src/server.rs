@@ -20,7 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use lc_db::Credential;
-use lc_net::DoorTls;
+use lc_net::ListenerTls;
 use lc_node::Node;
 use lc_resp_server::Listeners as RespListeners;
 use tokio::sync::watch;
@@ -32,7 +32,7 @@ use alarms::Watcher;
 use archiver::Archiver;
 use config::{Config, HttpConfig, RespConfig, TlsFiles};
 use listeners::Operated;
-use reload::{DoorCertificate, LinkCertificate, Reloads, Secret, Source};
+use reload::{LinkCertificate, ListenerCertificate, Reloads, Secret, Source};
 use startup::Prepared;
 use traces::Exporter;
 
@@ -60,12 +60,12 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     ];
     let password = secret("resp password", resp.password_file.as_deref(), node.password.clone());
     // The listeners' ports are bound first, so that a port in use is reported before the journal is replayed.
-    let resp_door = open_resp(&resp, resp_tls).await?;
-    let http_door = open_http(&http, http_tls).await?;
+    let resp_listener = open_resp(&resp, resp_tls).await?;
+    let http_listener = open_http(&http, http_tls).await?;
     let dns_listener = dns.as_ref().map(dns::Dns::bind).transpose()?;
-    let token = secret("http token", http.token_file.as_deref(), http_door.token());
-    let read_token = secret("http read token", http.read_token_file.as_deref(), http_door.read_token());
-    let metrics_token = secret("http metrics token", http.metrics_token_file.as_deref(), http_door.metrics_token());
+    let token = secret("http token", http.token_file.as_deref(), http_listener.token());
+    let read_token = secret("http read token", http.read_token_file.as_deref(), http_listener.read_token());
+    let metrics_token = secret("http metrics token", http.metrics_token_file.as_deref(), http_listener.metrics_token());
     let node = Node::start(node).await?;
     node.set_listeners(resp.listen, http.listen);
     node.set_cluster_listener(resp.cluster_listen.unwrap_or(resp.listen));
@@ -96,7 +96,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
             node.hand_over().await;
         }
     };
-    serve(&node, resp_door, (http_door, inside), stop).await;
+    serve(&node, resp_listener, (http_listener, inside), stop).await;
     shut_down(&node, &watcher, archiver.as_deref(), is_alone).await;
     Ok(())
 }
@@ -118,7 +118,7 @@ async fn shut_down(node: &Arc<Node>, watcher: &Arc<Watcher>, archiver: Option<&A
 async fn serve(
     node: &Arc<Node>,
     resp: RespListeners,
-    (http, inside): (lc_http::Door, Operated),
+    (http, inside): (lc_http::Listener, Operated),
     stop: impl Future<Output = ()>,
 ) {
     let (told, stopped) = watch::channel(false);
@@ -138,7 +138,7 @@ async fn serve(
     tokio::join!(resp, http, stop);
 }
 
-async fn open_resp(config: &RespConfig, tls: Option<DoorTls>) -> Result<RespListeners, Error> {
+async fn open_resp(config: &RespConfig, tls: Option<ListenerTls>) -> Result<RespListeners, Error> {
     let limits = lc_resp::Limits {
         request_bytes_max: config.request_bytes_max,
         words_max: config.request_words_max,
@@ -157,7 +157,7 @@ async fn open_resp(config: &RespConfig, tls: Option<DoorTls>) -> Result<RespList
     Ok(RespListeners::open(config.listen, config.cluster_listen, tls, settings).await?)
 }
 
-async fn open_http(config: &HttpConfig, tls: Option<DoorTls>) -> Result<lc_http::Door, Error> {
+async fn open_http(config: &HttpConfig, tls: Option<ListenerTls>) -> Result<lc_http::Listener, Error> {
     let settings = lc_http::Settings {
         token: config.token.clone(),
         read_token: config.read_token.clone(),
@@ -166,11 +166,11 @@ async fn open_http(config: &HttpConfig, tls: Option<DoorTls>) -> Result<lc_http:
         bodies_bytes_max: config.bodies_bytes_max,
         stall_timeout: config.stall_timeout,
     };
-    Ok(lc_http::Door::open(config.listen, settings).await?.with_tls(tls))
+    Ok(lc_http::Listener::open(config.listen, settings).await?.with_tls(tls))
 }
 
-fn certificate(name: &'static str, files: Option<&TlsFiles>, tls: Option<&DoorTls>) -> Option<Box<dyn Source>> {
-    Some(Box::new(DoorCertificate { name, files: files?.clone(), tls: tls?.clone() }))
+fn certificate(name: &'static str, files: Option<&TlsFiles>, tls: Option<&ListenerTls>) -> Option<Box<dyn Source>> {
+    Some(Box::new(ListenerCertificate { name, files: files?.clone(), tls: tls?.clone() }))
 }
 
 fn secret(name: &'static str, file: Option<&Path>, in_use: Option<Credential>) -> Option<Box<dyn Source>> {

@@ -8,7 +8,7 @@ use lc_db::{Reply, Work};
 use lc_fuzz::lots::put_piece;
 use lc_member::wire::{Answer, Ask, encode, encode_answer, encode_ask, encode_ranges};
 use lc_repl::ranges::{RangeAnswer, RangeAsk, RangeMessage, RangeRows, Sums, SumsAsk};
-use lc_repl::{JournalState, Known, Message, Pulse, Shared};
+use lc_repl::{HeartbeatTimes, JournalState, Known, Message, Shared};
 
 use crate::Seed;
 use crate::entries::{encoded, strings, two_replicas};
@@ -49,7 +49,7 @@ fn have(vector: &VersionVector) -> Message {
         durable: vector.clone(),
         applied: Some(Shared { at: vector.clone(), digest: 1 << 100, placement: 7 }),
         hlc: Hlc::from_ms(lc_fuzz::member_frames::WALL_MS),
-        pulse: Pulse { sent_ns: 5, echo: Some((3, 7)), wall_ms: 1_800_000_000_000, standing: None },
+        heartbeat: HeartbeatTimes { sent_ns: 5, echo: Some((3, 7)), wall_ms: 1_800_000_000_000, standing: None },
         known: vec![Known { origin: ReplicaId(3), seq: 9, age_ms: 300 }],
         placement: 0,
         journal: Some(journal(vector)),

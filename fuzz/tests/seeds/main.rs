@@ -6,7 +6,7 @@ mod documents;
 mod entries;
 mod frames;
 mod rdb;
-mod stories;
+mod sequences;
 mod texts;
 
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ const TARGETS: &[(&str, Target)] = &[
 fn seeds() -> Vec<Seed> {
     [
         texts::seeds(),
-        stories::seeds(),
+        sequences::seeds(),
         entries::seeds(),
         frames::seeds(),
         bytes_of_raft::seeds(),

@@ -12,7 +12,7 @@ use crate::world::{Region, World};
 use crate::{process, workspace};
 
 /// How long regions may take to agree after a load.
-const SETTLE_PATIENCE: Duration = Duration::from_secs(180);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs one load of `lc-bench` and returns what it measured.
 pub fn load(command: &str, options: &[(&str, u64)]) -> Result<Value, Failure> {
@@ -32,8 +32,8 @@ pub fn settle(world: &World) -> Result<f64, Failure> {
         if states.windows(2).all(|pair| pair[0] == pair[1]) {
             return Ok(start.elapsed().as_secs_f64());
         }
-        if start.elapsed() > SETTLE_PATIENCE {
-            return Err(Failure::new(format!("regions have not converged after {SETTLE_PATIENCE:?}: {states:?}")));
+        if start.elapsed() > SETTLE_TIMEOUT {
+            return Err(Failure::new(format!("regions have not converged after {SETTLE_TIMEOUT:?}: {states:?}")));
         }
         std::thread::sleep(Duration::from_millis(50));
     }

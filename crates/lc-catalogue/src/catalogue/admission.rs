@@ -44,7 +44,7 @@ impl Catalogue {
         }
         self.check_remote_region(region, remote)?;
         let node = self.free_node_id(node, remote.is_some(), command.at_ms)?;
-        self.check_room_for(node)?;
+        self.check_capacity_for(node)?;
         let invitation = Invitation {
             token_hash,
             region: region.to_owned(),
@@ -95,7 +95,7 @@ impl Catalogue {
             return Err(Refused::NodeTaken { node: node.0 });
         }
         self.check_new_node(&claim)?;
-        self.check_room_for(node)?;
+        self.check_capacity_for(node)?;
         self.check_remote_region(&invitation.region, invitation.remote.as_ref())?;
         self.admit(command.at_ms, &claim);
         if invitation.remote.is_some() {
@@ -123,7 +123,7 @@ impl Catalogue {
     }
 
     /// Checks that every node can read this id, and that the cluster may have one more node.
-    pub(super) fn check_room_for(&self, node: NodeId) -> Result<(), Refused> {
+    pub(super) fn check_capacity_for(&self, node: NodeId) -> Result<(), Refused> {
         if node.0 > self.node_id_max() {
             let need = match self.numbering() {
                 Numbering::Standard => "every node to run a release that supports them",

@@ -177,7 +177,7 @@ impl Catalogue {
         }
         let bytes = version.bytes();
         if version.policy.is_some() {
-            self.check_room(name, bytes)?;
+            self.check_capacity(name, bytes)?;
         }
         self.versions_bytes += bytes;
         match self.tables.get_mut(name) {
@@ -190,7 +190,7 @@ impl Catalogue {
             self.forget_oldest_of(name);
         }
         if self.versions_bytes > limits::VERSIONS_BYTES_MAX {
-            self.make_room();
+            self.make_space();
         }
         if gains_tags {
             self.exempt_tagged_keys_from_discards(name);
@@ -210,7 +210,7 @@ impl Catalogue {
     }
 
     /// Checks that the dials in force of all tables fit in the catalogue, with `bytes` for this table's new ones.
-    fn check_room(&self, name: &str, bytes: usize) -> Result<(), Refused> {
+    fn check_capacity(&self, name: &str, bytes: usize) -> Result<(), Refused> {
         if self.versions_bytes + bytes <= limits::VERSIONS_BYTES_MAX {
             return Ok(());
         }
@@ -227,7 +227,7 @@ impl Catalogue {
     }
 
     /// Drops the oldest versions that are not in force. Frees a sixteenth of the capacity at once, so that the following changes need not do it again.
-    fn make_room(&mut self) {
+    fn make_space(&mut self) {
         let enough = limits::VERSIONS_BYTES_MAX - limits::VERSIONS_BYTES_MAX / 16;
         while self.versions_bytes > enough
             && let Some(oldest) = self.oldest_spare()

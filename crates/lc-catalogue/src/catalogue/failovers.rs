@@ -119,7 +119,7 @@ impl Catalogue {
             Some(name) => {
                 let refused = |why: String| Refused::Policy { table: names::shown(name), why, not_yet: false };
                 let (_, placed) = self.declared_table(name)?;
-                if !self.decided_by(&lost).any(|(table, _)| table == name) {
+                if !self.primary_tables_of(&lost).any(|(table, _)| table == name) {
                     return Err(refused(format!(
                         "node {} in {} is not a primary of this table",
                         lost.id.0, lost.region
@@ -175,7 +175,7 @@ impl Catalogue {
 
     /// The tables with automatic failover for which the fences are enough, as they are for their companions.
     fn ready_for_failover<'a>(&'a self, lost: &'a Node, attempt: &Attempt) -> Vec<&'a str> {
-        let automatic = self.decided_by(lost).filter(|(_, policy)| policy.failover.is_auto());
+        let automatic = self.primary_tables_of(lost).filter(|(_, policy)| policy.failover.is_auto());
         let (ready, waiting): (Vec<_>, Vec<_>) =
             automatic.partition(|table| self.why_not_enough(lost, attempt, *table, false).is_none());
         let must_wait = |policy: &Policy| waiting.iter().any(|(_, other)| self.are_companions(policy, other));
@@ -185,7 +185,7 @@ impl Catalogue {
     /// The other tables of a primary that fail over together with one of these.
     fn companions<'a>(&'a self, lost: &'a Node, tables: &[String]) -> Vec<(&'a str, &'a Policy)> {
         let (named, mut others): (Vec<_>, Vec<_>) =
-            self.decided_by(lost).partition(|(name, _)| tables.iter().any(|table| table == name));
+            self.primary_tables_of(lost).partition(|(name, _)| tables.iter().any(|table| table == name));
         others.retain(|(_, policy)| named.iter().any(|(_, other)| self.are_companions(policy, other)));
         others
     }
@@ -224,7 +224,8 @@ impl Catalogue {
             .filter(|(node, _)| placed.policy.placement.holds(&node.region))
             .collect();
         let homes = self.homes();
-        let decides = |node: &Node| homes.node_in(table, &node.region).is_some_and(|(_, primary)| primary == node.id);
+        let is_primary =
+            |node: &Node| homes.node_in(table, &node.region).is_some_and(|(_, primary)| primary == node.id);
         let rank = |(node, has): &(&Node, FencedAt)| {
             let successors = placed.policy.failover.successors();
             let named = successors.iter().position(|name| *name == node.region).unwrap_or(successors.len());
@@ -233,14 +234,14 @@ impl Catalogue {
                 node.region != lost.region,
                 named,
                 Reverse(has.last.1),
-                node.region != lost.region && !decides(node),
+                node.region != lost.region && !is_primary(node),
                 node.id,
             )
         };
         // A region has one primary for each table. Any of its nodes will do while the region has no keys of the table.
         let may_succeed = |node: &Node| match self.level() >= Level::HANDOVER {
             true => homes.may_become_primary(table, &placed.policy, &node.region, node.id),
-            false => decides(node),
+            false => is_primary(node),
         };
         let able = holders.iter().filter(|(node, _)| node.region == lost.region || may_succeed(node));
         let able = able.filter(|(node, _)| self.can_write(node.id));
@@ -365,24 +366,24 @@ impl Catalogue {
     }
 
     /// The tables for which a node is a primary, with their dials.
-    fn decided_by<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = (&'a str, &'a Policy)> {
+    fn primary_tables_of<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = (&'a str, &'a Policy)> {
         let homes = self.homes();
-        let decides = move |table: &str, policy: &Policy| {
+        let is_primary = move |table: &str, policy: &Policy| {
             let Writers::Home(home) = &policy.writers else { return false };
             let heirs = homes.heirs.get(table);
             let names: Vec<&String> = match home {
                 Home::Segment(_) => self.regions.keys().collect(),
                 home => home.named().iter().collect(),
             };
-            let deciding = |name: &String| {
+            let is_primary_for = |name: &String| {
                 let region = heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name);
                 homes.node_in(table, region).is_some_and(|(_, primary)| primary == node.id)
             };
-            names.into_iter().any(deciding) || self.move_from(table, node.id).is_some()
+            names.into_iter().any(is_primary_for) || self.move_from(table, node.id).is_some()
         };
         self.declared().filter_map(move |table| {
             let policy = table.policy()?;
-            decides(table.name(), policy).then_some((table.name(), policy))
+            is_primary(table.name(), policy).then_some((table.name(), policy))
         })
     }
 
@@ -392,8 +393,8 @@ impl Catalogue {
         if !self.declared().filter_map(crate::TableHistory::policy).any(is_auto) {
             return BTreeSet::new();
         }
-        let decides = |node: &&Node| self.decided_by(node).any(|(_, policy)| is_auto(policy));
-        self.active_nodes().filter(decides).map(|node| node.id).collect()
+        let is_primary = |node: &&Node| self.primary_tables_of(node).any(|(_, policy)| is_auto(policy));
+        self.active_nodes().filter(is_primary).map(|node| node.id).collect()
     }
 
     /// The attempts in the form that the data path uses.

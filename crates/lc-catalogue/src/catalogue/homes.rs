@@ -73,7 +73,10 @@ impl Primaries {
     /// Another region takes over the keys of a table that name this one as their home.
     pub(super) fn inherit(&mut self, table: &str, gone: &str, heir: &str) {
         let heirs = self.heirs.entry(table.to_owned()).or_default();
-        heirs.values_mut().filter(|deciding| *deciding == gone).for_each(|deciding| heir.clone_into(deciding));
+        heirs
+            .values_mut()
+            .filter(|primary_region| *primary_region == gone)
+            .for_each(|primary_region| heir.clone_into(primary_region));
         heirs.insert(gone.to_owned(), heir.to_owned());
     }
 
@@ -205,7 +208,7 @@ impl Catalogue {
 
     /// A table has other primaries from now on, and they must have applied these entries. A table without a home has no
     /// such floor: late writes are merged.
-    pub(super) fn decides_from(&mut self, table: &str, entries: Vec<(u16, u64)>) {
+    pub(super) fn set_floor(&mut self, table: &str, entries: Vec<(u16, u64)>) {
         self.primaries.seats.remove(table);
         self.primaries.declared.remove(table);
         self.primaries.stopped.remove(table);
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_gets_a_home_once_every_node_has_told_what_it_has_decided() {
+    fn a_table_gets_a_home_once_every_node_has_told_what_it_has_executed() {
         let orders = create("orders", &[("writers", "home(oslo)")]);
         let early = apply(&mut three_regions(), 20, Change::Prepare { change: Box::new(orders.clone()) });
         assert!(matches!(early, Err(Refused::Policy { not_yet: true, .. })), "{early:?}");
@@ -356,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn another_region_decides_for_one_that_was_removed() {
+    fn another_region_becomes_the_home_for_one_that_was_removed() {
         let mut catalogue = cluster();
         prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)")])).expect("right");
         prepared(&mut catalogue, 21, &create("users", &[("writers", "home(segment(2))")])).expect("right");

@@ -55,7 +55,7 @@ mod tests {
         }
         assert_eq!(catalogue.snapshot()[0], 5);
         assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue.clone()));
-        assert_eq!(catalogue.begun_anew().level(), Level(5), "records are as they were");
+        assert_eq!(catalogue.reinitialized().level(), Level(5), "records are as they were");
     }
 
     #[test]

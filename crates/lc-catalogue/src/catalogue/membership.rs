@@ -15,7 +15,7 @@ use crate::{
 impl Catalogue {
     /// This copy as the beginning of a new control plane, after most nodes were lost. The lost nodes may have committed more versions, and remaining nodes may
     /// know them, so all version numbers that any node can know are skipped.
-    pub fn begun_anew(mut self) -> Catalogue {
+    pub fn reinitialized(mut self) -> Catalogue {
         if self.cluster.is_some() {
             self.version += VERSIONS_SKIPPED;
             self.preparation = None;
@@ -55,7 +55,7 @@ impl Catalogue {
             if begun.nodes.contains_key(&claim.node.0) {
                 return Err(Refused::NodeTaken { node: claim.node.0 });
             }
-            begun.check_room_for(claim.node)?;
+            begun.check_capacity_for(claim.node)?;
             begun.admit(command.at_ms, claim);
         }
         let session_keys = SessionKeys::first(session_key.clone(), command.at_ms);
@@ -70,7 +70,7 @@ impl Catalogue {
         let outcome = Outcome::Registered { node: claim.node };
         let Some(known) = self.nodes.get(&claim.node.0) else {
             self.check_not_reserved(claim.node, command.at_ms)?;
-            self.check_room_for(claim.node)?;
+            self.check_capacity_for(claim.node)?;
             self.check_address_free(claim)?;
             self.check_new_node(claim)?;
             self.check_remote_region(&claim.region, None)?;
@@ -167,11 +167,11 @@ impl Catalogue {
     /// single regions, and all members must reach the same result.
     fn too_few(&self, policy: &Policy, id: NodeId, after: &Topology) -> Option<String> {
         let (region, wanted) = (&self.node(id)?.region, usize::from(policy.ack.zones()));
-        let decides = match &policy.writers {
+        let takes_writes = match &policy.writers {
             Writers::Home(home) => home.named().is_empty() || home.named().contains(region),
             Writers::Any => true,
         };
-        if self.level() < Level::FAILOVER || !decides || !policy.placement.holds(region) {
+        if self.level() < Level::FAILOVER || !takes_writes || !policy.placement.holds(region) {
             return None;
         }
         let (has, left) = (self.placeless().region(region)?.zone_count(), after.region(region)?.zone_count());

@@ -201,7 +201,7 @@ impl Catalogue {
             if after.is_consensus(&table) && !self.is_consensus(&table) {
                 after.primaries.before_consensus.insert(table.clone(), entries.clone());
             }
-            after.decides_from(&table, entries);
+            after.set_floor(&table, entries);
             let before = self.history(&table).and_then(crate::TableHistory::policy);
             let had_home = |old: &Policy| old.writers != Writers::Any && old.hash_tags == placed.policy.hash_tags;
             if placed.policy.writers != Writers::Any && !before.is_some_and(had_home) {

@@ -325,7 +325,7 @@ impl Catalogue {
         }
         self.record_restored(command, name, policy)?;
         // The floor is empty, because the table waits until every node that stores it has the restored writes.
-        self.decides_from(name, Vec::new());
+        self.set_floor(name, Vec::new());
         for (gone, heir) in heirs {
             [gone, heir].into_iter().try_for_each(|region| names::check_place("region", region))?;
             self.primaries.inherit(name, gone, heir);

@@ -129,7 +129,7 @@ fn a_preview_answers_as_the_command_would_and_changes_nothing() {
 }
 
 #[test]
-fn distances_count_for_the_proposer_and_not_for_what_all_must_decide_alike() {
+fn distances_count_for_the_proposer_and_not_for_what_all_must_compute_alike() {
     let mut catalogue = Catalogue::default();
     let mut nodes = vec![claim(1, "oslo"), claim(2, "sydney")];
     nodes[0].coordinates = Coordinates::of_degrees(59.91, 10.75);

@@ -12,7 +12,7 @@ fn covered(contexts: &Contexts, place: &str) -> u64 {
 }
 
 #[test]
-fn a_later_context_raises_only_its_own_stretch() {
+fn a_later_context_raises_only_its_own_range() {
     let (mut contexts, mut rows) = (Contexts::default(), JoinedKeys::default());
     contexts.cover(&mut rows, &Span::new("b", "f"), &vector(&[5])).unwrap();
     contexts.cover(&mut rows, &Span::new("d", "h"), &vector(&[9])).unwrap();

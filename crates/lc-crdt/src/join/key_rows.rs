@@ -36,20 +36,20 @@ impl KeyRows {
     pub fn read(rows: &dyn Rows, key: &[u8], bytes_max: usize) -> Result<KeyRows, ReadError> {
         let Some(bytes) = rows.get(&head_row(key))? else { return Ok(KeyRows::default()) };
         let head = Head::decode(bytes.clone()).map_err(RowError::from)?;
-        let mut room = bytes_max.checked_sub(bytes.len());
+        let mut space = bytes_max.checked_sub(bytes.len());
         let mut elements = Vec::new();
         for kind in Kind::COLLECTIONS.into_iter().filter(|&kind| head.length(kind) > 0) {
             let prefix = element_prefix(key, kind);
             rows.scan(&prefix, &past(&prefix), &mut |row, cell| {
                 let field = element_of(row, prefix.len()).1;
-                room = room.and_then(|room| room.checked_sub(field.len() + cell.len() + ELEMENT_BYTES));
-                if room.is_some() {
+                space = space.and_then(|space| space.checked_sub(field.len() + cell.len() + ELEMENT_BYTES));
+                if space.is_some() {
                     elements.push((kind, Bytes::copy_from_slice(field), cell.clone()));
                 }
-                room.is_some()
+                space.is_some()
             })?;
         }
-        match room {
+        match space {
             Some(_) => Ok(KeyRows { head: Some(bytes), elements }),
             None => Err(ReadError::TooLarge { bytes_max }),
         }

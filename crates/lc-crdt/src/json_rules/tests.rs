@@ -135,7 +135,7 @@ fn a_field_that_one_document_lacks_stays() {
 }
 
 #[test]
-fn a_field_without_a_rule_is_decided_as_a_whole_by_the_latest() {
+fn a_field_without_a_rule_takes_the_latest_value_as_a_whole() {
     let (value, lost) =
         merged("x.y: max", &[json!({"b": {"c": 1, "d": 1}, "x": {"z": 1}}), json!({"b": {"c": 2}, "x": {"z": 2}})]);
     assert_eq!(value, json!({"b": {"c": 2}, "x": {"z": 2}}));

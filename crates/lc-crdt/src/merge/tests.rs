@@ -34,7 +34,7 @@ fn no_values_merge_to_none() {
 }
 
 #[test]
-fn the_latest_wins_where_time_decides() {
+fn the_latest_wins_where_timestamps_are_compared() {
     for merge in [Merge::Typed, Merge::Lww, Merge::Siblings] {
         assert_eq!(merged(&merge, &["b", "a", "b"]), ("b".to_owned(), 2, vec![1]));
     }

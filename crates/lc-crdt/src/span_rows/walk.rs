@@ -28,25 +28,25 @@ impl Seen<'_> {
 type Visit<'a> = dyn FnMut(Seen<'_>) -> Result<bool, RowError> + 'a;
 
 /// Visits the cells of a range in order until `visit` returns false. Returns the position of the first cell that was
-/// not taken. Reads at most `room` cells, but at least one.
+/// not taken. Reads at most `space` cells, but at least one.
 pub(super) fn walk(
     rows: &dyn Rows,
     span: &Span,
     wanted: &dyn Fn(&[u8]) -> bool,
-    room: &mut usize,
+    space: &mut usize,
     visit: &mut Visit<'_>,
 ) -> Result<Option<Bytes>, RowError> {
     let (mut outcome, mut begun) = (Ok(None), false);
     visit_heads(rows, &span.from, span, &mut |row, bytes| {
         let key = head_of(row);
-        if *room == 0 && begun {
+        if *space == 0 && begun {
             outcome = Ok(Some(key_span(key).from.max(span.from.clone())));
             return false;
         }
         begun = true;
-        *room = room.saturating_sub(1);
+        *space = space.saturating_sub(1);
         if wanted(key) {
-            outcome = walk_key(rows, span, row, bytes, room, visit);
+            outcome = walk_key(rows, span, row, bytes, space, visit);
         }
         matches!(outcome, Ok(None))
     })?;
@@ -58,7 +58,7 @@ fn walk_key(
     span: &Span,
     row: &[u8],
     bytes: &Bytes,
-    room: &mut usize,
+    space: &mut usize,
     visit: &mut Visit<'_>,
 ) -> Result<Option<Bytes>, RowError> {
     let key = head_of(row);
@@ -78,7 +78,7 @@ fn walk_key(
         let mut stopped = None;
         let mut outcome = Ok(true);
         scan_elements(rows, span, key, kind, &mut |place, field, bytes| {
-            let full = std::mem::replace(room, room.saturating_sub(1)) == 0 && place > span.from.as_ref();
+            let full = std::mem::replace(space, space.saturating_sub(1)) == 0 && place > span.from.as_ref();
             if !full {
                 outcome = visit(Seen { key, kind, field, bytes, alone: false });
             }

@@ -11,7 +11,7 @@ use crate::{Head, Kind, RowError, Rows};
 
 /// The limits of one read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Room {
+pub struct SpanLimits {
     /// Bytes to send.
     pub bytes: usize,
     /// Cells and heads to read, sent or not.
@@ -32,7 +32,7 @@ pub struct SpanWriter {
 }
 
 impl SpanWriter {
-    /// Reads `span` as far as `room` allows, but at least one cell, and skips keys that are not `wanted`. Returns the
+    /// Reads `span` as far as `space` allows, but at least one cell, and skips keys that are not `wanted`. Returns the
     /// position at which reading stopped; `None`: the whole range was read. `known` holds fingerprints made with
     /// `salt`, and `offset` is the number of fingerprints that belong to ranges read earlier.
     ///
@@ -44,13 +44,13 @@ impl SpanWriter {
         span: &Span,
         (known, salt, offset): (&Known, u64, usize),
         wanted: &dyn Fn(&[u8]) -> bool,
-        room: &mut Room,
+        space: &mut SpanLimits,
     ) -> Result<Option<Bytes>, RowError> {
         if self.body.is_empty() {
-            self.body.reserve(room.bytes.min(BODY_BYTES_AT_ONCE));
+            self.body.reserve(space.bytes.min(BODY_BYTES_AT_ONCE));
             self.body.resize(FRONT_BYTES, 0);
         }
-        walk(rows, span, wanted, &mut room.cells, &mut |seen| {
+        walk(rows, span, wanted, &mut space.cells, &mut |seen| {
             let same = match known.0.is_empty() {
                 true => None,
                 false => known.0.get(&fingerprint(salt, &seen.place(), seen.bytes)),
@@ -60,10 +60,10 @@ impl SpanWriter {
                 return Ok(true);
             }
             let bytes = seen.field.len() + seen.bytes.len() + seen.key.len() + CELL_BYTES;
-            if bytes > room.bytes && !self.is_empty() {
+            if bytes > space.bytes && !self.is_empty() {
                 return Ok(false);
             }
-            room.bytes = room.bytes.saturating_sub(bytes);
+            space.bytes = space.bytes.saturating_sub(bytes);
             self.write(&seen)?;
             Ok(true)
         })

@@ -4,7 +4,7 @@
 //! `PROPTEST_CASES=20000 cargo nextest run -p lc-crdt --test it catch_up::` runs more cases.
 
 mod receiver;
-mod stories;
+mod scenarios;
 
 use lc_crdt::SpanRows;
 use proptest::collection::vec;
@@ -35,7 +35,7 @@ proptest! {
     }
 
     #[test]
-    fn merged_pieces_end_as_the_journal_would_have_left_them_once_doubtful_cells_are_written_anew(
+    fn merged_pieces_end_as_the_journal_would_have_left_them_once_doubtful_cells_are_rewritten(
         steps in steps(),
         known in hearing(),
         happenings in vec(happenings(), 0..60),
@@ -61,12 +61,12 @@ proptest! {
     }
 
     #[test]
-    fn bytes_of_a_stretch_are_never_a_reason_to_stop(bytes in vec(any::<u8>(), 0..200)) {
+    fn bytes_of_a_range_are_never_a_reason_to_stop(bytes in vec(any::<u8>(), 0..200)) {
         drop(SpanRows::decode(bytes.into()));
     }
 
     #[test]
-    fn damaged_records_of_a_stretch_are_refused_or_can_be_installed(steps in steps(), known in hearing(), at in any::<usize>(), byte in any::<u8>()) {
+    fn damaged_records_of_a_range_are_refused_or_can_be_installed(steps in steps(), known in hearing(), at in any::<usize>(), byte in any::<u8>()) {
         let mut world = World::new(&steps, &known);
         world.happen(&Happening::Damaged { at, byte }, Way::Installed);
     }

@@ -1,7 +1,7 @@
 //! The parts in which a received range is installed.
 
 use lc_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
-use lc_crdt::{Address, Entry, Kind, Known, Op, Room, SpanRows, SpanWriter, apply, key_span, place_at};
+use lc_crdt::{Address, Entry, Kind, Known, Op, SpanLimits, SpanRows, SpanWriter, apply, key_span, place_at};
 
 use crate::world::MapRows;
 
@@ -25,8 +25,8 @@ fn filled() -> MapRows {
 }
 
 fn sent_from(rows: &MapRows) -> SpanRows {
-    let (mut writer, mut room) = (SpanWriter::default(), Room { bytes: usize::MAX, cells: usize::MAX });
-    writer.read(rows, &Span::all(), (&Known::default(), 0, 0), &|_| true, &mut room).expect("map rows");
+    let (mut writer, mut space) = (SpanWriter::default(), SpanLimits { bytes: usize::MAX, cells: usize::MAX });
+    writer.read(rows, &Span::all(), (&Known::default(), 0, 0), &|_| true, &mut space).expect("map rows");
     SpanRows::decode(writer.finish()).expect("well-formed")
 }
 

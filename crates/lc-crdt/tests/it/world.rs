@@ -148,15 +148,15 @@ impl Replica {
     }
 
     /// Commits an entry that has seen everything applied here.
-    pub fn decide(&mut self, id: ReplicaId, intents: &[Intent]) -> Option<Entry> {
-        self.decide_after(id, intents, self.applied.clone())
+    pub fn execute(&mut self, id: ReplicaId, intents: &[Intent]) -> Option<Entry> {
+        self.execute_after(id, intents, self.applied.clone())
     }
 
     /// Commits an entry that claims to have seen `deps`.
-    pub fn decide_after(&mut self, id: ReplicaId, intents: &[Intent], deps: VersionVector) -> Option<Entry> {
+    pub fn execute_after(&mut self, id: ReplicaId, intents: &[Intent], deps: VersionVector) -> Option<Entry> {
         let (dot, hlc) = self.next_stamp(id);
         let mut draft = Draft { rows: &mut self.rows, stamp: Stamp { dot, hlc, deps: &deps }, ops: Vec::new() };
-        intents.iter().for_each(|intent| draft.decide(intent));
+        intents.iter().for_each(|intent| draft.execute(intent));
         let ops = draft.ops;
         if ops.is_empty() {
             return None;
@@ -185,7 +185,7 @@ struct Draft<'a> {
 }
 
 impl Draft<'_> {
-    fn decide(&mut self, intent: &Intent) {
+    fn execute(&mut self, intent: &Intent) {
         match intent {
             Intent::Set { key, value, expires_ms } => {
                 if self.head(key).has_elements() {
@@ -307,7 +307,7 @@ pub fn replicas_of(steps: &[Step]) -> (Vec<Replica>, Vec<Entry>) {
     let mut entries = Vec::new();
     for step in steps {
         match step {
-            Step::Write { at, intents } => entries.extend(replicas[*at].decide(ReplicaId(1 + *at as u16), intents)),
+            Step::Write { at, intents } => entries.extend(replicas[*at].execute(ReplicaId(1 + *at as u16), intents)),
             Step::Carry { to, pick } => replicas[*to].hear(&entries, *pick),
         }
     }

@@ -99,7 +99,7 @@ pub(super) struct Page {
 
 impl Page {
     fn of(count: usize, view: &View<'_>) -> Page {
-        let (elements, bytes) = view.page_room();
+        let (elements, bytes) = view.page_limits();
         Page { left: count.min(elements), left_bytes: bytes.min(PAGE_BYTES), last: None, more: false }
     }
 

@@ -5,7 +5,7 @@ use lc_core::Level;
 use lc_core::wire::Reader;
 use lc_policy::{Policy, Table, Tables};
 
-use super::{Crossing, Fetch};
+use super::{Crossing, RemoteFetch};
 use crate::testing::{Replica, settle, words};
 use crate::{ConsistencyOverride, Error, RecordAccess, Reply};
 
@@ -22,9 +22,9 @@ fn tables(global_fields: &str) -> Arc<Tables> {
     Arc::new(Tables::new(1, tables).at_level(Level::NEWEST))
 }
 
-fn fetch(lines: &[&str]) -> Fetch {
+fn fetch(lines: &[&str]) -> RemoteFetch {
     let commands = lines.iter().map(|line| words(line).into_iter().map(Bytes::from).collect()).collect();
-    Fetch { commands, ..Fetch::default() }
+    RemoteFetch { commands, ..RemoteFetch::default() }
 }
 
 fn replica(id: u16, region: &'static str, global_fields: &str) -> Replica {
@@ -70,11 +70,11 @@ fn only_global_data_crosses_unless_the_table_forwards() {
 #[test]
 fn a_request_is_read_as_it_was_written() {
     let overrides = ConsistencyOverride { ack: "majority".parse().ok(), read: "quorum(2)".parse().ok() };
-    let sent = Fetch { is_transaction: true, overrides, id: Some("7".into()), ..fetch(&["GET a", "SET b \"\""]) };
+    let sent = RemoteFetch { is_transaction: true, overrides, id: Some("7".into()), ..fetch(&["GET a", "SET b \"\""]) };
     let mut bytes = Vec::new();
     sent.encode(&mut bytes);
-    assert!(Fetch::decode(&mut Reader::new(Bytes::copy_from_slice(&bytes[..bytes.len() - 1]))).is_err());
-    assert_eq!(Fetch::decode(&mut Reader::new(bytes.into())), Ok(sent));
+    assert!(RemoteFetch::decode(&mut Reader::new(Bytes::copy_from_slice(&bytes[..bytes.len() - 1]))).is_err());
+    assert_eq!(RemoteFetch::decode(&mut Reader::new(bytes.into())), Ok(sent));
 }
 
 #[test]

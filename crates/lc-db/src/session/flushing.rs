@@ -219,7 +219,7 @@ mod tests {
         let table = Table { name: "orders".to_owned(), version: 1, policy, placement_version: 0, target: None };
         let homes =
             Homes { waiting: [("orders".to_owned(), "eu-west has joined".to_owned())].into(), ..Homes::default() };
-        let mut paris = paris.under(Arc::new(Tables::new(1, vec![table]).at_level(Level::NEWEST).decided_by(homes)));
+        let mut paris = paris.under(Arc::new(Tables::new(1, vec![table]).at_level(Level::NEWEST).with_homes(homes)));
         for command in ["FLUSHDB", "FLUSHALL"] {
             assert!(paris.run(command).starts_with("UNAVAILABLE table orders was restored"), "{command}");
         }

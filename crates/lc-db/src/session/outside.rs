@@ -9,7 +9,7 @@ use super::{Engine, Session, bounded, counted, refs};
 use crate::arguments::Args;
 use crate::consistency::{Dials, ReadRequirement};
 use crate::crossing::refusal;
-use crate::{Caller, Command, Crossing, Error, Fetch, Reply, Run, View};
+use crate::{Caller, Command, Crossing, Error, RemoteFetch, Reply, Run, View};
 
 /// A connection's requests to regions that store tables which this region does not.
 #[derive(Default)]
@@ -87,13 +87,19 @@ impl Session {
         outcome.filter(|_| is_complete).transpose()
     }
 
-    fn fetch_of(&self, commands: Vec<Vec<Bytes>>, is_transaction: bool) -> Fetch {
+    fn fetch_of(&self, commands: Vec<Vec<Bytes>>, is_transaction: bool) -> RemoteFetch {
         let mut seen = self.caller.seen();
         seen.merge(&self.fetching.seen);
-        Fetch { commands, is_transaction, overrides: self.caller.levels(), id: self.caller.request_id.clone(), seen }
+        RemoteFetch {
+            commands,
+            is_transaction,
+            overrides: self.caller.levels(),
+            id: self.caller.request_id.clone(),
+            seen,
+        }
     }
 
-    fn fetch(&mut self, fetch: Fetch, crossing: Crossing, engine: &mut dyn Engine) -> Result<Reply, Error> {
+    fn fetch(&mut self, fetch: RemoteFetch, crossing: Crossing, engine: &mut dyn Engine) -> Result<Reply, Error> {
         if crossing != Crossing::Global {
             self.check_transit()?;
         }
@@ -119,7 +125,7 @@ impl Session {
     }
 
     /// A session that executes another region's request: it has that client's levels, and has seen what that client has.
-    pub fn for_fetch(id: u64, fetch: &Fetch) -> Session {
+    pub fn for_fetch(id: u64, fetch: &RemoteFetch) -> Session {
         // The client's node has checked the request, and its audit log names the user.
         let caller =
             Caller { overrides: fetch.overrides, required: fetch.seen.clone(), ..Caller::system("(forwarded)") };

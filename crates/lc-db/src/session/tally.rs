@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_are_sampled_unless_their_caller_decides() {
+    fn reads_are_sampled_unless_their_caller_chooses() {
         let mut tally = Tally::default();
         tally.enable_tracing(3, || 1);
         for words in [&["GET", "a"][..], &["SET", "a", "1"], &["PING"]].repeat(6) {

@@ -15,7 +15,7 @@ use crate::coordination::Isolation;
 use crate::databases::unnamed;
 use crate::forwarded_write::again_for;
 use crate::request_id::{RequestId, run_queue_once};
-use crate::{Again, Error, ForwardedWrite, Lookups, Reply, Room, Txn, View, commands, primary_of};
+use crate::{Again, Capacity, Error, ForwardedWrite, Lookups, Reply, Txn, View, commands, primary_of};
 
 /// A command that waits for `EXEC`.
 pub struct Queued {
@@ -25,17 +25,17 @@ pub struct Queued {
     pub(crate) database: u8,
 }
 
-/// Runs the queued commands. Their replies form a single reply, so `room` is for all of them.
+/// Runs the queued commands. Their replies form a single reply, so `capacity` is for all of them.
 pub(crate) fn run_queue(
     txn: &mut Txn<'_>,
     queue: &[Queued],
-    room: &Room,
+    capacity: &Capacity,
     lookups: &mut Lookups,
 ) -> Result<Vec<Option<Reply>>, Error> {
     let mut replies = Vec::with_capacity(queue.len());
     for queued in queue {
         let reply = run_queued(txn, queued, lookups)?;
-        reply.as_ref().map_or(Ok(()), |reply| room.take_reply(reply))?;
+        reply.as_ref().map_or(Ok(()), |reply| capacity.take_reply(reply))?;
         replies.push(reply);
     }
     Ok(replies)
@@ -342,7 +342,7 @@ impl Session {
             txn.isolation = isolation;
             watched.iter().try_for_each(|(key, _)| txn.view().check_readable(&[key]))?;
             lookups = Lookups::default();
-            replies = run_queue_once(txn, id, queue, &Room::for_reply(bounds), &mut lookups)?;
+            replies = run_queue_once(txn, id, queue, &Capacity::for_reply(bounds), &mut lookups)?;
             lookups.add(txn.lookups());
             messages = txn.take_messages();
             Ok(Reply::Nil)

@@ -14,7 +14,7 @@ use lc_crdt::Kind;
 use super::{Session, refs};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
-use crate::commands::{before_wait, find, keys_of, patience, with_last_ids};
+use crate::commands::{before_wait, block_timeout, find, keys_of, with_last_ids};
 use crate::forwarded_write::goes_elsewhere;
 use crate::key_list::in_one_buffer;
 use crate::session::engine::{Engine, Turn};
@@ -56,9 +56,11 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
         if self.waiting.is_none() {
-            let Some(patience) = patience(command, args)? else { return self.run_by_dials(command, args, engine) };
+            let Some(block_timeout) = block_timeout(command, args)? else {
+                return self.run_by_dials(command, args, engine);
+            };
             let now_ms = engine.host().now_ms();
-            let until_ms = patience.ms.map(|wait_ms| now_ms.saturating_add(wait_ms));
+            let until_ms = block_timeout.ms.map(|wait_ms| now_ms.saturating_add(wait_ms));
             let args = if command.run.writes() { None } else { Some(last_ids(engine, &keys_of(command, args), args)?) };
             self.waiting = Some(Waiting { until_ms, args, has_waited: false });
         }
@@ -121,10 +123,10 @@ impl Session {
     pub(super) fn waiting_words(&self, command: &Command, args: Args<'_>, now_ms: u64) -> Vec<Bytes> {
         let until_ms = self.waiting.as_ref().and_then(|waiting| waiting.until_ms);
         let left_ms = until_ms.map_or(WAIT_ELSEWHERE_MS, |until_ms| until_ms.saturating_sub(now_ms)).max(1);
-        let patience = patience(command, args).ok().flatten();
-        let args = patience.map_or_else(
+        let block_timeout = block_timeout(command, args).ok().flatten();
+        let args = block_timeout.map_or_else(
             || in_one_buffer(args).collect(),
-            |patience| patience.replaced(args, left_ms.min(WAIT_ELSEWHERE_MS)),
+            |block_timeout| block_timeout.replaced(args, left_ms.min(WAIT_ELSEWHERE_MS)),
         );
         std::iter::once(Bytes::from_static(command.name.as_bytes())).chain(args).collect()
     }

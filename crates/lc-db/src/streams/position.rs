@@ -176,7 +176,7 @@ mod tests {
         fn adopt(&mut self, tables: Tables) {
             let nodes = [("paris".to_owned(), NodeId(1)), ("tokyo".to_owned(), NodeId(2))].into();
             let tables = tables.at_level(Level::NEWEST);
-            let tables = Arc::new(tables.decided_by(Homes { nodes, ..Homes::default() }));
+            let tables = Arc::new(tables.with_homes(Homes { nodes, ..Homes::default() }));
             self.replicas = self.replicas.drain(..).map(|replica| replica.under(tables.clone())).collect();
         }
 

@@ -5,7 +5,7 @@
 
 mod history;
 mod intents;
-mod recount;
+mod reference;
 
 use std::collections::VecDeque;
 
@@ -29,14 +29,14 @@ proptest! {
     fn any_causal_order_ends_in_equal_rows(steps in steps(commands()), picks in vec(any::<u16>(), 1..40)) {
         let mut world = World::new(Level::FIRST);
         world.carry_out(&steps);
-        world.replicas.iter().for_each(|replica| recount::check(&replica.rows));
+        world.replicas.iter().for_each(|replica| reference::check(&replica.rows));
         world.finish(&picks);
         // Two regions that only receive: one takes the oldest available entry first, the other always the newest.
         let (oldest_first, newest_first) = (world.listener(|_| 0), world.listener(|ready| ready - 1));
-        let rows = recount::all_rows(&oldest_first.rows);
-        recount::check(&oldest_first.rows);
+        let rows = reference::all_rows(&oldest_first.rows);
+        reference::check(&oldest_first.rows);
         for replica in world.replicas.iter().chain([&newest_first]) {
-            assert_eq!(recount::all_rows(&replica.rows), rows);
+            assert_eq!(reference::all_rows(&replica.rows), rows);
             assert_eq!(replica.rows.digest(), oldest_first.rows.digest());
         }
     }
@@ -47,16 +47,16 @@ proptest! {
         world.carry_out(&steps);
         world.finish(&picks);
         let (mut oldest_first, newest_first) = (world.listener(|_| 0), world.listener(|ready| ready - 1));
-        let rows = recount::all_rows(&oldest_first.rows);
-        recount::check(&oldest_first.rows);
+        let rows = reference::all_rows(&oldest_first.rows);
+        reference::check(&oldest_first.rows);
         for replica in world.replicas.iter().chain([&newest_first]) {
-            assert_eq!(recount::all_rows(&replica.rows), rows);
+            assert_eq!(reference::all_rows(&replica.rows), rows);
         }
         let again = usize::from(from) % (world.entries.len() + 1);
         for entry in &world.entries[again..] {
             apply(&mut oldest_first.rows, entry).expect("map rows do not fail");
         }
-        assert_eq!(recount::all_rows(&oldest_first.rows), rows);
+        assert_eq!(reference::all_rows(&oldest_first.rows), rows);
     }
 
     #[test]
@@ -95,14 +95,14 @@ proptest! {
         world.carry_out(&steps);
         world.finish(&picks);
         let mut listener = world.listener(|_| 0);
-        let rows = recount::all_rows(&listener.rows);
+        let rows = reference::all_rows(&listener.rows);
         let again = usize::from(from) % (world.entries.len() + 1);
         // Replay entries as a node does after a crash, when its store is ahead of the position where recovery starts.
         for entry in &world.entries[again..] {
             apply(&mut listener.rows, entry).expect("map rows do not fail");
         }
-        assert_eq!(recount::all_rows(&listener.rows), rows);
-        recount::check(&listener.rows);
+        assert_eq!(reference::all_rows(&listener.rows), rows);
+        reference::check(&listener.rows);
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl Contents {
         self.seen.clone_from(&self.safe);
     }
 
-    pub(super) fn rot(&mut self, offset: usize, bits: u8) {
+    pub(super) fn corrupt(&mut self, offset: usize, bits: u8) {
         self.seen[offset] ^= bits;
         if let Some(byte) = self.safe.get_mut(offset) {
             *byte ^= bits;

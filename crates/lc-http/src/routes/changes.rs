@@ -17,10 +17,10 @@ use tokio::sync::mpsc;
 use crate::Problem;
 use crate::admission::Readmission;
 use crate::asked::Asked;
+use crate::body_memory::{BodyMemory, Share};
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
 use crate::rights::Needs;
-use crate::room::{Room, Share};
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
 
@@ -81,7 +81,8 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
     let mut feed = node.open_change_feed(request)?;
     let first = feed.next().await?;
     let (sender, receiver) = mpsc::channel(1);
-    let stream = Stream { feed, follows, room: asked.behind.room.clone(), readmission: asked.readmission.take() };
+    let stream =
+        Stream { feed, follows, body_memory: asked.behind.body_memory.clone(), readmission: asked.readmission.take() };
     tokio::spawn(stream.run(first, sender));
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
@@ -120,7 +121,7 @@ type Chunk = (Bytes, Share);
 struct Stream {
     feed: ChangeFeed,
     follows: bool,
-    room: Room,
+    body_memory: BodyMemory,
     readmission: Option<Readmission>,
 }
 
@@ -141,7 +142,7 @@ impl Stream {
                         return;
                     }
                 }
-                Err(problem) => return permit.send((events::of_problem(&problem), self.room.share())),
+                Err(problem) => return permit.send((events::of_problem(&problem), self.body_memory.share())),
             }
         }
     }
@@ -149,7 +150,7 @@ impl Stream {
     /// Returns whether the stream ends with this chunk.
     fn encode(&self, delivery: &Delivery) -> Result<(Chunk, bool), Problem> {
         self.readmission.as_ref().map_or(Ok(()), Readmission::check)?;
-        let (bytes, mut share) = (lc_node::run_blocking(|| events::of_delivery(delivery)), self.room.share());
+        let (bytes, mut share) = (lc_node::run_blocking(|| events::of_delivery(delivery)), self.body_memory.share());
         share.grow(bytes.len())?;
         Ok(((bytes, share), delivery.has_caught_up && !self.follows))
     }

@@ -7,7 +7,7 @@ use lc_env::{MemoryDisk, Random, SeededRandom};
 use lc_journal::{Journal, Options, Position, Record};
 
 /// The expected content of the journal: everything appended, and how much of it was acknowledged.
-struct Story {
+struct Scenario {
     random: SeededRandom,
     disk: MemoryDisk,
     journal: Journal,
@@ -18,12 +18,12 @@ struct Story {
     cuts: u64,
 }
 
-impl Story {
-    fn new(seed: u64) -> Story {
+impl Scenario {
+    fn new(seed: u64) -> Scenario {
         let disk = MemoryDisk::new();
         let journal = open(&disk).expect("an empty disk opens").0;
         let random = SeededRandom::new(seed);
-        Story { random, disk, journal, written: Vec::new(), acknowledged: 0, dropped: 0, cuts: 0 }
+        Scenario { random, disk, journal, written: Vec::new(), acknowledged: 0, dropped: 0, cuts: 0 }
     }
 
     fn below(&self, bound: u64) -> u64 {
@@ -169,12 +169,12 @@ fn open(disk: &MemoryDisk) -> Result<(Journal, lc_journal::Recovery), lc_journal
 fn every_acknowledged_record_survives_any_sequence_of_crashes() {
     let (mut cuts, mut records) = (0, 0);
     for seed in 0..150 {
-        let mut story = Story::new(seed);
+        let mut scenario = Scenario::new(seed);
         for _ in 0..120 {
-            story.step();
+            scenario.step();
         }
-        cuts += story.cuts;
-        records += story.written.len();
+        cuts += scenario.cuts;
+        records += scenario.written.len();
     }
     assert!(records > 2_500, "the tests wrote something: {records}");
     assert!(cuts > 30, "some crashes tore a write: {cuts}");

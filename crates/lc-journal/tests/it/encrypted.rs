@@ -71,7 +71,7 @@ fn the_largest_entry_is_written_again_after_a_full_disk() {
     journal.append(1, 1, &largest).unwrap();
     disk.set_full(true);
     let job = journal.begin_sync().unwrap();
-    assert!(matches!(journal.finish_sync(job.run()), Err(Error::NoRoom { .. })));
+    assert!(matches!(journal.finish_sync(job.run()), Err(Error::NoSpace { .. })));
     disk.set_full(false);
     sync(&mut journal);
     assert!(payloads(&open(&disk, &keys)).unwrap() == [largest]);

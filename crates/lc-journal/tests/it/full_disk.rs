@@ -42,7 +42,7 @@ fn used(disk: &MemoryDisk) -> u64 {
 }
 
 #[test]
-fn what_found_no_room_is_written_at_the_same_place_once_there_is_some() {
+fn what_found_no_space_is_written_at_the_same_place_once_there_is_some() {
     let disk = MemoryDisk::new();
     let mut journal = open(&disk);
     append(&mut journal, 1, 100);
@@ -51,7 +51,7 @@ fn what_found_no_room_is_written_at_the_same_place_once_there_is_some() {
     disk.set_capacity(Some(used(&disk) + 300));
     let end = append(&mut journal, 2, 4000);
     let refused = sync(&mut journal).unwrap_err();
-    assert!(matches!(refused, Error::NoRoom { .. }) && refused.fault() == lc_core::Fault::Unavailable);
+    assert!(matches!(refused, Error::NoSpace { .. }) && refused.fault() == lc_core::Fault::Unavailable);
     append(&mut journal, 3, 10);
     assert!(sync(&mut journal).is_err(), "still none");
     assert_eq!(sequences(&journal), [1], "what is durable can be read meanwhile");
@@ -93,14 +93,14 @@ fn half_a_record_on_a_full_disk_is_cut_by_a_restart() {
 }
 
 #[test]
-fn a_clean_end_waits_for_what_found_no_room() {
+fn a_clean_end_waits_for_what_found_no_space() {
     let disk = MemoryDisk::new();
     let mut journal = open(&disk);
     disk.set_capacity(Some(used(&disk)));
     append(&mut journal, 1, 100);
     assert!(sync(&mut journal).is_err());
     append(&mut journal, 2, 100);
-    assert!(matches!(journal.close_clean(), Err(Error::NoRoom { .. })));
+    assert!(matches!(journal.close_clean(), Err(Error::NoSpace { .. })));
     disk.set_capacity(None);
     journal.close_clean().unwrap();
     assert_eq!(sequences(&open(&disk.reopen())), [1, 2]);
@@ -124,7 +124,7 @@ fn a_disk_that_fills_and_empties_between_crashes_never_loses_what_was_acknowledg
                 5..9 if journal.appended() > journal.durable() => match sync(&mut journal) {
                     Ok(_) => acknowledged = sequences(&journal).last().copied().unwrap_or(0),
                     Err(error) => {
-                        assert!(matches!(error, Error::NoRoom { .. }), "{error}");
+                        assert!(matches!(error, Error::NoSpace { .. }), "{error}");
                         refused += 1;
                     }
                 },

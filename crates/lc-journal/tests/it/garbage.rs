@@ -48,7 +48,7 @@ fn a_flipped_byte_before_the_last_write_is_corrupt_wherever_it_is() {
             let (disk, _) = written(100);
             let at = Position(record.position.0 + within);
             let (name, offset) = place(&disk, at);
-            disk.rot(&name, offset, 0x40);
+            disk.corrupt(&name, offset, 0x40);
             match open(&disk) {
                 Err(Error::Corrupt { file, offset: found }) => assert!(file == name && found <= offset),
                 Err(other) => panic!("{at}: {other}"),
@@ -63,18 +63,18 @@ fn a_flipped_byte_in_the_last_write_is_taken_for_a_torn_one() {
     let (disk, records) = written(100);
     let last = records[29].position;
     let (name, offset) = place(&disk, Position(last.0 + 30));
-    disk.rot(&name, offset, 1);
+    disk.corrupt(&name, offset, 1);
     let journal = open(&disk).unwrap();
     assert_eq!(read(&journal).unwrap(), records[..29]);
     assert_eq!(journal.durable(), last);
 }
 
 #[test]
-fn after_a_clean_shutdown_even_the_last_entry_cannot_rot_unnoticed() {
+fn after_a_clean_shutdown_even_the_last_entry_cannot_be_corrupted_unnoticed() {
     let (disk, records) = written(100);
     open(&disk).unwrap().close_clean().unwrap();
     let (name, offset) = place(&disk, Position(records[29].position.0 + 30));
-    disk.rot(&name, offset, 1);
+    disk.corrupt(&name, offset, 1);
     assert!(matches!(open(&disk), Err(Error::Corrupt { .. })));
 }
 
@@ -88,12 +88,12 @@ fn a_missing_segment_is_noticed() {
 }
 
 #[test]
-fn a_rotten_header_is_noticed_when_records_follow_it() {
+fn a_corrupted_header_is_noticed_when_records_follow_it() {
     for number in 0..2 {
         let (disk, _) = written(100);
         let names = segments(&disk);
         let name = if number == 0 { &names[0] } else { names.last().unwrap() };
-        disk.rot(name, 3, 0x80);
+        disk.corrupt(name, 3, 0x80);
         assert!(matches!(open(&disk), Err(Error::Corrupt { offset: 0, .. })), "{name}");
     }
 }

@@ -61,22 +61,25 @@ fn place(disk: &MemoryDisk, at: Position) -> (String, u64) {
 }
 
 #[test]
-fn a_byte_that_rotted_among_held_records_costs_that_record() {
+fn a_byte_that_was_corrupted_among_held_records_costs_that_record() {
     let (_, records) = written();
-    for (number, rotten) in records.iter().enumerate().step_by(7) {
+    for (number, corrupted) in records.iter().enumerate().step_by(7) {
         for within in [0, 4, 7, 18, 60] {
             let (disk, _) = written();
-            let (name, offset) = place(&disk, Position(rotten.position.0 + within));
-            disk.rot(&name, offset, 0x41);
+            let (name, offset) = place(&disk, Position(corrupted.position.0 + within));
+            disk.corrupt(&name, offset, 0x41);
             let (journal, found) = open(Arc::new(disk.reopen()), &held(&records[number.max(40)])).unwrap();
             assert_eq!(
                 (found.records, found.damage.len(), found.cut_bytes),
                 (ENTRIES - 1, 1, 0),
                 "{number} + {within}"
             );
-            assert_eq!((&found.damage[0].file, found.damage[0].bytes), (&name, rotten.next.0 - rotten.position.0));
+            assert_eq!(
+                (&found.damage[0].file, found.damage[0].bytes),
+                (&name, corrupted.next.0 - corrupted.position.0)
+            );
             assert_eq!(readable(&journal, Position(0)), records[..number]);
-            assert_eq!(readable(&journal, rotten.next), records[number + 1..]);
+            assert_eq!(readable(&journal, corrupted.next), records[number + 1..]);
             assert_eq!(journal.durable(), records.last().unwrap().next);
         }
     }
@@ -86,7 +89,7 @@ fn a_byte_that_rotted_among_held_records_costs_that_record() {
 fn what_is_not_held_is_as_before() {
     let (disk, records) = written();
     let (name, offset) = place(&disk, Position(records[41].position.0 + 30));
-    disk.rot(&name, offset, 1);
+    disk.corrupt(&name, offset, 1);
     assert!(matches!(open(Arc::new(disk.reopen()), &held(&records[40])), Err(Error::Corrupt { .. })));
     assert!(open(Arc::new(disk.reopen()), &held(&records[41])).is_ok());
 }
@@ -96,7 +99,7 @@ fn the_last_write_is_not_taken_for_torn_if_it_is_held_and_no_position_is_used_tw
     let (disk, records) = written();
     let last = records.last().unwrap();
     let (name, offset) = place(&disk, Position(last.position.0 + 30));
-    disk.rot(&name, offset, 1);
+    disk.corrupt(&name, offset, 1);
     let (mut journal, found) = open(Arc::new(disk.reopen()), &held(last)).unwrap();
     assert_eq!((found.cut_bytes, found.damage.len(), found.clean_shutdown), (0, 1, false));
     assert_eq!(journal.durable(), last.next);
@@ -124,8 +127,8 @@ fn a_file_that_became_shorter_a_lost_one_and_a_broken_header_cost_what_was_in_th
     assert_eq!(damage(&|disk, names| disk.open(&names[1]).unwrap().truncate(600).unwrap()), (11, 1));
     assert_eq!(damage(&|disk, names| disk.remove(&names[1]).unwrap()), (11, 1));
     assert_eq!(damage(&|disk, names| disk.remove(names.last().unwrap()).unwrap()), (5, 1));
-    assert_eq!(damage(&|disk, names| disk.rot(&names[1], 3, 1)), (0, 1));
-    assert_eq!(damage(&|disk, names| disk.rot(names.last().unwrap(), 3, 1)), (0, 1));
+    assert_eq!(damage(&|disk, names| disk.corrupt(&names[1], 3, 1)), (0, 1));
+    assert_eq!(damage(&|disk, names| disk.corrupt(names.last().unwrap(), 3, 1)), (0, 1));
 }
 
 #[test]
@@ -144,7 +147,7 @@ fn what_was_dropped_counts_what_cannot_be_read() {
     (10..=80).step_by(2).for_each(|seq| append(&mut journal, seq));
     let records = readable(&journal, Position(0));
     let (name, offset) = place(&disk, Position(records[6].position.0 + 30));
-    disk.rot(&name, offset, 1);
+    disk.corrupt(&name, offset, 1);
     let held = Held { before: records[10].next, upto: BTreeMap::from([(0, records[10].seq), (1, 7)]) };
     let (mut journal, _) = open(Arc::new(disk.reopen()), &held).unwrap();
     let first = journal.truncate_before(records[30].position).unwrap();

@@ -150,7 +150,7 @@ fn whatever_part_of_what_was_dropped_a_crash_leaves_the_next_start_removes() {
 }
 
 #[test]
-fn a_disk_without_room_for_the_note_keeps_everything_and_tries_again() {
+fn a_disk_without_space_for_the_note_keeps_everything_and_tries_again() {
     let (disk, mut journal) = written();
     let all = records(&journal);
     disk.set_full(true);
@@ -167,7 +167,7 @@ fn once_truncated_even_a_disk_without_a_byte_lets_go_of_more() {
     let all = records(&journal);
     journal.truncate_before(all[30].position).unwrap();
     disk.set_capacity(Some(0));
-    assert_eq!(disk.room().unwrap(), 0);
+    assert_eq!(disk.free_space().unwrap(), 0);
     let first = journal.truncate_before(all[80].position).unwrap();
     assert!(first > all[60].position);
     check_told(&journal);
@@ -177,13 +177,13 @@ fn once_truncated_even_a_disk_without_a_byte_lets_go_of_more() {
 }
 
 #[test]
-fn a_beginning_that_rots_or_does_not_fit_is_noticed() {
+fn a_beginning_that_is_corrupted_or_does_not_fit_is_noticed() {
     let (disk, mut journal) = written();
     let position = records(&journal)[70].position;
     journal.truncate_before(position).unwrap();
-    disk.rot("journal-beginning", 13, 1);
+    disk.corrupt("journal-beginning", 13, 1);
     assert!(matches!(open(&disk.reopen()), Err(Error::Corrupt { .. })));
-    disk.rot("journal-beginning", 13, 1);
+    disk.corrupt("journal-beginning", 13, 1);
     let first = disk.list().unwrap()[0].clone();
     disk.remove(&first).unwrap();
     assert!(matches!(open(&disk.reopen()), Err(Error::Gap { .. })));

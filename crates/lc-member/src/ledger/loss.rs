@@ -178,8 +178,8 @@ impl LossRecord {
         let previews = (whole.min(PREVIEW_BYTES_MAX), self.winner.value_bytes.min(PREVIEW_BYTES_MAX));
         // The loser's value is the promise; the winner's only helps the reader of a list.
         let choices = [(whole, previews.1), (whole, 0), previews, (0, 0)];
-        let room = bytes_max.checked_sub(self.bytes_without_values())?;
-        let (loser, winner) = choices.into_iter().find(|(loser, winner)| (loser + winner) as u64 <= room)?;
+        let space = bytes_max.checked_sub(self.bytes_without_values())?;
+        let (loser, winner) = choices.into_iter().find(|(loser, winner)| (loser + winner) as u64 <= space)?;
         self.loser.cut_to(loser);
         self.winner.cut_to(winner);
         Some(self)

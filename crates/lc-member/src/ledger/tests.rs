@@ -288,7 +288,7 @@ fn a_small_table_is_not_held_up_by_a_large_one() {
 }
 
 #[test]
-fn a_large_value_makes_room_for_itself_however_small_the_others_are() {
+fn a_large_value_makes_space_for_itself_however_small_the_others_are() {
     let mut house = House::new();
     let bounds = Bounds { bytes_max: 1 << 20, ..WIDE };
     house.note_empty_values("t", 3 * EVICTED_AT_ONCE, bounds);

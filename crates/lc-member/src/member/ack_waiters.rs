@@ -147,7 +147,7 @@ impl Member {
 
     /// Placements have changed: a region that lost a table does not count any more. A write that waits does not say which tables it is on, so a write to
     /// another table may count a region too few.
-    pub(super) fn recount_holds(&mut self, tables: &Tables) {
+    pub(super) fn reevaluate_holds(&mut self, tables: &Tables) {
         let moved = tables.restricted().iter().filter(|table| {
             let before = self.tables.named_or_enclosing(&table.name);
             before.policy.placement != table.policy.placement

@@ -353,7 +353,7 @@ impl Feed {
                 return Step::Waiting("a failover has discarded writes".to_owned());
             }
             CommitState::Pending => UNCOMMITTED,
-            CommitState::Committed if member.durable() < held.position => match member.room().is_used_up() {
+            CommitState::Committed if member.durable() < held.position => match member.space().is_used_up() {
                 true => "this node's disk is full",
                 false => "the journal's sync has not finished",
             },

@@ -106,7 +106,7 @@ impl Member {
         let mut settled = self.replicator.ended_everywhere(peers.chain(self.remote_nodes())).unwrap_or_default();
         settled.ended_ms = settled.ended_ms.min(now_ms);
         self.records.ended.settled = settled;
-        let (settled_ms, free_bytes) = (self.records.ended.settled.ended_ms, self.upkeep.room.free_bytes);
+        let (settled_ms, free_bytes) = (self.records.ended.settled.ended_ms, self.upkeep.space.free_bytes);
         let bounds = self.passes.expiry.bounds((now, now_ms), settled_ms, free_bytes, &self.settings, &self.tables);
         if self.passes.expiry.rest.lasts(self.records.ends.known(), bounds.own_ms, (now, now_ms)) {
             self.passes.expiry.hurry = false;
@@ -206,9 +206,9 @@ impl Search<'_> {
             return None;
         }
         // The last part of a hidden key may be on its way still, and would then show an incomplete value.
-        let patience_ms = if head.is_hidden() { HIDDEN_KEPT_MS } else { 0 };
-        let may = (end_ms <= bounds.others_ms || is_own)
-            && (!early || end_ms.saturating_add(patience_ms) <= bounds.anyway_ms);
+        let delay_ms = if head.is_hidden() { HIDDEN_KEPT_MS } else { 0 };
+        let may =
+            (end_ms <= bounds.others_ms || is_own) && (!early || end_ms.saturating_add(delay_ms) <= bounds.anyway_ms);
         // If a key has a primary, only the primary removes it.
         (may && (self.may_write)(key)).then(|| Due { key: Bytes::copy_from_slice(key), early, rows, part })
     }
@@ -277,8 +277,8 @@ impl Expiring {
         // High ids count by their position, or the wait would grow with every replaced machine.
         let me = settings.node;
         let position = || settings.peers.iter().filter(|peer| peer.node < me).count() as u32 + 1;
-        let patience = STAND_IN_AFTER * if me.0 <= lc_core::NodeId::SHORT_MAX { u32::from(me.0) } else { position() };
-        let others_ms = self.bound_before(now, own_ms, patience);
+        let delay = STAND_IN_AFTER * if me.0 <= lc_core::NodeId::SHORT_MAX { u32::from(me.0) } else { position() };
+        let others_ms = self.bound_before(now, own_ms, delay);
         Bounds { own_ms, others_ms, anyway_ms, is_short_of_space: false }
     }
 

@@ -215,7 +215,7 @@ fn fetch_for_replay(journal: &Journal, start: lc_journal::Position, records: &Re
     });
     let ops: Vec<_> = entries.iter().flat_map(|entry| entry.ops.iter().map(move |op| (entry, op))).collect();
     for ops in ops.chunks(PREFETCHED_MAX) {
-        records.prefetch_ops(ops.iter().copied()).iter().for_each(lc_store::Fetch::wait);
+        records.prefetch_ops(ops.iter().copied()).iter().for_each(lc_store::RowFetch::wait);
     }
 }
 

@@ -78,7 +78,7 @@ enum AfterFlush {
     /// Writes may be executed on the merged rows.
     Merged,
     /// Records that were lost on this disk have been restored.
-    Mended,
+    DiskRepaired,
     /// This table is complete here for this version of its placement. An empty name means that a repair has replaced
     /// the differing records.
     Filled { table: String, version: u64 },
@@ -96,7 +96,7 @@ pub struct StateTransferView {
     /// Whether nothing is replaced, and records are only compared.
     pub only_compares: bool,
     /// Whether the transfer restores records that became unreadable here.
-    pub mends: bool,
+    pub is_disk_repair: bool,
     /// When the transfer began.
     pub began: Time,
     /// When the comparison found which records must be transferred.
@@ -244,7 +244,7 @@ impl Member {
             table,
             catches_up: *purpose == Purpose::CatchUp,
             only_compares: *purpose == Purpose::Compare,
-            mends: matches!(purpose, Purpose::Mend(_)),
+            is_disk_repair: matches!(purpose, Purpose::RepairDisk(_)),
             began: self.state_transfer.began,
             comes_since: self.state_transfer.comes_since,
             bytes: view.progress.bytes,
@@ -492,7 +492,7 @@ impl Member {
                 }
                 AfterFlush::Merged if !self.may_settle() => self.state_transfer.flushed.push(AfterFlush::Merged),
                 AfterFlush::Merged => self.settle_doubtful(),
-                AfterFlush::Mended => {}
+                AfterFlush::DiskRepaired => {}
                 AfterFlush::Filled { table, .. } if table.is_empty() => self.on_repaired(),
                 AfterFlush::Filled { table, version } => {
                     self.state_transfer.arrived.insert(table, version);
@@ -505,11 +505,11 @@ impl Member {
     /// node's identity and clock must be trusted and the disk must have space. Otherwise the cell waits, because no
     /// client will retry it.
     fn may_settle(&self) -> bool {
-        let fits = self.has_room_for_pending(limits::ENTRY_BYTES_MAX);
+        let fits = self.has_space_for_pending(limits::ENTRY_BYTES_MAX);
         fits && self.records.missing.is_empty()
             && !self.has_locked_keys()
             && self.health.executes_writes().is_ok()
-            && !self.upkeep.room.is_used_up()
+            && !self.upkeep.space.is_used_up()
     }
 
     /// Rewrites one merged cell whose rows do not show which increments were reset. Handles one cell per tick.
@@ -689,7 +689,7 @@ impl Member {
         let (random, salt) = (self.state_transfer.draw(seed, now), self.state_transfer.draw(seed, now));
         (self.state_transfer.began, self.state_transfer.comes_since) = (now, None);
         let empty = self.records.keys == 0;
-        let mode = if empty || matches!(purpose, Purpose::Mend(_)) {
+        let mode = if empty || matches!(purpose, Purpose::RepairDisk(_)) {
             Mode::Whole
         } else {
             Mode::Differences { salt, bits: MerkleTree::bits_for(self.records.keys) }
@@ -733,7 +733,7 @@ impl Member {
             ranges.install_unasked(&incoming, here, &mut todo)
         });
         if span.to.is_empty() && outcome.is_ok() && !self.records.missing.is_empty() {
-            todo.push(Do::Mended { spans: self.records.missing.spans().to_vec(), bytes: 0 });
+            todo.push(Do::DiskRepaired { spans: self.records.missing.spans().to_vec(), bytes: 0 });
         }
         self.carry_out(todo, outcome, out);
     }
@@ -787,14 +787,14 @@ impl Member {
                 // Lost records always differ, which says nothing about the peer.
                 Do::Differed(_) if !self.records.missing.is_empty() => {}
                 Do::Differed(differed) => self.on_differed(&differed),
-                Do::Mended { spans, bytes } => {
-                    self.mended(&spans, bytes);
-                    self.state_transfer.then(AfterFlush::Mended);
+                Do::DiskRepaired { spans, bytes } => {
+                    self.finish_disk_repair(&spans, bytes);
+                    self.state_transfer.then(AfterFlush::DiskRepaired);
                 }
                 Do::Compared { with } => self.on_compared(with),
                 Do::Unreadable { to, why } => {
                     let why = format!("cannot read the records that {} requested: {why}", self.region_of(to));
-                    self.counters.alarms += u64::from(self.health.rot(why));
+                    self.counters.alarms += u64::from(self.health.note_corruption(why));
                 }
                 Do::Refuse { from } => {
                     let why = format!("the records that {} sent are malformed", self.region_of(from));

@@ -25,7 +25,7 @@ pub struct Counters {
     /// Entries refused because their stamp lies too far ahead.
     pub entries_from_the_future: u64,
     /// Writes refused because the disk was full.
-    pub writes_without_room: u64,
+    pub writes_without_space: u64,
     /// Times that the oldest journal segments were dropped.
     pub truncations: u64,
     /// Failed reads of the journal, at the start or for peers.
@@ -75,7 +75,7 @@ pub struct Counters {
     /// Bytes of these files.
     pub bytes_put_aside: u64,
     /// Times that all lost records had come back from another region.
-    pub mends: u64,
+    pub disk_repairs: u64,
     /// Lost keys that came back.
     pub mended_keys: u64,
     /// Bytes of records that came in place of lost ones.
@@ -103,7 +103,7 @@ pub struct Health {
     damage: Option<String>,
     clock_ahead: Option<(ReplicaId, u64)>,
     /// Why records on the disk are known to be wrong or unreadable.
-    rot: Option<String>,
+    corruption: Option<String>,
     /// Why this node's clock is not to be trusted with a write.
     clock_apart: Option<String>,
     /// Why writes that other regions have do not come.
@@ -249,13 +249,13 @@ impl Health {
     }
 
     /// Why records on the disk are known to be wrong or unreadable, if they are.
-    pub fn rotten(&self) -> Option<&str> {
-        self.rot.as_deref()
+    pub fn corruption(&self) -> Option<&str> {
+        self.corruption.as_deref()
     }
 
     /// Notes that records are wrong or unreadable; returns whether none were known to be so.
-    pub(super) fn rot(&mut self, what: String) -> bool {
-        self.rot.replace(what).is_none()
+    pub(super) fn note_corruption(&mut self, what: String) -> bool {
+        self.corruption.replace(what).is_none()
     }
 
     /// Why writes that other regions have do not come here, if that has lasted for a while. Reads and new writes go on.
@@ -264,7 +264,7 @@ impl Health {
     }
 
     pub(super) fn forget_corruption(&mut self) {
-        self.rot = None;
+        self.corruption = None;
     }
 
     /// A peer has the same records again.
@@ -315,7 +315,7 @@ pub struct Snapshot {
     /// Peers' clocks compared with this node's.
     pub clocks: Vec<super::PeerClock>,
     /// Disk space.
-    pub room: super::Room,
+    pub space: super::DiskSpace,
     /// Things counted.
     pub counters: Counters,
     /// Whether it takes writes.
@@ -343,7 +343,7 @@ impl Member {
             cached_bytes: self.records.table.cached_bytes(),
             journal: self.journal_view(),
             clocks: self.clocks.peers(),
-            room: self.upkeep.room.clone(),
+            space: self.upkeep.space.clone(),
             counters: self.counters.clone(),
             health: self.health.clone(),
         }
@@ -400,17 +400,17 @@ impl Member {
     }
 
     /// The last entry executed here, and its bytes; for checkers.
-    pub fn last_decided(&self) -> (Dot, &[u8]) {
+    pub fn last_executed(&self) -> (Dot, &[u8]) {
         (Dot::new(self.me, self.write_path.last_seq), &self.write_path.scratch)
     }
 
-    /// Keeps each own entry from now on until [`Member::take_decided`] takes it; for checkers.
-    pub fn hear_decided(&mut self) {
+    /// Keeps each own entry from now on until [`Member::take_executed`] takes it; for checkers.
+    pub fn record_executed(&mut self) {
         self.write_path.heard = Some(Vec::new());
     }
 
     /// The own entries since the last call, the latest one last.
-    pub fn take_decided(&mut self) -> Vec<(Dot, Bytes)> {
+    pub fn take_executed(&mut self) -> Vec<(Dot, Bytes)> {
         self.write_path.heard.as_mut().map(std::mem::take).unwrap_or_default()
     }
 

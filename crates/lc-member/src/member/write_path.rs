@@ -57,7 +57,7 @@ impl Member {
     }
 
     /// The last own entry that may have changed the table whose primary is changing, once that entry is durable.
-    pub fn decided_before(&self, version: u64) -> Option<Dot> {
+    pub fn executed_before(&self, version: u64) -> Option<Dot> {
         let (_, seq) = self.write_path.fence.filter(|(fenced, _)| *fenced == version)?;
         let leaves = |table: &str| self.tables.preparing().is_some_and(|preparing| preparing.table.name == table);
         let is_final = self.replicator.durable().get(self.me) >= seq && self.may_record_last(seq, leaves);
@@ -149,7 +149,7 @@ impl Member {
         self.write_path.traffic.note(&self.tables, &entry.ops, bytes);
         self.count_own_write(samples, self.exchange.notifier.removes_ended);
         self.note_traced(entry.dot, entry.hlc, bytes);
-        self.replicator.decided(entry.dot);
+        self.replicator.note_executed(entry.dot);
         Ok(end)
     }
 
@@ -159,14 +159,14 @@ impl Member {
             // The first part is appended already, and the size of the whole write was checked before it.
             return self.write_path.journal.append_beyond(self.me.0, dot.seq, &self.write_path.scratch);
         }
-        if !self.has_room_for_pending(self.write_path.scratch.len()) {
+        if !self.has_space_for_pending(self.write_path.scratch.len()) {
             return Err(lc_journal::Error::Full { pending_bytes_max: self.settings.journal.pending_bytes_max });
         }
         self.write_path.journal.append(self.me.0, dot.seq, &self.write_path.scratch)
     }
 
     /// Whether an own entry of so many bytes may wait for the next sync.
-    pub(super) fn has_room_for_pending(&self, bytes: usize) -> bool {
+    pub(super) fn has_space_for_pending(&self, bytes: usize) -> bool {
         let pending = self.write_path.journal.pending_bytes();
         pending == 0 || pending + bytes + RECORD_OVERHEAD_BYTES <= self.settings.journal.pending_bytes_max
     }

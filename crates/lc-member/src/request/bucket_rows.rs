@@ -2,7 +2,7 @@
 
 use lc_crdt::RowError;
 use lc_db::Error;
-use lc_store::Fetch;
+use lc_store::RowFetch;
 
 use super::Request;
 
@@ -10,7 +10,7 @@ use super::Request;
 #[derive(Default)]
 pub(super) struct BucketRows {
     /// The fetches that it waits for.
-    fetches: Vec<Fetch>,
+    fetches: Vec<RowFetch>,
     /// The part of the command that has needed them, and how often.
     part: Part,
     attempts: u32,
@@ -39,7 +39,7 @@ pub(super) enum Next {
 impl BucketRows {
     /// Takes the fetches that an execution has started.
     #[inline]
-    pub(super) fn after(&mut self, part: Part, fetches: Vec<Fetch>) -> Next {
+    pub(super) fn after(&mut self, part: Part, fetches: Vec<RowFetch>) -> Next {
         if fetches.is_empty() {
             if self.attempts > 0 && self.part == part {
                 *self = BucketRows::default();
@@ -61,7 +61,7 @@ impl BucketRows {
         !self.fetches.is_empty()
     }
 
-    pub(super) fn take_fetches(&mut self) -> Option<Vec<Fetch>> {
+    pub(super) fn take_fetches(&mut self) -> Option<Vec<RowFetch>> {
         self.is_waiting().then(|| std::mem::take(&mut self.fetches))
     }
 }
@@ -73,7 +73,7 @@ impl<T> Request<T> {
     }
 
     /// Makes the operation wait for rows that it will need. After too many attempts it continues without them.
-    pub(super) fn wait_for_rows(&mut self, fetch: impl FnOnce() -> Vec<Fetch>) -> Result<(), Error> {
+    pub(super) fn wait_for_rows(&mut self, fetch: impl FnOnce() -> Vec<RowFetch>) -> Result<(), Error> {
         match self.bucket.as_mut().map(|rows| rows.after(Part::Preparation, fetch())) {
             None | Some(Next::Done | Next::Snapshot) => Ok(()),
             Some(Next::Fail(error)) => self.wait_if_locked(Err(error)),

@@ -3,7 +3,7 @@
 use lc_db::{Error, Reply};
 use lc_journal::Position;
 use lc_repl::Time;
-use lc_store::Fetch;
+use lc_store::RowFetch;
 
 use crate::Ticket;
 
@@ -39,7 +39,7 @@ pub enum Wait<T = Ticket> {
     /// A snapshot for a long write. It needs unlocked keys, and also flushes and space in the backlog, which nothing signals.
     Snapshot,
     /// Rows from the bucket. A timeout goes to [`Request::fetch_timed_out`](super::Request::fetch_timed_out).
-    BucketRows(Vec<Fetch>),
+    BucketRows(Vec<RowFetch>),
     /// An element for a blocking command.
     Element {
         /// Settles when it is the client's turn.

@@ -4,19 +4,19 @@ use lc_core::{NodeId, NodeSet};
 
 use crate::{LeaseHeartbeat, Readiness};
 
-pub(super) fn of(pulse: &LeaseHeartbeat) -> LeaseMessage {
-    let (stands_by, others) = pulse.stands_by.to_parts();
+pub(super) fn of(heartbeat: &LeaseHeartbeat) -> LeaseMessage {
+    let (stands_by, others) = heartbeat.stands_by.to_parts();
     LeaseMessage {
-        process: pulse.sent.0,
-        sent_ns: pulse.sent.1,
-        taken_of: pulse.taken.map(|(process, _)| process),
-        taken_ns: pulse.taken.map_or(0, |(_, sent_ns)| sent_ns),
-        round: pulse.round,
+        process: heartbeat.sent.0,
+        sent_ns: heartbeat.sent.1,
+        taken_of: heartbeat.taken.map(|(process, _)| process),
+        taken_ns: heartbeat.taken.map_or(0, |(_, sent_ns)| sent_ns),
+        round: heartbeat.round,
         stands_by,
         also_stands_by: others.map(|node| u32::from(node.0)).collect(),
-        hears_most: pulse.hears_most,
-        readiness: pulse.readiness.code(),
-        is_blocked: pulse.is_blocked,
+        hears_most: heartbeat.hears_most,
+        readiness: heartbeat.readiness.code(),
+        is_blocked: heartbeat.is_blocked,
     }
 }
 
@@ -68,8 +68,8 @@ mod tests {
     use crate::{LeaseHeartbeat, Readiness};
 
     #[test]
-    fn a_pulse_comes_back() {
-        let pulse = LeaseHeartbeat {
+    fn a_heartbeat_comes_back() {
+        let heartbeat = LeaseHeartbeat {
             sent: (7, 9),
             taken: Some((1 << 60, 3)),
             round: 2,
@@ -78,8 +78,8 @@ mod tests {
             readiness: Readiness::DiskLow,
             is_blocked: true,
         };
-        for pulse in [pulse, LeaseHeartbeat { taken: None, ..pulse }, LeaseHeartbeat::default()] {
-            assert!(matches!(decode(encode_lease(&pulse)), Ok(Frame::Lease(read)) if read == pulse));
+        for heartbeat in [heartbeat, LeaseHeartbeat { taken: None, ..heartbeat }, LeaseHeartbeat::default()] {
+            assert!(matches!(decode(encode_lease(&heartbeat)), Ok(Frame::Lease(read)) if read == heartbeat));
         }
     }
 }

@@ -14,7 +14,7 @@ const THIRD: usize = 2;
 fn started(level: Level) -> Cluster {
     let table = table_with("orders", 1, &[("writers", "home(region-0)"), ("failover", "auto")]);
     let homes = Homes { nodes: region_nodes(3), replaceable: [NodeId(1)].into(), ..Homes::default() };
-    Cluster::running(3, Tables::new(2, vec![table]).at_level(level).decided_by(homes), 1500)
+    Cluster::running(3, Tables::new(2, vec![table]).at_level(level).with_homes(homes), 1500)
 }
 
 fn has_fenced(cluster: &mut Cluster, index: usize) -> bool {

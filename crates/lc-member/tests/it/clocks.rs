@@ -9,7 +9,7 @@ fn string(key: &str) -> Address {
 }
 
 #[test]
-fn a_node_an_hour_ahead_of_its_peers_decides_nothing_says_so_and_goes_on_when_its_clock_is_right() {
+fn a_node_an_hour_ahead_of_its_peers_executes_nothing_says_so_and_goes_on_when_its_clock_is_right() {
     let mut cluster = Cluster::of(3);
     cluster.pass(1000);
     assert_eq!(cluster.set(0, "a", "before"), Ok(()));
@@ -74,12 +74,12 @@ fn a_frozen_clock_is_noticed_once_it_is_late_enough() {
     let mut cluster = Cluster::of(3);
     cluster.pass(1000);
     cluster.freeze(0);
-    let mut decided = 0;
+    let mut executed = 0;
     for _ in 0..200 {
         cluster.pass(10);
-        decided += u64::from(cluster.set(0, "a", "frozen").is_ok());
+        executed += u64::from(cluster.set(0, "a", "frozen").is_ok());
     }
-    assert!((50..60).contains(&decided), "{decided} writes, one every 10 ms, until it was 500 ms late");
+    assert!((50..60).contains(&executed), "{executed} writes, one every 10 ms, until it was 500 ms late");
     cluster.thaw(0);
     cluster.pass(20);
     assert_eq!(cluster.set(0, "a", "after"), Ok(()));

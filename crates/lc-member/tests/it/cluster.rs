@@ -325,8 +325,8 @@ impl Cluster {
 fn without_time(frame: Bytes) -> Bytes {
     match wire::decode(frame.clone()) {
         Ok(Frame::Control(mut message)) => {
-            if let Message::Have { pulse, .. } = &mut message {
-                pulse.wall_ms = 0;
+            if let Message::Have { heartbeat, .. } = &mut message {
+                heartbeat.wall_ms = 0;
             }
             wire::encode(&message)
         }

@@ -20,7 +20,7 @@ pub fn tables(version: u64, (regions, home): (usize, usize), ack: &str, homes: H
     let table = table_with("t", version, &[("writers", &*format!("consensus(region-{home})")), ("ack", ack)]);
     let failed_over = if homes.discards.is_empty() { 0 } else { version };
     let tables = Tables::new(version, vec![table]).at_level(Level::NEWEST).placed_since(failed_over);
-    Arc::new(tables.decided_by(Homes { nodes: region_nodes(regions), ..homes }))
+    Arc::new(tables.with_homes(Homes { nodes: region_nodes(regions), ..homes }))
 }
 
 pub fn cluster_of(regions: usize, ack: &str) -> Cluster {

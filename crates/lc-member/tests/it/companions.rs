@@ -17,7 +17,7 @@ fn table(name: &str, home: usize, ack: &str) -> Table {
 
 fn tables(version: u64, orders_home: usize, stock_ack: &str, homes: Homes) -> Tables {
     let both = vec![table("orders", orders_home, "majority"), table("stock", OLD, stock_ack)];
-    Tables::new(version, both).at_level(Level::NEWEST).decided_by(Homes { nodes: region_nodes(5), ..homes })
+    Tables::new(version, both).at_level(Level::NEWEST).with_homes(Homes { nodes: region_nodes(5), ..homes })
 }
 
 /// Asserts that a step waits until a majority has the old primary's last entry, unless `stock` has another `ack`.
@@ -76,6 +76,6 @@ fn a_prepared_move_is_ready_after_the_commit() {
     };
     assert_waits(
         |ack| tables(3, OLD, ack, Homes::default()).while_preparing(Some(preparing())),
-        |cluster| cluster.members[OLD].decided_before(3).is_some(),
+        |cluster| cluster.members[OLD].executed_before(3).is_some(),
     );
 }

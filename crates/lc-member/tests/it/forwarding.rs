@@ -124,7 +124,7 @@ fn a_sender_whose_catalogue_is_behind_can_still_write() {
     let mut cluster = three_regions();
     let altered = Table { version: 2, ..table("home(region-0)") };
     let homes = tables(2, "home(region-0)", &[]).homes().clone();
-    cluster.members[HOME].set_tables(Tables::new(9, vec![altered]).at_level(Level::NEWEST).decided_by(homes).into());
+    cluster.members[HOME].set_tables(Tables::new(9, vec![altered]).at_level(Level::NEWEST).with_homes(homes).into());
     assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:n"), 500), Ok((Reply::Int(1), 1)));
 }
 
@@ -261,7 +261,7 @@ fn a_region_outside_the_placement_does_not_relay() {
     let orders = table("home(region-0)");
     let orders = Table { policy: Policy { placement, ..orders.policy.clone() }, placement_version: 3, ..orders };
     let homes = tables(3, "home(region-0)", &[]).homes().clone();
-    cluster.adopt(Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
+    cluster.adopt(Tables::new(3, vec![orders]).at_level(Level::NEWEST).with_homes(homes));
     cluster.partition = Some((HOME, AFAR));
     cluster.pass(1000);
     assert!(matches!(reply(&mut cluster, AFAR, forwarded("INCR orders:n"), 3000), Err(Error::NoHome(_))));
@@ -280,7 +280,7 @@ fn a_primary_that_lacks_a_record_runs_no_part_of_a_transaction() {
     let discards =
         BTreeMap::from([("orders".to_owned(), vec![DiscardedRange { replica: ReplicaId(1), after: 1, upto: 1000 }])]);
     let homes = Homes { discards, ..back.homes().clone() };
-    cluster.adopt(back.decided_by(homes));
+    cluster.adopt(back.with_homes(homes));
     let commands =
         ["DECR orders:ann", "INCR orders:bob"].map(|line| forwarded(line).commands[0].clone()).to_vec().into();
     let transfer = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };

@@ -38,14 +38,14 @@ fn a_hello_and_a_want() {
 
 #[test]
 fn what_a_peer_has() {
-    let Frame::Control(Message::Have { replica, durable, placement, applied, hlc, pulse, known, .. }) =
+    let Frame::Control(Message::Have { replica, durable, placement, applied, hlc, heartbeat, known, .. }) =
         golden("control_1_have")
     else {
         panic!("another message")
     };
     assert_eq!((replica, durable, placement, hlc), (ReplicaId(1), vector(), 9, Hlc(99)));
     assert_eq!(applied, Some(Shared { at: vector(), digest: 1 << 100, placement: 7 }));
-    assert_eq!((pulse.sent_ns, pulse.echo), (5, Some((1 << 60, 7))));
+    assert_eq!((heartbeat.sent_ns, heartbeat.echo), (5, Some((1 << 60, 7))));
     assert_eq!(known, [Known { origin: ReplicaId(4), seq: 9, age_ms: 300 }]);
 }
 

@@ -19,7 +19,7 @@ fn adopt(cluster: &mut Cluster, version: u64, homes: Homes) {
     let table = table_with("orders", 1, &[("writers", "home(region-0)"), ("failover", "auto")]);
     let tables = Tables::new(version, vec![table])
         .at_level(Level::NEWEST)
-        .decided_by(Homes { nodes: region_nodes(cluster.members.len()), ..homes });
+        .with_homes(Homes { nodes: region_nodes(cluster.members.len()), ..homes });
     cluster.adopt(tables);
 }
 

@@ -23,7 +23,7 @@ pub fn tables(version: u64, writers: &str, floor: &[(u16, u64)]) -> Tables {
     let floor = floor.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect();
     let floors = BTreeMap::from([("orders".to_owned(), floor)]);
     let homes = Homes { nodes: region_nodes(3), floors, ..Homes::default() };
-    Tables::new(version, vec![table(writers)]).at_level(Level::NEWEST).decided_by(homes)
+    Tables::new(version, vec![table(writers)]).at_level(Level::NEWEST).with_homes(homes)
 }
 
 pub fn three_regions() -> Cluster {
@@ -60,7 +60,7 @@ pub fn reply(cluster: &mut Cluster, from: usize, write: ForwardedWrite, ms: u64)
 }
 
 #[test]
-fn one_node_decides_and_the_others_pass_writes_on() {
+fn one_node_executes_writes_and_the_others_forward_them() {
     let mut cluster = three_regions();
     let refused = cluster.set(AFAR, "orders:1", "x").expect_err("another node is the primary");
     assert!(refused.contains("the primary in region-0"), "{refused}");
@@ -85,7 +85,7 @@ fn an_answer_waits_for_the_copies_that_were_asked_for() {
 }
 
 #[test]
-fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it() {
+fn a_write_that_is_discarded_is_never_acknowledged_and_the_next_ones_come_behind_it() {
     let mut cluster = three_regions();
     cluster.cut_off = Some(HOME);
     cluster.set(HOME, "orders:1", "x").unwrap();
@@ -101,7 +101,7 @@ fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it()
     let next = tables(3, "home(region-1)", &[]);
     let discards = BTreeMap::from([("orders".to_owned(), vec![discard])]);
     let homes = Homes { discards, ..next.homes().clone() };
-    cluster.adopt(next.decided_by(homes));
+    cluster.adopt(next.with_homes(homes));
     let settled = cluster.members[HOME].take_settled();
     assert!(matches!(settled.as_slice(), [(held, Settled::Failed(Error::Unknown(_)))] if *held == ticket));
     cluster.set(HOME, "plain", "x").unwrap();
@@ -109,7 +109,7 @@ fn a_write_that_is_void_is_never_acknowledged_and_the_next_ones_come_behind_it()
 }
 
 #[test]
-fn a_question_that_comes_twice_is_decided_once() {
+fn a_request_that_comes_twice_is_executed_once() {
     let mut cluster = three_regions();
     assert_eq!(reply(&mut cluster, AFAR, forwarded("INCR orders:1"), 200), Ok((Reply::Int(1), 1)));
     // The way back is cut after the write was executed, and comes back before the client gives up.
@@ -176,7 +176,7 @@ fn a_region_that_takes_the_place_of_the_home_it_had_asked_knows_what_that_has_do
 }
 
 #[test]
-fn a_home_that_starts_anew_knows_what_it_has_answered() {
+fn a_home_that_restarts_knows_what_it_has_answered() {
     let mut cluster = three_regions();
     // Its journal has to reach back beyond the question.
     cluster.set(HOME, "plain", "x").unwrap();
@@ -195,13 +195,13 @@ fn a_home_that_starts_anew_knows_what_it_has_answered() {
 }
 
 #[test]
-fn a_sealed_node_s_entries_are_not_applied_even_if_they_came_before_the_seal() {
+fn a_fenced_node_s_entries_are_not_applied_even_if_they_came_before_the_fence() {
     let mut cluster = three_regions();
     let policy = Policy { failover: "auto".parse().unwrap(), ..table("home(region-0)").policy };
     let tables = tables(3, "home(region-0)", &[]);
     let homes = Homes { replaceable: [NodeId(1)].into(), ..tables.homes().clone() };
     let orders = Table { policy, ..table("home(region-0)") };
-    cluster.adopt(Tables::new(3, vec![orders]).at_level(Level::NEWEST).decided_by(homes));
+    cluster.adopt(Tables::new(3, vec![orders]).at_level(Level::NEWEST).with_homes(homes));
     cluster.pass(1500);
     // The third region has the home's write, and not the write that it depends on.
     cluster.unlink(2);
@@ -250,7 +250,7 @@ fn a_watched_key_that_has_changed_at_home_stops_the_transaction() {
 }
 
 #[test]
-fn the_next_home_begins_with_everything_that_was_decided_before() {
+fn the_next_home_begins_with_everything_that_was_executed_before() {
     let mut cluster = three_regions();
     // The next home does not receive the last write for a while.
     cluster.cut_off = Some(AFAR);
@@ -259,7 +259,7 @@ fn the_next_home_begins_with_everything_that_was_decided_before() {
         Preparing { version: 3, table: table("home(region-1)"), placement_changes: false, primary_changes: true };
     cluster.adopt(tables(3, "home(region-0)", &[]).while_preparing(Some(preparing)));
     assert!(cluster.set(HOME, "orders:1", "6").expect_err("it moves").contains("retry shortly"));
-    let last = cluster.members[HOME].decided_before(3).expect("durable");
+    let last = cluster.members[HOME].executed_before(3).expect("durable");
     assert_eq!(cluster.members[HOME].is_ready_for(), Some(3));
     cluster.adopt(tables(4, "home(region-1)", &[(last.replica.0, last.seq)]));
     cluster.pass(100);

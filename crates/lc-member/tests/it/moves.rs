@@ -25,7 +25,7 @@ fn tables(version: u64, home: usize, is_moving: bool) -> Arc<Tables> {
         replaceable: [NodeId(1), NodeId(2)].into(),
         ..Homes::default()
     };
-    Arc::new(Tables::new(version, vec![table]).at_level(Level::NEWEST).decided_by(homes))
+    Arc::new(Tables::new(version, vec![table]).at_level(Level::NEWEST).with_homes(homes))
 }
 
 fn started() -> Cluster {

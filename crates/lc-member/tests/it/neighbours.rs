@@ -115,7 +115,7 @@ fn a_removed_machines_writes_are_waited_for_while_its_neighbour_has_them() {
 }
 
 #[test]
-fn writes_from_before_a_machine_began_anew_are_waited_for() {
+fn writes_from_before_a_machine_was_reinitialized_are_waited_for() {
     let mut cluster = written_beside();
     cluster.members[1].begin_incarnation(1).unwrap();
     cluster.pass(500);

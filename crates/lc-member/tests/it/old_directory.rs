@@ -121,11 +121,11 @@ fn an_old_directory_is_noticed_and_goes_on_as_another_incarnation() {
     town.set(0, "new").unwrap();
     town.pass(300);
     let (one, two) = (town.members[0].snapshot(), town.members[1].snapshot());
-    let anew = ReplicaId::new(NodeId(1), 1);
-    assert_eq!((one.replica, one.applied.get(anew), one.applied.get(ReplicaId(1))), (anew, 1, 2));
+    let reinitialized = ReplicaId::new(NodeId(1), 1);
+    assert_eq!((one.replica, one.applied.get(reinitialized), one.applied.get(ReplicaId(1))), (reinitialized, 1, 2));
     assert_eq!((one.applied, one.digest, one.keys), (two.applied, two.digest, 3));
     assert!(two.health.last_alarm().is_none(), "{:?}", two.health.last_alarm());
     // Asked again, nothing happens: an incarnation never goes back.
     town.members[0].begin_incarnation(1).unwrap();
-    assert_eq!(town.members[0].snapshot().applied.get(anew), 1);
+    assert_eq!(town.members[0].snapshot().applied.get(reinitialized), 1);
 }

@@ -5,7 +5,7 @@ pub mod cluster;
 
 use std::sync::Arc;
 
-use cluster::{Cluster, alter, rotten};
+use cluster::{Cluster, alter, corrupted};
 use lc_crdt::{Kind, Number, element_row, head_row};
 use lc_db::Expiry;
 use lc_member::{Member, Repair, RepairRefused, RepairState};
@@ -51,26 +51,26 @@ fn nobody_complains(cluster: &Cluster) {
     for member in &cluster.members {
         let health = member.health();
         assert_eq!(member.diverged().count(), 0);
-        assert_eq!((health.last_alarm(), health.rotten(), health.executes_writes()), (None, None, Ok(())));
+        assert_eq!((health.last_alarm(), health.corruption(), health.executes_writes()), (None, None, Ok(())));
     }
 }
 
 #[test]
-fn a_byte_that_rots_is_noticed_found_and_mended_and_the_alarm_ends() {
+fn a_byte_that_is_corrupted_is_noticed_found_and_repaired_and_the_alarm_ends() {
     let mut cluster = filled();
-    cluster.restart(1, |store| alter(store, head_row(b"item:77"), |row| rotten(row, "value-77")));
+    cluster.restart(1, |store| alter(store, head_row(b"item:77"), |row| corrupted(row, "value-77")));
     assert_eq!(cluster.get(1, "item:77").as_deref(), Some("value-73"));
     cluster.pass_until("two see that one differs", |cluster| {
         let found = |at: usize| cluster.members[at].diverged().filter(|it| it.found.is_some()).count();
         found(0) == 1 && found(1) == 2 && found(2) == 1
     });
-    let rotten = &cluster.members[1];
-    assert!(rotten.health().rotten().unwrap().contains("are corrupt"));
-    assert_eq!(rotten.snapshot().counters.recounts_differed, 1);
-    for (member, peer) in [(&cluster.members[0], 2), (rotten, 1), (rotten, 3), (&cluster.members[2], 2)] {
+    let corrupted = &cluster.members[1];
+    assert!(corrupted.health().corruption().unwrap().contains("are corrupt"));
+    assert_eq!(corrupted.snapshot().counters.recounts_differed, 1);
+    for (member, peer) in [(&cluster.members[0], 2), (corrupted, 1), (corrupted, 3), (&cluster.members[2], 2)] {
         let divergence = member.diverged().find(|it| it.peer.0 == peer).unwrap();
         let found = divergence.found.as_ref().unwrap();
-        assert_eq!((found.stretches, found.records, found.rows, found.more), (1, 1, 1, false));
+        assert_eq!((found.ranges, found.records, found.rows, found.more), (1, 1, 1, false));
         assert_eq!(found.examples, ["item:77"]);
         assert_eq!(
             found.tables.iter().map(|(name, keys)| (name.as_str(), *keys)).collect::<Vec<_>>(),
@@ -80,7 +80,7 @@ fn a_byte_that_rots_is_noticed_found_and_mended_and_the_alarm_ends() {
     assert_eq!(cluster.get(1, "item:77").as_deref(), Some("value-73"), "looking changes nothing");
     let repair = repair(&mut cluster, 1, 2);
     assert!(is_done(&repair), "{repair:?}");
-    assert_eq!((repair.replaced.stretches, repair.replaced.records, repair.replaced.rows), (1, 1, 1));
+    assert_eq!((repair.replaced.ranges, repair.replaced.records, repair.replaced.rows), (1, 1, 1));
     assert!(repair.bytes > 0, "{repair:?}");
     assert_eq!(cluster.get(1, "item:77").as_deref(), Some("value-77"));
     cluster.pass(1000);
@@ -105,7 +105,7 @@ fn rows_that_are_gone_that_nobody_wrote_or_that_cannot_be_read_are_put_right() {
             Some(row)
         });
         alter(store, head_row(b"nobody:wrote"), |_| strange);
-        alter(store, element_row(b"large", Kind::Hash, b"field-9"), |row| rotten(row, "old"));
+        alter(store, element_row(b"large", Kind::Hash, b"field-9"), |row| corrupted(row, "old"));
         alter(store, element_row(b"scores", Kind::Sorted, b"field-4"), |_| None);
     });
     cluster.pass_until("it is found", |cluster| cluster.members[0].diverged().any(|it| it.found.is_some()));
@@ -136,7 +136,9 @@ fn everybody_writes_during_a_repair_and_nothing_of_it_is_lost() {
     let mut cluster = filled();
     cluster.restart(1, |store| {
         for number in (0..1000).step_by(10) {
-            alter(store, head_row(format!("item:{number}").as_bytes()), |row| rotten(row, &format!("value-{number}")));
+            alter(store, head_row(format!("item:{number}").as_bytes()), |row| {
+                corrupted(row, &format!("value-{number}"))
+            });
         }
         alter(store, element_row(b"large", Kind::Hash, b"field-9"), |_| None);
     });
@@ -169,7 +171,7 @@ fn everybody_writes_during_a_repair_and_nothing_of_it_is_lost() {
 #[test]
 fn writes_that_the_peer_has_not_got_yet_are_waited_for_and_stay() {
     let mut cluster = filled();
-    cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| rotten(row, "value-5")));
+    cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| corrupted(row, "value-5")));
     cluster.pass(300);
     // Writes of this region do not arrive at the peer from here on, but the peer's answers do come.
     cluster.lose(1, 0);
@@ -194,7 +196,7 @@ fn writes_that_the_peer_has_not_got_yet_are_waited_for_and_stay() {
 #[test]
 fn a_repair_whose_peer_leaves_in_the_middle_says_so_and_another_peer_does_it() {
     let mut cluster = filled();
-    cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| rotten(row, "value-5")));
+    cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| corrupted(row, "value-5")));
     cluster.pass(300);
     cluster.begin_repair(1, 0);
     cluster.pass(20);
@@ -234,9 +236,9 @@ fn what_cannot_be_repaired_now_is_refused() {
 }
 
 #[test]
-fn what_rots_under_a_member_that_still_has_it_in_memory_is_mended_on_the_disk() {
+fn what_is_corrupted_under_a_member_that_still_has_it_in_memory_is_repaired_on_the_disk() {
     let mut cluster = filled();
-    cluster.alter_alive(1, |store| alter(store, head_row(b"item:5"), |row| rotten(row, "value-5")));
+    cluster.alter_alive(1, |store| alter(store, head_row(b"item:5"), |row| corrupted(row, "value-5")));
     assert_eq!(cluster.get(1, "item:5").as_deref(), Some("value-5"), "as it is in memory");
     let repair = repair(&mut cluster, 1, 0);
     assert!(is_done(&repair), "{repair:?}");
@@ -260,8 +262,8 @@ fn a_table_that_not_everybody_has_is_compared_and_repaired_among_those_who_have_
     cluster.pass(2000);
     nobody_complains(&cluster);
     cluster.restart(1, |store| {
-        alter(store, head_row(b"eu:70"), |row| rotten(row, "value-70"));
-        alter(store, head_row(b"item:71"), |row| rotten(row, "value-71"));
+        alter(store, head_row(b"eu:70"), |row| corrupted(row, "value-70"));
+        alter(store, head_row(b"item:71"), |row| corrupted(row, "value-71"));
     });
     let found = |cluster: &Cluster, at: usize, peer: u16| -> Option<u64> {
         let of_peer = cluster.members[at].diverged().find(|it| it.peer.0 == peer)?;
@@ -285,8 +287,8 @@ fn a_table_that_not_everybody_has_is_compared_and_repaired_among_those_who_have_
 #[test]
 fn both_sides_can_be_repaired_from_each_other_at_once() {
     let mut cluster = filled();
-    cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| rotten(row, "value-5")));
-    cluster.restart(0, |store| alter(store, head_row(b"item:6"), |row| rotten(row, "value-6")));
+    cluster.restart(1, |store| alter(store, head_row(b"item:5"), |row| corrupted(row, "value-5")));
+    cluster.restart(0, |store| alter(store, head_row(b"item:6"), |row| corrupted(row, "value-6")));
     cluster.pass(300);
     cluster.begin_repair(1, 2);
     cluster.begin_repair(0, 2);

@@ -146,7 +146,7 @@ fn two_regions() -> AckRequirement {
 }
 
 #[test]
-fn a_write_without_room_in_the_journal_runs_again_for_a_while_and_then_is_refused() {
+fn a_write_without_space_in_the_journal_runs_again_for_a_while_and_then_is_refused() {
     let (mut request, mut member) = (request(), member());
     assert!(matches!(set(&mut request, at(&mut member, 0), 3000), Step::Done { result: Ok(_), .. }));
     let deadline = |step| match step {

@@ -58,7 +58,7 @@ impl Scene {
         self.member.tick(self.now, WALL_MS, &mut Vec::new());
     }
 
-    fn decided(&self) -> u64 {
+    fn executed(&self) -> u64 {
         self.member.snapshot().counters.entries_decided
     }
 
@@ -80,13 +80,13 @@ impl Scene {
 }
 
 #[test]
-fn what_a_merge_left_doubtful_is_written_anew_after_a_start() {
+fn what_a_merge_left_doubtful_is_rewritten_after_a_start() {
     let mut scene = Scene::of_a_doubtful_counter();
     assert!(!scene.is_settled());
     scene.tick();
     assert!(scene.is_settled());
     scene.tick();
-    assert_eq!(scene.decided(), 1);
+    assert_eq!(scene.executed(), 1);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_node_that_may_not_write_yet_does_not_write_that_either() {
     let mut scene = Scene::of_a_doubtful_counter();
     scene.member.wait_with_writes(Some("another directory may have used its name".to_owned()));
     (0..5).for_each(|_| scene.tick());
-    assert_eq!(scene.decided(), 0);
+    assert_eq!(scene.executed(), 0);
     assert!(!scene.is_settled());
     scene.member.wait_with_writes(None);
     scene.tick();

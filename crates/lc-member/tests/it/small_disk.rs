@@ -126,7 +126,7 @@ fn below_the_reserve_clients_may_only_remove_and_peers_are_still_heard() {
     scene.disk.set_capacity(Some(used(&scene.disk) + 9_000));
     scene.pass_time();
     assert!(is_disk_full(&scene.set("b")) && is_disk_full(&scene.set("a")));
-    assert_eq!(scene.member.snapshot().counters.writes_without_room, 2);
+    assert_eq!(scene.member.snapshot().counters.writes_without_space, 2);
     scene.delete("a").unwrap();
     let put = Op::Put {
         at: Address::string(Bytes::from_static(b"theirs")),
@@ -177,7 +177,7 @@ fn below_the_reserve_a_copy_of_several_entries_leaves_its_destination_alone() {
 }
 
 #[test]
-fn a_full_disk_stops_writes_until_what_waits_has_found_room() {
+fn a_full_disk_stops_writes_until_what_waits_has_found_space() {
     let mut scene = Scene::new();
     scene.set("a").unwrap();
     scene.sync().unwrap();
@@ -196,7 +196,7 @@ fn a_full_disk_stops_writes_until_what_waits_has_found_room() {
 }
 
 #[test]
-fn a_flush_without_room_keeps_the_rows_and_the_same_is_flushed_later() {
+fn a_flush_without_space_keeps_the_rows_and_the_same_is_flushed_later() {
     let mut scene = Scene::new();
     scene.set("a").unwrap();
     scene.sync().unwrap();
@@ -256,7 +256,7 @@ fn a_journal_that_cannot_be_read_for_a_peer_is_told_and_counted() {
         scene.sync().unwrap();
     }
     let oldest = scene.disk.list().unwrap()[0].clone();
-    scene.disk.rot(&oldest, 600, 1);
+    scene.disk.corrupt(&oldest, 600, 1);
     scene.hello(2, 0);
     scene.pass_time();
     let snapshot = scene.member.snapshot();

@@ -19,7 +19,7 @@ fn tables(version: u64, regions: usize, homes: Homes) -> Arc<Tables> {
     let users = table("users", Policy { writers: "home(segment(2))".parse().unwrap(), ..Policy::default() });
     let placement = Placement::Regions(vec!["region-0".to_owned()]);
     let tables = Tables::new(version, vec![users, table("local", Policy { placement, ..Policy::default() })]);
-    Arc::new(tables.at_level(Level::NEWEST).decided_by(Homes { nodes: region_nodes(regions), ..homes }))
+    Arc::new(tables.at_level(Level::NEWEST).with_homes(Homes { nodes: region_nodes(regions), ..homes }))
 }
 
 fn cluster_of(regions: usize) -> Cluster {

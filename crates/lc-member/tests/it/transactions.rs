@@ -21,7 +21,7 @@ pub fn tables(version: u64, stock_home: &str, homes: Homes) -> Tables {
     let table = |name: &str, home: &str| table_with(name, 1, &[("writers", format!("consensus({home})").as_str())]);
     let failed_over = if homes.discards.is_empty() { 0 } else { version };
     let tables = Tables::new(version, vec![table("bank", "segment(2)"), table("stock", stock_home)]);
-    tables.at_level(Level::NEWEST).placed_since(failed_over).decided_by(Homes { nodes: region_nodes(3), ..homes })
+    tables.at_level(Level::NEWEST).placed_since(failed_over).with_homes(Homes { nodes: region_nodes(3), ..homes })
 }
 
 /// The tables after region 2 has replaced the primary of `bank` in region `failed`, whose entries count up to `last`.
@@ -39,7 +39,7 @@ pub fn after_failover(failed: u16, last: u64) -> Tables {
 
 pub fn in_five_regions(tables: Tables) -> Tables {
     let homes = Homes { nodes: region_nodes(5), ..tables.homes().clone() };
-    tables.decided_by(homes)
+    tables.with_homes(homes)
 }
 
 pub fn three_regions() -> Cluster {
@@ -216,7 +216,7 @@ fn with_weaker_stock(tables: Tables) -> Arc<Tables> {
     let stock = Table { policy: policy.unwrap(), ..Table::clone(tables.named("stock").unwrap()) };
     let both = Tables::new(tables.version, vec![Table::clone(tables.named("bank").unwrap()), stock]);
     let both = both.at_level(Level::NEWEST).placed_since(tables.placement_version());
-    Arc::new(in_five_regions(both.decided_by(tables.homes().clone())))
+    Arc::new(in_five_regions(both.with_homes(tables.homes().clone())))
 }
 
 fn five_regions_with_weaker_stock() -> Cluster {

@@ -24,7 +24,7 @@ impl Rules {
 
     /// A heartbeat and its answer. Their delays only shorten a lease that counts from the sending, so the model omits them; with `LeaseFromAnswer` the answer
     /// takes up to two ticks. Lease heartbeats of regions that are not home change nothing on this line.
-    pub fn pulse<const N: usize>(&self, w: &World<N>, from: usize, to: usize) -> Option<World<N>> {
+    pub fn heartbeat<const N: usize>(&self, w: &World<N>, from: usize, to: usize) -> Option<World<N>> {
         let known = w.known(from);
         only_if(from != to && !self.manual && [known.home, known.to].contains(&(from as u8)))?;
         let ticks = if self.makes(Mistake::LeaseFromAnswer) { self.lease + 2 } else { self.lease };

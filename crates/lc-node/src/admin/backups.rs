@@ -115,7 +115,7 @@ impl Node {
         while out.is_empty() && from < end.position {
             let job = self.member.read().prepare_backup_read(from, PIECE_BYTES).map_err(again)?;
             let (covered, upto) = (running.begin.vector.clone(), end.position);
-            let read = tokio::task::spawn_blocking(move || stretch(job, &covered, upto)).await;
+            let read = tokio::task::spawn_blocking(move || read_range(job, &covered, upto)).await;
             let (found, next) = read.map_err(Refusal::unavailable)?.map_err(again)?;
             if next <= from {
                 break;
@@ -290,7 +290,7 @@ impl Node {
 }
 
 /// Records of a range of the journal, without entries that are covered or come after `upto`, and the position of the next range.
-fn stretch(
+fn read_range(
     job: lc_journal::ReadJob,
     covered: &VersionVector,
     upto: Position,

@@ -54,7 +54,7 @@ impl Node {
                 },
                 Err(refusal) => refusal,
             };
-            if self.now().saturating_sub(began) >= PATIENCE || round(self) != last {
+            if self.now().saturating_sub(began) >= TIMEOUT || round(self) != last {
                 // The others may take the lost node's entries again.
                 let _ = self.propose(Change::Reopen { of, round: last }).await;
                 return Err(refused);
@@ -94,5 +94,5 @@ fn home_of(table: &Table) -> Result<String, Refusal> {
 
 const LOST_AFTER: Duration = Duration::from_millis(1000);
 /// Promises to the lost node run out after a second, and the others report what they have.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(100);

@@ -65,7 +65,7 @@ impl Node {
             return Err(Refusal::invalid(format!("this cluster is not named {cluster:?}; nothing was changed")));
         }
         tracing::warn!(region, "reinitializing the control plane, because a majority of its nodes has failed");
-        let begun = self.control_plane.begin_anew().await;
+        let begun = self.control_plane.reinitialize().await;
         begun.map_err(|error| Refusal::unavailable(format!("cannot reinitialize the control plane: {error}")))?;
         self.lead().await?;
         let removed = match node {

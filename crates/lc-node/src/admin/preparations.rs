@@ -19,7 +19,7 @@ impl Node {
         if !self.has_to_prepare(&change) {
             return Ok(change);
         }
-        let until = self.now() + PATIENCE;
+        let until = self.now() + TIMEOUT;
         self.wait_for_links(until).await?;
         if self.status().peers.iter().any(|peer| peer.link_version < LINK_VERSION) {
             // A release that does not know preparations would get a different catalogue from then on.
@@ -116,7 +116,7 @@ impl Node {
 }
 
 /// How long it may take until every region is ready.
-const PATIENCE: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(6);
 /// A region that has just been started is linked within this time.
 const LINKED_WITHIN: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);

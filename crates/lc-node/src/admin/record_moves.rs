@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::residency::{NewRecordMove, RecordMove};
-use lc_db::{ConsistencyOverride, Error, Fetch, Reply};
+use lc_db::{ConsistencyOverride, Error, RemoteFetch, Reply};
 use lc_policy::{Ack, Table, key_in_partition, parent_of};
 
 use super::{Refusal, RefusalKind};
@@ -104,16 +104,16 @@ impl Node {
 }
 
 /// Whether a request is the script that writes a moved record.
-pub(crate) fn is_adoption(fetch: &Fetch) -> bool {
+pub(crate) fn is_adoption(fetch: &RemoteFetch) -> bool {
     let expected = &script(ADOPT, &Bytes::new(), std::iter::empty()).commands[0][..3];
     matches!(&fetch.commands[..], [words] if words.starts_with(expected))
 }
 
-fn request(words: Vec<Bytes>) -> Fetch {
-    Fetch { commands: vec![words], ..Fetch::default() }
+fn request(words: Vec<Bytes>) -> RemoteFetch {
+    RemoteFetch { commands: vec![words], ..RemoteFetch::default() }
 }
 
-fn script(body: &str, key: &Bytes, arguments: impl Iterator<Item = Bytes>) -> Fetch {
+fn script(body: &str, key: &Bytes, arguments: impl Iterator<Item = Bytes>) -> RemoteFetch {
     let start = ["EVAL".into(), format!("{FUNCTIONS}{body}").into(), "1".into(), key.clone()];
     request(start.into_iter().chain(arguments).collect())
 }

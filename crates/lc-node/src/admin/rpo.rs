@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_core::{Level, NodeId};
-use lc_member::{Settled, UnheldTable};
+use lc_member::{Settled, UnreplicatedTable};
 use lc_policy::Placement;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ use crate::Node;
 pub(crate) struct Told {
     /// Held during a search for another node, because each search keeps up to 20 MiB of entries.
     responding: Mutex<()>,
-    by_node: Mutex<BTreeMap<u16, (u64, Vec<UnheldTable>)>>,
+    by_node: Mutex<BTreeMap<u16, (u64, Vec<UnreplicatedTable>)>>,
 }
 
 impl Node {
@@ -38,7 +38,7 @@ impl Node {
                 catalogue.active_nodes().filter(|node| node.region == *name).map(|node| node.id.0).collect();
             let (mut said, mut reached) = (Vec::new(), true);
             for node in nodes {
-                let answers = self.unheld_at(node, keys_max).await;
+                let answers = self.unreplicated_at(node, keys_max).await;
                 reached &= answers;
                 said.extend(self.told.by_node.lock().get(&node).cloned());
             }
@@ -48,19 +48,19 @@ impl Node {
     }
 
     /// Tells another node of this one's unreplicated writes. Other frames do not wait for that.
-    pub(crate) fn respond_with_unheld(self: &Arc<Node>, peer: NodeId, id: u64, keys_max: u32) {
+    pub(crate) fn respond_with_unreplicated(self: &Arc<Node>, peer: NodeId, id: u64, keys_max: u32) {
         let node = self.clone();
         tokio::task::spawn_blocking(move || {
             let _only_search = node.told.responding.lock();
-            let request = node.member.read().unheld_for(peer);
+            let request = node.member.read().unreplicated_for(peer);
             node.send(request.map(|request| request.response(id, keys_max)).into_iter().collect());
         });
     }
 
     /// Asks a node, and notes what it says; returns whether it has answered.
-    async fn unheld_at(self: &Arc<Node>, node: u16, keys_max: usize) -> bool {
+    async fn unreplicated_at(self: &Arc<Node>, node: u16, keys_max: usize) -> bool {
         let tables = if node == self.config.node_id {
-            let search = self.member.read().unheld_now();
+            let search = self.member.read().unreplicated_now();
             crate::run_blocking(|| search.by_table(keys_max))
         } else {
             let awaited = {
@@ -68,13 +68,13 @@ impl Node {
                 if member.snapshot().peers.iter().all(|(peer, view)| peer.0 != node || !view.up) {
                     return false;
                 }
-                let ticket = member.ask_unheld(NodeId(node), keys_max, &mut out);
+                let ticket = member.ask_unreplicated(NodeId(node), keys_max, &mut out);
                 let awaited = self.waiting.enter(self, ticket);
                 self.send(out);
                 awaited
             };
-            match tokio::time::timeout(PATIENCE, awaited.settled()).await {
-                Ok(Settled::Unheld(tables)) => tables,
+            match tokio::time::timeout(TIMEOUT, awaited.settled()).await {
+                Ok(Settled::Unreplicated(tables)) => tables,
                 _ => return false,
             }
         };
@@ -82,7 +82,7 @@ impl Node {
         true
     }
 
-    fn shown_rpo(&self, region: &str, reached: bool, said: &[(u64, Vec<UnheldTable>)], keys: bool) -> Value {
+    fn shown_rpo(&self, region: &str, reached: bool, said: &[(u64, Vec<UnreplicatedTable>)], keys: bool) -> Value {
         let said_ms = said.iter().map(|(at_ms, _)| *at_ms).min();
         let mut tables: BTreeMap<&str, Sum<'_>> = BTreeMap::new();
         for told in said.iter().flat_map(|(_, of_node)| of_node) {
@@ -139,10 +139,10 @@ impl<'a> Sum<'a> {
         Sum { writes: Some(0), at_least: false, oldest_ms: None, key_count: 0, names: BTreeSet::new() }
     }
 
-    fn add(&mut self, told: &'a UnheldTable) {
-        self.writes = self.writes.zip(told.unheld.writes).map(|(one, other)| one + other);
-        self.at_least |= told.unheld.at_least;
-        self.oldest_ms = [self.oldest_ms, told.unheld.oldest.map(lc_core::Hlc::ms)].into_iter().flatten().min();
+    fn add(&mut self, told: &'a UnreplicatedTable) {
+        self.writes = self.writes.zip(told.unreplicated.writes).map(|(one, other)| one + other);
+        self.at_least |= told.unreplicated.at_least;
+        self.oldest_ms = [self.oldest_ms, told.unreplicated.oldest.map(lc_core::Hlc::ms)].into_iter().flatten().min();
         self.key_count += told.key_count;
         self.names.extend(told.keys.iter().map(AsRef::<[u8]>::as_ref));
     }
@@ -154,7 +154,7 @@ pub(crate) async fn ask_around(node: Arc<Node>) {
         tokio::time::sleep(EVERY).await;
         if node.tables().level() >= Level::FAILOVER {
             for peer in node.known().peers.clone() {
-                node.unheld_at(peer.node_id, 0).await;
+                node.unreplicated_at(peer.node_id, 0).await;
             }
         }
     }
@@ -162,5 +162,5 @@ pub(crate) async fn ask_around(node: Arc<Node>) {
 
 const EVERY: Duration = Duration::from_secs(10);
 /// Longer than the largest round trip.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const TIMEOUT: Duration = Duration::from_millis(1500);
 const KEYS_MAX: usize = 1000;

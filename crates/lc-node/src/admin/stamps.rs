@@ -28,13 +28,13 @@ impl Node {
         let mut from = after.map(row_of).transpose()?;
         let (now_ms, than) = self.later_than(ahead_ms);
         let mut found: Vec<Value> = Vec::new();
-        for _ in 0..STRETCHES_PER_PAGE {
+        for _ in 0..BATCHES_PER_PAGE {
             let most = limit - found.len();
-            let stretch =
-                self.read_records(|member| member.stamps_ahead(than, table, from.as_deref(), (STRETCH_ROWS, most)));
-            let stretch = stretch.map_err(Refusal::unavailable)?;
-            found.extend(stretch.found.iter().map(|ahead| self.shown_stamp(ahead, now_ms)));
-            from = stretch.next;
+            let batch =
+                self.read_records(|member| member.stamps_ahead(than, table, from.as_deref(), (BATCH_ROWS, most)));
+            let batch = batch.map_err(Refusal::unavailable)?;
+            found.extend(batch.found.iter().map(|ahead| self.shown_stamp(ahead, now_ms)));
+            from = batch.next;
             if from.is_none() || found.len() >= limit {
                 break;
             }
@@ -131,9 +131,9 @@ fn row_of(cursor: &str) -> Result<Vec<u8>, Refusal> {
 }
 
 /// Rows scanned under one hold of the member's lock.
-const STRETCH_ROWS: usize = 1000;
+const BATCH_ROWS: usize = 1000;
 /// A page scans 100,000 rows at most, which takes far less than the HTTP timeout.
-const STRETCHES_PER_PAGE: usize = 100;
+const BATCHES_PER_PAGE: usize = 100;
 const VALUES_PER_WRITE: usize = 256;
 
 #[cfg(test)]

@@ -378,15 +378,15 @@ impl Node {
         let policy = policy.clone();
         let table = Table { name: name.to_owned(), version: 0, policy, placement_version: 0, target: None };
         let member = self.member.read();
-        let (search, counters) = (member.unheld(&table), member.snapshot().counters);
+        let (search, counters) = (member.unreplicated(&table), member.snapshot().counters);
         let now_ms = member.right_ms(self.wall_ms());
         drop(member);
-        let unheld = crate::run_blocking(|| search.count());
+        let unreplicated = crate::run_blocking(|| search.count());
         Measured {
             // No peer was ever heard, so how much the others have is unknown, which is neither everything nor nothing.
-            unheld_writes: unheld.writes,
-            unheld_ms: unheld.oldest.map(|oldest| now_ms.saturating_sub(oldest.ms())),
-            unheld_at_least: unheld.at_least,
+            unheld_writes: unreplicated.writes,
+            unheld_ms: unreplicated.oldest.map(|oldest| now_ms.saturating_sub(oldest.ms())),
+            unheld_at_least: unreplicated.at_least,
             entry_bytes: counters.entry_bytes_decided.checked_div(counters.entries_decided),
             heartbeat_ms: Some(lc_repl::Settings::default().heartbeat.as_millis() as u64),
         }
@@ -397,13 +397,13 @@ impl Node {
         let (mut total, mut from) = (Collapse::default(), None);
         let search = if hash_tags { Member::collapsible_with_tags } else { Member::collapsible };
         loop {
-            let stretch = self.read_records(|member| search(member, table, from.as_deref(), STRETCH_KEYS));
-            let stretch = stretch.map_err(Refusal::unavailable)?;
-            total.keys += stretch.found.keys;
-            total.values += stretch.found.values;
-            total.increments += stretch.found.increments;
-            total.collections += stretch.found.collections;
-            from = stretch.next;
+            let batch = self.read_records(|member| search(member, table, from.as_deref(), BATCH_KEYS));
+            let batch = batch.map_err(Refusal::unavailable)?;
+            total.keys += batch.found.keys;
+            total.values += batch.found.values;
+            total.increments += batch.found.increments;
+            total.collections += batch.found.collections;
+            from = batch.next;
             if from.is_none() || self.is_stopping() {
                 return Ok(total);
             }
@@ -415,14 +415,14 @@ impl Node {
     pub(crate) async fn collapse_table(&self, table: &str) -> Result<u64, Refusal> {
         let (mut collapsed, mut from) = (0, None);
         loop {
-            let stretch = self.read_records(|member| member.collapsible(table, from.as_deref(), STRETCH_KEYS));
-            let stretch = stretch.map_err(Refusal::unavailable)?;
+            let batch = self.read_records(|member| member.collapsible(table, from.as_deref(), BATCH_KEYS));
+            let batch = batch.map_err(Refusal::unavailable)?;
             // A merge function can take milliseconds for each key, under the lock.
             let has_function = matches!(self.tables().named_or_enclosing(table).policy.merge, Merge::Function(_));
-            for keys in stretch.keys.chunks(if has_function { KEYS_PER_WRITE / 10 } else { KEYS_PER_WRITE }) {
+            for keys in batch.keys.chunks(if has_function { KEYS_PER_WRITE / 10 } else { KEYS_PER_WRITE }) {
                 collapsed += self.collapse_keys(keys).await?;
             }
-            from = stretch.next;
+            from = batch.next;
             if from.is_none() || self.is_stopping() {
                 return Ok(collapsed);
             }
@@ -562,6 +562,6 @@ fn no_such_table(name: &str, tables: &lc_policy::Tables) -> Refusal {
 }
 
 /// Keys scanned before other requests have their turn.
-const STRETCH_KEYS: usize = 1000;
+const BATCH_KEYS: usize = 1000;
 /// Keys collapsed in one write.
 const KEYS_PER_WRITE: usize = 100;

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_db::{
-    AckRequirement, Again, Engine, Error, Fetch, Forwardable, Host, ReadRequirement, Receipt, RecordAccess, Reply,
-    Turn, Txn, View, WatchStamp,
+    AckRequirement, Again, Engine, Error, Forwardable, Host, ReadRequirement, Receipt, RecordAccess, RemoteFetch,
+    Reply, Turn, Txn, View, WatchStamp,
 };
 use lc_policy::Tables;
 
@@ -93,7 +93,7 @@ impl RecordAccess for Connection {
         self.request.forward(&mut self.runtime, write)
     }
 
-    fn fetch(&mut self, fetch: Fetch) -> Result<Option<Reply>, Error> {
+    fn fetch(&mut self, fetch: RemoteFetch) -> Result<Option<Reply>, Error> {
         self.request.ask(|_| Some(self.node.start_fetch(fetch)))
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use lc_api::audit::{AuditSettings, Search};
 use lc_api::users::SetUser;
 use lc_core::Level;
-use lc_db::{Caller, Error, Expiry, Fetch, Host, Operation, RecordAccess, Reply, Session, ShardRoute, Txn};
+use lc_db::{Caller, Error, Expiry, Host, Operation, RecordAccess, RemoteFetch, Reply, Session, ShardRoute, Txn};
 use lc_member::Wait;
 use lc_net::{Address, Authority, NodeName};
 use parking_lot::Mutex;
@@ -64,7 +64,9 @@ async fn send(entry: Entry, [oslo, kyiv]: [Arc<Node>; 2], line: String) -> Value
         Entry::Relayed => {
             return kyiv.run_command(Some("oslo"), words, Asked::default()).await.unwrap()["reply"].take();
         }
-        Entry::OtherRegion => oslo.execute_fetch(&Fetch { commands: vec![words], ..Fetch::default() }).await.0,
+        Entry::OtherRegion => {
+            oslo.execute_fetch(&RemoteFetch { commands: vec![words], ..RemoteFetch::default() }).await.0
+        }
         // A node reaches its own shard over the same kind of link as any other.
         Entry::OtherShard => {
             let route = ShardRoute::First(words.clone());

@@ -68,7 +68,7 @@ impl Doubt {
             self.agreed = (said.agreeing, now);
         }
         let settled = now.saturating_sub(self.agreed.1) >= SETTLED_AFTER;
-        let patient = said.silent > 0 && now.saturating_sub(self.began) < PATIENCE;
+        let patient = said.silent > 0 && now.saturating_sub(self.began) < TIMEOUT;
         match said.agreeing {
             _ if patient || said.turned_away => Verdict::Ask,
             0 if !self.only_copy && !said.alone => Verdict::Nobody,
@@ -165,7 +165,7 @@ const NOBODY: &str = "its data directory's location has changed, as happens afte
     if the directory has no other copy, start the node once with `lightcone server --only-copy`";
 const PAUSE: Duration = Duration::from_millis(50);
 /// An unreachable peer is waited for this long: time for two attempts to link.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than a peer takes to make received entries durable and report them.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
@@ -178,19 +178,19 @@ mod tests {
     use super::{Doubt, Said, Verdict};
 
     /// The verdicts over time: each change, with the second at which it came.
-    fn story(only_copy: bool, said: impl Fn(u64) -> Said) -> Vec<(u64, Verdict)> {
+    fn verdicts(only_copy: bool, said: impl Fn(u64) -> Said) -> Vec<(u64, Verdict)> {
         let mut doubt = Doubt::new(Duration::ZERO, only_copy);
-        let mut story: Vec<(u64, Verdict)> = Vec::new();
+        let mut verdicts: Vec<(u64, Verdict)> = Vec::new();
         for ms in (0..60_000).step_by(50) {
             let verdict = doubt.step(Duration::from_millis(ms), said(ms));
-            if story.last().is_none_or(|(_, last)| *last != verdict) {
-                story.push((ms, verdict));
+            if verdicts.last().is_none_or(|(_, last)| *last != verdict) {
+                verdicts.push((ms, verdict));
             }
             if matches!(verdict, Verdict::GoOn | Verdict::Older(_)) {
                 break;
             }
         }
-        story
+        verdicts
     }
 
     fn agreeing(agreeing: usize, silent: usize) -> Said {
@@ -204,37 +204,37 @@ mod tests {
             200..500 => agreeing(1, 1),
             _ => agreeing(2, 0),
         };
-        assert_eq!(story(false, said), [(0, Verdict::Ask), (1500, Verdict::GoOn)]);
+        assert_eq!(verdicts(false, said), [(0, Verdict::Ask), (1500, Verdict::GoOn)]);
     }
 
     #[test]
     fn a_peer_that_is_away_is_waited_for_ten_seconds_if_another_one_agrees() {
-        assert_eq!(story(false, |_| agreeing(1, 1)), [(0, Verdict::Ask), (10_000, Verdict::GoOn)]);
+        assert_eq!(verdicts(false, |_| agreeing(1, 1)), [(0, Verdict::Ask), (10_000, Verdict::GoOn)]);
     }
 
     #[test]
     fn with_nobody_in_reach_it_waits_until_a_peer_comes() {
         let said = |ms| if ms < 30_000 { agreeing(0, 2) } else { agreeing(1, 1) };
         let right = [(0, Verdict::Ask), (10_000, Verdict::Nobody), (30_000, Verdict::Ask), (31_000, Verdict::GoOn)];
-        assert_eq!(story(false, said), right);
+        assert_eq!(verdicts(false, said), right);
     }
 
     #[test]
     fn the_operators_word_stands_for_peers_that_are_away_and_not_against_one_that_has_more() {
-        assert_eq!(story(true, |_| agreeing(0, 2)), [(0, Verdict::Ask), (10_000, Verdict::GoOn)]);
+        assert_eq!(verdicts(true, |_| agreeing(0, 2)), [(0, Verdict::Ask), (10_000, Verdict::GoOn)]);
         let said = |ms| if ms < 3000 { agreeing(0, 2) } else { Said { more: Some(NodeId(3)), ..agreeing(0, 1) } };
-        assert_eq!(story(true, said), [(0, Verdict::Ask), (3000, Verdict::Older(NodeId(3)))]);
+        assert_eq!(verdicts(true, said), [(0, Verdict::Ask), (3000, Verdict::Older(NodeId(3)))]);
     }
 
     #[test]
     fn while_another_process_has_the_id_it_never_goes_on() {
         let beside = |ms| Said { turned_away: ms < 40_000, ..agreeing(1, 1) };
-        assert_eq!(story(true, beside), [(0, Verdict::Ask), (40_950, Verdict::GoOn)]);
+        assert_eq!(verdicts(true, beside), [(0, Verdict::Ask), (40_950, Verdict::GoOn)]);
     }
 
     #[test]
     fn a_peer_that_makes_durable_what_it_got_last_is_believed_in_time() {
         let said = |ms| if ms < 900 { agreeing(2, 0) } else { Said { more: Some(NodeId(2)), ..agreeing(1, 0) } };
-        assert_eq!(story(false, said), [(0, Verdict::Ask), (900, Verdict::Older(NodeId(2)))]);
+        assert_eq!(verdicts(false, said), [(0, Verdict::Ask), (900, Verdict::Older(NodeId(2)))]);
     }
 }

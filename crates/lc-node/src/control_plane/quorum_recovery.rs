@@ -221,10 +221,10 @@ impl ControlPlane {
     }
 
     /// Reinitializes the group with this node alone, from everything that it knows. If the future is dropped half-way, the node has to be restarted.
-    pub(crate) async fn begin_anew(&self) -> Result<(), lc_raft::Error> {
+    pub(crate) async fn reinitialize(&self) -> Result<(), lc_raft::Error> {
         let _turn = self.kin.turn.lock().await;
         let machine = Box::new(LastCopy(Catalogue::default()));
-        let begin = Group::begin_anew(self.settings(), self.disk.clone(), machine, RealRandom.u64().max(1));
+        let begin = Group::reinitialize(self.settings(), self.disk.clone(), machine, RealRandom.u64().max(1));
         self.change_group(begin).await
     }
 
@@ -251,7 +251,7 @@ impl Machine for LastCopy {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.0.clone().begun_anew().snapshot()
+        self.0.clone().reinitialized().snapshot()
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String> {

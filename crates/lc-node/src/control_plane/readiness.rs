@@ -42,7 +42,7 @@ fn word(node: &Node, catalogue: &Catalogue, version: u64) -> Option<Change> {
     // The next primary must know the last entry that this node has executed, and the last ones that it has taken
     // from remote nodes. Its own entry comes last, because that report makes it ready.
     let decided = primary_changes.then(|| {
-        let own = member.decided_before(version)?;
+        let own = member.executed_before(version)?;
         Some(member.remote_entries_before_fence()?.into_iter().find(|dot| !catalogue.is_reported(*dot)).unwrap_or(own))
     });
     match decided {

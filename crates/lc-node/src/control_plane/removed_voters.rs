@@ -59,7 +59,7 @@ pub(super) async fn watch(node: Arc<Node>) {
                 ?voters,
                 "the other voter was removed or reinitialized; this node continues the control plane alone"
             );
-            if let Err(error) = control_plane.begin_anew().await {
+            if let Err(error) = control_plane.reinitialize().await {
                 tracing::error!(%error, "cannot reinitialize the control plane; will retry");
             }
             deadline = node.now() + GONE_AFTER;

@@ -49,7 +49,7 @@ impl RestoredTables {
         restore.numbering().adopt();
         let waiting = restore.tables.iter().map(|table| (table.name.clone(), ACCEPTED.to_owned())).collect();
         let tables = RestoredTable::tables(&restore.tables);
-        let tables = Arc::new(tables.decided_by(Homes { waiting, ..Homes::default() }));
+        let tables = Arc::new(tables.with_homes(Homes { waiting, ..Homes::default() }));
         Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX), rejection: Mutex::default() })
     }
 

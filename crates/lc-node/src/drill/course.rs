@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::away::{self, Phase};
 use super::failures::Failures;
-use super::plan::{Plan, Planned, is_decided_in, plan};
+use super::plan::{Plan, Planned, is_executed_in, plan};
 use super::probe::Probe;
 use super::report::{Drill, State};
 use crate::Node;
@@ -216,8 +216,8 @@ async fn be_away(
                 drill.detected_ms.get_or_insert(ms(away));
             }
             for (table, planned) in drill.tables.iter_mut().zip(planned) {
-                let decides = tables.primary(planned.key.as_bytes());
-                if let Ok(lc_policy::Primary::Node(_, at)) = decides
+                let primary = tables.primary(planned.key.as_bytes());
+                if let Ok(lc_policy::Primary::Node(_, at)) = primary
                     && at != region
                 {
                     table.decided_by = Some(at.to_owned());
@@ -277,7 +277,7 @@ async fn give_back_together(node: &Node, planned: &[Planned], region: &str) {
 async fn give_back(node: &Arc<Node>, planned: &Planned, region: &str) -> bool {
     let began = node.now();
     loop {
-        if is_decided_in(&node.tables(), &planned.key, region) {
+        if is_executed_in(&node.tables(), &planned.key, region) {
             return true;
         }
         node.note_drill(|drill| {
@@ -291,7 +291,7 @@ async fn give_back(node: &Arc<Node>, planned: &Planned, region: &str) -> bool {
             if let Some(refusal) = refused {
                 tracing::error!(table = planned.table, %refusal, "a table has not failed back after the drill; run `lightcone home move`");
             }
-            return is_decided_in(&node.tables(), &planned.key, region);
+            return is_executed_in(&node.tables(), &planned.key, region);
         }
         tokio::time::sleep(LOOK).await;
     }

@@ -53,15 +53,15 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     if !away.is_empty() {
         return Err(conflict(format!("a drill requires every node to be reachable; unreachable: {}", away.join(", "))));
     }
-    let decided: Vec<(&Arc<Table>, String)> = tables
+    let with_primary: Vec<(&Arc<Table>, String)> = tables
         .iter()
         // A partitioned table has keys only in its partitions.
         .filter(|table| table.is_held_in(&node.config.region) && !table.policy.residency.is_partitioned)
-        .filter_map(|table| Some((table, key_decided_in(&tables, table, region)?)))
+        .filter_map(|table| Some((table, key_executed_in(&tables, table, region)?)))
         .collect();
     let topology = node.topology();
     let goes_on = |table: &Table| table.policy.failover.is_auto() && !needs_every_region(&table.policy, &topology);
-    let stops = decided.iter().filter(|(table, _)| !goes_on(table)).map(|(table, _)| why_it_stops(table));
+    let stops = with_primary.iter().filter(|(table, _)| !goes_on(table)).map(|(table, _)| why_it_stops(table));
     let stops = stops.collect::<Vec<_>>().join(", ");
     if !accept_stop && !stops.is_empty() {
         let remedy = "change these dials, or accept the outage (accept_stop)";
@@ -79,7 +79,7 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         step: format!("a drill of {region} can run: its tables can fail over to other regions"),
         for_ms,
         would_have_lost: Value::Null,
-        tables: decided.iter().map(of_table).collect(),
+        tables: with_primary.iter().map(of_table).collect(),
         ..Drill::default()
     };
     let planned = |(table, key): (&Arc<Table>, String)| Planned {
@@ -90,7 +90,7 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     Ok(Plan {
         drill,
         nodes: catalogue.active_nodes().filter(|node| node.region == region).map(|node| node.id.0).collect(),
-        probes: decided.into_iter().map(planned).collect(),
+        probes: with_primary.into_iter().map(planned).collect(),
     })
 }
 
@@ -110,23 +110,23 @@ fn why_it_stops(table: &Table) -> String {
 }
 
 /// A key of the table whose primary is in this region; `None`: there is no such key.
-fn key_decided_in(tables: &Tables, table: &Table, region: &str) -> Option<String> {
+fn key_executed_in(tables: &Tables, table: &Table, region: &str) -> Option<String> {
     let Writers::Home(home) = &table.policy.writers else { return None };
     let first = if table.name == DEFAULT_TABLE { NAME } else { &table.name };
-    let is_decided = |key: &String| is_decided_in(tables, key, region);
+    let is_executed = |key: &String| is_executed_in(tables, key, region);
     match home {
         Home::Segment(number) => {
             let mut parts = vec![NAME; usize::from(*number).max(2) + 1];
             parts[0] = first;
             parts[usize::from(*number) - 1] = region;
-            Some(parts.join(":")).filter(is_decided)
+            Some(parts.join(":")).filter(is_executed)
         }
-        _ => (0..KEYS_TRIED).map(|number| format!("{first}:{NAME}-{number}")).find(is_decided),
+        _ => (0..KEYS_TRIED).map(|number| format!("{first}:{NAME}-{number}")).find(is_executed),
     }
 }
 
 /// Whether a node of this region is the key's primary.
-pub(super) fn is_decided_in(tables: &Tables, key: &str, region: &str) -> bool {
+pub(super) fn is_executed_in(tables: &Tables, key: &str, region: &str) -> bool {
     matches!(tables.primary(key.as_bytes()), Ok(Primary::Node(_, at)) if at == region)
 }
 

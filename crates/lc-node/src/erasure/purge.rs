@@ -86,7 +86,7 @@ fn store_delay(node: &Node) -> Option<String> {
     if !member.put_aside().is_empty() {
         return Some("waiting for a disk repair, which deletes the files that it has set aside".to_owned());
     }
-    let lacks_space = node.config.bucket.is_none() && member.room().free_bytes.is_some_and(|free| free < needed);
+    let lacks_space = node.config.bucket.is_none() && member.space().free_bytes.is_some_and(|free| free < needed);
     lacks_space.then(|| format!("the disk needs {} MB of free space to rewrite the store", needed.div_ceil(1_000_000)))
 }
 

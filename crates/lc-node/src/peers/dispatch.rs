@@ -83,8 +83,8 @@ fn pass_to_member(node: &Arc<Node>, peer: NodeId, frame: &Bytes) -> Result<(), B
     }
     // A forwarded request or a reply can have a million elements, so it is decoded before the lock is taken.
     let decoded = wire::decode(frame.clone())?;
-    if let wire::Frame::Ask { id, ask: wire::Ask::Unheld { keys_max } } = &decoded {
-        node.respond_with_unheld(peer, *id, *keys_max);
+    if let wire::Frame::Ask { id, ask: wire::Ask::Unreplicated { keys_max } } = &decoded {
+        node.respond_with_unreplicated(peer, *id, *keys_max);
         return Ok(());
     }
     node.with_member(|member, out| {

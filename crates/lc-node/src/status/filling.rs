@@ -90,7 +90,7 @@ impl Node {
             _ if view.table.is_some() => "table",
             _ if view.catches_up => "catch_up",
             _ if view.only_compares => "comparison",
-            _ if view.mends => "mend",
+            _ if view.is_disk_repair => "mend",
             _ => "repair",
         };
         FillingStatus {
@@ -135,7 +135,7 @@ impl Node {
 
 fn differences(found: &Differences) -> DifferencesStatus {
     DifferencesStatus {
-        stretches: found.stretches,
+        stretches: found.ranges,
         records: found.records,
         rows: found.rows,
         tables: found.tables.clone(),

@@ -90,7 +90,7 @@ mod tests {
             let table = Table { name: name.to_owned(), version: 1, policy, placement_version: 0, target: None };
             let heirs = BTreeMap::from([(name.to_owned(), BTreeMap::from([("gone".to_owned(), "rome".to_owned())]))]);
             let homes = Homes { nodes: nodes.clone(), heirs, ..Homes::default() };
-            let tables = Tables::new(1, vec![table.clone()]).decided_by(homes);
+            let tables = Tables::new(1, vec![table.clone()]).with_homes(homes);
             for home in ["oslo", "rome", "gone", "1", "2", "3", "4"] {
                 let keys = [format!("{name}:{home}:{home}"), format!("{{{name}:{home}}}:{home}"), format!("{home}:x")];
                 let keys = keys.into_iter().flat_map(|key| [mark_of(key.as_bytes(), b"a:b"), key.into_bytes()]);

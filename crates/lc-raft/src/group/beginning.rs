@@ -116,7 +116,7 @@ impl Home {
 /// took part, and nobody was told that the remaining entries failed. `machine` must be empty.
 ///
 /// The change takes effect by one atomically written file. The member must not be running; its next start is in the new group.
-pub(super) async fn begin_anew(
+pub(super) async fn reinitialize(
     settings: &Settings,
     disk: Arc<dyn Disk>,
     mut machine: Box<dyn Machine>,
@@ -253,7 +253,7 @@ mod tests {
             assert_eq!(disk.list().unwrap(), ["0000000000000007-snapshot", "snapshot"]);
         }
         assert_eq!(lineage_of(&disk.read(FILE).unwrap().into()), Some(vec![7]));
-        disk.rot(FILE, 20, 1);
+        disk.corrupt(FILE, 20, 1);
         assert!(Home::find(disk).is_err());
     }
 }

@@ -116,7 +116,7 @@ async fn serve_ask(member: &Member, from: u16, name: u64, timeout_ms: u64, ask: 
         return None;
     }
     // A stopped member leads no group.
-    Some(member.decide(ask, deadline(timeout_ms)).await.unwrap_or(Verdict::NotLeader(None)))
+    Some(member.run_as_leader(ask, deadline(timeout_ms)).await.unwrap_or(Verdict::NotLeader(None)))
 }
 
 /// Whether a correct member could send this request in its own name. openraft trusts its peers, so it must not see any other request.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::type_config::TypeConfigExt;
 use openraft::{ChangeMembers, RaftMetrics};
 
-use super::{Group, Member, decide};
+use super::{Group, Member, leader_requests};
 use crate::Error;
 use crate::frame::Verdict;
 use crate::type_config::Types;
@@ -42,14 +42,14 @@ impl Group {
 impl Member {
     async fn learn(&self, node: u16) -> Result<Verdict, Error> {
         match self.core.add_learner(node, (), false).await {
-            Ok(_) => Ok(decide::done()),
+            Ok(_) => Ok(leader_requests::done()),
             Err(error) => self.not_written(error),
         }
     }
 
     async fn elect(&self, voters: BTreeSet<u16>) -> Result<Verdict, Error> {
         match self.core.change_membership(ChangeMembers::ReplaceAllVoters(voters), true).await {
-            Ok(_) => Ok(decide::done()),
+            Ok(_) => Ok(leader_requests::done()),
             Err(error) => self.not_written(error),
         }
     }

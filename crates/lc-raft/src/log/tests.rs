@@ -176,7 +176,7 @@ impl Model {
     }
 }
 
-struct Story {
+struct Scenario {
     disk: MemoryDisk,
     log: Log,
     model: Model,
@@ -184,7 +184,7 @@ struct Story {
     term: u64,
 }
 
-impl Story {
+impl Scenario {
     async fn step(&mut self) {
         match self.random.u64() % 20 {
             0..10 => self.append().await,
@@ -253,15 +253,15 @@ impl Story {
 }
 
 #[tokio::test]
-async fn any_story_with_crashes_reads_back_as_it_was_told() {
+async fn any_scenario_with_crashes_reads_back_as_it_was_told() {
     for seed in 0..40 {
         let disk = MemoryDisk::new();
         let log = open(&disk).await;
-        let mut story = Story { disk, log, model: Model::default(), random: SeededRandom::new(seed), term: 1 };
+        let mut scenario = Scenario { disk, log, model: Model::default(), random: SeededRandom::new(seed), term: 1 };
         for _ in 0..150 {
-            story.step().await;
+            scenario.step().await;
         }
-        story.crash().await;
+        scenario.crash().await;
     }
 }
 

@@ -94,7 +94,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
     }
 
     async fn event(&mut self) -> Event {
-        let has_room = self.sent.len() < SENT_MAX && self.sent_bytes < SENT_BYTES_MAX;
+        let has_space = self.sent.len() < SENT_MAX && self.sent_bytes < SENT_BYTES_MAX;
         let late_at = self.sent.front().map(|oldest| oldest.late_at);
         let late = async {
             match late_at {
@@ -105,7 +105,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> AppendStream<S> {
         tokio::select! {
             biased;
             answer = self.call.answer() => Event::Answer(answer),
-            request = self.requests.next(), if has_room && !self.requests_ended => Event::Request(request),
+            request = self.requests.next(), if has_space && !self.requests_ended => Event::Request(request),
             () = late => Event::Late,
         }
     }

@@ -122,7 +122,7 @@ fn what_was_acknowledged_is_in_the_one_history() {
                 chaos.step().await;
             }
             chaos.settle().await;
-            let history: BTreeSet<Vec<u8>> = chaos.world.story(1).into_iter().map(|(_, command)| command).collect();
+            let history: BTreeSet<Vec<u8>> = chaos.world.history(1).into_iter().map(|(_, command)| command).collect();
             let told = chaos.told.lock();
             for command in &told.acknowledged {
                 assert!(history.contains(command), "seed {seed}: {:?} was acknowledged and is gone", &command[..8]);

@@ -19,11 +19,11 @@ fn a_member_restarted_alone_has_everything_it_had_published_before_start_returns
                 world.groups[&2].propose(vec![number as u8]).await.unwrap();
             }
             for me in 1..=3 {
-                let published = world.story(me);
+                let published = world.history(me);
                 world.crash(me);
                 world.isolate(me);
                 world.start(me).await;
-                let restored = world.story(me);
+                let restored = world.history(me);
                 assert!(
                     restored.len() >= published.len(),
                     "seed {seed} member {me}: {} of {}",
@@ -88,7 +88,7 @@ fn a_purge_removes_the_commands_from_the_log_files_while_a_member_is_down() {
         for me in 1..=3 {
             world.crash(me);
             world.start(me).await;
-            assert_eq!(world.story(me).len(), 2);
+            assert_eq!(world.history(me).len(), 2);
         }
     });
 }

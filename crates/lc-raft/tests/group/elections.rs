@@ -16,7 +16,7 @@ fn members_elect_one_leader_and_a_proposal_through_any_of_them_is_applied_everyw
             assert_eq!(answer, me.to_string().into_bytes(), "the machine's answer comes back");
         }
         world.until_equal().await;
-        assert_eq!(world.story(2).iter().map(|(_, command)| command[0]).collect::<Vec<_>>(), [1, 2, 3]);
+        assert_eq!(world.history(2).iter().map(|(_, command)| command[0]).collect::<Vec<_>>(), [1, 2, 3]);
         let status = world.groups[&1].status();
         assert_eq!((status.voters.len(), status.learners.len(), status.is_voter), (3, 0, true));
         assert_eq!(status.applied, status.committed);
@@ -40,7 +40,7 @@ fn a_proposal_waits_until_the_link_to_the_leader_is_up() {
 }
 
 #[test]
-fn a_group_of_one_decides_alone() {
+fn a_group_of_one_commits_alone() {
     simulate(async {
         let world = World::with_members(2, CALM, 1, |_| {}).await;
         assert_eq!(world.groups[&1].propose(b"x".to_vec()).await.unwrap(), b"1");
@@ -73,7 +73,7 @@ fn a_leader_that_is_cut_off_cannot_say_what_becomes_of_proposals_and_the_others_
         world.groups[&other].propose(b"after".to_vec()).await.unwrap();
         world.post.heal_all();
         world.until_equal().await;
-        let commands: Vec<_> = world.story(old).into_iter().map(|(_, command)| command).collect();
+        let commands: Vec<_> = world.history(old).into_iter().map(|(_, command)| command).collect();
         assert_eq!(
             commands,
             [b"before".to_vec(), b"after".to_vec()],
@@ -101,7 +101,7 @@ fn a_follower_that_was_cut_off_comes_back_without_an_election() {
 }
 
 #[test]
-fn a_read_barrier_shows_what_was_decided_elsewhere_before() {
+fn a_read_barrier_shows_what_was_committed_elsewhere_before() {
     simulate(async {
         let world = World::with_members(5, Weather { one_way_ms: 150, ..CALM }, 3, |_| {}).await;
         for round in 0..10u8 {
@@ -111,7 +111,7 @@ fn a_read_barrier_shows_what_was_decided_elsewhere_before() {
             let asked_at = now();
             world.groups[&reader].read_barrier().await.unwrap();
             assert!(asked_at.elapsed() <= Duration::from_millis(300 * 3 + 50), "{:?}", asked_at.elapsed());
-            assert_eq!(world.story(reader).last().unwrap().1, [round]);
+            assert_eq!(world.history(reader).last().unwrap().1, [round]);
         }
     });
 }
@@ -162,7 +162,7 @@ fn a_member_that_stopped_says_so() {
 
 #[test]
 fn a_leader_that_dies_is_replaced_within_seconds() {
-    let (mut replaced_ms, mut decided_ms) = (Vec::new(), Vec::new());
+    let (mut replaced_ms, mut executed_ms) = (Vec::new(), Vec::new());
     for seed in 0..20 {
         simulate(async {
             let mut world = World::with_members(seed, Weather { one_way_ms: 75, ..CALM }, 3, |_| {}).await;
@@ -178,13 +178,13 @@ fn a_leader_that_dies_is_replaced_within_seconds() {
             });
             world.until("another leader", Duration::from_secs(10), |world| world.leader().is_some()).await;
             replaced_ms.push(died_at.elapsed().as_millis());
-            decided_ms.push(client.await.unwrap());
+            executed_ms.push(client.await.unwrap());
         });
     }
     replaced_ms.sort_unstable();
-    decided_ms.sort_unstable();
+    executed_ms.sort_unstable();
     println!(
-        "150 ms per round trip: after a leader's death, another one {replaced_ms:?} ms, a client's next answer {decided_ms:?} ms"
+        "150 ms per round trip: after a leader's death, another one {replaced_ms:?} ms, a client's next answer {executed_ms:?} ms"
     );
     assert!(replaced_ms[10] < 4500, "half of the times");
 }

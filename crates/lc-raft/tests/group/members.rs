@@ -26,7 +26,7 @@ fn a_newcomer_receives_everything_and_then_votes() {
         world.groups[&asked].add_member(4).await.unwrap();
         world.groups[&asked].add_member(4).await.unwrap();
         world.until_equal().await;
-        assert_eq!(world.story(4).len(), 120);
+        assert_eq!(world.history(4).len(), 120);
         world
             .until("four voters", Duration::from_secs(5), |world| {
                 world.groups.values().all(|group| group.status().voters.len() == 4)
@@ -129,7 +129,7 @@ fn a_dead_member_can_be_replaced_by_one_with_an_empty_disk() {
         world.start(dead).await;
         world.groups[&alive].add_member(dead).await.unwrap();
         world.until_equal().await;
-        assert_eq!(world.story(dead).len(), 80);
+        assert_eq!(world.history(dead).len(), 80);
     });
 }
 
@@ -155,12 +155,12 @@ fn a_follower_that_was_away_for_longer_than_the_log_remembers_gets_a_snapshot() 
         assert!(segments <= 5, "{segments} segments of 16 KiB for 500 entries of 300 bytes");
         world.post.heal_all();
         world.until_equal().await;
-        assert_eq!(world.story(away).len(), 501);
+        assert_eq!(world.history(away).len(), 501);
         // The log that the member received survives on its own disk.
         world.crash(away);
         world.isolate(away);
         world.start(away).await;
-        assert_eq!(world.story(away).len(), 501);
+        assert_eq!(world.history(away).len(), 501);
     });
 }
 

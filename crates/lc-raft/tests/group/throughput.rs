@@ -8,7 +8,7 @@ use crate::post::{CALM, Weather, now};
 use crate::world::{World, simulate};
 
 /// Number of commands committed in four simulated seconds by `proposers` that each wait for their answer.
-async fn decided(world: &World, me: u16, proposers: u64) -> u64 {
+async fn committed(world: &World, me: u16, proposers: u64) -> u64 {
     let count = Arc::new(AtomicU64::new(0));
     let end = now() + Duration::from_secs(4);
     let tasks: Vec<_> = (0..proposers)
@@ -35,8 +35,8 @@ fn appends_follow_each_other_without_waiting_for_answers() {
     simulate(async {
         let world = World::with_members(1, Weather { one_way_ms: 75, ..CALM }, 3, |_| {}).await;
         let leader = world.leader().unwrap();
-        let at_leader = decided(&world, leader, 300).await;
-        let at_follower = decided(&world, world.follower(), 300).await;
+        let at_leader = committed(&world, leader, 300).await;
+        let at_follower = committed(&world, world.follower(), 300).await;
         println!(
             "150 ms per round trip: {} a second at the leader, {} through a follower",
             at_leader / 4,
@@ -88,7 +88,7 @@ fn a_change_is_visible_everywhere_within_two_of_the_largest_round_trips_and_a_te
             world.groups[&me].propose(command.clone()).await.unwrap();
             world
                 .until("the change everywhere", Duration::from_secs(5), |world| {
-                    (1..=5).all(|me| world.story(me).last().is_some_and(|(_, last)| *last == command))
+                    (1..=5).all(|me| world.history(me).last().is_some_and(|(_, last)| *last == command))
                 })
                 .await;
             worst = worst.max(begun.elapsed());

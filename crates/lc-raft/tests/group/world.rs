@@ -13,25 +13,25 @@ use parking_lot::Mutex;
 use crate::post::{Post, Weather, now};
 
 /// Commands with their indexes, in the order in which they were applied.
-pub type Story = Vec<(u64, Vec<u8>)>;
+pub type History = Vec<(u64, Vec<u8>)>;
 
 /// A machine that records every command, and answers with their number.
 #[derive(Default)]
 struct Memory {
-    story: Story,
-    published: Arc<Mutex<Story>>,
+    history: History,
+    published: Arc<Mutex<History>>,
 }
 
 impl Machine for Memory {
     fn apply(&mut self, index: u64, command: &[u8]) -> Vec<u8> {
-        assert!(self.story.last().is_none_or(|(last, _)| *last < index), "applied twice or backwards: {index}");
-        self.story.push((index, command.to_vec()));
-        self.story.len().to_string().into_bytes()
+        assert!(self.history.last().is_none_or(|(last, _)| *last < index), "applied twice or backwards: {index}");
+        self.history.push((index, command.to_vec()));
+        self.history.len().to_string().into_bytes()
     }
 
     fn snapshot(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        for (index, command) in &self.story {
+        for (index, command) in &self.history {
             out.extend_from_slice(&index.to_le_bytes());
             out.extend_from_slice(&u32::try_from(command.len()).unwrap().to_le_bytes());
             out.extend_from_slice(command);
@@ -40,12 +40,12 @@ impl Machine for Memory {
     }
 
     fn restore(&mut self, mut snapshot: &[u8]) -> Result<(), String> {
-        self.story.clear();
+        self.history.clear();
         while !snapshot.is_empty() {
             let (index, rest) = snapshot.split_first_chunk::<8>().ok_or("index")?;
             let (length, rest) = rest.split_first_chunk::<4>().ok_or("length")?;
             let (command, rest) = rest.split_at(u32::from_le_bytes(*length) as usize);
-            self.story.push((u64::from_le_bytes(*index), command.to_vec()));
+            self.history.push((u64::from_le_bytes(*index), command.to_vec()));
             snapshot = rest;
         }
         Ok(())
@@ -54,8 +54,8 @@ impl Machine for Memory {
     fn applied(&mut self, _index: u64) {
         let mut published = self.published.lock();
         let known = published.len();
-        assert!(self.story.len() >= known, "what was published is taken back");
-        published.extend_from_slice(&self.story[known..]);
+        assert!(self.history.len() >= known, "what was published is taken back");
+        published.extend_from_slice(&self.history[known..]);
     }
 }
 
@@ -65,7 +65,7 @@ pub struct World {
     seed: u64,
     pub disks: BTreeMap<u16, MemoryDisk>,
     pub groups: BTreeMap<u16, Group>,
-    published: BTreeMap<u16, Arc<Mutex<Story>>>,
+    published: BTreeMap<u16, Arc<Mutex<History>>>,
     /// The command at each index, as first applied by any member.
     truth: BTreeMap<u64, Vec<u8>>,
     /// How many entries of each member's history have been checked against `truth`.
@@ -113,8 +113,8 @@ impl World {
     }
 
     pub async fn try_start(&mut self, me: u16) -> Result<(), Error> {
-        let published: Arc<Mutex<Story>> = Arc::default();
-        let machine = Memory { story: Story::new(), published: Arc::clone(&published) };
+        let published: Arc<Mutex<History>> = Arc::default();
+        let machine = Memory { history: History::new(), published: Arc::clone(&published) };
         let (settings, disk) = self.place(me);
         let group = Group::start(settings, disk, Box::new(machine), self.post.link(me)).await?;
         self.post.attach(me, group.clone());
@@ -135,21 +135,21 @@ impl World {
     }
 
     /// Stops a member and reinitializes its group with that member alone.
-    pub async fn begin_anew(&mut self, me: u16, id: u64) -> Result<(), Error> {
+    pub async fn reinitialize(&mut self, me: u16, id: u64) -> Result<(), Error> {
         self.stop(me).await;
         let (settings, disk) = self.place(me);
-        let outcome = Group::begin_anew(settings, disk, Box::new(Memory::default()), id).await;
+        let outcome = Group::reinitialize(settings, disk, Box::new(Memory::default()), id).await;
         self.start(me).await;
         outcome
     }
 
-    /// Like `begin_anew`, but power fails after this many syncs. The member is not started again.
-    pub async fn begin_anew_until(&mut self, me: u16, id: u64, syncs: u64) {
+    /// Like `reinitialize`, but power fails after this many syncs. The member is not started again.
+    pub async fn reinitialize_until(&mut self, me: u16, id: u64, syncs: u64) {
         self.stop(me).await;
         let (settings, disk) = self.place(me);
         self.disks[&me].fail_power_after(syncs);
         // The call may have finished before the power failure.
-        let _ = Group::begin_anew(settings, disk, Box::new(Memory::default()), id).await;
+        let _ = Group::reinitialize(settings, disk, Box::new(Memory::default()), id).await;
         self.lose_power(me);
     }
 
@@ -188,7 +188,7 @@ impl World {
         }
     }
 
-    pub fn story(&self, me: u16) -> Story {
+    pub fn history(&self, me: u16) -> History {
         self.published[&me].lock().clone()
     }
 
@@ -235,22 +235,22 @@ impl World {
 
     pub async fn until_equal(&mut self) {
         self.until("equal members", Duration::from_secs(60), |world| {
-            let stories: BTreeSet<Story> = world.groups.keys().map(|me| world.story(*me)).collect();
-            stories.len() == 1
+            let histories: BTreeSet<History> = world.groups.keys().map(|me| world.history(*me)).collect();
+            histories.len() == 1
         })
         .await;
     }
 
     /// Checks that all members have the same command at each index, and that each term has one leader.
     pub fn check(&mut self) {
-        for (me, story) in &self.published {
-            let story = story.lock();
+        for (me, history) in &self.published {
+            let history = history.lock();
             let checked = self.checked.entry(*me).or_default();
-            for (index, command) in &story[*checked..] {
+            for (index, command) in &history[*checked..] {
                 let known = self.truth.entry(*index).or_insert_with(|| command.clone());
                 assert_eq!(known, command, "two commands at {index}");
             }
-            *checked = story.len();
+            *checked = history.len();
         }
         for group in self.groups.values() {
             let status = group.status();

@@ -26,7 +26,7 @@ pub struct CatchUpSettings {
     /// Most bytes of records received per second; 0: no limit.
     pub bytes_per_second: u64,
     /// How long to wait for an answer before the request is repeated.
-    pub patience: Time,
+    pub timeout: Time,
     /// The number of ranges into which all keys are cut at first; they are requested side by side.
     pub lanes: u32,
     /// The part of an answer's time that is due to distance, and not to a queue. Zero except on remote nodes.
@@ -39,7 +39,7 @@ impl Default for CatchUpSettings {
             window_bytes: 32 << 20,
             answer_bytes: 256 << 10,
             bytes_per_second: 0,
-            patience: Time::from_secs(5),
+            timeout: Time::from_secs(5),
             lanes: 128,
             round_trip: Time::ZERO,
         }
@@ -175,7 +175,7 @@ pub struct Progress {
     /// Bytes of records received.
     pub bytes: u64,
     /// Ranges installed.
-    pub stretches: u64,
+    pub ranges: u64,
     /// Requests repeated because no answer came.
     pub repeated: u64,
     /// Ranges left; each may be large or small.
@@ -378,11 +378,11 @@ impl CatchUp {
     /// arrive one after the other, so a request waits for as long as answers to earlier ones keep arriving: a repeated
     /// request would queue behind all of them, and its answer would be late as well.
     fn repeat(&mut self, now: Time) {
-        let patience = (self.settings.patience + self.settings.round_trip * 2) * (1 << self.silent.min(4));
+        let timeout = (self.settings.timeout + self.settings.round_trip * 2) * (1 << self.silent.min(4));
         let (heard, heard_asked_at) = (self.heard, self.heard_asked_at);
         let is_late = |asked: &Asked| {
-            let overtaken = heard_asked_at.saturating_sub(asked.at) >= patience;
-            overtaken || now.saturating_sub(asked.at.max(heard)) >= patience
+            let overtaken = heard_asked_at.saturating_sub(asked.at) >= timeout;
+            overtaken || now.saturating_sub(asked.at.max(heard)) >= timeout
         };
         let late: Vec<u64> = self.asked.iter().filter(|(_, asked)| is_late(asked)).map(|(id, _)| *id).collect();
         if late.is_empty() {
@@ -425,7 +425,7 @@ impl CatchUp {
             }
             RangeAnswer::Busy => {
                 self.take_back(asked);
-                self.not_before = now + self.settings.patience / 8;
+                self.not_before = now + self.settings.timeout / 8;
             }
             RangeAnswer::Behind { applied, catching_up } => {
                 if asked.merges && self.compared.as_ref().is_some_and(|compared| compared.with == from) {
@@ -441,7 +441,7 @@ impl CatchUp {
                 // sources in turn: the stranded peer may need its records just as much.
                 self.merges |= ground.strands(&applied) && goes_first && self.behind >= self.sources.len();
                 self.turn += 1;
-                self.not_before = now + self.settings.patience / 8;
+                self.not_before = now + self.settings.timeout / 8;
             }
         }
     }
@@ -475,7 +475,7 @@ impl CatchUp {
         self.put_back(left.into_iter().rev().map(|(span, _)| span));
         self.pace.spend(rows.len());
         self.progress.bytes += rows.len() as u64;
-        self.progress.stretches += spans.len() as u64;
+        self.progress.ranges += spans.len() as u64;
         if !vector.covers_all(&at_least) {
             // The sender lacks entries that the request demanded.
             self.put_back(spans.into_iter().rev().map(|(span, _)| span));
@@ -498,7 +498,7 @@ impl CatchUp {
         let Some((found, vector)) = compare.take(sums) else { return };
         if self.compared.take_if(|compared| (compared.with, &compared.had) != (from, &vector)).is_some() {
             // Ranges equal to one peer may differ from another peer, or from a newer scan of the same peer.
-            compare.begin_anew();
+            compare.reset();
             return;
         }
         let compared = self.compared.get_or_insert(Compared { with: from, had: vector, equal: Vec::new() });
@@ -519,7 +519,7 @@ impl CatchUp {
             out.push(CatchUpOutput::Look { salt, bits });
         }
         if let Some(compare) = &mut self.compare
-            && let Some(ask) = compare.ask(now, self.settings.patience / 16)
+            && let Some(ask) = compare.ask(now, self.settings.timeout / 16)
         {
             out.push(CatchUpOutput::Send { to, message: RangeMessage::SumsAsk(ask) });
         }
@@ -530,7 +530,7 @@ impl CatchUp {
         while cells_left > 0
             && self.has_question()
             && now >= self.not_before
-            && self.has_room()
+            && self.has_space()
             && self.pace.allows(now)
         {
             let message = RangeMessage::Ask(self.ask(now, to, ground, &mut cells_left));
@@ -547,7 +547,7 @@ impl CatchUp {
         !self.todo.is_empty() || !self.comparing && self.asked.is_empty() && self.has_equal()
     }
 
-    fn has_room(&self) -> bool {
+    fn has_space(&self) -> bool {
         self.asked.len() * self.settings.answer_bytes < self.window_bytes
     }
 

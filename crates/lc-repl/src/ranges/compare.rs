@@ -37,15 +37,15 @@ impl Compare {
     }
 
     /// Starts the comparison over, for another peer or a newer scan.
-    pub(super) fn begin_anew(&mut self) {
+    pub(super) fn reset(&mut self) {
         (self.depth, self.fan, self.left, self.asked) = (0, 0, vec![0], None);
         self.differ.clear();
     }
 
-    /// The next request, or the last one again if it stayed unanswered for `patience`.
-    pub(super) fn ask(&mut self, now: Time, patience: Time) -> Option<SumsAsk> {
+    /// The next request, or the last one again if it stayed unanswered for `timeout`.
+    pub(super) fn ask(&mut self, now: Time, timeout: Time) -> Option<SumsAsk> {
         if let Some((ask, at)) = &mut self.asked {
-            if now.saturating_sub(*at) < patience {
+            if now.saturating_sub(*at) < timeout {
                 return None;
             }
             *at = now;

@@ -18,12 +18,12 @@ pub struct ServingSettings {
     /// Most requests that wait; further ones are answered with "busy".
     pub questions_max: usize,
     /// How long a request waits until the entries that it demands are applied.
-    pub patience: Time,
+    pub timeout: Time,
 }
 
 impl Default for ServingSettings {
     fn default() -> ServingSettings {
-        ServingSettings { bytes_per_second: 100 << 20, questions_max: 1024, patience: Time::from_millis(2000) }
+        ServingSettings { bytes_per_second: 100 << 20, questions_max: 1024, timeout: Time::from_millis(2000) }
     }
 }
 
@@ -123,10 +123,10 @@ impl Serving {
         covered: &dyn Fn(&RangeAsk) -> bool,
     ) -> Vec<(NodeId, RangeMessage)> {
         self.trees.retain(|looked| now.saturating_sub(looked.asked_at) < TREE_KEPT);
-        let patience = self.settings.patience;
+        let timeout = self.settings.timeout;
         let mut late = Vec::new();
         self.waiting.retain(|(peer, ask, at)| {
-            let keep = now.saturating_sub(*at) < patience || covered(ask);
+            let keep = now.saturating_sub(*at) < timeout || covered(ask);
             if !keep {
                 let answer = RangeAnswer::Behind { applied: applied.clone(), catching_up };
                 late.push((*peer, RangeMessage::Answer { id: ask.id, answer }));
@@ -168,7 +168,7 @@ impl Serving {
         // One scan at a time, and a few trees. Other peers ask again later, and so do peers that know another placement
         // version.
         let may = ask.placement == self.placement && covered.covers_all(&ask.at_least);
-        let look = may && self.looking.is_none() && self.has_room_for_tree(now, from);
+        let look = may && self.looking.is_none() && self.has_space_for_tree(now, from);
         if look {
             self.looking = Some((from, ask.salt));
         }
@@ -177,7 +177,7 @@ impl Serving {
 
     /// Drops the peer's last tree, and trees that have not been used for a while. Returns whether there is space for
     /// another one.
-    fn has_room_for_tree(&mut self, now: Time, from: NodeId) -> bool {
+    fn has_space_for_tree(&mut self, now: Time, from: NodeId) -> bool {
         self.trees.retain(|looked| looked.peer != from && now.saturating_sub(looked.asked_at) < TREE_KEPT);
         self.trees.len() < TREES_MAX
     }

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn children_add_up_to_their_parent_and_stretches_leave_no_gap() {
+    fn children_add_up_to_their_parent_and_ranges_leave_no_gap() {
         let mut tree = MerkleTree::new(6);
         (0..1000u32).for_each(|at| tree.add(at.wrapping_mul(2_654_435_761), u64::from(at) << 3));
         let number = |bytes: [u8; 6]| bytes.iter().rev().fold(0u64, |sum, byte| sum << 8 | u64::from(*byte));

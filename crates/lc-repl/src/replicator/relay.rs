@@ -86,7 +86,7 @@ impl<P> Replicator<P> {
 
     pub(super) fn ask_for(&mut self, now: Time, origin: ReplicaId, out: &mut Vec<Output<P>>) {
         let applied_seq = self.applied.get(origin);
-        let (patience, is_direct) = (self.patience(origin), self.direct(origin).is_some());
+        let (timeout, is_direct) = (self.timeout(origin), self.direct(origin).is_some());
         let gap = self.gaps.entry(origin).or_insert_with(|| Gap::new(now, applied_seq));
         if gap.at_seq != applied_seq {
             // Entries arrive. Keep a running relay alive while the origin itself is silent; otherwise no relay is
@@ -105,7 +105,7 @@ impl<P> Replicator<P> {
             }
             return;
         }
-        if now.saturating_sub(gap.since) < patience {
+        if now.saturating_sub(gap.since) < timeout {
             return;
         }
         let again = match gap.asked {

@@ -107,7 +107,7 @@ impl<P> Replicator<P> {
 
     /// How long an origin's entries may be missing before another node is asked for them: about two round trips, and no
     /// time at all when the link to the origin is known to be down.
-    pub(super) fn patience(&self, origin: ReplicaId) -> Time {
+    pub(super) fn timeout(&self, origin: ReplicaId) -> Time {
         if let Some(peer) = self.direct(origin) {
             let rtt = if peer.is_remote { Time::ZERO } else { peer.rtt };
             return (rtt * 2).max(self.settings.hedge_after_min);

@@ -53,13 +53,13 @@ impl<P> Replicator<P> {
     /// No heartbeat of such a replica comes any more. Its last writes count once a peer has them, because the peer's own
     /// heartbeats tell of them. Writes that no peer has are lost, or come back with the node.
     pub fn staleness_of_departed(&self, now: Time, is_present: impl Fn(NodeId) -> bool) -> Option<Time> {
-        let decides = |origin: ReplicaId| {
+        let is_writer = |origin: ReplicaId| {
             let is_latest = || self.freshness.latest(origin.node()).is_none_or(|latest| origin >= latest);
             origin == self.me || is_present(origin.node()) && is_latest()
         };
         let told =
             self.counted().flat_map(|(_, peer)| peer.have.iter()).filter(|(origin, _)| !self.is_remote(origin.node()));
-        let mut missing = told.filter(|&(origin, seq)| seq > self.applied.get(origin) && !decides(origin));
+        let mut missing = told.filter(|&(origin, seq)| seq > self.applied.get(origin) && !is_writer(origin));
         missing.try_fold(Time::ZERO, |worst, (origin, _)| {
             let complete_until = self.freshness.complete_until(origin)?;
             Some(worst.max(now.saturating_sub(complete_until)))

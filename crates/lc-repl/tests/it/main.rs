@@ -3,4 +3,4 @@
 mod golden;
 mod help;
 mod ranges;
-mod stories;
+mod scenarios;

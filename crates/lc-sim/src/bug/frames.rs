@@ -15,7 +15,7 @@ pub(crate) struct Arrival {
     /// The receiver's last write.
     pub receiver: Dot,
     /// The last heartbeat that the receiver sent to this sender.
-    pub pulse: Option<u64>,
+    pub heartbeat: Option<u64>,
     /// The receiver's wall clock.
     pub wall_ms: u64,
     /// The last question for records that the receiver asked this sender.
@@ -25,9 +25,9 @@ pub(crate) struct Arrival {
 }
 
 /// When a heartbeat was sent, by its sender's clock.
-pub(crate) fn pulse_of(frame: &Bytes) -> Option<u64> {
+pub(crate) fn heartbeat_time_of(frame: &Bytes) -> Option<u64> {
     match wire::decode(frame.clone()) {
-        Ok(Frame::Control(Message::Have { pulse, .. })) => Some(pulse.sent_ns),
+        Ok(Frame::Control(Message::Have { heartbeat, .. })) => Some(heartbeat.sent_ns),
         _ => None,
     }
 }
@@ -67,11 +67,11 @@ impl Bug {
                 let durable = durable.iter().map(|(replica, seq)| (replica, seq + more)).collect();
                 Message::Hello { replica, durable, placement, journal: self.change_journal(journal) }
             }
-            Message::Have { replica, durable, placement, journal, applied, hlc, pulse, known, mut watermarks } => {
+            Message::Have { replica, durable, placement, journal, applied, hlc, heartbeat, known, mut watermarks } => {
                 let more_ms = if self == Bug::WatermarkAhead { 3000 } else { 0 };
                 watermarks.iter_mut().for_each(|mark| mark.ended_ms += more_ms);
                 let journal = self.change_journal(journal);
-                Message::Have { replica, durable, placement, journal, applied, hlc, pulse, known, watermarks }
+                Message::Have { replica, durable, placement, journal, applied, hlc, heartbeat, known, watermarks }
             }
             message => message,
         }
@@ -108,7 +108,7 @@ impl Bug {
             journal,
             applied,
             hlc,
-            mut pulse,
+            mut heartbeat,
             known,
             watermarks,
         })) = wire::decode(frame.clone())
@@ -116,10 +116,20 @@ impl Bug {
             return frame;
         };
         match self {
-            Bug::LateHeartbeatIsNew => pulse.echo = arrival.pulse.map(|sent_ns| (sent_ns, 0)),
-            Bug::ClocksNeverApart => pulse.wall_ms = arrival.wall_ms,
+            Bug::LateHeartbeatIsNew => heartbeat.echo = arrival.heartbeat.map(|sent_ns| (sent_ns, 0)),
+            Bug::ClocksNeverApart => heartbeat.wall_ms = arrival.wall_ms,
             _ => durable.raise(arrival.receiver.replica, arrival.receiver.seq),
         }
-        wire::encode(&Message::Have { replica, durable, placement, journal, applied, hlc, pulse, known, watermarks })
+        wire::encode(&Message::Have {
+            replica,
+            durable,
+            placement,
+            journal,
+            applied,
+            hlc,
+            heartbeat,
+            known,
+            watermarks,
+        })
     }
 }

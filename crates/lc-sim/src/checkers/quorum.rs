@@ -25,7 +25,7 @@ fn check_steps(steps: &[Step], regions: usize) -> Vec<Violation> {
     let mut violations = Vec::new();
     for step in steps {
         match step {
-            Step::Decided { .. } => {}
+            Step::Executed { .. } => {}
             Step::Told { key, number, held_by, at, .. } => {
                 told.entry(key).or_default().push(Told { at: *at, number: *number, held_by: *held_by })
             }

@@ -38,11 +38,11 @@ impl Sessions {
     fn follow(&mut self, step: &Step) -> Option<String> {
         match step {
             // A reader may have been shown a write before it was lost; nobody is owed it, nor its key's earlier writes by it.
-            Step::Decided { key, number, lost: true, .. } => {
+            Step::Executed { key, number, lost: true, .. } => {
                 self.made.insert(key.clone(), *number);
                 None
             }
-            Step::Decided { session, key, number, .. } => {
+            Step::Executed { session, key, number, .. } => {
                 let mut floor = self.followed.get(session).cloned().unwrap_or_default();
                 floor.insert(key.clone(), *number);
                 self.behind.insert((key.clone(), *number), floor);
@@ -96,7 +96,7 @@ mod tests {
     fn wrote(session: usize, key: &str, number: u64) -> [Step; 2] {
         let (key, at, dot) = (key.to_owned(), Duration::ZERO, Dot::new(ReplicaId(1), number));
         [
-            Step::Decided { session, key: key.clone(), number, removes: false, dot, lost: false },
+            Step::Executed { session, key: key.clone(), number, removes: false, dot, lost: false },
             Step::Told { session, key, number, held_by: 1, at },
         ]
     }
@@ -104,7 +104,7 @@ mod tests {
     fn removed(session: usize, key: &str, number: u64) -> [Step; 2] {
         let [_, told] = wrote(session, key, number);
         let dot = Dot::new(ReplicaId(1), number);
-        [Step::Decided { session, key: key.to_owned(), number, removes: true, dot, lost: false }, told]
+        [Step::Executed { session, key: key.to_owned(), number, removes: true, dot, lost: false }, told]
     }
 
     fn shown(session: usize, key: &str, number: Option<u64>) -> Step {

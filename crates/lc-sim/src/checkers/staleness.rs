@@ -24,7 +24,7 @@ fn check_steps(steps: &[Step], silences: &Silences) -> Vec<Violation> {
     let mut violations = Vec::new();
     for step in steps {
         match step {
-            Step::Decided { key, number, dot, .. } => _ = writers.insert((key, *number), dot.replica.node()),
+            Step::Executed { key, number, dot, .. } => _ = writers.insert((key, *number), dot.replica.node()),
             Step::Told { key, number, at, .. } => told.entry(key).or_default().push((*at, *number)),
             Step::Shown { session, key, number, level: Read::Bounded(ms), asked_at, at, .. } => {
                 let writes = told.get(key.as_str()).map_or(&[][..], Vec::as_slice);

@@ -27,7 +27,7 @@ pub(crate) fn check_one(region: &Region, history: &History) -> Vec<Violation> {
         bytes.clear();
         entry.encode(&mut bytes);
         let is = xxh3_128(&bytes);
-        history.decided.get(&entry.dot).is_none_or(|decided| *decided != is)
+        history.executed.get(&entry.dot).is_none_or(|executed| *executed != is)
     };
     let whole = entries.iter().filter(|entry| !entry.ops.iter().any(is_left_out));
     let altered = whole.filter(|entry| altered(entry));

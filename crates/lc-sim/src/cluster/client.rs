@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
 use lc_db::{
-    AckRequirement, Again, Bounds, Engine, Error, Fetch, Forwardable, Host, ReadRequirement, RecordAccess, Reply,
+    AckRequirement, Again, Bounds, Engine, Error, Forwardable, Host, ReadRequirement, RecordAccess, RemoteFetch, Reply,
     SessionKey, Token, Turn, Txn, View, WatchStamp,
 };
 use lc_member::{MayWait, Member, Request, Settings, Settled, Step, Ticket};
@@ -146,7 +146,7 @@ impl RecordAccess for Client<'_> {
     }
 
     /// Only a real node sends these requests.
-    fn fetch(&mut self, _fetch: Fetch) -> Result<Option<Reply>, Error> {
+    fn fetch(&mut self, _fetch: RemoteFetch) -> Result<Option<Reply>, Error> {
         Ok(None)
     }
 

@@ -69,7 +69,7 @@ impl Machine {
     pub(crate) fn open(&mut self, disk: Arc<dyn Disk>, store: Arc<dyn Store>) -> Result<(), lc_member::Error> {
         let settings = Settings { tables: self.in_use.clone(), ..of_life(&self.settings, self.life) };
         let mut member = Member::open(settings, disk, store)?;
-        member.hear_decided();
+        member.record_executed();
         self.member = Some(member);
         Ok(())
     }

@@ -34,7 +34,7 @@ pub(super) struct File {
     last_write: usize,
     last_synced: usize,
     unreadable: BTreeSet<usize>,
-    rotten: BTreeMap<usize, u8>,
+    corrupted: BTreeMap<usize, u8>,
 }
 
 impl File {
@@ -55,7 +55,7 @@ impl File {
             return None;
         }
         into[..end - start].copy_from_slice(&self.seen[start..end]);
-        for (at, bits) in self.rotten.range(start..end) {
+        for (at, bits) in self.corrupted.range(start..end) {
             into[at - start] ^= bits;
         }
         Some(end - start)
@@ -69,7 +69,7 @@ impl File {
         let end = offset + bytes.len();
         self.seen[offset..end].copy_from_slice(bytes);
         self.last_write = offset;
-        self.rotten.retain(|at, _| *at < offset || *at >= end);
+        self.corrupted.retain(|at, _| *at < offset || *at >= end);
         for block in offset / BLOCK..=(end - 1) / BLOCK {
             self.unreadable.remove(&block);
             self.note(block);
@@ -94,7 +94,7 @@ impl File {
         self.last_write = self.last_write.min(len);
         self.last_synced = self.last_synced.min(len);
         self.unreadable.retain(|block| block * BLOCK < len);
-        self.rotten.retain(|at, _| *at < len);
+        self.corrupted.retain(|at, _| *at < len);
     }
 
     pub(super) fn sync(&mut self) {
@@ -145,17 +145,17 @@ impl File {
     }
 
     /// Whether any of these bytes is corrupt.
-    pub(super) fn is_rotten(&self, offset: usize, count: usize) -> bool {
-        self.rotten.range(offset..offset + count).next().is_some()
+    pub(super) fn is_corrupted(&self, offset: usize, count: usize) -> bool {
+        self.corrupted.range(offset..offset + count).next().is_some()
     }
 
-    pub(super) fn rot(&mut self, at: usize, bits: u8) {
-        self.rotten.insert(at, bits);
+    pub(super) fn corrupt(&mut self, at: usize, bits: u8) {
+        self.corrupted.insert(at, bits);
     }
 
-    pub(super) fn mend(&mut self) {
+    pub(super) fn repair(&mut self) {
         self.unreadable.clear();
-        self.rotten.clear();
+        self.corrupted.clear();
     }
 
     /// Whether any of the file's bytes outlives a loss of power for certain.

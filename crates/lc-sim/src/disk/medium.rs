@@ -86,16 +86,16 @@ impl Medium {
         self.stops_after = None;
     }
 
-    pub(super) fn mend(&mut self) {
-        self.files.values_mut().for_each(File::mend);
+    pub(super) fn repair(&mut self) {
+        self.files.values_mut().for_each(File::repair);
         (self.capacity, self.sync_fails_after) = (None, None);
     }
 
-    pub(super) fn leave_room(&mut self, bytes: u64) {
+    pub(super) fn leave_space(&mut self, bytes: u64) {
         self.capacity = Some(self.used() + bytes);
     }
 
-    pub(super) fn room(&self) -> u64 {
+    pub(super) fn free_space(&self) -> u64 {
         self.capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(self.used()))
     }
 
@@ -106,7 +106,7 @@ impl Medium {
         }
     }
 
-    pub(super) fn rot_bit(&mut self, held: u64) {
+    pub(super) fn corrupt_bit(&mut self, held: u64) {
         // A segment that was begun and can still be lost proves nothing about the one before it.
         let lasting = |(name, id): &(&String, u64)| name.ends_with(JOURNAL) && self.files[id].is_on_medium();
         let newest = self.names.safe_entries().filter(lasting).map(|(name, _)| name.clone()).last();
@@ -117,7 +117,7 @@ impl Medium {
         });
         let bits = 1 << (self.random.u64() % 8);
         if let Some((id, at)) = self.somewhere(&files) {
-            self.file(id).rot(at, bits);
+            self.file(id).corrupt(at, bits);
         }
     }
 
@@ -165,8 +165,8 @@ impl Medium {
     pub(super) fn read(&mut self, id: u64, name: &str, offset: usize, into: &mut [u8]) -> Result<usize> {
         match self.file(id).read(offset, into) {
             Some(count) => {
-                let rotten = self.file(id).is_rotten(offset, count);
-                self.failures += u64::from(rotten);
+                let is_corrupt = self.file(id).is_corrupted(offset, count);
+                self.failures += u64::from(is_corrupt);
                 Ok(count)
             }
             None => Err(self.broken("read", name, "unreadable block")),
@@ -182,7 +182,7 @@ impl Medium {
             Err(error) => return Err(error),
         };
         let grows = (offset + wanted).saturating_sub(self.file(id).len()) as u64;
-        let lacking = grows.saturating_sub(self.room()) as usize;
+        let lacking = grows.saturating_sub(self.free_space()) as usize;
         self.file(id).write(offset, &bytes[..wanted.saturating_sub(lacking)]);
         stopped?;
         self.fits(lacking, name)
@@ -194,7 +194,7 @@ impl Medium {
             return Ok(());
         }
         self.change(name)?;
-        let lacking = ((len - before) as u64).saturating_sub(self.room()) as usize;
+        let lacking = ((len - before) as u64).saturating_sub(self.free_space()) as usize;
         self.file(id).write_zeros(len - lacking);
         self.fits(lacking, name)
     }

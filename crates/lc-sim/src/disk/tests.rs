@@ -117,50 +117,50 @@ fn an_atomic_write_leaves_the_old_or_the_new_whenever_the_power_fails() {
 }
 
 #[test]
-fn a_full_disk_takes_a_part_and_takes_the_rest_when_there_is_room() {
+fn a_full_disk_takes_a_part_and_takes_the_rest_when_there_is_space() {
     let disk = SimDisk::new(1);
     let file = synced(&disk, "log", b"safe");
-    disk.leave_room(3);
+    disk.leave_space(3);
     assert!(file.write_at(4, b"more").unwrap_err().is_full());
-    assert_eq!((disk.read("log").unwrap(), disk.room().unwrap()), (b"safemor".to_vec(), 0));
-    disk.mend();
+    assert_eq!((disk.read("log").unwrap(), disk.free_space().unwrap()), (b"safemor".to_vec(), 0));
+    disk.repair();
     file.write_at(4, b"more").unwrap();
     assert_eq!(disk.read("log").unwrap(), b"safemore");
 }
 
 #[test]
-fn a_spoilt_block_and_a_rotten_bit_show_until_they_are_mended() {
+fn a_spoilt_block_and_a_corrupted_bit_show_until_they_are_repaired() {
     let disk = SimDisk::new(1);
     let name = "00000000000000000000.journal";
     let file = synced(&disk, name, &[7; 2048]);
     file.write_at(2048, &[8; 100]).unwrap();
     file.sync().unwrap();
-    disk.rot_bit(0);
-    let rotten = disk.read(name).unwrap();
-    assert_eq!(rotten.iter().filter(|byte| ![7, 8].contains(*byte)).count(), 1);
-    assert_eq!(rotten[2048..], [8; 100], "the last write is left alone");
+    disk.corrupt_bit(0);
+    let corrupted = disk.read(name).unwrap();
+    assert_eq!(corrupted.iter().filter(|byte| ![7, 8].contains(*byte)).count(), 1);
+    assert_eq!(corrupted[2048..], [8; 100], "the last write is left alone");
     disk.spoil_block();
     assert!(disk.read(name).is_err());
-    disk.mend();
+    disk.repair();
     assert_eq!(disk.read(name).unwrap()[..2048], [7; 2048]);
     assert_eq!(disk.failures(), 2, "a corrupt bit that was read, and a block that could not be");
 }
 
 /// Once the new segment is lost, the write before it is the last one, and corruption there looks like a torn write.
 #[test]
-fn a_segment_that_can_still_be_lost_does_not_expose_the_last_write_to_rot() {
+fn a_segment_that_can_still_be_lost_does_not_expose_the_last_write_to_corruption() {
     let disk = SimDisk::new(1);
     synced(&disk, "1.journal", &[7; 2048]);
     let next = disk.open("2.journal").unwrap();
     next.write_at(0, &[8; 512]).unwrap();
     disk.fail_sync_after(0);
     next.sync().unwrap_err();
-    (0..20).for_each(|_| disk.rot_bit(0));
+    (0..20).for_each(|_| disk.corrupt_bit(0));
     assert_eq!(disk.read("1.journal").unwrap(), [7; 2048]);
     next.write_at(0, &[8; 512]).unwrap();
     next.sync().unwrap();
     disk.sync_dir().unwrap();
-    disk.rot_bit(0);
+    disk.corrupt_bit(0);
     assert_ne!(disk.read("1.journal").unwrap(), [7; 2048]);
 }
 

@@ -158,7 +158,7 @@ pub struct FailoverScenario {
     /// How often a region hears of a change of the catalogue late.
     late_percent: f64,
     /// Every entry as it was committed.
-    decided: BTreeMap<Dot, Entry>,
+    executed: BTreeMap<Dot, Entry>,
     writes: Vec<Write>,
     /// The writes that each pipeline sent.
     pipelines: Vec<Range<usize>>,
@@ -179,7 +179,7 @@ pub(crate) enum Event {
     Propose { region: usize, change: Box<Change> },
     Learn { region: usize, version: usize },
     Failback,
-    Mend { region: usize },
+    Repair { region: usize },
     ClockRight { region: usize },
     Stop(Stop),
     Crash { region: usize },
@@ -211,7 +211,7 @@ impl Scenario for FailoverScenario {
             Event::Propose { region, change } => self.on_proposal(region, &change),
             Event::Learn { region, version } => self.on_learn(region, version),
             Event::Failback => self.continue_failback(),
-            Event::Mend { region } => self.mend_disk(region),
+            Event::Repair { region } => self.repair_disk(region),
             Event::ClockRight { region } => self.places[region].jump_ms = 0,
             Event::Stop(stop) => self.continue_stop(stop),
             Event::Crash { region } => self.crash(region, self.sim.rng.between(ms(20), ms(500))),
@@ -287,7 +287,7 @@ impl FailoverScenario {
             transfer_delay: if rng.chance(50.0) { ms(2000) } else { Duration::ZERO },
             late_percent: if rng.chance(20.0) { 70.0 } else { 15.0 },
             control,
-            decided: BTreeMap::new(),
+            executed: BTreeMap::new(),
             writes: Vec::new(),
             pipelines: Vec::new(),
             queues: Queues::default(),
@@ -416,14 +416,14 @@ impl FailoverScenario {
     }
 
     /// Remembers the entries that a member has committed since the last call.
-    fn note_decided(&mut self, index: usize) -> Option<Dot> {
+    fn note_executed(&mut self, index: usize) -> Option<Dot> {
         let member = self.places[index].machine.member.as_mut()?;
         let mut last = None;
-        for (dot, bytes) in member.take_decided() {
+        for (dot, bytes) in member.take_executed() {
             let entry = Entry::decode(bytes).expect("a member writes what it reads");
             last = Some(dot);
             self.note_pop(index, &entry);
-            if self.decided.insert(dot, entry).is_some() {
+            if self.executed.insert(dot, entry).is_some() {
                 self.sim.violation("dots", format!("{dot} was used twice"));
             }
         }

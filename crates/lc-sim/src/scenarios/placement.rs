@@ -105,7 +105,7 @@ pub struct PlacementScenario {
     /// Whether journals keep little.
     forgetful: bool,
     /// Every entry as it was committed.
-    decided: BTreeMap<Dot, Entry>,
+    executed: BTreeMap<Dot, Entry>,
     acknowledged: Vec<Dot>,
     /// Writes that were acknowledged for several zones of a region: no lost machine takes them along.
     outlasting: BTreeSet<Dot>,
@@ -172,7 +172,7 @@ impl Scenario for PlacementScenario {
         if member.counters().catch_ups > adopted {
             self.sim.note(format_args!("{index} goes on from records"));
         }
-        self.note_decided(index, before);
+        self.note_executed(index, before);
         self.follow_up(index, out);
         self.note_arrivals(index);
         self.note_ready(index);
@@ -225,7 +225,7 @@ impl PlacementScenario {
             flushes: rng.chance(25.0),
             forgetful,
             plan,
-            decided: BTreeMap::new(),
+            executed: BTreeMap::new(),
             acknowledged: Vec::new(),
             outlasting: BTreeSet::new(),
             grown: Vec::new(),
@@ -348,17 +348,17 @@ impl PlacementScenario {
     }
 
     /// Remembers an entry that a member has just committed; returns whether there was one.
-    fn note_decided(&mut self, index: usize, before: Dot) -> bool {
+    fn note_executed(&mut self, index: usize, before: Dot) -> bool {
         let place = &self.places[index];
-        let Some((dot, bytes)) = place.machine.member.as_ref().map(|member| member.last_decided()) else {
+        let Some((dot, bytes)) = place.machine.member.as_ref().map(|member| member.last_executed()) else {
             return false;
         };
         if dot == before {
             return false;
         }
         let entry = Entry::decode(Bytes::copy_from_slice(bytes)).expect("a member writes what it reads");
-        let astray = checkers::decided_astray(&entry, &place.machine.tables, &place.name);
-        let twice = self.decided.insert(dot, entry).is_some();
+        let astray = checkers::executed_outside_placement(&entry, &place.machine.tables, &place.name);
+        let twice = self.executed.insert(dot, entry).is_some();
         if let Some(table) = astray {
             self.sim.violation("residency", format!("{index} committed {dot} on {table}"));
         }

@@ -85,7 +85,7 @@ pub struct ReplicationScenario {
     /// Whether policies change now and then.
     restless: bool,
     /// The heartbeat that each region sent each other one last, for a seeded bug.
-    pulses: BTreeMap<(usize, usize), u64>,
+    heartbeats: BTreeMap<(usize, usize), u64>,
     /// The last questions and records of state transfer, for a seeded bug, too.
     said: Said,
     history: History,
@@ -106,7 +106,7 @@ pub(crate) enum Event {
     NextPolicy,
     Tables { region: usize, version: usize },
     Flushed { region: usize, life: u64 },
-    Mend { region: usize },
+    Repair { region: usize },
     ClockRight { region: usize },
     Restart { region: usize, life: u64 },
     Fade { region: usize },
@@ -137,7 +137,7 @@ impl Scenario for ReplicationScenario {
             Event::NextPolicy => self.on_policy(),
             Event::Tables { region, version } => self.on_tables(region, version),
             Event::Flushed { region, life } => self.on_flushed(region, life),
-            Event::Mend { region } => self.on_mend(region),
+            Event::Repair { region } => self.on_repair(region),
             Event::ClockRight { region } => self.on_clock_right(region),
             Event::Restart { region, life } => self.on_restart(region, life),
             Event::Fade { region } => self.fade(region),
@@ -152,7 +152,7 @@ impl Scenario for ReplicationScenario {
         let region = &mut self.regions[index];
         let (now, wall_ms) = (region.time(self.sim.now), region.wall_ms(self.sim.now));
         let Some(member) = &mut region.machine.member else { return };
-        let (decided, before) = (member.counters().entries_decided, removed(member));
+        let (executed, before) = (member.counters().entries_decided, removed(member));
         let mut out = Vec::new();
         if let Some(from) = repairs_from {
             // A member refuses a repair if anything stands in its way.
@@ -165,7 +165,7 @@ impl Scenario for ReplicationScenario {
         if region.filled {
             region.note_durable();
         }
-        let dot = self.note_decided(index, decided);
+        let dot = self.note_executed(index, executed);
         self.history.removals.extend(dot.filter(|_| removed));
         self.follow_up(index, out);
         if let Err(error) = self.regions[index].machine.truncate()
@@ -244,7 +244,7 @@ impl ReplicationScenario {
             },
             restless: plan.has_tables() && rng.chance(60.0),
             plan,
-            pulses: BTreeMap::new(),
+            heartbeats: BTreeMap::new(),
             said: Said::default(),
             history: History { regions: count, ..History::default() },
             report: Report { seed, regions: count, ..Report::default() },
@@ -315,14 +315,14 @@ impl ReplicationScenario {
     }
 
     /// Remembers what a member has just committed, and returns the last entry; a dot with two contents is a violation at once.
-    fn note_decided(&mut self, index: usize, decided_before: u64) -> Option<Dot> {
+    fn note_executed(&mut self, index: usize, executed_before: u64) -> Option<Dot> {
         let member = self.regions[index].machine.member.as_mut()?;
-        let news = member.counters().entries_decided > decided_before;
-        let decided = member.take_decided();
-        for (dot, bytes) in &decided {
+        let news = member.counters().entries_decided > executed_before;
+        let executed = member.take_executed();
+        for (dot, bytes) in &executed {
             self.note_entry(index, *dot, bytes);
         }
-        decided.last().map(|(dot, _)| *dot).filter(|_| news)
+        executed.last().map(|(dot, _)| *dot).filter(|_| news)
     }
 
     fn note_entry(&mut self, index: usize, dot: Dot, bytes: &Bytes) {
@@ -331,7 +331,7 @@ impl ReplicationScenario {
             let what = format!("region {index} committed {dot} after it had given up");
             self.sim.violation("health", what);
         }
-        if self.history.decided.insert(dot, hash).is_some_and(|before| before != hash) {
+        if self.history.executed.insert(dot, hash).is_some_and(|before| before != hash) {
             self.sim.violation("dots", format!("{dot} was used for two different entries"));
         }
         if let Ok(entry) = Entry::decode(bytes.clone()) {

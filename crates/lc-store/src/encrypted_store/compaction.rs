@@ -40,14 +40,14 @@ impl Shared {
     /// Returns whether there was work.
     fn compact_once(&self) -> Result<bool, Error> {
         let Some(_merging) = self.merging.try_read().filter(|_| !self.is_interrupted()) else { return Ok(false) };
-        let room = self.disk.room().map_err(failed("measure the free space"))?;
+        let space = self.disk.free_space().map_err(failed("measure the free space"))?;
         let (runs, chosen) = {
             let mut schedule = self.schedule.lock();
             let runs = self.runs();
             let is_free = |number| !schedule.busy.contains(&number) && !schedule.damaged.contains(&number);
             let infos: Vec<_> = runs.iter().map(|run| is_free(run.info.number).then_some(run.info)).collect();
             // The journal needs space meanwhile.
-            let Some(chosen) = choose(&infos, self.keys.current(), room / 4 * 3) else { return Ok(false) };
+            let Some(chosen) = choose(&infos, self.keys.current(), space / 4 * 3) else { return Ok(false) };
             schedule.busy.extend(runs[chosen.clone()].iter().map(|run| run.info.number));
             (runs, chosen)
         };
@@ -104,7 +104,7 @@ impl Shared {
 }
 
 /// The runs to merge next. `runs` are ordered from the newest to the oldest; `None` stands for an unavailable one.
-fn choose(runs: &[Option<RunInfo>], current_key: u32, room_bytes: u64) -> Option<Range<usize>> {
+fn choose(runs: &[Option<RunInfo>], current_key: u32, spare_bytes: u64) -> Option<Range<usize>> {
     let (mut chosen, mut bytes, mut tombstones, mut start) = (None, 0, 0, 0);
     for (at, run) in runs.iter().enumerate() {
         let Some(run) = run else {
@@ -117,11 +117,12 @@ fn choose(runs: &[Option<RunInfo>], current_key: u32, room_bytes: u64) -> Option
         let has_garbage = is_oldest && tombstones > 0 && tombstones >= run.entries / GARBAGE_PART;
         (bytes, tombstones) = (bytes + run.bytes(), tombstones + run.tombstones);
         let is_crowded = at - start + 1 == CROWDED_RUNS && chosen.is_none();
-        if (is_outgrown || has_garbage || is_crowded) && bytes <= room_bytes {
+        if (is_outgrown || has_garbage || is_crowded) && bytes <= spare_bytes {
             chosen = Some(start..at + 1);
         }
     }
-    let is_stale = |run: &Option<RunInfo>| run.is_some_and(|run| run.key() != current_key && run.bytes() <= room_bytes);
+    let is_stale =
+        |run: &Option<RunInfo>| run.is_some_and(|run| run.key() != current_key && run.bytes() <= spare_bytes);
     chosen.or_else(|| runs.iter().position(is_stale).map(|at| at..at + 1))
 }
 

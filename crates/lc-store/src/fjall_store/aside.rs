@@ -57,8 +57,8 @@ impl AsidePlace {
             return Ok(Vec::new());
         }
         // Without this list nobody knows which rows are missing.
-        let rotten = || io::Error::new(ErrorKind::InvalidData, "the list of gaps is corrupt");
-        gaps_in(sealed(&path)?.ok_or_else(rotten)?).map_err(|_| rotten())
+        let corrupted = || io::Error::new(ErrorKind::InvalidData, "the list of gaps is corrupt");
+        gaps_in(sealed(&path)?.ok_or_else(corrupted)?).map_err(|_| corrupted())
     }
 
     /// Notes more gaps, durably.

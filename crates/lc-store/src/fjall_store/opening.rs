@@ -13,7 +13,7 @@ use fjall::LsmError;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::aside::{AsidePlace, notes, sync_dir, write_file, write_notes};
-use super::table_file::{is_well, write_anew};
+use super::table_file::{is_well, rewrite};
 use super::{FjallOptions, FjallStore, Open, is_full, is_unreadable, unread};
 use crate::{Aside, Error, Gap, Row, Store};
 
@@ -24,15 +24,15 @@ impl FjallStore {
     ///
     /// # Errors
     /// [`Error::Corrupt`] if the repair was not enough, [`Error::Full`] if there was no space for it.
-    pub fn open_mending(dir: &Path, options: &FjallOptions, noted: &'static [u8]) -> Result<FjallStore, Error> {
+    pub fn open_repairing(dir: &Path, options: &FjallOptions, noted: &'static [u8]) -> Result<FjallStore, Error> {
         let place = AsidePlace::of(dir);
-        mend_version(dir).map_err(failed_io(OPENING))?;
+        repair_version(dir).map_err(failed_io(OPENING))?;
         if table_bytes(dir).map_err(failed_io(OPENING))? <= LOOKED_AT_BYTES_MAX {
-            mend_tables(dir, &place)?;
+            repair_tables(dir, &place)?;
         }
         let open = match Open::read(dir, options, noted) {
             Err(error @ Error::Corrupt { .. }) => {
-                if mend_tables(dir, &place)? == 0 {
+                if repair_tables(dir, &place)? == 0 {
                     return Err(error);
                 }
                 Open::read(dir, options, noted)?
@@ -167,7 +167,7 @@ fn table_bytes(dir: &Path) -> io::Result<u64> {
 }
 
 /// Rewrites the file with the engine's format if it names no release's format, but the lists of tables can be read.
-fn mend_version(dir: &Path) -> io::Result<()> {
+fn repair_version(dir: &Path) -> io::Result<()> {
     let _lock = lock(dir)?;
     let found = match std::fs::read(dir.join("version")) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -184,34 +184,34 @@ fn mend_version(dir: &Path) -> io::Result<()> {
 }
 
 /// Rewrites the tables that cannot be opened; returns how many. Where that cannot be done, opening the store tells whether it matters.
-fn mend_tables(dir: &Path, place: &AsidePlace) -> Result<usize, Error> {
+fn repair_tables(dir: &Path, place: &AsidePlace) -> Result<usize, Error> {
     let _lock = lock(dir).map_err(failed_io(OPENING))?;
-    let mut mended = 0;
+    let mut repaired = 0;
     for keyspace in keyspaces(dir).map_err(failed_io(OPENING))? {
-        match mend_tables_of(&keyspace, place, &mut mended) {
+        match repair_tables_of(&keyspace, place, &mut repaired) {
             Err(Error::Corrupt { .. }) => {}
             outcome => outcome?,
         }
     }
-    Ok(mended)
+    Ok(repaired)
 }
 
-fn mend_tables_of(keyspace: &Path, place: &AsidePlace, mended: &mut usize) -> Result<(), Error> {
+fn repair_tables_of(keyspace: &Path, place: &AsidePlace, repaired: &mut usize) -> Result<(), Error> {
     let number = number_in(keyspace).unwrap_or_default();
     for (table, checksum) in current_tables(keyspace)? {
         let file = keyspace.join("tables").join(table.to_string());
         if !is_well(&file, checksum) {
-            mend_table(place, number, table, &file)?;
-            *mended += 1;
+            repair_table(place, number, table, &file)?;
+            *repaired += 1;
         }
     }
     Ok(())
 }
 
-fn mend_table(place: &AsidePlace, keyspace: u64, table: u64, file: &Path) -> Result<(), Error> {
+fn repair_table(place: &AsidePlace, keyspace: u64, table: u64, file: &Path) -> Result<(), Error> {
     let io = failed_io("rewrite a table file");
     let (draft, scratch) = (place.draft("table").map_err(&io)?, place.draft("blocks").map_err(&io)?);
-    let gaps = match write_anew(file, table, &draft, &scratch) {
+    let gaps = match rewrite(file, table, &draft, &scratch) {
         Ok(Some(gaps)) if is_well(&draft, 0) => gaps,
         // The engine's own list of keyspaces has to be whole.
         Ok(_) => return Err(nothing_left(keyspace, table)),
@@ -242,27 +242,27 @@ fn nothing_left(keyspace: u64, table: u64) -> Error {
 
 /// The tables of a keyspace, with the checksums of their files. The file that lists them has a checksum that the engine does not compare.
 fn current_tables(keyspace: &Path) -> Result<Vec<(u64, u128)>, Error> {
-    let rotten = || Error::Corrupt {
+    let corrupted = || Error::Corrupt {
         doing: OPENING,
         why: format!("the list of the tables in {} is corrupt", keyspace.display()),
     };
     let current = match std::fs::read(keyspace.join("current")) {
         // The keyspace was being made when a crash came.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) if is_unreadable(&error) => return Err(rotten()),
+        Err(error) if is_unreadable(&error) => return Err(corrupted()),
         outcome => outcome.map_err(failed_io(OPENING))?,
     };
-    let number: [u8; 8] = current.get(..8).and_then(|bytes| bytes.try_into().ok()).ok_or_else(rotten)?;
-    let checksum: [u8; 16] = current.get(8..24).and_then(|bytes| bytes.try_into().ok()).ok_or_else(rotten)?;
+    let number: [u8; 8] = current.get(..8).and_then(|bytes| bytes.try_into().ok()).ok_or_else(corrupted)?;
+    let checksum: [u8; 16] = current.get(8..24).and_then(|bytes| bytes.try_into().ok()).ok_or_else(corrupted)?;
     let path = keyspace.join(format!("v{}", u64::from_le_bytes(number)));
     let list = match std::fs::read(&path) {
         // The keyspace is being removed, or the engine will not open it.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) if is_unreadable(&error) => return Err(rotten()),
+        Err(error) if is_unreadable(&error) => return Err(corrupted()),
         outcome => outcome.map_err(failed_io(OPENING))?,
     };
     if current.get(24) == Some(&XXH3) && xxh3_128(&list) != u128::from_le_bytes(checksum) {
-        return Err(rotten());
+        return Err(corrupted());
     }
     let recorded = catch_unwind(AssertUnwindSafe(|| {
         let archive = sfa::Reader::new(&path).ok()?;
@@ -270,7 +270,7 @@ fn current_tables(keyspace: &Path) -> Result<Vec<(u64, u128)>, Error> {
         let from = usize::try_from(section.pos()).ok()?;
         tables_in(list.get(from..from.checked_add(usize::try_from(section.len()).ok()?)?)?)
     }));
-    recorded.ok().flatten().ok_or_else(rotten)
+    recorded.ok().flatten().ok_or_else(corrupted)
 }
 
 /// Reads a list of tables: levels of runs of tables, each preceded by its count.

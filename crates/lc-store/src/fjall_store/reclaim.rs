@@ -7,7 +7,7 @@ use super::{FjallStore, Open, failed, row, rows_of};
 use crate::Error;
 
 impl FjallStore {
-    pub(super) fn reclaim_now(&self, room_bytes: u64) -> Result<Option<u64>, Error> {
+    pub(super) fn reclaim_now(&self, spare_bytes: u64) -> Result<Option<u64>, Error> {
         let open = self.now(DOING)?;
         let rows = rows_of(&open);
         let open = open.as_ref().expect("now() has looked");
@@ -15,7 +15,7 @@ impl FjallStore {
         let before = bytes_in(rows);
         // The first step needs no space: the engine keeps the old tables of its own compactions.
         open.let_go_of_tables()?;
-        let Some(count) = count_within(rows, room_bytes)? else {
+        let Some(count) = count_within(rows, spare_bytes)? else {
             let given_back = before.saturating_sub(bytes_in(rows));
             return Ok((given_back > 0).then_some(given_back));
         };

@@ -49,7 +49,7 @@ fn has_whole_partitions(path: &Path) -> Option<bool> {
 ///
 /// # Errors
 /// An error of the disk or the engine; nothing can be said of the table's rows then.
-pub(super) fn write_anew(from: &Path, id: u64, to: &Path, scratch: &Path) -> Result<Option<Vec<Gap>>, LsmError> {
+pub(super) fn rewrite(from: &Path, id: u64, to: &Path, scratch: &Path) -> Result<Option<Vec<Gap>>, LsmError> {
     let write = || write_readable(from, id, to, scratch);
     // Two corrupt places may contradict each other, and make the engine panic.
     catch_unwind(AssertUnwindSafe(write)).unwrap_or(Err(LsmError::Unrecoverable))
@@ -318,7 +318,7 @@ mod tests {
     use lsm_tree::table::Writer;
     use lsm_tree::{CompressionType, InternalValue, ValueType};
 
-    use super::{is_well, write_anew};
+    use super::{is_well, rewrite};
     use crate::Gap;
     use crate::store::key_after;
 
@@ -373,11 +373,11 @@ mod tests {
         }
 
         /// Rewrites a table whose file has these bytes; returns how many rows were lost and the gaps, `None` if no row was left.
-        fn anew(&self, bytes: &[u8]) -> Option<(usize, Vec<Gap>)> {
+        fn rewritten(&self, bytes: &[u8]) -> Option<(usize, Vec<Gap>)> {
             let path = |name: &str| self.dir.path().join(name);
             std::fs::write(path("table"), bytes).unwrap();
             drop(std::fs::remove_file(path("rewritten")));
-            let gaps = write_anew(&path("table"), 7, &path("rewritten"), &path("scratch")).ok()??;
+            let gaps = rewrite(&path("table"), 7, &path("rewritten"), &path("scratch")).ok()??;
             assert!(is_well(&path("rewritten"), 0) && !path("scratch").exists());
             let found = items_of(&path("rewritten"));
             assert!(found.iter().all(|(key, item)| self.items.get(key) == Some(item)), "nothing is there that was not");
@@ -401,17 +401,17 @@ mod tests {
             let length = bytes.len();
             bytes[length - 512..].fill(0);
             assert!(!is_well(&scene.dir.path().join("absent"), 0));
-            assert_eq!(scene.anew(&bytes), Some((0, Vec::new())));
-            let (lost, gaps) = scene.anew(&scene.whole[..length / 2]).unwrap();
+            assert_eq!(scene.rewritten(&bytes), Some((0, Vec::new())));
+            let (lost, gaps) = scene.rewritten(&scene.whole[..length / 2]).unwrap();
             assert!(lost > 500 && lost < 1500 && gaps.len() == 1, "{lost} are lost");
             assert_eq!(gaps[0].to, None);
-            assert_eq!(scene.anew(&scene.whole[..20]), None);
-            assert_eq!(scene.anew(&[]), None);
+            assert_eq!(scene.rewritten(&scene.whole[..20]), None);
+            assert_eq!(scene.rewritten(&[]), None);
         }
     }
 
     #[test]
-    fn rot_in_a_part_of_index_or_filter_is_found_and_costs_no_row() {
+    fn corruption_in_a_part_of_index_or_filter_is_found_and_costs_no_row() {
         let scene = Scene::new(CompressionType::None);
         let path = scene.dir.path().join("table");
         std::fs::remove_file(&path).unwrap();
@@ -421,13 +421,13 @@ mod tests {
         for name in ["index", "filter"] {
             let (section, mut bytes) = (archive.toc().section(name.as_bytes()).unwrap(), whole.clone());
             bytes[(section.pos() + section.len() - 1) as usize] ^= 1;
-            assert_eq!(scene.anew(&bytes), Some((0, Vec::new())));
+            assert_eq!(scene.rewritten(&bytes), Some((0, Vec::new())));
             assert!(!is_well(&path, 0), "{name}");
         }
     }
 
     #[test]
-    fn what_two_rotten_places_leave_is_right_and_what_they_take_lies_in_gaps() {
+    fn what_two_corrupted_places_leave_is_right_and_what_they_take_lies_in_gaps() {
         for compression in [CompressionType::None, CompressionType::Lz4] {
             let scene = Scene::new(compression);
             let (mut least, mut nothing) = (usize::MAX, 0);
@@ -439,7 +439,7 @@ mod tests {
                 let second = length - 1 - turn * 613 % 3500;
                 bytes[first..(first + width).min(length)].iter_mut().for_each(|byte| *byte ^= 0x5a);
                 bytes[second] ^= 1 << (turn % 8);
-                match scene.anew(&bytes) {
+                match scene.rewritten(&bytes) {
                     Some((lost, _)) => least = least.min(lost),
                     None => nothing += 1,
                 }
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_whose_header_rotted_is_whole_if_its_checksum_proves_it() {
+    fn a_block_whose_header_was_corrupted_is_whole_if_its_checksum_proves_it() {
         for compression in [CompressionType::None, CompressionType::Lz4] {
             let scene = Scene::new(compression);
             let second = 33 + u32::from_le_bytes(scene.whole[21..25].try_into().unwrap()) as usize;
@@ -464,7 +464,7 @@ mod tests {
             ] {
                 let mut bytes = scene.whole.clone();
                 bytes[at] ^= 0x10;
-                let (lost, gaps) = scene.anew(&bytes).unwrap();
+                let (lost, gaps) = scene.rewritten(&bytes).unwrap();
                 assert!(lost <= most && gaps.len() == usize::from(lost > 0), "byte {at}: {lost} are lost, {gaps:?}");
             }
         }
@@ -487,7 +487,7 @@ mod tests {
             bytes[at] ^= 0x40;
             let length = bytes.len();
             bytes[length - 20] ^= 1;
-            scene.anew(&bytes);
+            scene.rewritten(&bytes);
         }
     }
 }

@@ -122,7 +122,7 @@ fn no_file_shows_a_row_and_all_files_move_to_a_new_key() {
 fn a_corrupt_block_loses_only_its_rows() {
     let directory = Directory::new();
     commit(&directory.open(), 0..5000, Some("value")).unwrap();
-    directory.disk.rot("0000000001.run", 100_000, 1);
+    directory.disk.corrupt("0000000001.run", 100_000, 1);
     let store = directory.open();
     let unreadable = (0..5000).filter(|number| store.get(&key(*number)).is_err()).count();
     assert!((1..50).contains(&unreadable) && store.corrupt_reads() == unreadable as u64);
@@ -136,10 +136,10 @@ fn the_noted_rows_survive_a_corrupt_manifest() {
     let directory = Directory::new();
     let note = (Bytes::from_static(b"m\0note"), Bytes::from_static(b"kept"));
     directory.open().commit(&mut [(note.0.clone(), Some(note.1.clone())), (key(1), Some(key(1)))].iter()).unwrap();
-    directory.disk.rot("manifest", 30, 1);
+    directory.disk.corrupt("manifest", 30, 1);
     let store = directory.open();
     assert_eq!((store.aside().lost, rows(&store)), (Some(vec![note]), Vec::new()));
     drop(store);
-    directory.disk.rot("manifest", 30, 1);
+    directory.disk.corrupt("manifest", 30, 1);
     assert_eq!(rows(&directory.open()).len(), 2, "opening has removed nothing");
 }

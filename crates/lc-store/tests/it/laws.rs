@@ -364,7 +364,7 @@ fn after_a_failed_flush_rows_stay_readable_and_no_other_flush_begins() {
 }
 
 #[test]
-fn rows_that_found_no_room_stay_readable_and_are_flushed_again_with_nothing_between() {
+fn rows_that_found_no_space_stay_readable_and_are_flushed_again_with_nothing_between() {
     let store = MemoryStore::new();
     let mut scene = Scene::new(store.clone(), 1 << 20);
     let row = |key: &'static [u8]| Bytes::from_static(key);

@@ -59,7 +59,7 @@ fn numbers(store: &FjallStore) -> Vec<u32> {
 }
 
 #[test]
-fn what_was_removed_gives_its_room_back_at_once() {
+fn what_was_removed_gives_its_space_back_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let store = filled(dir.path());
     let full = bytes_below(dir.path());
@@ -78,7 +78,7 @@ fn what_was_removed_gives_its_room_back_at_once() {
 }
 
 #[test]
-fn a_store_of_which_everything_was_removed_takes_hardly_any_room() {
+fn a_store_of_which_everything_was_removed_takes_hardly_any_space() {
     let dir = tempfile::tempdir().unwrap();
     let store = filled(dir.path());
     remove(&store, 0..ROWS);

@@ -51,13 +51,13 @@ fn temporary(reading: &Reading) -> Vec<Finding> {
             )
         };
         let text = format!("table {table}: {}", all.iter().map(words).collect::<Vec<_>>().join("; "));
-        let (action, patience_ms) = match all.iter().find(|it| !it.returns) {
+        let (action, delay_ms) = match all.iter().find(|it| !it.returns) {
             Some(it) => {
                 (format!("once all nodes are up: `lightcone home move {table} --to '{}'`", it.move_to), STAYS_MS)
             }
             None => ("the table returns once its usual primary is healthy and has caught up".to_owned(), RETURNS_MS),
         };
-        Finding::new(Kind::TemporaryPrimary, Severity::Warning, table, text, &action).after(patience_ms)
+        Finding::new(Kind::TemporaryPrimary, Severity::Warning, table, text, &action).after(delay_ms)
     };
     by_table.into_iter().map(finding).collect()
 }
@@ -97,7 +97,7 @@ mod tests {
     use crate::rules::by_id;
 
     fn ids(reading: &Reading) -> Vec<(String, u64)> {
-        by_id(findings(reading)).into_iter().map(|(id, finding)| (id, finding.patience_ms)).collect()
+        by_id(findings(reading)).into_iter().map(|(id, finding)| (id, finding.delay_ms)).collect()
     }
 
     #[test]
@@ -114,10 +114,10 @@ mod tests {
 
     #[test]
     fn a_temporary_primary_is_reported_sooner_if_it_needs_an_operator() {
-        for (returns, patience_ms) in [(false, 5000), (true, 60_000)] {
+        for (returns, delay_ms) in [(false, 5000), (true, 60_000)] {
             let temporary = TemporaryPrimary { table: "orders".into(), returns, ..TemporaryPrimary::default() };
             let reading = Reading { temporary_primaries: vec![temporary], ..Reading::default() };
-            assert_eq!(ids(&reading), [("temporary-primary:orders".to_owned(), patience_ms)]);
+            assert_eq!(ids(&reading), [("temporary-primary:orders".to_owned(), delay_ms)]);
         }
     }
 

@@ -5,7 +5,7 @@ use crate::alarm::{Kind, Severity};
 
 /// The routing state that needs an operator.
 #[derive(Clone, Debug, Default)]
-pub struct Routing {
+pub struct RoutingProblems {
     /// The regions that have weight 0 after the rollback of a canary, each with the reason.
     pub rollbacks: Vec<(String, String)>,
     /// The services with endpoints that fail their probe, each with these endpoints and their regions.
@@ -22,7 +22,7 @@ pub struct Routing {
     pub blocked: Vec<(String, String, String)>,
 }
 
-pub(super) fn findings(routing: &Routing) -> impl Iterator<Item = Finding> + '_ {
+pub(super) fn findings(routing: &RoutingProblems) -> impl Iterator<Item = Finding> + '_ {
     let rollbacks = routing.rollbacks.iter().map(|(region, why)| {
         let text = format!("the canary of {region} was rolled back, and the region has weight 0: {why}");
         let action = format!("fix the cause, then run `lightcone canary start {region}`: docs/routing/drain.md");

@@ -19,7 +19,7 @@ pub(crate) fn complete(shards: &Shards, found: &mut Vec<Finding>) {
     found.extend(shards.problems.iter().map(|(subject, text, is_outage)| {
         let severity = if *is_outage { Severity::Critical } else { Severity::Warning };
         let action = "`lightcone shard list` shows each shard's nodes: docs/operate/shards.md";
-        Finding::new(Kind::Shard, severity, subject, text.clone(), action).after(PATIENCE_MS)
+        Finding::new(Kind::Shard, severity, subject, text.clone(), action).after(DELAY_MS)
     }));
     for finding in found {
         finding.subject = format!("{}@shard-{own}", finding.subject);
@@ -28,4 +28,4 @@ pub(crate) fn complete(shards: &Shards, found: &mut Vec<Finding>) {
 }
 
 /// Longer than a split or a restart takes.
-const PATIENCE_MS: u64 = 10_000;
+const DELAY_MS: u64 = 10_000;

@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use super::http::{Answer, Target, Trust};
 use crate::Error;
-use crate::cli::{DEFAULT_AT, DoorOptions};
+use crate::cli::{DEFAULT_AT, EndpointOptions};
 use crate::output::shown::printable;
 
 /// The endpoint of the node that is asked.
-pub struct NodeDoor {
+pub struct NodeEndpoint {
     target: Target,
     option: &'static str,
     token_file: Option<PathBuf>,
@@ -30,23 +30,28 @@ pub struct Body {
 /// The operator's next step for each code of a problem.
 pub type NextSteps<'a> = &'a [(&'a str, &'a str)];
 
-impl NodeDoor {
+impl NodeEndpoint {
     /// Reads the files with the token and the authority. Does not connect yet.
-    pub fn open(options: &DoorOptions) -> Result<NodeDoor, Error> {
+    pub fn open(options: &EndpointOptions) -> Result<NodeEndpoint, Error> {
         let trust = options.authority.as_deref().map_or(Trust::Nobody, Trust::Signer);
         let is_typed = std::env::args().any(|word| word == "--at" || word.starts_with("--at="));
         let is_set = !is_typed && std::env::var("LIGHTCONE_AT").is_ok_and(|url| url == options.at);
         let option = if is_set { "LIGHTCONE_AT" } else { "--at" };
-        let mut node = NodeDoor::at(option, &options.at, trust, options.token_file.as_deref())?;
+        let mut node = NodeEndpoint::at(option, &options.at, trust, options.token_file.as_deref())?;
         node.target.shard = options.shard;
         Ok(node)
     }
 
     /// The endpoint at a URL; messages name `option` as the source of the URL.
-    pub fn at(option: &'static str, url: &str, trust: Trust<'_>, token_file: Option<&Path>) -> Result<NodeDoor, Error> {
+    pub fn at(
+        option: &'static str,
+        url: &str,
+        trust: Trust<'_>,
+        token_file: Option<&Path>,
+    ) -> Result<NodeEndpoint, Error> {
         let token = token_file.map(first_line).transpose()?;
         let target = Target::parse(option, url, trust, token)?;
-        Ok(NodeDoor { target, option, token_file: token_file.map(Path::to_owned) })
+        Ok(NodeEndpoint { target, option, token_file: token_file.map(Path::to_owned) })
     }
 
     /// The endpoint's URL.
@@ -63,7 +68,7 @@ impl NodeDoor {
         next: NextSteps<'_>,
     ) -> Result<Body, Error> {
         let body = body.map(Value::to_string);
-        let answer = self.target.ask(method, path, body.as_deref(), PATIENCE).await;
+        let answer = self.target.ask(method, path, body.as_deref(), TIMEOUT).await;
         let answer = answer.map_err(|error| self.unanswered(&error.to_string()))?;
         match answer.status {
             200..300 => Ok(Body {
@@ -75,10 +80,10 @@ impl NodeDoor {
     }
 }
 
-impl NodeDoor {
-    /// Like [`NodeDoor::ask`] without a body; `None` if the node answers 404.
+impl NodeEndpoint {
+    /// Like [`NodeEndpoint::ask`] without a body; `None` if the node answers 404.
     pub async fn ask_if_found(&self, method: &str, path: &str) -> Result<Option<Body>, Error> {
-        let answer = self.target.ask(method, path, None, PATIENCE).await;
+        let answer = self.target.ask(method, path, None, TIMEOUT).await;
         let answer = answer.map_err(|error| self.unanswered(&error.to_string()))?;
         match answer.status {
             200..300 => Ok(Some(Body { text: answer.body, from: self.shown() })),
@@ -87,18 +92,18 @@ impl NodeDoor {
         }
     }
 
-    /// Posts raw bytes. Refusals are handled as in [`NodeDoor::ask`].
+    /// Posts raw bytes. Refusals are handled as in [`NodeEndpoint::ask`].
     pub async fn upload(&self, path: &str, body: bytes::Bytes, next: NextSteps<'_>) -> Result<Body, Error> {
-        let answer = self.target.upload(path, body, PATIENCE).await.map_err(|it| self.unanswered(&it.to_string()))?;
+        let answer = self.target.upload(path, body, TIMEOUT).await.map_err(|it| self.unanswered(&it.to_string()))?;
         match answer.status {
             200..300 => Ok(Body { text: answer.body, from: self.shown() }),
             _ => Err(self.refusal(&answer, next)),
         }
     }
 
-    /// Downloads bytes. Refusals are handled as in [`NodeDoor::ask`].
+    /// Downloads bytes. Refusals are handled as in [`NodeEndpoint::ask`].
     pub async fn fetch(&self, path: &str, next: NextSteps<'_>) -> Result<Vec<u8>, Error> {
-        match self.target.fetch(path, PATIENCE).await? {
+        match self.target.fetch(path, TIMEOUT).await? {
             (200..300, bytes) => Ok(bytes),
             (status, bytes) => {
                 Err(self.refusal(&Answer { status, body: String::from_utf8_lossy(&bytes).into_owned() }, next))
@@ -224,13 +229,13 @@ const USUAL_NEXT_STEPS: NextSteps<'static> = &[
 ];
 
 /// Time limit for an answer. A change of the catalogue may need a few elections at the longest distances.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[cfg(test)]
 mod tests {
     use std::fs;
 
-    use super::{Body, NodeDoor, refusal};
+    use super::{Body, NodeEndpoint, refusal};
     use crate::cli::DEFAULT_AT;
     use crate::client::http::{Answer, Trust};
 
@@ -262,10 +267,11 @@ mod tests {
         let file = dir.path().join("http.token");
         let told = |token: &str| {
             fs::write(&file, token).expect("written");
-            let door = NodeDoor::at("--at", "http://127.0.0.1:1", Trust::Nobody, Some(&file)).expect("a right URL");
+            let endpoint =
+                NodeEndpoint::at("--at", "http://127.0.0.1:1", Trust::Nobody, Some(&file)).expect("a right URL");
             let answer =
                 Answer { status: 401, body: r#"{"code":"unauthorized","detail":"send the token"}"#.to_owned() };
-            let error = door.refusal(&answer, &[]).to_string();
+            let error = endpoint.refusal(&answer, &[]).to_string();
             error.strip_prefix(&format!("{}: ", file.display())).expect("the file").to_owned()
         };
         assert_eq!(told(""), "the file's first line is empty; it must contain the node's token");
@@ -279,7 +285,7 @@ mod tests {
     #[test]
     fn a_node_that_does_not_answer_is_looked_for_where_it_may_be() {
         let unanswered = |url: &str, error: &str| {
-            NodeDoor::at("--at", url, Trust::Nobody, None).expect("a right URL").unanswered(error).to_string()
+            NodeEndpoint::at("--at", url, Trust::Nobody, None).expect("a right URL").unanswered(error).to_string()
         };
         let at_default = unanswered(DEFAULT_AT, "refused");
         assert!(at_default.contains("LIGHTCONE_AT") && at_default.contains("operator.sh"), "{at_default}");

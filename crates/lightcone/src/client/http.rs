@@ -241,7 +241,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::{Answer, Target, Trust, likely, segment};
-    use crate::client::test_endpoint::TestDoor;
+    use crate::client::test_endpoint::TestEndpoint;
 
     fn target(url: &str) -> Result<String, String> {
         Target::parse("--at", url, Trust::Nobody, None).map(|target| target.shown()).map_err(|error| error.to_string())
@@ -285,11 +285,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_door_of_the_other_scheme_is_named_by_its_own() {
+    async fn an_endpoint_of_the_other_scheme_is_named_by_its_own() {
         let dir = tempfile::tempdir().expect("a directory");
         let (authority, key) = (dir.path().join("authority.pem"), dir.path().join("authority.key"));
         Authority::generate("shop").expect("made").write(&authority, &key).expect("written");
-        let plain = TestDoor::open(|_, _| (200, serde_json::Value::Null)).await;
+        let plain = TestEndpoint::open(|_, _| (200, serde_json::Value::Null)).await;
         let url = plain.url().replace("http://", "https://");
         let target = Target::parse("--at", &url, Trust::Signer(&authority), None).expect("a right URL");
         let error = target.ask("GET", "/status", None, Duration::from_secs(5)).await.expect_err("no TLS there");

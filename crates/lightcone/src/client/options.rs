@@ -9,7 +9,7 @@ pub const DEFAULT_AT: &str = "http://127.0.0.1:8001";
 
 /// The address and credentials of a node's HTTP API.
 #[derive(Args, Clone, Debug)]
-pub struct DoorOptions {
+pub struct EndpointOptions {
     /// URL of the node's HTTP API.
     #[arg(long, value_name = "URL", env = "LIGHTCONE_AT", default_value = DEFAULT_AT, global = true)]
     pub at: String,

@@ -14,14 +14,14 @@ use tokio::net::TcpListener;
 pub type Asked = (String, Value);
 
 /// A running endpoint.
-pub struct TestDoor {
+pub struct TestEndpoint {
     pub address: SocketAddr,
     asked: Arc<Mutex<Vec<Asked>>>,
 }
 
-impl TestDoor {
+impl TestEndpoint {
     /// Opens an endpoint. `answer` returns a status and a body for each request.
-    pub async fn open(answer: impl Fn(&str, &Value) -> (u16, Value) + Send + Sync + 'static) -> TestDoor {
+    pub async fn open(answer: impl Fn(&str, &Value) -> (u16, Value) + Send + Sync + 'static) -> TestEndpoint {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("it listens");
         let asked: Arc<Mutex<Vec<Asked>>> = Arc::default();
@@ -38,7 +38,7 @@ impl TestDoor {
             }
         });
         tokio::spawn(lc_http::serve_router(listener, router, std::future::pending()));
-        TestDoor { address, asked }
+        TestEndpoint { address, asked }
     }
 
     /// The endpoint's URL, for a command's option.

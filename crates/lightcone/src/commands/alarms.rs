@@ -9,8 +9,8 @@ use lc_env::{Clock, RealClock};
 
 use super::status::duration;
 use crate::Error;
-use crate::cli::{AlarmsAction, AlarmsOptions, DoorOptions};
-use crate::client::endpoint::NodeDoor;
+use crate::cli::{AlarmsAction, AlarmsOptions, EndpointOptions};
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::terminal;
@@ -21,15 +21,15 @@ use crate::server::{alarms, config, startup};
 /// Lists alarms, or changes whether an alarm is silenced.
 pub async fn run(options: AlarmsOptions) -> Result<(), Error> {
     let (method, path, body) = match options.action.unwrap_or(AlarmsAction::List) {
-        AlarmsAction::Test { config } => return test(&options.door, config.as_deref()).await,
+        AlarmsAction::Test { config } => return test(&options.endpoint, config.as_deref()).await,
         AlarmsAction::List => ("GET", "/v1/alarms".to_owned(), None),
         AlarmsAction::Silence { id, for_ms } => {
             ("POST", format!("/v1/alarms/{}/silence", segment(&id)), Some(to_json(&Silence { for_ms })))
         }
         AlarmsAction::Unsilence { id } => ("DELETE", format!("/v1/alarms/{}/silence", segment(&id)), None),
     };
-    let answer = NodeDoor::open(&options.door)?.ask(method, &path, body.as_ref(), &[]).await?;
-    let text = match (options.door.json, method) {
+    let answer = NodeEndpoint::open(&options.endpoint)?.ask(method, &path, body.as_ref(), &[]).await?;
+    let text = match (options.endpoint.json, method) {
         (true, _) => format!("{}\n", answer.text),
         (false, "GET") => text(&answer.parse::<Alarms>()?.alarms, terminal::bold()),
         (false, _) => changed(&answer.parse()?),
@@ -37,7 +37,7 @@ pub async fn run(options: AlarmsOptions) -> Result<(), Error> {
     terminal::print(&text)
 }
 
-async fn test(options: &DoorOptions, file: Option<&Path>) -> Result<(), Error> {
+async fn test(options: &EndpointOptions, file: Option<&Path>) -> Result<(), Error> {
     let (tests, json): (WebhookTests, String) = match file {
         Some(file) => {
             let webhooks = startup::webhooks(&config::load(file)?)?;
@@ -46,7 +46,7 @@ async fn test(options: &DoorOptions, file: Option<&Path>) -> Result<(), Error> {
             (tests, json)
         }
         None => {
-            let answer = NodeDoor::open(options)?.ask("POST", "/v1/webhooks/test", None, &[]).await?;
+            let answer = NodeEndpoint::open(options)?.ask("POST", "/v1/webhooks/test", None, &[]).await?;
             (answer.parse()?, answer.text)
         }
     };

@@ -10,14 +10,14 @@ use lc_api::audit::{AuditSettings, Records, Report, Search};
 use lc_env::{Disk, RealDisk};
 
 use crate::Error;
-use crate::cli::DoorOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::cli::EndpointOptions;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::terminal;
 use options::{AuditAction, AuditOptions};
 
 /// Runs the action and prints its result.
 pub async fn run(options: AuditOptions) -> Result<(), Error> {
-    let node = &options.door;
+    let node = &options.endpoint;
     match options.action {
         AuditAction::Enable { retain_days, keys } => {
             set(node, AuditSettings { enabled: true, retain_days, keys }).await
@@ -32,8 +32,8 @@ pub async fn run(options: AuditOptions) -> Result<(), Error> {
     }
 }
 
-async fn set(options: &DoorOptions, request: AuditSettings) -> Result<(), Error> {
-    let body = NodeDoor::open(options)?.ask("PUT", "/v1/audit", Some(&lc_api::to_json(&request)), &[]).await?;
+async fn set(options: &EndpointOptions, request: AuditSettings) -> Result<(), Error> {
+    let body = NodeEndpoint::open(options)?.ask("PUT", "/v1/audit", Some(&lc_api::to_json(&request)), &[]).await?;
     let text = match body.parse()? {
         _ if options.json => format!("{}\n", body.text),
         AuditSettings { enabled: true, retain_days: Some(days), keys } => {
@@ -46,14 +46,14 @@ async fn set(options: &DoorOptions, request: AuditSettings) -> Result<(), Error>
 }
 
 async fn report(
-    options: &DoorOptions,
+    options: &EndpointOptions,
     directories: &[PathBuf],
     period: Range<u64>,
     text: fn(&Report) -> String,
 ) -> Result<(), Error> {
     let (report, json): (Report, String) = if directories.is_empty() {
         let path = format!("/v1/audit/report?from_ms={}&to_ms={}", period.start, period.end);
-        let body = NodeDoor::open(options)?.ask("GET", &path, None, &[]).await?;
+        let body = NodeEndpoint::open(options)?.ask("GET", &path, None, &[]).await?;
         (body.parse()?, body.text)
     } else {
         let report = report_of_copies(directories, &period)?;
@@ -88,8 +88,8 @@ fn report_of_copies(directories: &[PathBuf], period: &Range<u64>) -> Result<Repo
     Ok(lc_audit::report(summaries, Vec::new(), period))
 }
 
-async fn print_records(options: &DoorOptions, mut search: Search) -> Result<(), Error> {
-    let node = NodeDoor::open(options)?;
+async fn print_records(options: &EndpointOptions, mut search: Search) -> Result<(), Error> {
+    let node = NodeEndpoint::open(options)?;
     loop {
         let page: Records =
             node.ask("POST", "/v1/audit/search", Some(&lc_api::to_json(&search)), &[]).await?.parse()?;

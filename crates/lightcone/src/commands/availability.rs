@@ -4,7 +4,7 @@ use lc_api::availability::{Availability, TableOutcomes};
 
 use super::monitoring_options::AvailabilityOptions;
 use crate::Error;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
@@ -16,7 +16,7 @@ pub struct Target(u64);
 
 /// Prints the report. Fails if a table is below the target.
 pub async fn run(options: AvailabilityOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
+    let node = NodeEndpoint::open(&options.endpoint)?;
     let path = format!("/v1/availability?window_ms={}", options.window_ms);
     let next = [("not_found", "this node runs an earlier release; upgrade it, or select another node with --at")];
     let answer = node.ask("GET", &path, None, &next).await?;
@@ -27,7 +27,7 @@ pub async fn run(options: AvailabilityOptions) -> Result<(), Error> {
             return Err(Error::Usage(format!("--table {name}: no such table; see `lightcone table list`")));
         }
     }
-    terminal::print(&match options.door.json {
+    terminal::print(&match options.endpoint.json {
         true => format!("{}\n", answer.text),
         false => text(&report, options.target, terminal::bold()),
     })?;

@@ -29,28 +29,28 @@ use self::options::BackupAction;
 use self::progress::Progress;
 use crate::Error;
 use crate::cli::BackupOptions;
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::segment;
 
 /// Takes a backup. If the future is dropped half-way, a draft is left, which the next backup removes.
 pub async fn run(options: BackupOptions) -> Result<(), Error> {
     if let Some(BackupAction::Retire(retire)) = &options.action {
-        return retire::run(retire, options.door.json);
+        return retire::run(retire, options.endpoint.json);
     }
     shards::take_all(options).await
 }
 
 /// Takes the backup of a cluster without shards, or of the shard in `options`. Returns the message for the operator.
 async fn take_next(options: &BackupOptions) -> Result<String, Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let parent = if options.incremental { newest(&options.to)? } else { None };
-    let key = NewKey::create(&door, options).await?;
+    let key = NewKey::create(&endpoint, options).await?;
     let why_full = parent.as_ref().map(|parent| chain_keys::why_not_after(parent, key.as_ref())).transpose()?.flatten();
     let was_split = parent.as_ref().is_some_and(|parent| parent.manifest.shard != options.of_shard);
     let why_full = why_full.or(was_split.then_some("the shard's slots have changed"));
     let parent = parent.filter(|_| why_full.is_none());
-    let done = match one(&door, options, parent.as_ref(), why_full, key.as_ref()).await? {
-        None if parent.is_some() => one(&door, options, None, Some(NOT_IN_THE_JOURNAL), key.as_ref()).await?,
+    let done = match one(&endpoint, options, parent.as_ref(), why_full, key.as_ref()).await? {
+        None if parent.is_some() => one(&endpoint, options, None, Some(NOT_IN_THE_JOURNAL), key.as_ref()).await?,
         done => done,
     };
     done.ok_or_else(|| {
@@ -61,38 +61,38 @@ async fn take_next(options: &BackupOptions) -> Result<String, Error> {
 /// Takes a backup: an increment if there is a parent and the node has everything that is needed for it. Returns the message for the operator, or
 /// `None` if the entries do not lead to the node's present records. `why_full` is the reason if an increment was tried before and could not be had.
 async fn one(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     options: &BackupOptions,
     parent: Option<&Backup>,
     why_full: Option<&str>,
     key: Option<&NewKey>,
 ) -> Result<Option<String>, Error> {
     let name = next_name(&options.to)?;
-    clear_interrupted(door, &options.to).await?;
-    let (begun, base) = begin(door, options, parent).await?;
+    clear_interrupted(endpoint, &options.to).await?;
+    let (begun, base) = begin(endpoint, options, parent).await?;
     let why_full = why_full.or(begun.told["why_full"].as_str());
     let draft = Draft::make(&options.to, &name, &begun.id)?;
-    let taken = take(door, options, &begun, base, &draft, key).await;
+    let taken = take(endpoint, options, &begun, base, &draft, key).await;
     // Whatever the outcome, the node can release the backup's snapshot. If this request does not arrive, the node releases it by itself.
-    let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
+    let _ = endpoint.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
     let Some((mut manifest, told)) = taken? else { return Ok(None) };
     if begun.told["has_erasures"] == true {
-        super::erase::list::update(door, &options.to).await?;
+        super::erase::list::update(endpoint, &options.to).await?;
     }
     if let Some(key) = key {
         key.store(parent, &mut manifest)?;
     }
     let dir = draft.finish(&manifest)?;
-    report(door, &dir, &manifest).await;
+    report(endpoint, &dir, &manifest).await;
     let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
-    Ok(Some(match options.door.json {
+    Ok(Some(match options.endpoint.json {
         true => told_json(&dir, &manifest, why_full, &elsewhere),
         false => told_text(&dir, &manifest, why_full, &told, &elsewhere),
     }))
 }
 
 /// Tells the cluster about a stored backup, so that the console can show its age.
-async fn report(node: &NodeDoor, dir: &Path, manifest: &Manifest) {
+async fn report(node: &NodeEndpoint, dir: &Path, manifest: &Manifest) {
     let location = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).display().to_string();
     let bytes = manifest.files.iter().map(|file| file.bytes).sum();
     let body = lc_api::to_json(&BackupReport { full: manifest.kind == "full", bytes, location });
@@ -101,12 +101,12 @@ async fn report(node: &NodeDoor, dir: &Path, manifest: &Manifest) {
 }
 
 /// Removes the drafts of interrupted backups, and tells the node that their remaining pieces will not be requested.
-async fn clear_interrupted(door: &NodeDoor, to: &Path) -> Result<(), Error> {
+async fn clear_interrupted(endpoint: &NodeEndpoint, to: &Path) -> Result<(), Error> {
     let is_draft = |left: &&String| left.strip_suffix(DRAFT).is_some_and(|name| number(name).is_some());
     for left in names(to)?.iter().filter(is_draft) {
         if let Ok(id) = fs::read_to_string(to.join(left).join(ID_FILE)) {
             // Errors are ignored: the draft may come from another node, or from long ago.
-            let _ = door.ask("DELETE", &format!("/v1/backups/{}", segment(&id)), None, NEXT_STEPS).await;
+            let _ = endpoint.ask("DELETE", &format!("/v1/backups/{}", segment(&id)), None, NEXT_STEPS).await;
         }
         fs::remove_dir_all(to.join(left)).map_err(Error::system(format!("remove the interrupted backup {left}")))?;
     }
@@ -127,7 +127,7 @@ impl Begun {
 
 /// Asks the node to begin a backup. Returns the parent as well if the backup is an increment.
 async fn begin(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     options: &BackupOptions,
     parent: Option<&Backup>,
 ) -> Result<(Begun, Option<Parent>), Error> {
@@ -142,14 +142,14 @@ async fn begin(
         }),
         None => json!({}),
     };
-    let told = door.ask("POST", "/v1/backups", Some(&body), NEXT_STEPS).await?.json()?;
+    let told = endpoint.ask("POST", "/v1/backups", Some(&body), NEXT_STEPS).await?.json()?;
     let id = told["id"].as_str().unwrap_or_default().to_owned();
     let begun = Begun { id, told };
     if begun.told["region"] != options.region.as_str() {
-        let _ = door.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
+        let _ = endpoint.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
         return Err(Error::Usage(format!(
             "{} is a node of {}, not of {}; select another node with --at",
-            door.shown(),
+            endpoint.shown(),
             begun.told["region"].as_str().unwrap_or("another region"),
             options.region
         )));
@@ -160,7 +160,7 @@ async fn begin(
 
 /// Downloads all files into the draft. Returns the manifest and a summary in words, or `None` if the entries do not lead to the backup's end.
 async fn take(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     options: &BackupOptions,
     begun: &Begun,
     parent: Option<Parent>,
@@ -169,12 +169,12 @@ async fn take(
 ) -> Result<Option<(Manifest, String)>, Error> {
     let told = &begun.told;
     let expected = if begun.is_full() { told["store_bytes"].as_u64().unwrap_or(0) } else { 0 };
-    let mut progress = Progress::new(expected, options.limit_mb_per_s, options.door.json);
+    let mut progress = Progress::new(expected, options.limit_mb_per_s, options.endpoint.json);
     let mut writer = Writer::new(&draft.dir, key.map(NewKey::keyring));
-    let rows = if begun.is_full() { rows(door, begun, &mut writer, &mut progress).await? } else { 0 };
+    let rows = if begun.is_full() { rows(endpoint, begun, &mut writer, &mut progress).await? } else { 0 };
     let path = format!("/v1/backups/{}/end", begun.id);
-    let end = door.ask("POST", &path, None, NEXT_STEPS).await?.json()?["end"].take();
-    let (entries, reached) = entries(door, begun, &mut writer, &mut progress).await?;
+    let end = endpoint.ask("POST", &path, None, NEXT_STEPS).await?.json()?["end"].take();
+    let (entries, reached) = entries(endpoint, begun, &mut writer, &mut progress).await?;
     if reached != end["vector"] {
         return Ok(None);
     }
@@ -205,11 +205,16 @@ async fn take(
     Ok(Some((manifest, format!("{megabytes:.1} MB in {seconds:.1} s, {:.1} MB/s", megabytes / seconds.max(0.001)))))
 }
 
-async fn rows(door: &NodeDoor, begun: &Begun, writer: &mut Writer, progress: &mut Progress) -> Result<u64, Error> {
+async fn rows(
+    endpoint: &NodeEndpoint,
+    begun: &Begun,
+    writer: &mut Writer,
+    progress: &mut Progress,
+) -> Result<u64, Error> {
     let (mut rows, mut after) = (0, Bytes::new());
     loop {
         let path = format!("/v1/backups/{}/rows?after={}", begun.id, hex(&after));
-        let bytes = Bytes::from(door.fetch(&path, NEXT_STEPS).await?);
+        let bytes = Bytes::from(endpoint.fetch(&path, NEXT_STEPS).await?);
         if bytes.is_empty() {
             return Ok(rows);
         }
@@ -227,7 +232,7 @@ async fn rows(door: &NodeDoor, begun: &Begun, writer: &mut Writer, progress: &mu
 
 /// Downloads the entries. Returns their number, and the vector to which they lead.
 async fn entries(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     begun: &Begun,
     writer: &mut Writer,
     progress: &mut Progress,
@@ -236,7 +241,7 @@ async fn entries(
     let mut vector = begun.told["begin"]["vector"].clone();
     loop {
         let path = format!("/v1/backups/{}/entries?after={after}", begun.id);
-        let bytes = Bytes::from(door.fetch(&path, NEXT_STEPS).await?);
+        let bytes = Bytes::from(endpoint.fetch(&path, NEXT_STEPS).await?);
         if bytes.is_empty() {
             return Ok((entries, vector));
         }

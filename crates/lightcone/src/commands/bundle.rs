@@ -9,8 +9,8 @@ use lc_api::bundles::{AcceptedClock, Imported, NewExport, RemoteRegions};
 use serde_json::json;
 
 use crate::Error;
-use crate::cli::DoorOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::cli::EndpointOptions;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::text_table::TextTable;
 use crate::output::{terminal, utc};
 
@@ -19,7 +19,7 @@ use crate::output::{terminal, utc};
 pub struct BundleOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub node: DoorOptions,
+    pub node: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: BundleAction,
@@ -60,7 +60,7 @@ pub enum BundleAction {
 
 /// Runs the command.
 pub async fn run(options: BundleOptions) -> Result<(), Error> {
-    let (node, is_json) = (NodeDoor::open(&options.node)?, options.node.json);
+    let (node, is_json) = (NodeEndpoint::open(&options.node)?, options.node.json);
     match options.action {
         BundleAction::Export { region, to, since_last, full } => {
             let (file, done) = transfer::export(&node, &NewExport { region, since_last, full }, &to).await?;
@@ -88,7 +88,7 @@ pub async fn run(options: BundleOptions) -> Result<(), Error> {
 }
 
 /// A bad file does not keep the others from being imported.
-async fn import(node: &NodeDoor, files: &[PathBuf], accepts_future: bool, is_json: bool) -> Result<(), Error> {
+async fn import(node: &NodeEndpoint, files: &[PathBuf], accepts_future: bool, is_json: bool) -> Result<(), Error> {
     let mut checked: Vec<_> = files.iter().map(|file| (file, transfer::check(file))).collect();
     checked.sort_by_key(|(_, checked)| checked.as_ref().map_or(0, |it| it.created_ms));
     let (mut results, mut failures) = (Vec::new(), 0);

@@ -8,7 +8,7 @@ use lc_api::routing::{Canaries, CanaryStatus, NewCanary, Weight};
 use lc_api::to_json;
 
 use crate::Error;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::terminal;
@@ -16,9 +16,9 @@ use options::{CanaryAction, CanaryOptions};
 
 /// Sends the request and prints the response.
 pub async fn run(options: CanaryOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
+    let node = NodeEndpoint::open(&options.endpoint)?;
     let print =
-        |json: String, text: String| terminal::print(&format!("{}\n", if options.door.json { json } else { text }));
+        |json: String, text: String| terminal::print(&format!("{}\n", if options.endpoint.json { json } else { text }));
     match &options.action {
         CanaryAction::Start { region, steps, step_time, min_requests, no_wait } => {
             let plan = to_json(&NewCanary { steps: steps.clone(), step_ms: *step_time, requests_min: *min_requests });
@@ -58,7 +58,7 @@ pub async fn run(options: CanaryOptions) -> Result<(), Error> {
     }
 }
 
-async fn status_of(node: &NodeDoor, region: &str) -> Result<CanaryStatus, Error> {
+async fn status_of(node: &NodeEndpoint, region: &str) -> Result<CanaryStatus, Error> {
     let Canaries { canaries } = node.ask("GET", "/v1/canaries", None, &[]).await?.parse()?;
     let canary = canaries.into_iter().find(|canary| canary.region == region);
     canary.ok_or_else(|| Error::Asked(format!("no canary is running in {region}")))

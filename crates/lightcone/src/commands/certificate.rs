@@ -17,7 +17,7 @@ use serde_json::json;
 use self::files::{read, replace, replace_key};
 use crate::Error;
 use crate::cli::{CertificateAction, CertificateOptions};
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::output::terminal;
 use crate::server::config;
 use crate::server::config::Config;
@@ -29,7 +29,7 @@ pub async fn run(options: CertificateOptions) -> Result<(), Error> {
 
 async fn said(options: &CertificateOptions) -> Result<String, Error> {
     let config = config::load(&options.config)?;
-    let (link, json) = (&config.node.link, options.door.json);
+    let (link, json) = (&config.node.link, options.endpoint.json);
     match options.action {
         CertificateAction::Show => page::certificates(&config, json),
         CertificateAction::Renew { new_key } => renew(options, &config, new_key).await,
@@ -77,7 +77,7 @@ async fn renew(options: &CertificateOptions, config: &Config, new_key: bool) -> 
     }
     replace(&link.certificate_file, &format!("{}{}", signed.certificate, signed.authority))?;
     let file = link.certificate_file.display();
-    Ok(match options.door.json {
+    Ok(match options.endpoint.json {
         true => format!(
             "{}\n",
             json!({ "node_id": node.node_id, "region": node.region, "cluster": node.cluster, "certificate_file": link.certificate_file, "new_key": new_key })
@@ -112,18 +112,18 @@ fn sign(config: &Config, key_file: &Path, request: &SigningRequest) -> Result<Si
 }
 
 async fn ask(options: &CertificateOptions, node: &lc_node::Config, request: &SigningRequest) -> Result<Signed, Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let (path, csr) = (format!("/v1/nodes/{}/certificates", node.node_id), request.request_pem());
     let detailed = json!({ "csr": csr, "region": node.region, "link_address": node.link.advertised().to_string() });
-    let body = match door.ask("POST", &path, Some(&detailed), NEXT_STEPS).await {
+    let body = match endpoint.ask("POST", &path, Some(&detailed), NEXT_STEPS).await {
         // Earlier releases take only `csr`.
         Err(error) if error.has_code("invalid_request") => {
-            door.ask("POST", &path, Some(&json!({ "csr": csr })), NEXT_STEPS).await?
+            endpoint.ask("POST", &path, Some(&json!({ "csr": csr })), NEXT_STEPS).await?
         }
         answer => answer?,
     };
     Signed::deserialize(body.json()?)
-        .map_err(|error| Error::Asked(format!("the response from {} has no certificate: {error}", door.shown())))
+        .map_err(|error| Error::Asked(format!("the response from {} has no certificate: {error}", endpoint.shown())))
 }
 
 fn key_file(config: &Config) -> Result<&PathBuf, Error> {

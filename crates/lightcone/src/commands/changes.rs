@@ -73,9 +73,10 @@ pub async fn run(options: ChangesOptions) -> Result<(), Error> {
 }
 
 fn targets(options: &ChangesOptions) -> Result<Vec<Target>, Error> {
-    let trust = options.door.authority.as_deref().map_or(Trust::Nobody, Trust::Signer);
-    let token = options.door.token_file.as_deref().map(first_line).transpose()?;
-    let urls = [("--at", &options.door.at)].into_iter().chain(options.fallback.iter().map(|url| ("--fallback", url)));
+    let trust = options.endpoint.authority.as_deref().map_or(Trust::Nobody, Trust::Signer);
+    let token = options.endpoint.token_file.as_deref().map(first_line).transpose()?;
+    let urls =
+        [("--at", &options.endpoint.at)].into_iter().chain(options.fallback.iter().map(|url| ("--fallback", url)));
     urls.map(|(option, url)| Target::parse(option, url, trust, token.clone())).collect()
 }
 
@@ -100,10 +101,10 @@ fn store_cursor(file: &Path, cursor: &str) -> Result<(), Error> {
 
 impl Consumer {
     fn path(&self) -> String {
-        let ChangesOptions { table, follow, snapshot, records, door, .. } = &self.options;
+        let ChangesOptions { table, follow, snapshot, records, endpoint, .. } = &self.options;
         let query = format!("follow={follow}&snapshot={snapshot}&records={records}");
         let mut path = format!("/v1/tables/{}/changes?{query}", segment(table));
-        path.extend(door.shard.map(|shard| format!("&shard={shard}")));
+        path.extend(endpoint.shard.map(|shard| format!("&shard={shard}")));
         path.extend(self.cursor.as_deref().map(|cursor| format!("&cursor={}", segment(cursor))));
         path
     }

@@ -31,7 +31,7 @@ fn init(options: &InitOptions) -> Result<String, Error> {
     let settings = Settings::of(&NewNodeOptions { http: Some(http), ..options.node.clone() })?;
     let directory = NewDirectory::prepare(&options.node.data)?;
     settings.can_link()?;
-    settings.can_open_doors()?;
+    settings.can_listen()?;
     let cluster = options.cluster.clone().unwrap_or_else(any_name);
     let authority = options.shard_of.as_deref().map_or_else(|| Ok(Authority::generate(&cluster)?), authority_in)?;
     let credentials = sign(&authority, &NodeName::new(&options.region, FIRST_NODE)?, &settings.host())?;

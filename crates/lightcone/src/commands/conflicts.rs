@@ -12,7 +12,7 @@ use serde_json::Value;
 use self::ledger_page::Ledger;
 use crate::Error;
 use crate::cli::{ConflictsAction, ConflictsOptions};
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::shown;
 use crate::output::terminal;
@@ -20,19 +20,19 @@ use crate::output::text_table::TextTable;
 
 /// Lists, follows, shows or restores conflicts. Each page is a request of its own, so the future can be dropped at any time.
 pub async fn run(options: ConflictsOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
-    let mut ledger = Ledger::new(&door, options.table.as_deref());
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
+    let mut ledger = Ledger::new(&endpoint, options.table.as_deref());
     match &options.action {
-        Some(ConflictsAction::Show { id }) => terminal::print(&show(&mut ledger, id, options.door.json).await?),
-        Some(ConflictsAction::Restore { id }) => terminal::print(&restore(&door, id, options.door.json).await?),
+        Some(ConflictsAction::Show { id }) => terminal::print(&show(&mut ledger, id, options.endpoint.json).await?),
+        Some(ConflictsAction::Restore { id }) => terminal::print(&restore(&endpoint, id, options.endpoint.json).await?),
         None => list(&mut ledger, &options).await,
     }
 }
 
 async fn list(ledger: &mut Ledger<'_>, options: &ConflictsOptions) -> Result<(), Error> {
     let newest = newest(ledger, options.limit as usize).await?;
-    let mut rows = Rows { json: options.door.json, bold: terminal::bold(), widths: Vec::new() };
-    match newest.is_empty() && !options.door.json {
+    let mut rows = Rows { json: options.endpoint.json, bold: terminal::bold(), widths: Vec::new() };
+    match newest.is_empty() && !options.endpoint.json {
         true => terminal::print("the conflict ledger is empty\n")?,
         false => terminal::print(&rows.text(&newest))?,
     }
@@ -71,9 +71,9 @@ async fn show(ledger: &mut Ledger<'_>, id: &str, json: bool) -> Result<String, E
     )))
 }
 
-async fn restore(door: &NodeDoor, id: &str, json: bool) -> Result<String, Error> {
+async fn restore(endpoint: &NodeEndpoint, id: &str, json: bool) -> Result<String, Error> {
     let path = format!("/v1/conflicts/{}/restore", segment(id));
-    let body = door.ask("POST", &path, None, NEXT_STEPS).await?;
+    let body = endpoint.ask("POST", &path, None, NEXT_STEPS).await?;
     if json {
         return Ok(format!("{}\n", body.text));
     }

@@ -5,7 +5,7 @@ use lc_api::cost::{Cost, TableTraffic};
 use super::status::bytes;
 use crate::Error;
 use crate::cli::CostOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
@@ -15,9 +15,9 @@ pub async fn run(options: CostOptions) -> Result<(), Error> {
     if !(0.0..=1000.0).contains(&options.price_per_gb) {
         return Err(Error::Usage(format!("--price-per-gb {}: must be from 0 to 1000", options.price_per_gb)));
     }
-    let door = NodeDoor::open(&options.door)?;
-    let answer = door.ask("GET", "/v1/cost", None, &[]).await?;
-    let text = match options.door.json {
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
+    let answer = endpoint.ask("GET", "/v1/cost", None, &[]).await?;
+    let text = match options.endpoint.json {
         true => format!("{}\n", answer.text),
         false => text(&answer.parse()?, options.price_per_gb, terminal::bold()),
     };

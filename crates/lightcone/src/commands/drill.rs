@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::cli::{DEFAULT_AT, DoorOptions, DrillAction, DrillOptions};
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::cli::{DEFAULT_AT, DrillAction, DrillOptions, EndpointOptions};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::Trust;
 use crate::output::shown::{printable, shown};
 use crate::output::terminal;
@@ -19,38 +19,38 @@ use crate::output::utc::utc;
 /// Begins the drill, tells how it goes, and prints the report. A promise that was not kept is an error.
 pub async fn run(options: DrillOptions) -> Result<(), Error> {
     let DrillAction::RegionLoss { region, for_ms, dry_run, accept_stop, report } = options.action;
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let order = json!({ "region": region, "for_ms": for_ms, "dry_run": dry_run, "accept_stop": accept_stop });
     if let Some(name) = &report {
         // A place that cannot be written is told before anything happens.
         write(name, "json", "")?;
     }
-    let door = leader(door, &region, &options.door).await?;
-    let drill = door.ask("POST", "/v1/drill", Some(&order), NEXT_STEPS).await?;
+    let endpoint = leader(endpoint, &region, &options.endpoint).await?;
+    let drill = endpoint.ask("POST", "/v1/drill", Some(&order), NEXT_STEPS).await?;
     let mut drill = drill.json()?;
     if !dry_run {
-        drill = follow(&door, drill).await?;
+        drill = follow(&endpoint, drill).await?;
     }
     if let Some(name) = &report {
         write(name, "json", &format!("{drill:#}\n"))?;
         write(name, "md", &page(&drill))?;
     }
-    terminal::print(&if options.door.json { format!("{drill}\n") } else { text(&drill, terminal::bold()) })?;
+    terminal::print(&if options.endpoint.json { format!("{drill}\n") } else { text(&drill, terminal::bold()) })?;
     let missed = drill["missed"].as_array().map_or(0, Vec::len);
     let is_kept = missed == 0 && drill["state"] != "stopped";
     if is_kept { Ok(()) } else { Err(Error::Asked("the drill missed its targets; see the report".to_owned())) }
 }
 
 /// The endpoint of the node that leads the drill. A node of the region that is to be lost cannot; in the dev cluster the next region's endpoint is known.
-async fn leader(door: NodeDoor, lost: &str, options: &DoorOptions) -> Result<NodeDoor, Error> {
-    if options.at != DEFAULT_AT || door.ask("GET", "/status", None, &[]).await?.json()?["region"] != lost {
-        return Ok(door);
+async fn leader(endpoint: NodeEndpoint, lost: &str, options: &EndpointOptions) -> Result<NodeEndpoint, Error> {
+    if options.at != DEFAULT_AT || endpoint.ask("GET", "/status", None, &[]).await?.json()?["region"] != lost {
+        return Ok(endpoint);
     }
-    NodeDoor::at("--at", NEXT_AT, Trust::Nobody, options.token_file.as_deref())
+    NodeEndpoint::at("--at", NEXT_AT, Trust::Nobody, options.token_file.as_deref())
 }
 
 /// Waits for the end of the drill. Ctrl-C calls the region back.
-async fn follow(door: &NodeDoor, mut drill: Value) -> Result<Value, Error> {
+async fn follow(endpoint: &NodeEndpoint, mut drill: Value) -> Result<Value, Error> {
     let mut told = String::new();
     while drill["ended_ms"].is_null() {
         let step = shown(&drill["step"]);
@@ -63,10 +63,10 @@ async fn follow(door: &NodeDoor, mut drill: Value) -> Result<Value, Error> {
             _ = tokio::signal::ctrl_c() => {
                 eprintln!("bringing the region back");
                 // It may have returned just now.
-                let _ = door.ask("DELETE", "/v1/drill", None, &[]).await;
+                let _ = endpoint.ask("DELETE", "/v1/drill", None, &[]).await;
             }
         }
-        drill = door.ask("GET", "/v1/drill", None, &[]).await?.json()?;
+        drill = endpoint.ask("GET", "/v1/drill", None, &[]).await?.json()?;
     }
     Ok(drill)
 }

@@ -17,7 +17,7 @@ use lc_env::{Clock, RealClock};
 use self::options::{EraseAction, EraseOptions};
 use self::places::Place;
 use crate::Error;
-use crate::client::endpoint::{Body, NodeDoor};
+use crate::client::endpoint::{Body, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::terminal;
@@ -27,7 +27,7 @@ use crate::server::config::load_archive_access;
 
 /// Sends the request and prints the response. If the future is dropped, the erasure continues.
 pub async fn run(options: EraseOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
+    let node = NodeEndpoint::open(&options.endpoint)?;
     if options.action.is_some() && (!options.keys.is_empty() || options.keys_from.is_some()) {
         return Err(Error::Usage("pass either keys or an action; put `--` before a key with an action's name".into()));
     }
@@ -51,7 +51,7 @@ pub async fn run(options: EraseOptions) -> Result<(), Error> {
 }
 
 /// The places of `--backups`. A directory that has other things, but no backups, is probably the wrong one.
-async fn places_of(node: &NodeDoor, options: &EraseOptions) -> Result<Vec<Place>, Error> {
+async fn places_of(node: &NodeEndpoint, options: &EraseOptions) -> Result<Vec<Place>, Error> {
     if options.backups.is_empty() {
         return Ok(Vec::new());
     }
@@ -74,11 +74,11 @@ async fn places_of(node: &NodeDoor, options: &EraseOptions) -> Result<Vec<Place>
     Ok(all)
 }
 
-async fn erase(node: &NodeDoor, places: &[Place], options: &EraseOptions) -> Result<(), Error> {
+async fn erase(node: &NodeEndpoint, places: &[Place], options: &EraseOptions) -> Result<(), Error> {
     let request = to_json(&NewErasure { keys: keys_of(options)?, purge_now: options.now });
     let started = node.ask("POST", "/v1/erasures", Some(&request), &[]).await?;
     let Erasure { id, keys, found, .. } = started.parse()?;
-    if !options.door.json {
+    if !options.endpoint.json {
         eprintln!("{}", started.in_cluster(format!("started erasure {}", printable(&id))));
     }
     if let Some(found) = found.filter(|found| *found < keys) {
@@ -114,7 +114,7 @@ fn read_stdin() -> io::Result<String> {
     lc_env::text_of(&bytes).map_err(io::Error::other)
 }
 
-async fn export(node: &NodeDoor, places: &[Place]) -> Result<(), Error> {
+async fn export(node: &NodeEndpoint, places: &[Place]) -> Result<(), Error> {
     for place in places {
         place.update_list(node).await?;
         eprintln!("{}: updated the list of erased keys", printable(&place.name));
@@ -122,12 +122,12 @@ async fn export(node: &NodeDoor, places: &[Place]) -> Result<(), Error> {
     Ok(())
 }
 
-async fn ask(node: &NodeDoor, id: &str) -> Result<Body, Error> {
+async fn ask(node: &NodeEndpoint, id: &str) -> Result<Body, Error> {
     node.ask("GET", &format!("/v1/erasures/{}", segment(id)), None, &[]).await
 }
 
 /// Shows the progress until the erasure is far enough, a node stays unreachable, or the time is up.
-async fn follow(node: &NodeDoor, id: &str, until_purged: bool, options: &EraseOptions) -> Result<Body, Error> {
+async fn follow(node: &NodeEndpoint, id: &str, until_purged: bool, options: &EraseOptions) -> Result<Body, Error> {
     let (clock, mut shown) = (RealClock::new(), String::new());
     let (began, mut reached_all) = (clock.monotonic(), clock.monotonic());
     loop {
@@ -141,7 +141,7 @@ async fn follow(node: &NodeDoor, id: &str, until_purged: bool, options: &EraseOp
             return Ok(body);
         }
         let line = pending(&erasure);
-        if line != shown && !options.door.json {
+        if line != shown && !options.endpoint.json {
             eprintln!("{line}");
             shown = line;
         }
@@ -179,7 +179,7 @@ fn pending(erasure: &Erasure) -> String {
 async fn print_one(body: &Body, found: Option<u32>, places: &[Place], options: &EraseOptions) -> Result<(), Error> {
     let erasure: Erasure = body.parse()?;
     let remains = remains::find(&erasure, places, options.backup_keys.as_deref()).await?;
-    if options.door.json {
+    if options.endpoint.json {
         let mut json = body.json()?;
         if !options.backups.is_empty() {
             json["backups"] = to_json(&remains);
@@ -211,7 +211,7 @@ async fn print_one(body: &Body, found: Option<u32>, places: &[Place], options: &
     terminal::print(&(text + &remains::text(&remains, *keys > 0)))
 }
 
-async fn print_all(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error> {
+async fn print_all(node: &NodeEndpoint, options: &EraseOptions) -> Result<(), Error> {
     let body = node.ask("GET", "/v1/erasures", None, &[]).await?;
     let Erasures { erasures } = body.parse()?;
     let mut table = TextTable::new(["id", "requested (UTC)", "keys", "tables", "state", "pending"]);
@@ -221,7 +221,7 @@ async fn print_all(node: &NodeDoor, options: &EraseOptions) -> Result<(), Error>
         let cells = [&erasure.id, &utc(erasure.requested_ms), &keys, &tables, &erasure.state, &pending(erasure)];
         table.row(cells.map(|cell| printable(cell)));
     }
-    terminal::print(&match (options.door.json, erasures.is_empty()) {
+    terminal::print(&match (options.endpoint.json, erasures.is_empty()) {
         (true, _) => format!("{}\n", body.text),
         (false, true) => "no erasures\n".to_owned(),
         (false, false) => table.text(terminal::bold()),

@@ -7,19 +7,19 @@ use serde_json::json;
 use super::table;
 use crate::Error;
 use crate::cli::{HomeAction, HomeOptions};
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::terminal;
 
 /// Sends the request and prints the answer.
 pub async fn run(options: HomeOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let (table, to, from, accept_loss) = match options.action {
         HomeAction::Failover { table, to, from, accept_loss } => (table, to, from, accept_loss),
         HomeAction::Move { ref table, ref to, ref with } => {
             let mut warnings = Vec::new();
             for table in std::iter::once(table).chain(with) {
-                warnings.extend(writers_of(&door, table).await.and_then(|writers| warning(table, &writers, to)));
+                warnings.extend(writers_of(&endpoint, table).await.and_then(|writers| warning(table, &writers, to)));
             }
             table::run(options.into_table()).await?;
             warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
@@ -31,19 +31,19 @@ pub async fn run(options: HomeOptions) -> Result<(), Error> {
         Some(from) => json!({ "to": to, "from": from, "accept_loss": accept_loss }),
         None => json!({ "to": to, "accept_loss": accept_loss }),
     };
-    let body = door.ask("POST", &path, Some(&order), NEXT_STEPS).await?;
+    let body = endpoint.ask("POST", &path, Some(&order), NEXT_STEPS).await?;
     let answer = body.json()?;
     let lost = answer["instead_of"].as_str().unwrap_or("the failed region").to_owned();
     let text = format!(
         "table {table} failed over to {to} from {lost}; when {lost} is back, `lightcone stranded list` shows \
          its unreplicated writes\n"
     );
-    terminal::print(&if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+    terminal::print(&if options.endpoint.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
 }
 
 /// `None` after an error, which the move itself reports.
-async fn writers_of(door: &NodeDoor, table: &str) -> Option<String> {
-    let body = door.ask("GET", &format!("/v1/tables/{}", segment(table)), None, &[]).await.ok()?;
+async fn writers_of(endpoint: &NodeEndpoint, table: &str) -> Option<String> {
+    let body = endpoint.ask("GET", &format!("/v1/tables/{}", segment(table)), None, &[]).await.ok()?;
     body.json().ok()?["policy"]["writers"].as_str().map(str::to_owned)
 }
 

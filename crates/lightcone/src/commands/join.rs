@@ -13,7 +13,7 @@ use super::new_node;
 use super::new_node::{Credentials, NewDirectory, Settings};
 use crate::Error;
 use crate::cli::JoinOptions;
-use crate::client::endpoint::{NextSteps, NodeDoor, first_line};
+use crate::client::endpoint::{NextSteps, NodeEndpoint, first_line};
 use crate::client::http::Trust;
 use crate::output::terminal;
 
@@ -26,15 +26,15 @@ pub async fn run(options: JoinOptions) -> Result<(), Error> {
 /// checked. If the future is dropped half-way, the token may be used up, and nothing else is left.
 async fn join(options: &JoinOptions) -> Result<String, Error> {
     let invitation = invitation(&options.token)?;
-    let door = door(options, &invitation)?;
+    let endpoint = endpoint(options, &invitation)?;
     let mut settings = Settings::of(&options.node)?;
     let directory = NewDirectory::prepare(&options.node.data)?;
     settings.can_link()?;
     let request = SigningRequest::generate()?;
     // All checks that this machine can make are done by now: the next request uses up the token.
     let body = asked(options, &invitation, &request);
-    let answer = door.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await?.json()?;
-    let admitted = Admitted::read(&answer, &door.shown())
+    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await?.json()?;
+    let admitted = Admitted::read(&answer, &endpoint.shown())
         .and_then(|admitted| admitted.check(&invitation, &request, RealClock::default().wall_ms()).map(|()| admitted))
         .map_err(after_admission)?;
     let credentials = Credentials {
@@ -42,7 +42,7 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
         key: request.key_pem(),
         authority: admitted.authority.clone(),
     };
-    let from = door.shown();
+    let from = endpoint.shown();
     let key = admitted.remote.as_ref().map(|remote| (answer::BUNDLE_KEY, remote.key.as_str()));
     settings.more_toml =
         admitted.remote.as_ref().map(|remote| answer::remote_toml(remote.delay_ms)).unwrap_or_default();
@@ -63,9 +63,9 @@ fn invitation(token: &str) -> Result<Invitation, Error> {
 }
 
 /// The endpoint of the inviting node. Unless an authority file is given, the invitation determines which certificate to trust.
-fn door(options: &JoinOptions, invitation: &Invitation) -> Result<NodeDoor, Error> {
+fn endpoint(options: &JoinOptions, invitation: &Invitation) -> Result<NodeEndpoint, Error> {
     let trust = options.authority.as_deref().map_or(Trust::Invitation(invitation.authority_bytes()), Trust::Signer);
-    NodeDoor::at("--to", &options.to, trust, options.token_file.as_deref())
+    NodeEndpoint::at("--to", &options.to, trust, options.token_file.as_deref())
 }
 
 /// A hint for endpoints whose certificate is not valid for this machine's name.

@@ -9,8 +9,8 @@ use lc_api::to_json;
 use lc_keys::{Provider, Secret, WrappedKey};
 
 use crate::Error;
-use crate::cli::DoorOptions;
-use crate::client::endpoint::{Body, NextSteps, NodeDoor};
+use crate::cli::EndpointOptions;
+use crate::client::endpoint::{Body, NextSteps, NodeEndpoint};
 use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
@@ -22,7 +22,7 @@ use crate::server::config;
 pub struct KeysOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: KeysAction,
@@ -46,21 +46,21 @@ pub enum KeysAction {
 
 /// Sends the request and prints the keys. Dropping the future does not stop the node's background work.
 pub async fn run(options: KeysOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let body = match options.action {
-        KeysAction::Status => door.ask("GET", "/v1/keys", None, &[]).await?,
+        KeysAction::Status => endpoint.ask("GET", "/v1/keys", None, &[]).await?,
         KeysAction::Rotate { data, wait } => {
-            let body = door.ask("POST", "/v1/keys/rotate", Some(&to_json(&Rotation { data })), NEXT_STEPS).await?;
-            if wait { wait_until_encrypted(&door).await? } else { body }
+            let body = endpoint.ask("POST", "/v1/keys/rotate", Some(&to_json(&Rotation { data })), NEXT_STEPS).await?;
+            if wait { wait_until_encrypted(&endpoint).await? } else { body }
         }
     };
-    terminal::print(&if options.door.json { format!("{}\n", body.text) } else { text(&body.parse()?) })
+    terminal::print(&if options.endpoint.json { format!("{}\n", body.text) } else { text(&body.parse()?) })
 }
 
-async fn wait_until_encrypted(door: &NodeDoor) -> Result<Body, Error> {
+async fn wait_until_encrypted(endpoint: &NodeEndpoint) -> Result<Body, Error> {
     let mut shown = String::new();
     loop {
-        let body = door.ask("GET", "/v1/keys", None, &[]).await?;
+        let body = endpoint.ask("GET", "/v1/keys", None, &[]).await?;
         let status: KeyStatus = body.parse()?;
         if status.state == "encrypted" {
             return Ok(body);

@@ -6,14 +6,14 @@ use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
 use super::availability::Target;
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone alarms`.
 #[derive(Args, Debug)]
 pub struct AlarmsOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action. Default: list alarms.
     #[command(subcommand)]
     pub action: Option<AlarmsAction>,
@@ -50,7 +50,7 @@ pub enum AlarmsAction {
 pub struct AvailabilityOptions {
     /// The node to connect to. It collects the counts of its peers.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The share of commands that must succeed.
     #[arg(long, value_name = "PERCENT", default_value = "99.99", value_parser = Target::parse)]
     pub target: Target,
@@ -72,7 +72,7 @@ fn window_ms(text: &str) -> Result<u64, String> {
 pub struct CostOptions {
     /// The node whose outbound traffic is shown.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// Price per gigabyte of traffic between regions. Cloud providers charge 0.02 to 0.09 dollars.
     #[arg(long, value_name = "MONEY", default_value_t = 0.05)]
     pub price_per_gb: f64,
@@ -83,7 +83,7 @@ pub struct CostOptions {
 pub struct TopOptions {
     /// The node to connect to. It also reports on its peers.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// Print one screen and exit.
     #[arg(long)]
     pub once: bool,

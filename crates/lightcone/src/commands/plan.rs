@@ -12,7 +12,7 @@ use lc_route::{RouteMap, Service};
 
 use crate::Error;
 use crate::cli::PlanOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 
@@ -34,7 +34,7 @@ async fn said(options: &PlanOptions, bold: bool) -> Result<String, Error> {
     }
     let plan = Plan::parse(&text).map_err(|error| wrong(&source, &text, &error))?;
     let forecast = lc_plan::forecast(&Plan { cluster, ..plan });
-    if options.door.json {
+    if options.endpoint.json {
         return Ok(format!("{}\n", serde_json::to_string(&forecast).expect("a forecast has no odd keys")));
     }
     Ok(forecast.page().iter().map(|section| shown(section, bold)).collect::<Vec<_>>().join("\n"))
@@ -42,16 +42,16 @@ async fn said(options: &PlanOptions, bold: bool) -> Result<String, Error> {
 
 /// Asks one node. Two looks at its status tell how much is written meanwhile.
 async fn measured(options: &PlanOptions) -> Result<Cluster, Error> {
-    let door = NodeDoor::open(&options.door)?;
-    let regions = door.ask("GET", "/v1/regions", None, &[]).await?.text;
-    let tables = door.ask("GET", "/v1/tables", None, &[]).await?.text;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
+    let regions = endpoint.ask("GET", "/v1/regions", None, &[]).await?.text;
+    let tables = endpoint.ask("GET", "/v1/tables", None, &[]).await?.text;
     // This starts a count, which may end during the sample. Earlier releases do not have the route.
-    let sizes = async || door.ask("GET", "/v1/table-sizes", None, &[]).await?.parse::<TableSizes>();
+    let sizes = async || endpoint.ask("GET", "/v1/table-sizes", None, &[]).await?.parse::<TableSizes>();
     let first_sizes = sizes().await.unwrap_or_default();
     let clock = RealClock::default();
-    let (began, before) = (clock.monotonic(), door.ask("GET", "/status", None, &[]).await?.text);
+    let (began, before) = (clock.monotonic(), endpoint.ask("GET", "/status", None, &[]).await?.text);
     tokio::time::sleep(Duration::from_secs(options.sample_s)).await;
-    let after = door.ask("GET", "/status", None, &[]).await?.text;
+    let after = endpoint.ask("GET", "/status", None, &[]).await?.text;
     let answers = Answers {
         before: &before,
         after: &after,
@@ -63,7 +63,7 @@ async fn measured(options: &PlanOptions) -> Result<Cluster, Error> {
     let cluster = Cluster::of(answers).map_err(|error| Error::Asked(error.to_string()))?;
     let sizes = if first_sizes.counting { sizes().await? } else { first_sizes };
     let sizes = sizes.tables.into_iter().map(|size| (size.table, (size.records, size.bytes))).collect();
-    let routes = door.ask_if_found("GET", "/v1/routes").await?.map(|body| body.parse::<RouteMap>()).transpose()?;
+    let routes = endpoint.ask_if_found("GET", "/v1/routes").await?.map(|body| body.parse::<RouteMap>()).transpose()?;
     Ok(Cluster { sizes, dns_ttl_s: routes.as_ref().and_then(dns_ttl_s), ..cluster })
 }
 

@@ -7,13 +7,13 @@ use lc_api::residency::{NewRecordMove, RecordMove};
 
 use self::options::{RecordAction, RecordOptions};
 use crate::Error;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 
 /// Moves the records one by one, and prints a line for each. If the future is dropped, the current move continues.
 pub async fn run(options: RecordOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
+    let node = NodeEndpoint::open(&options.endpoint)?;
     let RecordAction::Move { keys, to, replace, erase } = options.action;
     for (count, key) in keys.iter().enumerate() {
         let request = lc_api::to_json(&NewRecordMove { key: key.clone(), to: to.clone(), replace });
@@ -22,21 +22,21 @@ pub async fn run(options: RecordOptions) -> Result<(), Error> {
             Err(error) => {
                 eprintln!("cannot move {}", printable(key));
                 if erase && count > 0 {
-                    start_erasure(&node, &keys[..count], options.door.json).await?;
+                    start_erasure(&node, &keys[..count], options.endpoint.json).await?;
                 }
                 return Err(error);
             }
         };
         let moved: RecordMove = body.parse()?;
-        terminal::print(&match options.door.json {
+        terminal::print(&match options.endpoint.json {
             true => format!("{}\n", body.text),
             false => body.in_cluster(format!("moved {} to {}\n", printable(&moved.from), printable(&moved.to))),
         })?;
     }
-    if erase { start_erasure(&node, &keys, options.door.json).await } else { Ok(()) }
+    if erase { start_erasure(&node, &keys, options.endpoint.json).await } else { Ok(()) }
 }
 
-async fn start_erasure(node: &NodeDoor, keys: &[String], is_json: bool) -> Result<(), Error> {
+async fn start_erasure(node: &NodeEndpoint, keys: &[String], is_json: bool) -> Result<(), Error> {
     let request =
         lc_api::to_json(&NewErasure { keys: keys.iter().cloned().map(Key::Text).collect(), purge_now: false });
     let body = node.ask("POST", "/v1/erasures", Some(&request), &[]).await;

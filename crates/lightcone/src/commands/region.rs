@@ -11,8 +11,8 @@ use lc_node::admin::Invitation;
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::cli::{DoorOptions, RegionAction, RegionOptions};
-use crate::client::endpoint::{Body, NextSteps, NodeDoor};
+use crate::cli::{EndpointOptions, RegionAction, RegionOptions};
+use crate::client::endpoint::{Body, NextSteps, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::{UNKNOWN, shown};
 use crate::output::text_table::TextTable;
@@ -24,10 +24,10 @@ pub async fn run(options: RegionOptions) -> Result<(), Error> {
 }
 
 async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let (body, text) = match &options.action {
         RegionAction::List => {
-            let body = door.ask("GET", "/v1/regions", None, &[]).await?;
+            let body = endpoint.ask("GET", "/v1/regions", None, &[]).await?;
             let mut text = list(&body.list("regions")?, bold);
             if let Some(names) = body.json()?.get("remote_regions") {
                 text += &format!("\nremote regions: {} (see `lightcone bundle status`)\n", shown(names));
@@ -37,40 +37,40 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         RegionAction::Invite { region, expires_s, remote, delay, absence_max } => {
             let remote =
                 remote.then_some(lc_api::bundles::NewRemote { delay_ms: *delay, absence_max_ms: *absence_max });
-            let body = invite(&door, region, *expires_s, remote).await?;
-            let advice = if remote.is_some() { String::new() } else { advice(&door, region).await };
+            let body = invite(&endpoint, region, *expires_s, remote).await?;
+            let advice = if remote.is_some() { String::new() } else { advice(&endpoint, region).await };
             let answer = body.json()?;
-            let text = invitation(&answer, region, &options.door)?;
+            let text = invitation(&answer, region, &options.endpoint)?;
             (body, text + &advice + &overlap_lost(&answer["overlap_lost"], region))
         }
         RegionAction::Drain { region, timeout, no_wait } => {
-            drain::run(&door, region, (!no_wait).then_some(*timeout)).await?
+            drain::run(&endpoint, region, (!no_wait).then_some(*timeout)).await?
         }
-        RegionAction::Set { region, jurisdictions } => set_jurisdictions(&door, region, jurisdictions).await?,
-        RegionAction::Undrain { region } => drain::end(&door, region).await?,
-        RegionAction::Weight { region, weight } => drain::set_weight(&door, region, *weight).await?,
+        RegionAction::Set { region, jurisdictions } => set_jurisdictions(&endpoint, region, jurisdictions).await?,
+        RegionAction::Undrain { region } => drain::end(&endpoint, region).await?,
+        RegionAction::Weight { region, weight } => drain::set_weight(&endpoint, region, *weight).await?,
         RegionAction::Invitations => {
-            let body = door.ask("GET", "/v1/invitations", None, &[]).await?;
+            let body = endpoint.ask("GET", "/v1/invitations", None, &[]).await?;
             let text = invitations(&body.list("invitations")?, bold);
             (body, text)
         }
         RegionAction::Uninvite { invitation } => {
             let path = format!("/v1/invitations/{}", segment(invitation));
-            let body = door.ask("DELETE", &path, None, NEXT_STEPS_INVITATION).await?;
+            let body = endpoint.ask("DELETE", &path, None, NEXT_STEPS_INVITATION).await?;
             (body, format!("invitation {invitation} is revoked; its token is no longer valid\n"))
         }
         RegionAction::RemoveNode { node, without_majority: true, cluster } => {
-            let region = region_of(&door, *node).await?;
-            lose(&door, &Lost { region: &region, node: Some(*node), anew_in: None }, cluster.as_deref()).await?
+            let region = region_of(&endpoint, *node).await?;
+            lose(&endpoint, &Lost { region: &region, node: Some(*node), anew_in: None }, cluster.as_deref()).await?
         }
         RegionAction::RemoveNode { node, .. } => {
-            let body = door.ask("DELETE", &format!("/v1/nodes/{node}"), None, NEXT_STEPS).await?;
+            let body = endpoint.ask("DELETE", &format!("/v1/nodes/{node}"), None, NEXT_STEPS).await?;
             let region = shown(&body.json()?["region"]);
             let next = after_removal(&body.json()?, "stop it");
             (body, format!("node {node} in {region} is no longer part of the cluster; {next}\n"))
         }
         RegionAction::ReinitializeNode { node } => {
-            let body = door.ask("POST", &format!("/v1/nodes/{node}/renewals"), None, NEXT_STEPS).await?;
+            let body = endpoint.ask("POST", &format!("/v1/nodes/{node}/renewals"), None, NEXT_STEPS).await?;
             let incarnation = shown(&body.json()?["incarnation"]);
             (
                 body,
@@ -81,17 +81,17 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             )
         }
         RegionAction::Remove { region, anew_in, without_majority: true, cluster } => {
-            lose(&door, &Lost { region, node: None, anew_in: anew_in.as_deref() }, cluster.as_deref()).await?
+            lose(&endpoint, &Lost { region, node: None, anew_in: anew_in.as_deref() }, cluster.as_deref()).await?
         }
         RegionAction::Remove { region, anew_in, .. } => {
             let anew_in = anew_in.as_deref().map_or(String::new(), |anew_in| format!("?anew_in={}", segment(anew_in)));
             let path = format!("/v1/regions/{}{anew_in}", segment(region));
-            let body = door.ask("DELETE", &path, None, NEXT_STEPS).await?;
+            let body = endpoint.ask("DELETE", &path, None, NEXT_STEPS).await?;
             let next = after_removal(&body.json()?, "stop its nodes");
             (body, format!("region {region} is no longer part of the cluster; {next}\n"))
         }
     };
-    Ok(if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+    Ok(if options.endpoint.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
 }
 
 /// The operator's next step: `stop`, unless the control plane still needs a removed node.
@@ -106,7 +106,7 @@ fn after_removal(answer: &Value, stop: &str) -> String {
     }
 }
 
-async fn set_jurisdictions(node: &NodeDoor, region: &str, names: &str) -> Result<(Body, String), Error> {
+async fn set_jurisdictions(node: &NodeEndpoint, region: &str, names: &str) -> Result<(Body, String), Error> {
     let jurisdictions = names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect();
     let path = format!("/v1/regions/{}/jurisdictions", segment(region));
     let body = node.ask("PUT", &path, Some(&lc_api::to_json(&NewJurisdictions { jurisdictions })), &[]).await?;
@@ -144,8 +144,8 @@ impl Lost<'_> {
 }
 
 /// The name of a node's region.
-async fn region_of(door: &NodeDoor, node: u16) -> Result<String, Error> {
-    let regions = door.ask("GET", "/v1/regions", None, NEXT_STEPS).await?.list("regions")?;
+async fn region_of(endpoint: &NodeEndpoint, node: u16) -> Result<String, Error> {
+    let regions = endpoint.ask("GET", "/v1/regions", None, NEXT_STEPS).await?.list("regions")?;
     let has = |region: &&Value| region["nodes"].as_array().into_iter().flatten().any(|known| known["node_id"] == node);
     let region = regions.iter().find(has).and_then(|region| region["name"].as_str());
     region
@@ -154,17 +154,17 @@ async fn region_of(door: &NodeDoor, node: u16) -> Result<String, Error> {
 }
 
 /// Removes what is lost together with most of the nodes that vote, after the operator has seen the possible losses and has named the cluster.
-async fn lose(door: &NodeDoor, lost: &Lost<'_>, cluster: Option<&str>) -> Result<(Body, String), Error> {
+async fn lose(endpoint: &NodeEndpoint, lost: &Lost<'_>, cluster: Option<&str>) -> Result<(Body, String), Error> {
     let path = format!("/v1/regions/{}/loss", segment(lost.region));
     let mut wish = lost.wish();
-    let asked = door.ask("POST", &path, Some(&wish), NEXT_STEPS_LOSS).await?.json()?;
+    let asked = endpoint.ask("POST", &path, Some(&wish), NEXT_STEPS_LOSS).await?.json()?;
     eprint!("{}", losses(lost, &asked));
     let named = match cluster {
         Some(named) => named.to_owned(),
         None => terminal::ask(&format!("Type the cluster's name ({}) to continue: ", shown(&asked["cluster"])))?,
     };
     wish["cluster"] = json!(named);
-    let body = door.ask("POST", &path, Some(&wish), NEXT_STEPS_LOSS).await?;
+    let body = endpoint.ask("POST", &path, Some(&wish), NEXT_STEPS_LOSS).await?;
     let answer = body.json()?;
     if answer["removed"] != true {
         let why = shown(&answer["in_the_way"]);
@@ -205,7 +205,7 @@ fn losses(lost: &Lost<'_>, asked: &Value) -> String {
 }
 
 async fn invite(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     region: &str,
     expires_s: Option<u64>,
     remote: Option<lc_api::bundles::NewRemote>,
@@ -217,12 +217,12 @@ async fn invite(
     if let Some(expires_s) = expires_s {
         wish["expires_s"] = json!(expires_s);
     }
-    door.ask("POST", "/v1/invitations", Some(&wish), NEXT_STEPS).await
+    endpoint.ask("POST", "/v1/invitations", Some(&wish), NEXT_STEPS).await
 }
 
 /// Advice for an operator whose region will have another node, or whose cluster will have two regions.
-async fn advice(door: &NodeDoor, invited: &str) -> String {
-    let asked = door.ask("GET", "/v1/regions", None, &[]).await;
+async fn advice(endpoint: &NodeEndpoint, invited: &str) -> String {
+    let asked = endpoint.ask("GET", "/v1/regions", None, &[]).await;
     // The invitation is valid even if this request fails.
     let regions = asked.and_then(|body| body.list("regions")).unwrap_or_default();
     let others = regions.iter().filter(|region| region["name"] != invited).count();
@@ -324,12 +324,12 @@ fn invitations(invitations: &[Value], bold: bool) -> String {
 }
 
 /// The token, and the command that uses it.
-fn invitation(answer: &Value, region: &str, door: &DoorOptions) -> Result<String, Error> {
+fn invitation(answer: &Value, region: &str, endpoint: &EndpointOptions) -> Result<String, Error> {
     let token = answer["token"].as_str().ok_or_else(|| {
         Error::Asked("the node's response has no token; check that it runs a compatible version".to_owned())
     })?;
     let good_for = answer["expires_s"].as_u64().map_or(String::new(), |s| format!(" within {}", duration(s)));
-    let authority = match &door.authority {
+    let authority = match &endpoint.authority {
         Some(file) if !knows(token, file) => format!(" --authority {}", file.display()),
         _ => String::new(),
     };
@@ -345,7 +345,7 @@ fn invitation(answer: &Value, region: &str, door: &DoorOptions) -> Result<String
          reach it (UDP); a hostname also works.\n\
          For clients and operators on other machines, add --resp 0.0.0.0:6379 --http 0.0.0.0:8379.\n\
          {undo}",
-        door.at
+        endpoint.at
     ))
 }
 
@@ -397,7 +397,7 @@ mod tests {
 
     use super::{Error, invitation, list, said};
     use crate::cli::{Cli, Command, RegionOptions};
-    use crate::client::test_endpoint::{TestDoor, problem};
+    use crate::client::test_endpoint::{TestEndpoint, problem};
 
     fn options(words: &[&str]) -> RegionOptions {
         match Cli::parse_from(["lightcone", "region"].iter().chain(words)).command {
@@ -429,9 +429,9 @@ rome        3  10.0.0.3:7379  never started  -     unknown         unknown
     }
 
     async fn answer(words: &[&str], status: u16, body: Value) -> (Result<String, Error>, String) {
-        let door = TestDoor::open(move |_, _| (status, body.clone())).await;
-        let said = said(options(&[words, &["--at", &door.url()]].concat()), false).await;
-        (said, door.asked()[0].0.clone())
+        let endpoint = TestEndpoint::open(move |_, _| (status, body.clone())).await;
+        let said = said(options(&[words, &["--at", &endpoint.url()]].concat()), false).await;
+        (said, endpoint.asked()[0].0.clone())
     }
 
     #[tokio::test]
@@ -470,16 +470,16 @@ invitation        region  node  state       created (UTC)            expires (UT
 
     #[tokio::test]
     async fn a_region_is_removed_without_a_majority_only_by_who_names_the_cluster() {
-        let door = TestDoor::open(|_, body| {
+        let endpoint = TestEndpoint::open(|_, body| {
             let removed = body["cluster"] == "shop";
             (200, json!({ "region": "oslo", "cluster": "shop", "may_be_lost": ["writes"], "removed": removed, "in_the_way": "a table" }))
         })
         .await;
         let ask =
-            |cluster| options(&["remove", "oslo", "--without-majority", "--cluster", cluster, "--at", &door.url()]);
+            |cluster| options(&["remove", "oslo", "--without-majority", "--cluster", cluster, "--at", &endpoint.url()]);
         let done = said(ask("shop"), false).await.expect("named");
         assert!(done.contains("region oslo is no longer part of the cluster"), "{done}");
-        let asked = door.asked();
+        let asked = endpoint.asked();
         assert_eq!(asked[0], ("POST /v1/regions/oslo/loss".to_owned(), json!({ "anew_in": null })));
         assert_eq!(asked[1].1, json!({ "cluster": "shop", "anew_in": null }));
         let error = said(ask("another"), false).await.expect_err("it is still there").to_string();
@@ -489,16 +489,16 @@ invitation        region  node  state       created (UTC)            expires (UT
 
     #[tokio::test]
     async fn a_lost_node_is_removed_without_a_majority_by_its_region() {
-        let door = TestDoor::open(|question, body| match question {
+        let endpoint = TestEndpoint::open(|question, body| match question {
             "GET /v1/regions" => (200, json!({ "regions": [{ "name": "rome", "nodes": [{ "node_id": 3 }] }] })),
             _ => (200, json!({ "cluster": "shop", "may_be_lost": ["writes"], "removed": body["cluster"] == "shop" })),
         })
         .await;
         let ask =
-            |node| options(&["remove-node", node, "--without-majority", "--cluster", "shop", "--at", &door.url()]);
+            |node| options(&["remove-node", node, "--without-majority", "--cluster", "shop", "--at", &endpoint.url()]);
         let done = said(ask("3"), false).await.expect("named");
         assert!(done.contains("node 3 in rome is no longer part of the cluster"), "{done}");
-        let asked = door.asked();
+        let asked = endpoint.asked();
         assert_eq!(
             asked[2],
             ("POST /v1/regions/rome/loss".to_owned(), json!({ "anew_in": null, "node": 3, "cluster": "shop" }))
@@ -545,14 +545,14 @@ invitation        region  node  state       created (UTC)            expires (UT
     fn an_invitation_comes_with_the_command_that_uses_it() {
         let options = options(&["invite", "oslo", "--at", "https://10.0.0.1:8001", "--authority", "ca.pem"]);
         let answer = json!({ "token": "01ab", "expires_s": 3600 });
-        let text = invitation(&answer, "oslo", &options.door).expect("a token");
+        let text = invitation(&answer, "oslo", &options.endpoint).expect("a token");
         assert!(text.starts_with("This token lets one node join as region oslo, once within 60 min."), "{text}");
         let command = "    lightcone join --to https://10.0.0.1:8001 --authority ca.pem --token 01ab --data DIR --link-address IP:PORT\n";
         assert!(text.contains(command), "{text}");
         assert!(!text.contains("uninvite"), "{text}");
         let answer = json!({ "token": "01ab", "id": "77" });
-        let text = invitation(&answer, "oslo", &options.door).expect("a token");
+        let text = invitation(&answer, "oslo", &options.endpoint).expect("a token");
         assert!(text.ends_with("\n    lightcone region uninvite 77\n"), "{text}");
-        assert!(invitation(&json!({}), "oslo", &options.door).is_err());
+        assert!(invitation(&json!({}), "oslo", &options.endpoint).is_err());
     }
 }

@@ -11,26 +11,26 @@ use serde_json::{Value, json};
 use super::status::{bytes, differences, duration, how_far};
 use crate::Error;
 use crate::cli::RepairOptions;
-use crate::client::endpoint::{Body, NextSteps, NodeDoor};
+use crate::client::endpoint::{Body, NextSteps, NodeEndpoint};
 use crate::output::shown::{UNKNOWN, printable, shown};
 use crate::output::terminal;
 
 /// Begins a repair and waits for its end, or shows the present state. If the future is dropped, the repair continues on the node.
 pub async fn run(options: RepairOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let (body, page) = if options.show {
-        let body = door.ask("GET", "/v1/repairs", None, &[]).await?;
+        let body = endpoint.ask("GET", "/v1/repairs", None, &[]).await?;
         let page = overview(&body.json()?);
         (body, page)
     } else {
-        let begun = begin(&door, options.from.as_deref()).await?;
-        let waited = if options.no_wait { None } else { Some(wait(&door, options.door.json).await?) };
+        let begun = begin(&endpoint, options.from.as_deref()).await?;
+        let waited = if options.no_wait { None } else { Some(wait(&endpoint, options.endpoint.json).await?) };
         let page = ended(&waited.as_ref().unwrap_or(&begun).json()?["repair"]);
         let page = begun.in_cluster(page);
         (waited.unwrap_or(begun), page)
     };
     let told = body.json()?;
-    terminal::print(&if options.door.json { format!("{}\n", body.text) } else { page })?;
+    terminal::print(&if options.endpoint.json { format!("{}\n", body.text) } else { page })?;
     match told["repair"]["state"].as_str() {
         Some("given_up") if !options.show => Err(Error::Asked(format!(
             "the repair was aborted: {}; records that it already replaced stay replaced, and the next repair \
@@ -41,17 +41,17 @@ pub async fn run(options: RepairOptions) -> Result<(), Error> {
     }
 }
 
-async fn begin(door: &NodeDoor, from: Option<&str>) -> Result<Body, Error> {
+async fn begin(endpoint: &NodeEndpoint, from: Option<&str>) -> Result<Body, Error> {
     let wish = from.map_or_else(|| json!({}), |from| json!({ "from": from }));
-    door.ask("POST", "/v1/repairs", Some(&wish), NEXT_STEPS).await
+    endpoint.ask("POST", "/v1/repairs", Some(&wish), NEXT_STEPS).await
 }
 
-async fn wait(door: &NodeDoor, quiet: bool) -> Result<Body, Error> {
+async fn wait(endpoint: &NodeEndpoint, quiet: bool) -> Result<Body, Error> {
     let (mut pause, mut told_at) = (PAUSE_MIN, String::new());
     loop {
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(PAUSE_MAX);
-        let body = door.ask("GET", "/v1/repairs", None, &[]).await?;
+        let body = endpoint.ask("GET", "/v1/repairs", None, &[]).await?;
         let now = body.json()?;
         match now["repair"]["state"].as_str() {
             Some("replacing" | "counting") => {}

@@ -8,7 +8,7 @@ use lc_api::reports::{NewReport, Report, Reports, Source};
 
 use self::options::{ReportAction, ReportOptions};
 use crate::Error;
-use crate::client::endpoint::{Body, NodeDoor};
+use crate::client::endpoint::{Body, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::terminal;
@@ -17,8 +17,8 @@ use crate::output::utc::utc;
 
 /// Sends the request and prints the response.
 pub async fn run(options: ReportOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
-    let print = |body: &Body, text: String| match options.door.json {
+    let node = NodeEndpoint::open(&options.endpoint)?;
+    let print = |body: &Body, text: String| match options.endpoint.json {
         true => terminal::print(&format!("{}\n", body.text)),
         false => terminal::print(&text),
     };
@@ -55,7 +55,7 @@ fn path(name: &str) -> String {
 }
 
 /// The report once no result is awaited, or else after a few seconds.
-async fn wait_for_results(node: &NodeDoor, name: &str) -> Result<Body, Error> {
+async fn wait_for_results(node: &NodeEndpoint, name: &str) -> Result<Body, Error> {
     let mut tries = 0;
     loop {
         let body = node.ask("GET", &path(name), None, &[]).await?;

@@ -11,14 +11,14 @@ use lc_route::{Policy, RouteMap, Rule, Service};
 use serde_json::Value;
 
 use crate::Error;
-use crate::client::endpoint::{Body, NodeDoor};
+use crate::client::endpoint::{Body, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::terminal;
 use options::{ExplainOptions, RouteAction, RouteOptions, ServiceOptions};
 
 /// Sends the request and prints the response.
 pub async fn run(options: RouteOptions) -> Result<(), Error> {
-    let (node, bold) = (NodeDoor::open(&options.door)?, terminal::bold());
+    let (node, bold) = (NodeEndpoint::open(&options.endpoint)?, terminal::bold());
     let path = |service: &str| format!("/v1/services/{}", segment(service));
     let changed = |body: Body, text: String| (body.in_cluster(text), body);
     let (text, body) = match options.action {
@@ -61,10 +61,10 @@ pub async fn run(options: RouteOptions) -> Result<(), Error> {
         }
         RouteAction::Record { action } => records::run(&node, action, bold).await?,
         RouteAction::Latencies { import, clear } => {
-            return latencies::run(&node, import.as_deref(), clear, options.door.json).await;
+            return latencies::run(&node, import.as_deref(), clear, options.endpoint.json).await;
         }
     };
-    terminal::print(&if options.door.json { format!("{}\n", body.text) } else { text })
+    terminal::print(&if options.endpoint.json { format!("{}\n", body.text) } else { text })
 }
 
 fn warn(service: &Service) {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::Error;
 use crate::cli::RpoOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 use crate::output::shown::{printable, shown};
 use crate::output::terminal;
@@ -14,11 +14,11 @@ use crate::output::text_table::TextTable;
 
 /// Asks and prints.
 pub async fn run(options: RpoOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let region = options.region.as_ref().map(|region| format!("region={}&", segment(region))).unwrap_or_default();
-    let body = door.ask("GET", &format!("/v1/rpo?{region}keys={}", options.keys), None, &[]).await?;
+    let body = endpoint.ask("GET", &format!("/v1/rpo?{region}keys={}", options.keys), None, &[]).await?;
     let text =
-        if options.door.json { format!("{}\n", body.text) } else { text(&body.list("regions")?, terminal::bold()) };
+        if options.endpoint.json { format!("{}\n", body.text) } else { text(&body.list("regions")?, terminal::bold()) };
     terminal::print(&text)
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use lc_net::DoorTls;
+use lc_net::ListenerTls;
 
 use crate::Error;
 
@@ -23,8 +23,8 @@ pub struct ServingOptions {
 
 impl ServingOptions {
     /// Reads the certificate and its key; `None` without TLS.
-    pub(crate) fn tls(&self) -> Result<Option<DoorTls>, Error> {
+    pub(crate) fn tls(&self) -> Result<Option<ListenerTls>, Error> {
         let files = self.certificate_file.as_ref().zip(self.key_file.as_ref());
-        Ok(files.map(|(certificate, key)| DoorTls::load(certificate, key, None)).transpose()?)
+        Ok(files.map(|(certificate, key)| ListenerTls::load(certificate, key, None)).transpose()?)
     }
 }

@@ -4,7 +4,7 @@ pub(crate) mod options;
 
 use crate::Error;
 use crate::cli::{SessionAction, SessionOptions};
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::output::shown::shown;
 use crate::output::terminal;
 
@@ -14,10 +14,10 @@ pub async fn run(options: SessionOptions) -> Result<(), Error> {
 }
 
 async fn said(options: &SessionOptions) -> Result<String, Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let SessionAction::RotateKey = options.action;
-    let body = door.ask("POST", "/v1/session-keys", None, NEXT_STEPS).await?;
-    if options.door.json {
+    let body = endpoint.ask("POST", "/v1/session-keys", None, NEXT_STEPS).await?;
+    if options.endpoint.json {
         return Ok(format!("{}\n", body.text));
     }
     let id = shown(&body.json()?["key_id"]);
@@ -38,7 +38,7 @@ mod tests {
 
     use super::said;
     use crate::cli::{Cli, Command, SessionOptions};
-    use crate::client::test_endpoint::{TestDoor, problem};
+    use crate::client::test_endpoint::{TestEndpoint, problem};
 
     fn options(at: &str) -> SessionOptions {
         match Cli::parse_from(["lightcone", "session", "rotate-key", "--at", at]).command {
@@ -49,15 +49,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_rotation_says_which_tokens_still_hold() {
-        let door = TestDoor::open(|_, _| (201, json!({ "key_id": 2, "cluster": "shop" }))).await;
-        let text = said(&options(&door.url())).await.expect("rotated");
+        let endpoint = TestEndpoint::open(|_, _| (201, json!({ "key_id": 2, "cluster": "shop" }))).await;
+        let text = said(&options(&endpoint.url())).await.expect("rotated");
         assert_eq!(
             text,
             "cluster shop: key 2 now signs session tokens. Tokens signed with the previous key stay valid until the next rotation; older tokens are invalid.\n"
         );
-        assert_eq!(door.asked(), [("POST /v1/session-keys".to_owned(), Value::Null)]);
-        let door = TestDoor::open(|_, _| problem(409, "conflict", "the session key is number 3, not 2")).await;
-        let error = said(&options(&door.url())).await.expect_err("another was first").to_string();
+        assert_eq!(endpoint.asked(), [("POST /v1/session-keys".to_owned(), Value::Null)]);
+        let endpoint = TestEndpoint::open(|_, _| problem(409, "conflict", "the session key is number 3, not 2")).await;
+        let error = said(&options(&endpoint.url())).await.expect_err("another was first").to_string();
         assert!(error.contains("number 3, not 2\nthe key was just rotated by another request"), "{error}");
     }
 }

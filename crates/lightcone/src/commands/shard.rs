@@ -6,8 +6,8 @@ use clap::{Args, Subcommand};
 use lc_api::shards::{Shard, ShardNode, Shards};
 
 use crate::Error;
-use crate::cli::DoorOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::cli::EndpointOptions;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
@@ -17,7 +17,7 @@ use crate::output::text_table::TextTable;
 pub struct ShardOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: ShardAction,
@@ -41,12 +41,12 @@ pub async fn run(options: ShardOptions) -> Result<(), Error> {
     let method = match options.action {
         ShardAction::List => "GET",
         ShardAction::Enable => "POST",
-        ShardAction::Split(split) => return split::run(&options.door, split).await,
+        ShardAction::Split(split) => return split::run(&options.endpoint, split).await,
     };
-    let body = NodeDoor::open(&options.door)?.ask(method, "/v1/shards", None, &[]).await?;
+    let body = NodeEndpoint::open(&options.endpoint)?.ask(method, "/v1/shards", None, &[]).await?;
     let shards: Shards = body.parse()?;
     terminal::print(&match shards.own {
-        _ if options.door.json => format!("{}\n", body.text),
+        _ if options.endpoint.json => format!("{}\n", body.text),
         None => "shards are not enabled; see `lightcone shard enable --help`\n".to_owned(),
         Some(_) if method == "POST" => body.in_cluster("shards are enabled\n".to_owned()) + &table(&shards),
         Some(_) => table(&shards),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::Error;
 use crate::cli::{StampsAction, StampsOptions};
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 use crate::output::shown::{UNKNOWN, printable, shortened, shown};
 use crate::output::terminal;
@@ -15,23 +15,23 @@ use crate::output::utc::utc;
 
 /// Lists such values or rewrites them. Each page is a request of its own, so the future can be dropped at any time.
 pub async fn run(options: StampsOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     match &options.action {
-        None => terminal::print(&list(&door, &options).await?),
+        None => terminal::print(&list(&endpoint, &options).await?),
         Some(StampsAction::Rewrite { keys, all }) => {
             let outcome = match all {
-                true => rewrite_all(&door, &options).await?,
-                false => rewrite(&door, keys.iter().map(|key| json!(key)).collect(), options.ahead).await?,
+                true => rewrite_all(&endpoint, &options).await?,
+                false => rewrite(&endpoint, keys.iter().map(|key| json!(key)).collect(), options.ahead).await?,
             };
-            let text = if options.door.json { format!("{}\n", outcome.json()) } else { outcome.text() };
+            let text = if options.endpoint.json { format!("{}\n", outcome.json()) } else { outcome.text() };
             terminal::print(&text)
         }
     }
 }
 
-async fn list(door: &NodeDoor, options: &StampsOptions) -> Result<String, Error> {
+async fn list(endpoint: &NodeEndpoint, options: &StampsOptions) -> Result<String, Error> {
     let (mut stamps, mut after, mut node_ahead_ms) = (Vec::new(), None, 0);
-    while let Some(page) = page(door, options, &mut after).await? {
+    while let Some(page) = page(endpoint, options, &mut after).await? {
         stamps.extend(page.stamps);
         node_ahead_ms = page.node_ahead_ms;
         if after.is_none() || stamps.len() >= options.limit as usize {
@@ -39,7 +39,7 @@ async fn list(door: &NodeDoor, options: &StampsOptions) -> Result<String, Error>
         }
     }
     stamps.truncate(options.limit as usize);
-    if options.door.json {
+    if options.endpoint.json {
         return Ok(stamps.iter().map(|stamp| format!("{stamp}\n")).collect());
     }
     let mut text = match stamps.is_empty() {
@@ -51,13 +51,13 @@ async fn list(door: &NodeDoor, options: &StampsOptions) -> Result<String, Error>
 }
 
 /// Rewrites all pages in order. Rewritten values are not listed again.
-async fn rewrite_all(door: &NodeDoor, options: &StampsOptions) -> Result<Rewritten, Error> {
+async fn rewrite_all(endpoint: &NodeEndpoint, options: &StampsOptions) -> Result<Rewritten, Error> {
     let (mut total, mut after) = (Rewritten::default(), None);
-    while let Some(page) = page(door, options, &mut after).await? {
+    while let Some(page) = page(endpoint, options, &mut after).await? {
         let mut keys: Vec<Value> = page.stamps.into_iter().map(|stamp| stamp["key"].clone()).collect();
         keys.dedup();
         if !keys.is_empty() {
-            total.add(rewrite(door, keys, options.ahead).await?);
+            total.add(rewrite(endpoint, keys, options.ahead).await?);
         }
         if after.is_none() {
             break;
@@ -67,11 +67,11 @@ async fn rewrite_all(door: &NodeDoor, options: &StampsOptions) -> Result<Rewritt
     Ok(total)
 }
 
-async fn rewrite(door: &NodeDoor, keys: Vec<Value>, ahead_ms: u64) -> Result<Rewritten, Error> {
+async fn rewrite(endpoint: &NodeEndpoint, keys: Vec<Value>, ahead_ms: u64) -> Result<Rewritten, Error> {
     let mut total = Rewritten { ahead_ms, ..Rewritten::default() };
     for keys in keys.chunks(KEYS_PER_REQUEST) {
         let order = json!({ "keys": keys, "ahead_ms": ahead_ms });
-        let body = door.ask("POST", "/v1/stamps/rewrite", Some(&order), &[]).await?;
+        let body = endpoint.ask("POST", "/v1/stamps/rewrite", Some(&order), &[]).await?;
         let answer = body.json()?;
         total.add(Rewritten {
             cluster: body.cluster(),
@@ -135,19 +135,23 @@ struct Page {
 }
 
 /// The next page. `after` is its beginning, and is advanced to the beginning of the following page.
-async fn page(door: &NodeDoor, options: &StampsOptions, after: &mut Option<String>) -> Result<Option<Page>, Error> {
+async fn page(
+    endpoint: &NodeEndpoint,
+    options: &StampsOptions,
+    after: &mut Option<String>,
+) -> Result<Option<Page>, Error> {
     let mut path = format!("/v1/stamps?ahead_ms={}&limit={PAGE_STAMPS}", options.ahead);
     for (name, value) in [("table", options.table.as_deref()), ("after", after.as_deref())] {
         if let Some(value) = value {
             path.push_str(&format!("&{name}={}", segment(value)));
         }
     }
-    let body = door.ask("GET", &path, None, &[]).await?;
+    let body = endpoint.ask("GET", &path, None, &[]).await?;
     let (stamps, answer) = (body.list("stamps")?, body.json()?);
     let next = answer["next"].as_str().map(str::to_owned);
     // A cursor that does not advance would return the same page for ever.
     if next.is_some() && next == *after {
-        return Err(Error::Asked(format!("the response from {} has no cursor for the next page", door.shown())));
+        return Err(Error::Asked(format!("the response from {} has no cursor for the next page", endpoint.shown())));
     }
     *after = next;
     Ok(Some(Page { stamps, node_ahead_ms: answer["node_ahead_ms"].as_u64().unwrap_or_default() }))

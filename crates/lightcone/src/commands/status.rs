@@ -6,16 +6,16 @@ use serde_json::Value;
 
 use crate::Error;
 use crate::cli::StatusOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::{UNKNOWN, printable, shown};
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 
 /// Requests the status and prints it.
 pub async fn run(options: StatusOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
-    let body = door.ask("GET", "/status", None, &[]).await?;
-    if options.door.json {
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
+    let body = endpoint.ask("GET", "/status", None, &[]).await?;
+    if options.endpoint.json {
         return terminal::print(&format!("{}\n", body.text));
     }
     terminal::print(&text(&body.json()?, terminal::bold()))
@@ -43,7 +43,7 @@ fn text(status: &Value, bold: bool) -> String {
         ("clients", shown(&status["clients"])),
         ("journal", journal(status)),
         ("records", format!("{} flushed to disk", bytes(&status["store_bytes"]))),
-        ("disk", room(&status["disk"])),
+        ("disk", free_space(&status["disk"])),
         ("applied", vector(&status["applied"])),
         ("durable", vector(&status["durable"])),
         ("digest", shown(&status["digest"])),
@@ -87,7 +87,7 @@ fn journal(status: &Value) -> String {
     text
 }
 
-fn room(disk: &Value) -> String {
+fn free_space(disk: &Value) -> String {
     format!("{} free", bytes(&disk["free_bytes"]))
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::Error;
 use crate::cli::{StrandedAction, StrandedOptions};
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 use crate::output::shown::{printable, shortened, shown};
 use crate::output::terminal;
@@ -22,26 +22,28 @@ type Print<'a> = &'a mut dyn FnMut(&str) -> Result<(), Error>;
 
 /// Requests the stranded writes and prints them.
 pub async fn run(options: StrandedOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let mut print = |text: &str| terminal::print(text);
     match &options.action {
-        StrandedAction::List { table } => return list(&door, table.as_deref(), options.door.json, &mut print).await,
+        StrandedAction::List { table } => {
+            return list(&endpoint, table.as_deref(), options.endpoint.json, &mut print).await;
+        }
         StrandedAction::Replay { writes, table, .. } | StrandedAction::Drop { writes, table, .. } => {
-            return settle(&door, &options, (table.as_deref(), writes), &mut print).await;
+            return settle(&endpoint, &options, (table.as_deref(), writes), &mut print).await;
         }
         StrandedAction::Export => {}
     }
-    let summary = export(&door, &mut print).await?;
+    let summary = export(&endpoint, &mut print).await?;
     // Printed to standard error, because a program may read the lines on standard output.
     eprintln!("{summary}");
     Ok(())
 }
 
 /// Passes page after page to `print`; returns a summary in words.
-async fn export(door: &NodeDoor, print: Print<'_>) -> Result<String, Error> {
+async fn export(endpoint: &NodeEndpoint, print: Print<'_>) -> Result<String, Error> {
     let (mut count, mut unsure, mut after) = (0, 0, String::new());
     loop {
-        let body = door.ask("GET", &format!("/v1/stranded{after}"), None, &[]).await?;
+        let body = endpoint.ask("GET", &format!("/v1/stranded{after}"), None, &[]).await?;
         let writes = body.list("writes")?;
         let lines: String = writes.iter().map(|write| format!("{write}\n")).collect();
         print(&lines)?;
@@ -51,7 +53,7 @@ async fn export(door: &NodeDoor, print: Print<'_>) -> Result<String, Error> {
         match &page["next"] {
             Value::String(next) => after = format!("?after={}", segment(next)),
             _ => {
-                count += export_noted(door, print).await?;
+                count += export_noted(endpoint, print).await?;
                 return Ok(summary(count, unsure, page["complete"] != false));
             }
         }
@@ -60,7 +62,7 @@ async fn export(door: &NodeDoor, print: Print<'_>) -> Result<String, Error> {
 
 /// Calls `visit` with each page of the writes that failovers discarded. Returns the tables that this region cannot list.
 async fn each_page(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     table: Option<&str>,
     visit: &mut dyn FnMut(&[StrandedWrite]) -> Result<(), Error>,
 ) -> Result<Vec<TableElsewhere>, Error> {
@@ -68,9 +70,9 @@ async fn each_page(
     let mut path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}");
     // A node of an older release refuses `limit`, and answers with the whole list without it.
     let unpaged = format!("/v1/stranded-writes{}", of_table.replacen('&', "?", 1));
-    let mut bytes = match door.fetch(&path, &[]).await {
+    let mut bytes = match endpoint.fetch(&path, &[]).await {
         Ok(bytes) => bytes,
-        Err(_) => door.ask("GET", &unpaged, None, &[]).await?.text.into_bytes(),
+        Err(_) => endpoint.ask("GET", &unpaged, None, &[]).await?.text.into_bytes(),
     };
     loop {
         let Ok(page) = serde_json::from_slice::<StrandedWrites>(&bytes) else {
@@ -83,12 +85,12 @@ async fn each_page(
             return Ok(page.tables_elsewhere);
         };
         path = format!("/v1/stranded-writes?limit={PAGE_WRITES}{of_table}&after={}", segment(next));
-        bytes = door.fetch(&path, &[]).await?;
+        bytes = endpoint.fetch(&path, &[]).await?;
     }
 }
 
 /// Prints the operations of writes that failovers discarded.
-async fn export_noted(door: &NodeDoor, print: Print<'_>) -> Result<usize, Error> {
+async fn export_noted(endpoint: &NodeEndpoint, print: Print<'_>) -> Result<usize, Error> {
     let mut count = 0;
     let mut print_page = |writes: &[StrandedWrite]| {
         let mut lines = String::new();
@@ -102,12 +104,12 @@ async fn export_noted(door: &NodeDoor, print: Print<'_>) -> Result<usize, Error>
         }
         print(&lines)
     };
-    each_page(door, None, &mut print_page).await?;
+    each_page(endpoint, None, &mut print_page).await?;
     Ok(count)
 }
 
 /// Prints the list page by page. As JSON it is one object, however many pages there are.
-async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<'_>) -> Result<(), Error> {
+async fn list(endpoint: &NodeEndpoint, table: Option<&str>, is_json: bool, print: Print<'_>) -> Result<(), Error> {
     let mut count = 0;
     let mut print_page = |writes: &[StrandedWrite]| {
         let is_first = count == 0;
@@ -121,7 +123,7 @@ async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<
             }
         }
     };
-    let elsewhere = each_page(door, table, &mut print_page).await?;
+    let elsewhere = each_page(endpoint, table, &mut print_page).await?;
     if is_json {
         let start = if count == 0 { JSON_START } else { "" };
         return print(&format!("{start}],\"tables_elsewhere\":{}}}\n", to_json(&elsewhere)));
@@ -131,7 +133,7 @@ async fn list(door: &NodeDoor, table: Option<&str>, is_json: bool, print: Print<
 
 /// Replays or drops the named writes, or all, oldest first.
 async fn settle(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     options: &StrandedOptions,
     (table, wanted): (Option<&str>, &[String]),
     print: Print<'_>,
@@ -152,32 +154,33 @@ async fn settle(
         }
         Ok(())
     };
-    let elsewhere = each_page(door, table, &mut choose).await?;
+    let elsewhere = each_page(endpoint, table, &mut choose).await?;
     if let Some(unknown) = wanted.iter().find(|id| chosen.iter().all(|(_, found)| found != *id)) {
         return Err(Error::Usage(format!(
             "no stranded write has the id {unknown}; `lightcone stranded list` shows the ids"
         )));
     }
     let is_careful = matches!(options.action, StrandedAction::Replay { over: false, .. });
-    let cleared = if is_careful { without_later_values(door, repeats).await? } else { HashSet::new() };
+    let cleared = if is_careful { without_later_values(endpoint, repeats).await? } else { HashSet::new() };
     for name @ (table, id) in &chosen {
         let path = path_of(name);
         let done = match &options.action {
             StrandedAction::Replay { over, .. } => {
-                door.ask(
-                    "POST",
-                    &format!("{path}/replay"),
-                    Some(&json!({ "over": *over || cleared.contains(name) })),
-                    &[],
-                )
-                .await?
+                endpoint
+                    .ask(
+                        "POST",
+                        &format!("{path}/replay"),
+                        Some(&json!({ "over": *over || cleared.contains(name) })),
+                        &[],
+                    )
+                    .await?
             }
-            _ => door.ask("DELETE", &path, None, &[]).await?,
+            _ => endpoint.ask("DELETE", &path, None, &[]).await?,
         };
-        let line = if options.door.json { done.text } else { format!("{table} {id}: {}", outcome(&done.json()?)) };
+        let line = if options.endpoint.json { done.text } else { format!("{table} {id}: {}", outcome(&done.json()?)) };
         print(&format!("{line}\n"))?;
     }
-    if options.door.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
+    if options.endpoint.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
 }
 
 fn path_of((table, id): &(String, String)) -> String {
@@ -187,17 +190,17 @@ fn path_of((table, id): &(String, String)) -> String {
 /// Those of these writes that would replace no later value now. Once an earlier write of the same key has been replayed, its
 /// value would count as a later one.
 async fn without_later_values(
-    door: &NodeDoor,
+    endpoint: &NodeEndpoint,
     writes: Vec<(String, String)>,
 ) -> Result<HashSet<(String, String)>, Error> {
     let mut cleared = HashSet::new();
     // A node of an older release would ignore `check` and replay the write. It also refuses `limit`.
-    if writes.is_empty() || door.fetch("/v1/stranded-writes?limit=1", &[]).await.is_err() {
+    if writes.is_empty() || endpoint.fetch("/v1/stranded-writes?limit=1", &[]).await.is_err() {
         return Ok(cleared);
     }
     for name in writes {
         let checked =
-            door.ask("POST", &format!("{}/replay", path_of(&name)), Some(&json!({ "check": true })), &[]).await?;
+            endpoint.ask("POST", &format!("{}/replay", path_of(&name)), Some(&json!({ "check": true })), &[]).await?;
         if checked.json()?["left_out"].as_array().is_some_and(Vec::is_empty) {
             cleared.insert(name);
         }
@@ -293,14 +296,14 @@ mod tests {
     use clap::Parser;
     use serde_json::{Value, json};
 
-    use super::{NodeDoor, export, list, summary};
+    use super::{NodeEndpoint, export, list, summary};
     use crate::cli::{Cli, Command};
     use crate::client::http::Trust;
-    use crate::client::test_endpoint::{TestDoor, problem};
+    use crate::client::test_endpoint::{TestEndpoint, problem};
 
     #[tokio::test]
     async fn every_page_is_printed_one_operation_a_line() {
-        let door = TestDoor::open(|path, _| {
+        let endpoint = TestEndpoint::open(|path, _| {
             if path.contains("stranded-writes") {
                 let operation = json!({ "operation": "increment", "key": "orders:n", "by": "1" });
                 return (200, json!({ "writes": [{ "id": "2-9", "table": "orders", "decided_ms": 5, "operations": [operation] }] }));
@@ -310,14 +313,15 @@ mod tests {
             (200, if path.contains("after") { last } else { first })
         })
         .await;
-        let words = ["lightcone", "stranded", "export", "--at", &door.url()];
+        let words = ["lightcone", "stranded", "export", "--at", &endpoint.url()];
         let Command::Stranded(options) = Cli::parse_from(words).command else { panic!("another command") };
         let mut printed = String::new();
         let mut print = |lines: &str| {
             printed += lines;
             Ok(())
         };
-        let said = export(&NodeDoor::open(&options.door).expect("an endpoint"), &mut print).await.expect("two pages");
+        let said =
+            export(&NodeEndpoint::open(&options.endpoint).expect("an endpoint"), &mut print).await.expect("two pages");
         let mut lines = printed.lines();
         assert_eq!(lines.next(), Some("{\"elsewhere\":\"no\",\"key\":\"a\"}"));
         assert_eq!(lines.next(), Some("{\"elsewhere\":\"unknown\",\"key\":\"b\"}"));
@@ -326,14 +330,14 @@ mod tests {
             said,
             "3 operations that no other region is known to have; for 1 of them, some regions have not confirmed that they are missing"
         );
-        let asked: Vec<String> = door.asked().into_iter().map(|(asked, _)| asked).collect();
+        let asked: Vec<String> = endpoint.asked().into_iter().map(|(asked, _)| asked).collect();
         assert_eq!(asked, ["GET /v1/stranded", "GET /v1/stranded?after=77", "GET /v1/stranded-writes?limit=10000"]);
     }
 
     /// The output of `stranded list` for a node that responds like this.
     async fn listed(is_json: bool, respond: impl Fn(&str, &Value) -> (u16, Value) + Send + Sync + 'static) -> String {
-        let node = TestDoor::open(respond).await;
-        let node = NodeDoor::at("--at", &node.url(), Trust::Nobody, None).expect("a valid URL");
+        let node = TestEndpoint::open(respond).await;
+        let node = NodeEndpoint::at("--at", &node.url(), Trust::Nobody, None).expect("a valid URL");
         let mut printed = String::new();
         let mut print = |text: &str| {
             printed += text;

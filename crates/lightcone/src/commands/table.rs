@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use self::dials::Policy;
 use crate::Error;
 use crate::cli::{DialOptions, TableAction, TableOptions};
-use crate::client::endpoint::{Body, NextSteps, NodeDoor};
+use crate::client::endpoint::{Body, NextSteps, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::shown;
 use crate::output::terminal;
@@ -28,15 +28,15 @@ pub async fn run(options: TableOptions) -> Result<(), Error> {
 }
 
 async fn said(options: TableOptions, bold: bool) -> Result<String, Error> {
-    let door = NodeDoor::open(&options.door)?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
     let (body, text) = match options.action {
         TableAction::List => {
-            let body = door.ask("GET", "/v1/tables", None, &[]).await?;
+            let body = endpoint.ask("GET", "/v1/tables", None, &[]).await?;
             let text = listing::tables(&body.list("tables")?, bold);
             (body, text)
         }
         TableAction::Show { name } => {
-            let body = door.ask("GET", &path(&name), None, &[]).await?;
+            let body = endpoint.ask("GET", &path(&name), None, &[]).await?;
             let text = explanation::text(&body.json()?, bold);
             (body, text)
         }
@@ -46,24 +46,24 @@ async fn said(options: TableOptions, bold: bool) -> Result<String, Error> {
             if collapse {
                 wish["collapse"] = json!(true);
             }
-            create(&door, &name, &wish, dry_run, bold).await?
+            create(&endpoint, &name, &wish, dry_run, bold).await?
         }
         TableAction::Alter { name, dials, dry_run, expect_version, collapse } => {
             let change = Change { name, dials: *dials, expect_version, collapse };
-            if dry_run { change.preview(&door, bold).await? } else { change.make(&door).await? }
+            if dry_run { change.preview(&endpoint, bold).await? } else { change.make(&endpoint).await? }
         }
         TableAction::Drop { name } => {
-            let body = door.ask("DELETE", &path(&name), None, &[]).await?;
+            let body = endpoint.ask("DELETE", &path(&name), None, &[]).await?;
             let heir = name.split_once(':').map_or("default", |(parent, _)| parent);
             (body, format!("table {name} was dropped; its keys are kept and now belong to '{heir}'\n"))
         }
         TableAction::History { name } => {
-            let body = door.ask("GET", &format!("{}/history", path(&name)), None, &[]).await?;
+            let body = endpoint.ask("GET", &format!("{}/history", path(&name)), None, &[]).await?;
             let text = history::text(&body.list("history")?, bold);
             (body, text)
         }
         TableAction::Presets { name } => {
-            let body = door.ask("GET", "/v1/presets", None, &[]).await?;
+            let body = endpoint.ask("GET", "/v1/presets", None, &[]).await?;
             let presets = body.list("presets")?;
             let text = match name {
                 None => listing::presets(&presets, bold),
@@ -72,12 +72,18 @@ async fn said(options: TableOptions, bold: bool) -> Result<String, Error> {
             (body, text)
         }
     };
-    Ok(if options.door.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+    Ok(if options.endpoint.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
 }
 
-async fn create(door: &NodeDoor, name: &str, wish: &Value, dry_run: bool, bold: bool) -> Result<(Body, String), Error> {
+async fn create(
+    endpoint: &NodeEndpoint,
+    name: &str,
+    wish: &Value,
+    dry_run: bool,
+    bold: bool,
+) -> Result<(Body, String), Error> {
     let path = if dry_run { "/v1/tables?dry_run=true" } else { "/v1/tables" };
-    let body = door.ask("POST", path, Some(wish), CREATE_NEXT_STEPS).await?;
+    let body = endpoint.ask("POST", path, Some(wish), CREATE_NEXT_STEPS).await?;
     let answer = body.json()?;
     let moved = moved_lines(name, &answer, dry_run);
     let text = match dry_run {
@@ -103,8 +109,8 @@ struct Change {
 
 impl Change {
     /// Describes the result of the change, and the values that it would collapse, without making it.
-    async fn preview(&self, door: &NodeDoor, bold: bool) -> Result<(Body, String), Error> {
-        let body = self.dry_run(door).await?;
+    async fn preview(&self, endpoint: &NodeEndpoint, bold: bool) -> Result<(Body, String), Error> {
+        let body = self.dry_run(endpoint).await?;
         let answer = body.json()?;
         let collapse = match dials::collapsed(&answer) {
             None => "it would collapse nothing".to_owned(),
@@ -121,9 +127,9 @@ impl Change {
     }
 
     /// Makes the change. If it would collapse values, the operator has to agree first.
-    async fn make(&self, door: &NodeDoor) -> Result<(Body, String), Error> {
+    async fn make(&self, endpoint: &NodeEndpoint) -> Result<(Body, String), Error> {
         if !self.collapse
-            && let Some(counts) = dials::collapsed(&self.dry_run(door).await?.json()?)
+            && let Some(counts) = dials::collapsed(&self.dry_run(endpoint).await?.json()?)
         {
             return Err(Error::Usage(format!(
                 "this change would collapse {counts}: each key keeps one of its concurrent values, and the \
@@ -131,7 +137,7 @@ impl Change {
                  nothing was changed; to confirm, add --collapse"
             )));
         }
-        let body = door.ask("PATCH", &path(&self.name), Some(&self.wish()?), ALTER_NEXT_STEPS).await?;
+        let body = endpoint.ask("PATCH", &path(&self.name), Some(&self.wish()?), ALTER_NEXT_STEPS).await?;
         let answer = body.json()?;
         let version = answer.get("version").map(|version| format!(", version {}", shown(version))).unwrap_or_default();
         // Nodes of earlier releases do not tell this.
@@ -148,9 +154,9 @@ impl Change {
         Ok((body, text))
     }
 
-    async fn dry_run(&self, door: &NodeDoor) -> Result<Body, Error> {
+    async fn dry_run(&self, endpoint: &NodeEndpoint) -> Result<Body, Error> {
         let path = format!("{}?dry_run=true", path(&self.name));
-        door.ask("PATCH", &path, Some(&self.wish()?), ALTER_NEXT_STEPS).await
+        endpoint.ask("PATCH", &path, Some(&self.wish()?), ALTER_NEXT_STEPS).await
     }
 
     fn wish(&self) -> Result<Value, Error> {

@@ -12,21 +12,21 @@ use super::alarms::headline;
 use super::status::bytes;
 use crate::Error;
 use crate::cli::TopOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::shown;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 
 /// Draws until it is interrupted; once if nobody watches a terminal.
 pub async fn run(options: TopOptions) -> Result<(), Error> {
-    let door = NodeDoor::open(&options.door)?;
-    let once = options.once || options.door.json || !io::stdout().is_terminal();
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
+    let once = options.once || options.endpoint.json || !io::stdout().is_terminal();
     // The first look makes the node ask the others, and begins to measure rates.
-    let (mut before, _) = look(&door).await?;
+    let (mut before, _) = look(&endpoint).await?;
     loop {
         tokio::time::sleep(EVERY).await;
-        let (tables, overview) = look(&door).await?;
-        if options.door.json {
+        let (tables, overview) = look(&endpoint).await?;
+        if options.endpoint.json {
             return terminal::print(&format!("{overview}\n"));
         }
         let page = page(&overview, &busiest(&before, &tables), terminal::bold());
@@ -40,9 +40,9 @@ pub async fn run(options: TopOptions) -> Result<(), Error> {
 
 type Writes = BTreeMap<String, u64>;
 
-async fn look(door: &NodeDoor) -> Result<(Writes, Value), Error> {
-    let overview = door.ask("GET", "/v1/overview", None, &[]).await?.json()?;
-    let tables = door.ask("GET", "/v1/cost", None, &[]).await?.list("tables")?;
+async fn look(endpoint: &NodeEndpoint) -> Result<(Writes, Value), Error> {
+    let overview = endpoint.ask("GET", "/v1/overview", None, &[]).await?.json()?;
+    let tables = endpoint.ask("GET", "/v1/cost", None, &[]).await?.list("tables")?;
     let writes = tables.iter().map(|table| (shown(&table["table"]), table["writes"].as_u64().unwrap_or_default()));
     Ok((writes.collect(), overview))
 }

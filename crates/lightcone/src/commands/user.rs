@@ -5,7 +5,7 @@ pub(crate) mod options;
 use lc_api::users::{Role, SetRole, SetUser, User, Users};
 
 use crate::Error;
-use crate::client::endpoint::{Body, NodeDoor, first_line};
+use crate::client::endpoint::{Body, NodeEndpoint, first_line};
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::terminal;
@@ -14,7 +14,7 @@ use options::{RoleAction, RoleOptions, UserAction, UserOptions};
 
 /// `lightcone user`.
 pub async fn run(options: UserOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
+    let node = NodeEndpoint::open(&options.endpoint)?;
     let (body, text) = match options.action {
         UserAction::List => {
             let body = node.ask("GET", "/v1/users", None, &[]).await?;
@@ -37,12 +37,12 @@ pub async fn run(options: UserOptions) -> Result<(), Error> {
         }
         UserAction::Delete { name } => delete(&node, "user", &name).await?,
     };
-    terminal::print(&if options.door.json { format!("{}\n", body.text) } else { text })
+    terminal::print(&if options.endpoint.json { format!("{}\n", body.text) } else { text })
 }
 
 /// `lightcone role`.
 pub async fn run_role(options: RoleOptions) -> Result<(), Error> {
-    let node = NodeDoor::open(&options.door)?;
+    let node = NodeEndpoint::open(&options.endpoint)?;
     let (body, text) = match options.action {
         RoleAction::List => {
             let body = node.ask("GET", "/v1/users", None, &[]).await?;
@@ -62,10 +62,10 @@ pub async fn run_role(options: RoleOptions) -> Result<(), Error> {
         }
         RoleAction::Delete { name } => delete(&node, "role", &name).await?,
     };
-    terminal::print(&if options.door.json { format!("{}\n", body.text) } else { text })
+    terminal::print(&if options.endpoint.json { format!("{}\n", body.text) } else { text })
 }
 
-async fn delete(node: &NodeDoor, kind: &str, name: &str) -> Result<(Body, String), Error> {
+async fn delete(node: &NodeEndpoint, kind: &str, name: &str) -> Result<(Body, String), Error> {
     let body = node.ask("DELETE", &path(&format!("{kind}s"), name), None, &[]).await?;
     let text = body.in_cluster(format!("deleted {kind} {name}\n"));
     Ok((body, text))

@@ -99,7 +99,7 @@ impl Control {
     }
 
     async fn ask(&self, method: &str, path: &str, body: Option<&str>) -> Result<String, Error> {
-        let answer = Target::local(self.port).ask(method, path, body, PATIENCE).await.map_err(|error| {
+        let answer = Target::local(self.port).ask(method, path, body, TIMEOUT).await.map_err(|error| {
             Error::Asked(format!(
                 "{error}\nno dev cluster on this port; start one with `lightcone dev`, or pass its --control-port"
             ))
@@ -113,7 +113,7 @@ fn unreadable(error: serde_json::Error) -> Error {
 }
 
 /// Time limit for an answer: a starting region may replay a long journal before it is healthy.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[cfg(test)]
 mod tests {

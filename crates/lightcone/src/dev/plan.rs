@@ -81,7 +81,7 @@ impl Member {
 #[derive(Debug)]
 pub struct Claimed {
     control: TcpListener,
-    _doors: Vec<TcpListener>,
+    _listeners: Vec<TcpListener>,
 }
 
 impl Claimed {
@@ -245,11 +245,11 @@ impl Plan {
         let shard: &[&str] = if self.members[0].shard.is_some() { &["slots", "cluster RESP"] } else { &[] };
         let mut nodes = TextTable::new([&[name], zone, &["RESP", "HTTP"], shard, &["measured at"]].concat());
         for member in &self.members {
-            let doors = [member.resp_port, member.http_port].map(|port| port.to_string());
+            let ports = [member.resp_port, member.http_port].map(|port| port.to_string());
             let place = member.place.measured_at.clone();
             let shard =
                 member.shard.zip(member.cluster_port()).map(|(it, port)| [it.slots.to_string(), port.to_string()]);
-            let start = std::iter::once(member.name()).chain(member.zone()).chain(doors);
+            let start = std::iter::once(member.name()).chain(member.zone()).chain(ports);
             nodes.row(start.chain(shard.into_iter().flatten()).chain([place]));
         }
         let mut distances = TextTable::new(std::iter::once("RTT ms (light)").chain(self.regions()));
@@ -302,10 +302,10 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
         let shard =
             SlotRange::part(s, options.shards).filter(|_| options.shards > 1).map(|slots| Shard { number: s, slots });
         let number = (nodes > 1).then_some(n + 1);
-        let port = |base: u16, door: &str, option: &str| {
+        let port = |base: u16, listener: &str, option: &str| {
             let beyond = k + seat * PORTS_BETWEEN_NODES;
             base.checked_add(beyond).ok_or_else(|| {
-                let of = format!("{door} of {}", node_name(&place.region, shard.map(|_| s), number));
+                let of = format!("{listener} of {}", node_name(&place.region, shard.map(|_| s), number));
                 Error::Usage(format!(
                     "{option} {base}: port {base} + {beyond} for {of} is out of range; pass a smaller base port"
                 ))
@@ -348,15 +348,15 @@ fn weather(options: &DevOptions) -> Result<Weather, Error> {
 /// Occupies all TCP ports that the world needs, or reports the one that is in use.
 fn claim(options: &DevOptions, members: &[Member]) -> Result<Claimed, Error> {
     let control = take(options.control_port, "orders", "--control-port")?;
-    let mut doors = Vec::new();
+    let mut ports = Vec::new();
     for member in members {
-        doors.push(take(member.resp_port, &format!("RESP of {}", member.name()), "--resp-base")?);
-        doors.push(take(member.http_port, &format!("HTTP of {}", member.name()), "--http-base")?);
+        ports.push(take(member.resp_port, &format!("RESP of {}", member.name()), "--resp-base")?);
+        ports.push(take(member.http_port, &format!("HTTP of {}", member.name()), "--http-base")?);
         if let Some(port) = member.cluster_port() {
-            doors.push(take(port, &format!("cluster RESP of {}", member.name()), "--resp-base")?);
+            ports.push(take(port, &format!("cluster RESP of {}", member.name()), "--resp-base")?);
         }
     }
-    Ok(Claimed { control, _doors: doors })
+    Ok(Claimed { control, _listeners: ports })
 }
 
 fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_shows_doors_round_trips_and_floors() {
+    fn the_table_shows_listeners_round_trips_and_floors() {
         let options = with_ports(27_130, &[]);
         let (plan, _claimed) = Plan::make(&options, Path::new("/tmp/world")).expect("a right world");
         let text = plan.text(&plan.faults(&options).expect("measured"), false);

@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use super::plan::{Plan, free_link_ports};
 use crate::Error;
 use crate::cli::DevOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::Trust;
 use crate::commands::bundle::transfer;
 use crate::commands::join::answer::remote_toml;
@@ -196,8 +196,8 @@ impl Remote {
     }
 }
 
-fn endpoint(port: u16) -> Result<NodeDoor, Error> {
-    NodeDoor::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)
+fn endpoint(port: u16) -> Result<NodeEndpoint, Error> {
+    NodeEndpoint::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)
 }
 
 async fn remote_regions(port: u16) -> Result<RemoteRegions, Error> {

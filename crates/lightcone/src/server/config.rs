@@ -146,8 +146,8 @@ pub struct TlsFiles {
 
 impl TlsFiles {
     /// Reads the files.
-    pub fn load(&self) -> Result<lc_net::DoorTls, lc_net::Error> {
-        lc_net::DoorTls::load(&self.certificate, &self.key, self.client_authority.as_deref())
+    pub fn load(&self) -> Result<lc_net::ListenerTls, lc_net::Error> {
+        lc_net::ListenerTls::load(&self.certificate, &self.key, self.client_authority.as_deref())
     }
 
     /// All configured files.

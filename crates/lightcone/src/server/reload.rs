@@ -18,7 +18,7 @@ use serde::Serialize;
 use tokio::signal::unix::Signal;
 
 use self::seen::{Content, Seen};
-pub use self::sources::{DoorCertificate, LinkCertificate, Secret};
+pub use self::sources::{LinkCertificate, ListenerCertificate, Secret};
 use super::metrics::{CERTIFICATE_DAYS_LEFT, FILE_NOT_TAKEN, Metric};
 use crate::Error;
 

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 
-use lc_net::{DoorTls, Identity, NodeName};
+use lc_net::{Identity, ListenerTls, NodeName};
 
 use super::alarms::{Sender, Webhook};
 use super::config::{Config, TlsFiles};
@@ -22,9 +22,9 @@ pub struct Prepared {
     /// The exporter of traces, if there is a collector.
     pub exporter: Option<Exporter>,
     /// TLS for the Redis listener.
-    pub resp_tls: Option<DoorTls>,
+    pub resp_tls: Option<ListenerTls>,
     /// TLS for the HTTP API.
-    pub http_tls: Option<DoorTls>,
+    pub http_tls: Option<ListenerTls>,
     /// The name server.
     pub dns: Option<Dns>,
 }

@@ -84,7 +84,7 @@ impl DevWorld {
 
 fn ask_at(port: u16, command: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(format!("{command}\r\nQUIT\r\n").as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
@@ -281,6 +281,6 @@ fn nodes_end_with_a_supervisor_that_is_killed() {
     panic!("nodes outlive their supervisor");
 }
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a test polls for a condition, with a [`pause`] in between.
 const POLLS_MAX: usize = 1200;

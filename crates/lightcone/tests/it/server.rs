@@ -159,7 +159,7 @@ async fn connect(port: u16) -> TcpStream {
 }
 
 #[tokio::test]
-async fn doors_beyond_loopback_speak_tls_and_know_their_clients() {
+async fn listeners_beyond_loopback_speak_tls_and_know_their_clients() {
     let place = Place::new();
     let _server = Server::start(&place.with_tls());
     let tls = VisitorTls::load(&place.file("ca.pem")).expect("the authority");
@@ -187,7 +187,7 @@ async fn doors_beyond_loopback_speak_tls_and_know_their_clients() {
 }
 
 #[tokio::test]
-async fn the_http_door_beyond_loopback_wants_its_token() {
+async fn the_http_listener_beyond_loopback_wants_its_token() {
     let place = Place::new();
     let _server = Server::start(&place.with_tls());
     let tls = VisitorTls::load(&place.file("ca.pem")).expect("the authority");
@@ -249,7 +249,7 @@ async fn a_renewed_certificate_is_shown_after_sighup_and_a_broken_one_is_not() {
 }
 
 #[test]
-fn an_open_door_beyond_loopback_is_refused_with_what_to_add() {
+fn an_open_listener_beyond_loopback_is_refused_with_what_to_add() {
     let place = Place::new();
     let config = place.write_config(&format!("listen = \"0.0.0.0:{}\"", place.resp), "");
     let output = run(&["server", "--config", &config.to_string_lossy()]);

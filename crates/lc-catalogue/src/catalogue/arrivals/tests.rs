@@ -70,7 +70,7 @@ fn nodes_that_are_removed_or_have_never_started_hold_no_region_back() {
 }
 
 #[test]
-fn a_report_is_void_once_the_node_begins_anew_or_the_table_goes_elsewhere() {
+fn a_report_is_discarded_once_the_node_is_reinitialized_or_the_table_goes_elsewhere() {
     let mut catalogue = moving();
     assert!(arrive(&mut catalogue, 3));
     apply(&mut catalogue, 31, Change::RenewNode { node: NodeId(3), replaces: 0 }).expect("its disk is lost");

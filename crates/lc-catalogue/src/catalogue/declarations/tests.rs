@@ -241,7 +241,7 @@ fn old_versions_of_a_table_are_counted_when_they_go() {
 }
 
 #[test]
-fn tables_are_bounded_and_a_dropped_one_makes_room() {
+fn tables_are_bounded_and_a_dropped_one_makes_space() {
     let mut catalogue = three_regions();
     for number in 1..limits::TABLES_MAX {
         apply(&mut catalogue, 20, create(&format!("t{number}"), &[])).expect("capacity");

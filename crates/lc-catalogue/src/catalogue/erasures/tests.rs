@@ -137,7 +137,7 @@ fn reports_lose_their_results_once_the_records_are_deleted() {
     begin_in(&mut catalogue, 0, "eu").expect("begun");
     report(&mut catalogue, ErasureStage::Fencing, &[1, 2, 3]);
     assert_eq!(catalogue.reports()["sales"].results.len(), 1);
-    assert!(catalogue.clone().begun_anew().reports()["sales"].results.is_empty());
+    assert!(catalogue.clone().reinitialized().reports()["sales"].results.is_empty());
     report(&mut catalogue, ErasureStage::Deleting, &[1, 2, 3]);
     assert!(catalogue.reports()["sales"].results.is_empty());
 }

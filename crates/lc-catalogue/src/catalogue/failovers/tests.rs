@@ -123,7 +123,7 @@ fn the_writes_of_a_node_that_gets_its_place_back_count_again() {
 
 /// When oslo is the primary again, its sequence numbers continue after the discarded ones.
 #[test]
-fn a_second_loss_voids_what_comes_behind_the_first() {
+fn a_second_loss_discards_what_comes_behind_the_first() {
     let mut catalogue = cluster(&THREE);
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto(rome, oslo)")]));
     [1, 3].into_iter().for_each(|node| assert!(fence(&mut catalogue, node, 2, 0, 40)));
@@ -178,7 +178,7 @@ fn nothing_is_lost_that_other_regions_had_acknowledged() {
 }
 
 #[test]
-fn a_round_that_ends_voids_its_seals() {
+fn a_round_that_ends_discards_its_fences() {
     let mut catalogue = cluster(&THREE);
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto")]));
     assert!(fence(&mut catalogue, 1, 2, 0, 40));
@@ -205,7 +205,7 @@ fn two_regions_cannot_replace_a_home_by_themselves() {
 }
 
 #[test]
-fn a_planned_move_that_a_take_over_meets_begins_anew() {
+fn a_planned_move_that_a_take_over_meets_starts_again() {
     let mut catalogue = cluster(&THREE);
     prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)"), ("failover", "auto")]));
     let change = Box::new(alter("orders", &[("writers", "home(kyiv)")], None));

@@ -211,7 +211,7 @@ fn the_only_region_of_a_table_cannot_leave() {
 }
 
 #[test]
-fn what_a_lost_region_alone_held_begins_anew_where_it_is_said() {
+fn what_a_lost_region_alone_held_is_reinitialized_where_it_is_said() {
     let lose =
         |region: &str, anew_in: &str| Change::LoseRegion { region: region.to_owned(), anew_in: anew_in.to_owned() };
     let mut catalogue = three_regions();
@@ -257,7 +257,7 @@ fn an_invitation_goes_with_its_region() {
 }
 
 #[test]
-fn a_nodes_data_begins_anew_once_however_often_it_is_asked() {
+fn a_nodes_data_is_reinitialized_once_however_often_it_is_asked() {
     let mut catalogue = three_regions();
     let renew = |replaces| Change::RenewNode { node: NodeId(2), replaces };
     let renewed = Outcome::Renewed { node: NodeId(2), incarnation: 1 };
@@ -281,10 +281,10 @@ fn a_catalogue_that_goes_on_without_most_nodes_gives_no_version_twice() {
     let mut there = here.clone();
     apply(&mut there, 20, create("orders", &[])).expect("committed without this node");
     let known = there.version();
-    here = here.begun_anew();
+    here = here.reinitialized();
     assert!(here.version() > known && here.tables().version > known);
     assert_eq!(Catalogue::restore(&here.snapshot()).expect("whole"), here);
     apply(&mut here, 30, remove_region("oslo")).expect("it is lost");
     apply(&mut here, 31, create("carts", &[])).expect("the cluster goes on");
-    assert_eq!(Catalogue::default().begun_anew(), Catalogue::default());
+    assert_eq!(Catalogue::default().reinitialized(), Catalogue::default());
 }

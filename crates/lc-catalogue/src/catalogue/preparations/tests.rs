@@ -57,7 +57,7 @@ fn a_table_lies_otherwise_once_every_node_is_ready() {
 }
 
 #[test]
-fn what_has_changed_meanwhile_has_to_be_prepared_anew() {
+fn what_has_changed_meanwhile_has_to_be_prepared_again() {
     let all_ready =
         |catalogue: &mut Catalogue, version| (1..=3).for_each(|node| assert!(ready(catalogue, node, version)));
     let mut catalogue = three_regions();
@@ -86,7 +86,7 @@ fn what_has_changed_meanwhile_has_to_be_prepared_anew() {
 }
 
 #[test]
-fn one_preparation_at_a_time_and_a_forsaken_one_makes_room() {
+fn one_preparation_at_a_time_and_a_forsaken_one_makes_space() {
     let mut catalogue = three_regions();
     let (carts, bids) = (create("carts", &[("placement", "oslo")]), create("bids", &[("placement", "kyiv")]));
     let first = prepare(&mut catalogue, 20, &carts).expect("nothing else goes on");

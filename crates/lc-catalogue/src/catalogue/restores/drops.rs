@@ -43,7 +43,7 @@ impl Catalogue {
             if self.may_drop(name, &backup.named_or_enclosing(name).policy, age)? {
                 self.record_from_backup(command, name, None, NOTE)?;
                 self.restored.get_or_insert_default().waiting.remove(name);
-                self.decides_from(name, Vec::new());
+                self.set_floor(name, Vec::new());
             }
         }
         Ok(())

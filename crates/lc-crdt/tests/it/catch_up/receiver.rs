@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::{ReplicaId, Span, VersionVector};
 use lc_crdt::{
-    Contexts, Entry, Incoming, Known, Room, SpanRows, SpanWriter, Stamp, Tail, apply, apply_op, apply_outside,
+    Contexts, Entry, Incoming, Known, SpanLimits, SpanRows, SpanWriter, Stamp, Tail, apply, apply_op, apply_outside,
     cell_span, fingerprints, install, key_span, merge, place_of, settling,
 };
 use proptest::collection::vec;
@@ -135,8 +135,8 @@ impl World {
             }
             Happening::Look { span } => self.look(span_of(*span)),
             Happening::Answer { by, latest, bytes, cells, joins } => {
-                let room = Room { bytes: *bytes, cells: *cells };
-                self.answer(*by, *latest, room, way.joins(*joins));
+                let space = SpanLimits { bytes: *bytes, cells: *cells };
+                self.answer(*by, *latest, space, way.joins(*joins));
             }
             Happening::Serve { span } if way == Way::Installed => self.serve(&span_of(*span)),
             Happening::Serve { .. } => {}
@@ -150,7 +150,7 @@ impl World {
         match step {
             Step::Write { at, intents } => {
                 let id = ReplicaId(1 + *at as u16);
-                self.entries.extend(self.replicas[*at].decide(id, intents));
+                self.entries.extend(self.replicas[*at].execute(id, intents));
             }
             Step::Carry { to, pick } => self.replicas[*to].hear(&self.entries, *pick),
         }
@@ -161,12 +161,12 @@ impl World {
         let spans: Vec<Span> =
             intents.iter().map(|intent| intent.key().map_or_else(Span::all, |key| key_span(key.as_bytes()))).collect();
         let deps = self.contexts.least(&spans, &self.receiver.applied);
-        if let Some(entry) = self.receiver.decide_after(ME, intents, deps) {
-            self.decided(entry);
+        if let Some(entry) = self.receiver.execute_after(ME, intents, deps) {
+            self.note_executed(entry);
         }
     }
 
-    fn decided(&mut self, entry: Entry) {
+    fn note_executed(&mut self, entry: Entry) {
         self.tail.push(entry.clone(), 1);
         self.journal.push(entry.clone());
         self.entries.push(entry);
@@ -241,7 +241,7 @@ impl World {
         assert_eq!(whole(&self.receiver, &span), whole(&listener, &span), "served {span:?} at {vector}");
     }
 
-    fn answer(&mut self, by: usize, latest: bool, mut room: Room, joins: bool) {
+    fn answer(&mut self, by: usize, latest: bool, mut space: SpanLimits, joins: bool) {
         let question = match latest {
             true => self.questions.pop(),
             false if self.questions.is_empty() => None,
@@ -249,7 +249,7 @@ impl World {
         };
         let Some(mut question) = question else { return };
         if let Some(looked) = question.looked.take() {
-            return self.compare(by, &question, &looked, room.cells);
+            return self.compare(by, &question, &looked, space.cells);
         }
         let sender = &mut self.replicas[by];
         if !joins {
@@ -257,7 +257,7 @@ impl World {
         }
         let mut sent = SpanWriter::default();
         let known = Known::new(&question.prints);
-        let stopped = sent.read(&sender.rows, &question.span, (&known, SALT, 0), &|_| true, &mut room).unwrap();
+        let stopped = sent.read(&sender.rows, &question.span, (&known, SALT, 0), &|_| true, &mut space).unwrap();
         let vector = sender.applied.clone();
         question.span.to = stopped.unwrap_or(question.span.to);
         let sent = SpanRows::decode(sent.finish()).unwrap();
@@ -309,7 +309,7 @@ impl World {
             if !torn || vector.covers_all(&self.contexts.owed(&even)) {
                 doubtful.extend(merge(&mut self.receiver.rows, &incoming, &covered).unwrap());
                 if torn {
-                    self.contexts.mend(&mut self.receiver.rows, &incoming).unwrap();
+                    self.contexts.repair(&mut self.receiver.rows, &incoming).unwrap();
                 }
                 self.contexts.cover(&mut self.receiver.rows, &even, vector).unwrap();
             }
@@ -324,8 +324,8 @@ impl World {
         for at in doubtful {
             let Some(op) = settling(&self.receiver.rows, &at).unwrap() else { continue };
             let deps = self.contexts.least(&[cell_span(&at)], &self.receiver.applied);
-            let entry = self.receiver.decide_op(ME, deps, op);
-            self.decided(entry);
+            let entry = self.receiver.execute_op(ME, deps, op);
+            self.note_executed(entry);
         }
     }
 
@@ -358,10 +358,10 @@ impl World {
             let Some(span) = left.get(pick % left.len().max(1)) else { break };
             if pick % 5 == 0 {
                 self.look(span.clone());
-                self.answer(pick % 3, true, Room { bytes: 0, cells: pick % 17 }, false);
+                self.answer(pick % 3, true, SpanLimits { bytes: 0, cells: pick % 17 }, false);
             }
             self.ask(span.clone(), pick % 3 == 0);
-            self.answer(pick % 3, true, Room { bytes: pick % 300, cells: pick % 17 }, way.joins(pick % 2 == 0));
+            self.answer(pick % 3, true, SpanLimits { bytes: pick % 300, cells: pick % 17 }, way.joins(pick % 2 == 0));
             self.contexts.settle(&mut self.receiver.rows, &VersionVector::new()).unwrap();
         }
         let covered = self.contexts.least(&[Span::all()], &self.receiver.applied);
@@ -385,9 +385,9 @@ impl World {
 
     fn damaged(&mut self, at: usize, byte: u8) {
         let mut sent = SpanWriter::default();
-        let mut room = Room { bytes: usize::MAX, cells: usize::MAX };
+        let mut space = SpanLimits { bytes: usize::MAX, cells: usize::MAX };
         let sender = &self.replicas[0];
-        sent.read(&sender.rows, &Span::all(), (&Known::default(), 0, 0), &|_| true, &mut room).unwrap();
+        sent.read(&sender.rows, &Span::all(), (&Known::default(), 0, 0), &|_| true, &mut space).unwrap();
         let mut bytes = sent.finish().to_vec();
         let at = at % bytes.len();
         bytes[at] = byte;
@@ -412,8 +412,8 @@ fn shared(replica: &Replica) -> BTreeMap<&[u8], &Bytes> {
 
 fn whole(replica: &Replica, span: &Span) -> SpanRows {
     let mut rows = SpanWriter::default();
-    let mut room = Room { bytes: usize::MAX, cells: usize::MAX };
-    rows.read(&replica.rows, span, (&Known::default(), 0, 0), &|_| true, &mut room).unwrap();
+    let mut space = SpanLimits { bytes: usize::MAX, cells: usize::MAX };
+    rows.read(&replica.rows, span, (&Known::default(), 0, 0), &|_| true, &mut space).unwrap();
     SpanRows::decode(rows.finish()).unwrap()
 }
 
@@ -455,7 +455,7 @@ impl Replica {
         self.saw(entry.hlc);
     }
 
-    fn decide_op(&mut self, id: ReplicaId, deps: VersionVector, op: lc_crdt::Op) -> Entry {
+    fn execute_op(&mut self, id: ReplicaId, deps: VersionVector, op: lc_crdt::Op) -> Entry {
         let (dot, hlc) = self.next_stamp(id);
         apply_op(&mut self.rows, &Stamp { dot, hlc, deps: &deps }, &op).unwrap();
         self.applied.raise(id, dot.seq);

@@ -118,7 +118,7 @@ fn pop_scored(txn: &mut Txn<'_>, args: Args<'_>, highest: bool) -> Result<Reply,
 
 /// How long a command waits if there is nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct BlockTimeout {
     /// Where the time is among its arguments.
     at: usize,
     /// Whether it is in milliseconds there, and not in seconds.
@@ -127,7 +127,7 @@ pub(crate) struct Patience {
     pub(crate) ms: Option<u64>,
 }
 
-impl Patience {
+impl BlockTimeout {
     /// The same arguments with another time.
     pub(crate) fn replaced(self, args: Args<'_>, ms: u64) -> Vec<Bytes> {
         let mut words: Vec<Bytes> = in_one_buffer(args).collect();
@@ -148,21 +148,21 @@ pub(crate) fn may_block(command: &Command, args: Args<'_>) -> bool {
 }
 
 /// How long a command waits; `None`: it does not.
-pub(crate) fn patience(command: &Command, args: Args<'_>) -> Result<Option<Patience>, Error> {
+pub(crate) fn block_timeout(command: &Command, args: Args<'_>) -> Result<Option<BlockTimeout>, Error> {
     if command.reads_streams() {
         let options = xread::parse(command, args)?;
         let ms = Some(options.block_ms).filter(|&ms| ms > 0);
-        return Ok(options.block_at.map(|at| Patience { at, in_ms: true, ms }));
+        return Ok(options.block_at.map(|at| BlockTimeout { at, in_ms: true, ms }));
     }
     if before_wait(command, args).is_some() {
         let at = args.len() - 1;
-        return Ok(Some(Patience { at, in_ms: true, ms: Some(wait_ms(args[at])?) }));
+        return Ok(Some(BlockTimeout { at, in_ms: true, ms: Some(wait_ms(args[at])?) }));
     }
     if command.group != Group::Blocking {
         return Ok(None);
     }
     let at = if command.syntax.starts_with("timeout") { 0 } else { args.len() - 1 };
-    Ok(Some(Patience { at, in_ms: false, ms: timeout_ms(args[at])? }))
+    Ok(Some(BlockTimeout { at, in_ms: false, ms: timeout_ms(args[at])? }))
 }
 
 fn timeout_ms(text: &[u8]) -> Result<Option<u64>, Error> {

@@ -31,7 +31,7 @@ mod tests {
     use crate::testing::Replica;
 
     #[test]
-    fn only_the_right_password_opens_the_door() {
+    fn only_the_right_password_is_accepted() {
         let mut paris = Replica::new(1);
         paris.require_password("secret");
         assert_eq!(paris.run("PING"), "NOAUTH Authentication required.");

@@ -242,7 +242,7 @@ impl<'a> Search<'a> {
     fn run(&self, view: &View<'_>) -> Result<Vec<Found>, Error> {
         let Some((centre, (shape, metres))) = self.centre.zip(self.shape) else { return Ok(Vec::new()) };
         let (count, mut found, mut full) = (self.count.unwrap_or(usize::MAX), Vec::new(), Ok(()));
-        let (mut room_taken, enough) = (0, if self.takes_any { count } else { usize::MAX });
+        let (mut capacity_taken, enough) = (0, if self.takes_any { count } else { usize::MAX });
         for scores in shape.cover(centre) {
             if found.len() >= enough || full.is_err() {
                 break;
@@ -253,8 +253,8 @@ impl<'a> Search<'a> {
                 if shape.contains(centre, point) {
                     let distance = centre.distance(point) / metres;
                     found.push(Found { member: Bytes::copy_from_slice(member), score, distance });
-                    if room_taken < count {
-                        (room_taken, full) = (room_taken + 1, view.take(member.len()));
+                    if capacity_taken < count {
+                        (capacity_taken, full) = (capacity_taken + 1, view.take(member.len()));
                     }
                     // The nearest few of many members need little memory.
                     if found.len() > count.saturating_mul(2) {

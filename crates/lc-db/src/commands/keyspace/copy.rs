@@ -191,8 +191,8 @@ impl Transfer<'_> {
     /// The elements of the source, from this hash on, that fit into one entry of the destination.
     fn page(&self, txn: &Txn<'_>, kind: Kind, from: u32, length_max: usize) -> Result<Page, Error> {
         // An expiry takes two more ops, each with the key and the field.
-        let room = txn.bounds().copy_entry_bytes / if self.has_field_expiry(txn, kind)? { 5 } else { 1 };
-        Page::read(&txn.view(), self.source, kind, from, (self.destination.len() + ELEMENT_BYTES, room, length_max))
+        let capacity = txn.bounds().copy_entry_bytes / if self.has_field_expiry(txn, kind)? { 5 } else { 1 };
+        Page::read(&txn.view(), self.source, kind, from, (self.destination.len() + ELEMENT_BYTES, capacity, length_max))
     }
 
     fn end(&self, txn: &mut Txn<'_>) -> Result<(), Error> {
@@ -210,13 +210,13 @@ struct Page {
 }
 
 impl Page {
-    /// `each` is what an element takes beside its field and value, `room` what all of them may take; at least one is read.
+    /// `each` is what an element takes beside its field and value, `capacity` what all of them may take; at least one is read.
     fn read(
         view: &View<'_>,
         key: &[u8],
         kind: Kind,
         from: u32,
-        (each, room, length_max): (usize, usize, usize),
+        (each, capacity, length_max): (usize, usize, usize),
     ) -> Result<Page, Error> {
         let mut page = Page { elements: Vec::new(), bytes: 0, next: None };
         let mut last = None;
@@ -224,7 +224,7 @@ impl Page {
             let Some(value) = copied(kind, &cell) else { return true };
             let bytes = each + field.len() + value.len();
             // The next entry begins with a hash, so elements with equal hashes stay together.
-            let is_full = page.bytes + bytes > room || page.elements.len() >= length_max;
+            let is_full = page.bytes + bytes > capacity || page.elements.len() >= length_max;
             if is_full && last.is_some_and(|last| last != hash) {
                 page.next = Some(hash);
                 return false;
@@ -370,7 +370,7 @@ mod tests {
         let policy = lc_policy::Policy::from_words([("writers", writers)]).expect("valid");
         let table = lc_policy::Table { name: "default".into(), version: 1, policy, placement_version: 0, target: None };
         let homes = lc_policy::Homes { nodes: [("paris".into(), lc_core::NodeId(1))].into(), ..Default::default() };
-        lc_policy::Tables::new(1, vec![table]).at_level(lc_core::Level::NEWEST).decided_by(homes)
+        lc_policy::Tables::new(1, vec![table]).at_level(lc_core::Level::NEWEST).with_homes(homes)
     }
 
     const WRITES: [(&str, &str); 9] = [

@@ -102,7 +102,7 @@ fn decoded(txn: &Txn<'_>, payload: &[u8]) -> Result<Value, Error> {
         return Err(RowError::OverBudget.into());
     }
     match lc_rdb::restore(payload, if has_budget { BRIEF_BYTES_MAX } else { DECODED_BYTES_MAX }) {
-        Ok(value) if !value.is_void() => Ok(value),
+        Ok(value) if !value.is_empty_collection() => Ok(value),
         Err(lc_rdb::Error::TooLarge(_)) if has_budget => Err(RowError::OverBudget.into()),
         Err(lc_rdb::Error::TooLarge(_)) => Err(Error::Raised(
             "TOOLARGE the value does not fit in one entry; move it with `lightcone import`".to_owned(),

@@ -18,7 +18,7 @@ use crate::databases::{self, Named};
 use crate::permissions::ScriptScope;
 use crate::session::run_one;
 use crate::slots::check_in_script;
-use crate::{Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, View, commands, read_command};
+use crate::{Arity, Capacity, Command, Error, Group, KeySpec, Lookups, Reply, Run, Txn, View, commands, read_command};
 
 pub(crate) static EVAL: Command = Command {
     name: "eval",
@@ -131,7 +131,7 @@ pub(crate) fn write_in(
     }
     let (named, mut selected) = (named_keys(keys, database), database);
     // The entry's own bound is checked at its end, and by then a loop could have filled the node's memory.
-    let written = Room::for_entry();
+    let written = Capacity::for_entry();
     txn.run_together();
     // After such an error the records are half changed, so the script must not go on, whatever it catches.
     let (mut fatal, mut lookups) = (None, Lookups::default());

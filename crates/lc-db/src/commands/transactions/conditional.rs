@@ -12,7 +12,9 @@ use lc_crdt::Number;
 
 use crate::arguments::{Args, shown};
 use crate::session::run_one;
-use crate::{Arity, Command, Error, Group, KeySpec, Lookups, Reply, Room, Run, Txn, commands, databases, read_command};
+use crate::{
+    Arity, Capacity, Command, Error, Group, KeySpec, Lookups, Reply, Run, Txn, commands, databases, read_command,
+};
 
 pub(crate) static COMMAND: Command = Command {
     name: "db:if",
@@ -250,7 +252,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         holds = holds && comparison.holds(txn).map_err(|error| located("compare", index, error))?;
     }
     let (list, commands) = if holds { ("then", &transaction.then) } else { ("else", &transaction.otherwise) };
-    let (room, written) = (Room::for_reply(*txn.bounds()), Room::for_entry());
+    let (capacity, written) = (Capacity::for_reply(*txn.bounds()), Capacity::for_entry());
     let (mut replies, mut lookups) = (Vec::new(), Lookups::default());
     for (index, words) in commands.iter().enumerate() {
         let ((command, args), before) = (allowed(words)?, txn.extent());
@@ -258,7 +260,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
             Err(error) | Ok(Some(Reply::Error(error))) => return Err(located(list, index, error)),
             Ok(reply) => reply.unwrap_or(Reply::Nil),
         };
-        room.take_reply(&reply)?;
+        capacity.take_reply(&reply)?;
         written.take(txn.bytes_since(before))?;
         replies.push(reply);
     }

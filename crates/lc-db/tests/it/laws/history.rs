@@ -45,15 +45,15 @@ impl World {
     pub fn step(&mut self, step: &Step) {
         match step {
             Step::Run { at, lines } => {
-                self.decide(*at, |replica| lines.iter().for_each(|line| drop(replica.run(line))))
+                self.execute(*at, |replica| lines.iter().for_each(|line| drop(replica.run(line))))
             }
             Step::Carry { to, pick } => drop(carry(&mut self.replicas[*to], &self.entries, |ready| pick % ready)),
             Step::Tick { at, ms } => self.replicas[*at].now_ms += ms,
-            Step::Sweep { at } => self.decide(*at, sweep),
+            Step::Sweep { at } => self.execute(*at, sweep),
         }
     }
 
-    fn decide(&mut self, at: usize, act: impl FnOnce(&mut Replica)) {
+    fn execute(&mut self, at: usize, act: impl FnOnce(&mut Replica)) {
         let replica = &mut self.replicas[at];
         let before = replica.journal.len();
         act(replica);

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use lc_core::wire::put_varint;
 use lc_core::{Dot, NodeId, ReplicaId, Span, VersionVector};
-use lc_crdt::{Entry, Known, Op, Room, SpanWriter};
+use lc_crdt::{Entry, Known, Op, SpanLimits, SpanWriter};
 use lc_journal::Position;
 use lc_policy::{KeyClass, Quotes};
 use lc_repl::Message;
@@ -167,11 +167,11 @@ impl Member {
         if !is_fit || self.has_backlog() || self.has_locked_keys() {
             return Err(BundleError::Busy("this node is receiving records or applying a large write".to_owned()));
         }
-        let (mut rows, mut room) = (SpanWriter::default(), Room { bytes: PART_BYTES / 4, cells: CELLS_MAX });
+        let (mut rows, mut space) = (SpanWriter::default(), SpanLimits { bytes: PART_BYTES / 4, cells: CELLS_MAX });
         let (mut span, none) = (Span { from, to: Bytes::new() }, Bytes::new());
         let wanted = |key: &[u8]| self.tables.may_receive(&export.region, key) && !self.erasing.covers(key);
         let (cut, fetches) = lc_store::without_waiting(|| {
-            rows.read(&self.records, &span, (&Known::new(&none), 0, 0), &wanted, &mut room)
+            rows.read(&self.records, &span, (&Known::new(&none), 0, 0), &wanted, &mut space)
         });
         if !fetches.is_empty() {
             return Err(BundleError::Busy("records are being fetched from the bucket".to_owned()));

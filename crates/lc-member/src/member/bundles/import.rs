@@ -16,7 +16,7 @@ impl Member {
     /// Checks that a bundle can follow the entries that are applied here.
     pub fn check_bundle(&self, manifest: &Manifest) -> Result<(), BundleError> {
         self.health.writable().map_err(failed)?;
-        if self.upkeep.room.is_used_up() {
+        if self.upkeep.space.is_used_up() {
             return Err(BundleError::Busy(DISK_FULL.to_owned()));
         }
         if manifest.is_full && self.as_remote().is_none() {
@@ -90,7 +90,7 @@ impl Member {
         let name = |node: NodeId| if self.settings.left.contains(&node) { REMOVED } else { self.region_of(node) };
         let regions: BTreeSet<&str> = lacking.map(|(origin, _)| name(origin.node())).collect();
         BundleError::Busy(match self.health.may_execute() {
-            _ if self.upkeep.room.is_used_up() => DISK_FULL.to_owned(),
+            _ if self.upkeep.space.is_used_up() => DISK_FULL.to_owned(),
             _ if !regions.is_empty() => return BundleError::Lacks(Vec::from_iter(regions).join(" and ")),
             Err(why) => why,
             Ok(()) if self.tables.preparing().is_some() || self.is_fenced(entry.dot.replica.node()) => {

@@ -110,8 +110,8 @@ impl JournalReader {
     }
 
     fn decode(&mut self, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<(), Malformed> {
-        let mut room = OPS_MAX;
-        while room > 0 {
+        let mut space = OPS_MAX;
+        while space > 0 {
             let mut open = match self.open.take() {
                 Some(open) => open,
                 None => match self.payloads.pop_front() {
@@ -119,8 +119,8 @@ impl JournalReader {
                     None => break,
                 },
             };
-            let ops = open.next_ops(room, is_wanted)?;
-            room -= ops.len();
+            let ops = open.next_ops(space, is_wanted)?;
+            space -= ops.len();
             self.slices.push_back(Slice { entry: open.entry.clone(), ops, is_last: open.ops_left == 0 });
             self.open = Some(open).filter(|open| open.ops_left > 0);
         }

@@ -410,9 +410,9 @@ mod tests {
     fn a_promise_from_before_a_start_is_kept() {
         let mut nodes = three();
         run(&mut nodes, 0, 1000, &[], 0);
-        let mut begun_anew = three().remove(1);
-        begun_anew.heartbeats(MS(1000), |_| 0, |_| false);
-        assert!(begun_anew.stands_by(MS(2000), NodeId(1)) && !begun_anew.stands_by(MS(2013), NodeId(1)));
+        let mut reinitialized = three().remove(1);
+        reinitialized.heartbeats(MS(1000), |_| 0, |_| false);
+        assert!(reinitialized.stands_by(MS(2000), NodeId(1)) && !reinitialized.stands_by(MS(2013), NodeId(1)));
     }
 
     #[test]

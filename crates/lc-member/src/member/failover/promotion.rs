@@ -387,8 +387,8 @@ impl Member {
         let rank = round.fenced.iter().position(|node| *node == self.settings.node).unwrap_or(0) as u32;
         let lives = |node: NodeId| node != of && self.is_heard(now, node);
         let all = self.settings.peers.iter().all(|peer| !lives(peer.node) || round.fenced.contains(&peer.node));
-        let patience = if all { Time::ZERO } else { LATE_FENCES };
-        now.saturating_sub(since) >= patience + TURN * rank
+        let timeout = if all { Time::ZERO } else { LATE_FENCES };
+        now.saturating_sub(since) >= timeout + TURN * rank
     }
 }
 

@@ -16,7 +16,7 @@ use crate::wire::{self, Answer, Ask};
 
 /// This node's writes to one table that no other region is known to have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Unheld {
+pub struct Unreplicated {
     /// The number of writes; `None` if no other region with the table has ever reported its progress.
     pub writes: Option<u64>,
     /// When the oldest of them was executed; `None` if there is none.
@@ -27,11 +27,11 @@ pub struct Unheld {
 
 /// The unreplicated writes of one table, with their keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct UnheldTable {
+pub struct UnreplicatedTable {
     /// The table's name.
     pub table: String,
     /// The writes.
-    pub unheld: Unheld,
+    pub unreplicated: Unreplicated,
     /// The number of keys that they changed, up to a limit.
     pub key_count: u64,
     /// Some of the keys.
@@ -40,7 +40,7 @@ pub struct UnheldTable {
 
 /// The journal's entries that some table's other regions lack. Decoding them can take 100 ms and more, so they are
 /// counted without the member.
-pub struct UnheldSearch {
+pub struct UnreplicatedSearch {
     tables: Arc<Tables>,
     searches: Vec<Search>,
     entries: Vec<Bytes>,
@@ -51,32 +51,32 @@ struct Search {
     table: String,
     /// This node's last write that another region holds.
     held: u64,
-    unheld: Unheld,
+    unreplicated: Unreplicated,
     keys: BTreeSet<Bytes>,
 }
 
 /// A search for another node.
-pub struct UnheldRequest {
-    search: UnheldSearch,
+pub struct UnreplicatedRequest {
+    search: UnreplicatedSearch,
     to: NodeId,
     region: String,
 }
 
-impl UnheldSearch {
-    /// The writes to the table of [`Member::unheld`].
-    pub fn count(self) -> Unheld {
-        self.run().first().map(|search| search.unheld).unwrap_or_default()
+impl UnreplicatedSearch {
+    /// The writes to the table of [`Member::unreplicated`].
+    pub fn count(self) -> Unreplicated {
+        self.run().first().map(|search| search.unreplicated).unwrap_or_default()
     }
 
     /// The writes of each table, with up to `keys_max` keys. Tables without such writes are omitted.
-    pub fn by_table(self, keys_max: usize) -> Vec<UnheldTable> {
-        let told = |search: Search| UnheldTable {
+    pub fn by_table(self, keys_max: usize) -> Vec<UnreplicatedTable> {
+        let told = |search: Search| UnreplicatedTable {
             table: search.table,
-            unheld: search.unheld,
+            unreplicated: search.unreplicated,
             key_count: search.keys.len() as u64,
             keys: search.keys.into_iter().take(keys_max).collect(),
         };
-        self.run().into_iter().filter(|search| search.unheld.writes != Some(0)).map(told).collect()
+        self.run().into_iter().filter(|search| search.unreplicated.writes != Some(0)).map(told).collect()
     }
 
     fn run(mut self) -> Vec<Search> {
@@ -98,14 +98,14 @@ fn count_entry(entry: &Entry, tables: &Tables, searches: &mut [Search]) {
         if keys.is_none() && !clears {
             continue;
         }
-        search.unheld.writes = search.unheld.writes.map(|writes| writes + 1);
-        search.unheld.oldest.get_or_insert(entry.hlc);
+        search.unreplicated.writes = search.unreplicated.writes.map(|writes| writes + 1);
+        search.unreplicated.oldest.get_or_insert(entry.hlc);
         let of_clients = keys.into_iter().flatten().filter(|key| KeyClass::of(key).is_client_data());
         search.keys.extend(of_clients.take(KEYS_COUNTED.saturating_sub(search.keys.len())).map(|key| (*key).clone()));
     }
 }
 
-impl UnheldRequest {
+impl UnreplicatedRequest {
     /// The response to the request with this id.
     pub fn response(self, id: u64, keys_max: u32) -> Outgoing {
         let (to, label) = (self.to, Label::filtered_by(&self.search.tables));
@@ -118,30 +118,30 @@ impl UnheldRequest {
         let withheld = |name: &str| known.named(name).is_some_and(|table| !table.receives(&self.region));
         let mut tables = self.search.by_table(keys_max as usize);
         tables.iter_mut().filter(|table| withheld(&table.table)).for_each(|table| table.keys.clear());
-        Answer::Unheld { tables }
+        Answer::Unreplicated { tables }
     }
 }
 
 impl Member {
     /// Begins to count this node's writes to `table` that no other region has. Reads the journal from the other
     /// regions' position, usually a few entries, and stops after 8 MiB.
-    pub fn unheld(&self, table: &Table) -> UnheldSearch {
-        self.read_unheld(vec![self.search(table)])
+    pub fn unreplicated(&self, table: &Table) -> UnreplicatedSearch {
+        self.read_unreplicated(vec![self.search(table)])
     }
 
     /// The same for every table in this region.
-    pub fn unheld_now(&self) -> UnheldSearch {
+    pub fn unreplicated_now(&self) -> UnreplicatedSearch {
         let here = self.tables.iter().filter(|table| table.is_held_in(&self.settings.region));
-        self.read_unheld(here.map(|table| self.search(table)).collect())
+        self.read_unreplicated(here.map(|table| self.search(table)).collect())
     }
 
     /// The same for another node; `None` if it gets no responses. [`Member::frame`] would count under the lock.
-    pub fn unheld_for(&self, to: NodeId) -> Option<UnheldRequest> {
-        (!self.broken && !self.settings.left.contains(&to)).then(|| self.unheld_request(to))
+    pub fn unreplicated_for(&self, to: NodeId) -> Option<UnreplicatedRequest> {
+        (!self.broken && !self.settings.left.contains(&to)).then(|| self.unreplicated_request(to))
     }
 
-    pub(crate) fn unheld_request(&self, to: NodeId) -> UnheldRequest {
-        UnheldRequest { search: self.unheld_now(), to, region: self.region_of(to).to_owned() }
+    pub(crate) fn unreplicated_request(&self, to: NodeId) -> UnreplicatedRequest {
+        UnreplicatedRequest { search: self.unreplicated_now(), to, region: self.region_of(to).to_owned() }
     }
 
     fn search(&self, table: &Table) -> Search {
@@ -154,14 +154,14 @@ impl Member {
         Search {
             table: table.name.clone(),
             held: held.unwrap_or(u64::MAX),
-            unheld: Unheld { writes, ..Unheld::default() },
+            unreplicated: Unreplicated { writes, ..Unreplicated::default() },
             keys: BTreeSet::new(),
         }
     }
 
-    fn read_unheld(&self, searches: Vec<Search>) -> UnheldSearch {
+    fn read_unreplicated(&self, searches: Vec<Search>) -> UnreplicatedSearch {
         let held = searches.iter().map(|search| search.held).min().unwrap_or(u64::MAX);
-        let mut found = UnheldSearch { tables: self.tables.clone(), searches, entries: Vec::new() };
+        let mut found = UnreplicatedSearch { tables: self.tables.clone(), searches, entries: Vec::new() };
         if held >= self.write_path.last_seq {
             return found;
         }
@@ -177,25 +177,25 @@ impl Member {
             });
             from = read.unwrap_or(start);
             if from == start || looked > LOOKED_BYTES_MAX {
-                found.searches.iter_mut().for_each(|search| search.unheld.at_least = true);
+                found.searches.iter_mut().for_each(|search| search.unreplicated.at_least = true);
                 break;
             }
         }
         found
     }
 
-    /// Asks another node for its [`Member::unheld_now`]. The ticket settles with [`Settled::Unheld`] if the node answers.
-    pub fn ask_unheld(&mut self, to: NodeId, keys_max: usize, out: &mut Vec<Outgoing>) -> Ticket {
+    /// Asks another node for its [`Member::unreplicated_now`]. The ticket settles with [`Settled::Unreplicated`] if the node answers.
+    pub fn ask_unreplicated(&mut self, to: NodeId, keys_max: usize, out: &mut Vec<Outgoing>) -> Ticket {
         let ticket = self.exchange.requests.ticket();
         self.exchange.requests.questions.insert(ticket, to);
-        let ask = Ask::Unheld { keys_max: keys_max.min(KEYS_COUNTED) as u32 };
+        let ask = Ask::Unreplicated { keys_max: keys_max.min(KEYS_COUNTED) as u32 };
         out.push(Outgoing::metadata(to, wire::encode_ask(ticket.0, &ask)));
         ticket
     }
 
-    pub(crate) fn on_unheld(&mut self, from: NodeId, ticket: Ticket, tables: Vec<UnheldTable>) {
+    pub(crate) fn on_unreplicated(&mut self, from: NodeId, ticket: Ticket, tables: Vec<UnreplicatedTable>) {
         if self.exchange.requests.questions.remove(&ticket) == Some(from) {
-            self.exchange.requests.settle(ticket, Settled::Unheld(tables));
+            self.exchange.requests.settle(ticket, Settled::Unreplicated(tables));
         }
     }
 }

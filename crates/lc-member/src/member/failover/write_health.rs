@@ -33,16 +33,16 @@ fn stalled_for<T: PartialEq>(watch: &mut Option<(T, Time)>, pending: Option<T>, 
 impl Member {
     /// This node's ability to execute writes.
     pub fn readiness(&self) -> Readiness {
-        let room = &self.upkeep.room;
+        let space = &self.upkeep.space;
         let is_behind = || self.is_transferring() || self.is_rebuilding() || !self.records.missing.is_empty();
         match () {
             () if self.health.disk_failure().is_some() => Readiness::DiskFailed,
-            () if room.stalled.is_some() => Readiness::DiskStalled,
-            () if self.records.is_remote && room.is_used_up() && !room.is_low() => Readiness::DiskStalled,
-            () if room.is_used_up() => Readiness::DiskFull,
+            () if space.stalled.is_some() => Readiness::DiskStalled,
+            () if self.records.is_remote && space.is_used_up() && !space.is_low() => Readiness::DiskStalled,
+            () if space.is_used_up() => Readiness::DiskFull,
             () if self.health.is_unconfirmed() => Readiness::Unconfirmed,
             () if self.failover.health.stopping_since.is_some() => Readiness::Stopping,
-            () if room.is_low() => Readiness::DiskLow,
+            () if space.is_low() => Readiness::DiskLow,
             () if self.health.clock_apart().is_some() => Readiness::ClockApart,
             () if self.health.executes_writes().is_err() || is_behind() || self.is_draining() => Readiness::Busy,
             () => Readiness::Ready,
@@ -51,8 +51,8 @@ impl Member {
 
     /// Whether the disk makes this node refuse writes that add data.
     pub(crate) fn is_read_only(&self) -> bool {
-        let room = &self.upkeep.room;
-        room.is_low() || room.is_used_up() || room.stalled.is_some() || self.health.disk_failure().is_some()
+        let space = &self.upkeep.space;
+        space.is_low() || space.is_used_up() || space.stalled.is_some() || self.health.disk_failure().is_some()
     }
 
     /// True if this node has given up its lease because it cannot write.
@@ -100,7 +100,7 @@ impl Member {
     }
 
     fn look_for_stall(&mut self, now: Time) {
-        let is_trying = self.health.writable().is_ok() && !self.upkeep.room.is_used_up();
+        let is_trying = self.health.writable().is_ok() && !self.upkeep.space.is_used_up();
         let sync = (is_trying && self.wants_sync()).then(|| self.durable());
         let holds_writers_back = self.must_writers_wait_for_flush() && !self.is_rebuilding();
         let flush = (is_trying && holds_writers_back).then_some(self.counters.flushes);
@@ -108,7 +108,7 @@ impl Member {
         // A pause of the whole process says nothing about the disk.
         let step = now.saturating_sub(health.looked_at.replace(now).unwrap_or(now)).min(STEP_MAX);
         let (sync, flush) = (stalled_for(&mut health.journal, sync, step), stalled_for(&mut health.flush, flush, step));
-        self.upkeep.room.stalled = match () {
+        self.upkeep.space.stalled = match () {
             () if sync >= SYNC_STALLED_AFTER => Some("a sync of the journal"),
             () if flush >= FLUSH_STALLED_AFTER => Some("a write to the record store"),
             () => None,

@@ -516,10 +516,10 @@ impl Member {
         sender.release_next(&write);
         let of_table = || write.write.sample_keys(&self.tables).first().map(|key| self.tables.of_key(key).policy.ack);
         // A strong read takes this path too, and its receipt is that of a read.
-        let decided = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
+        let write_ack = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
         let (regions, copies) = (vec![from], usize::from(held_by));
-        let staleness = decided.is_none().then_some(Time::ZERO);
-        let delivered = Delivered { regions, copies, seen: entry, decided, staleness, ..write.delivered(now) };
+        let staleness = write_ack.is_none().then_some(Time::ZERO);
+        let delivered = Delivered { regions, copies, seen: entry, write_ack, staleness, ..write.delivered(now) };
         let reply = write.reply_from(process, reply);
         let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
         if confirms_receipt {

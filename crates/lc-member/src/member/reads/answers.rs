@@ -90,8 +90,8 @@ impl Answers {
 
 impl Member {
     pub(crate) fn on_ask(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
-        if let Ask::Write(decide) = ask {
-            return self.on_forwarded((now, wall_ms), (to, id), decide, out);
+        if let Ask::Write(write) = ask {
+            return self.on_forwarded((now, wall_ms), (to, id), write, out);
         }
         if (!self.can_judge(ask) || self.is_ask_cold(wall_ms, ask))
             && self.exchange.answers.deferred.len() < DEFERRED_MAX
@@ -150,7 +150,7 @@ impl Member {
 
     fn answer(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
         // The entry that made this member fail may be the one that the request waited for.
-        let reads_rows = !matches!(ask, Ask::Unheld { .. });
+        let reads_rows = !matches!(ask, Ask::Unreplicated { .. });
         let refusal = self
             .has_records()
             .err()
@@ -169,7 +169,7 @@ impl Member {
         let frame = wire::encode_answer(id, &answer);
         let label = match &answer {
             Answer::Refused { .. } => Label::Metadata,
-            Answer::Unheld { .. } => Label::filtered_by(&self.tables),
+            Answer::Unreplicated { .. } => Label::filtered_by(&self.tables),
             _ => ask.label(),
         };
         let answer = Outgoing { to, frame, label };
@@ -219,7 +219,7 @@ impl Member {
                 Ok(()) => self.answer_rows(keys),
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
-            Ask::Unheld { keys_max } => (self.unheld_request(to).answer(*keys_max), None),
+            Ask::Unreplicated { keys_max } => (self.unreplicated_request(to).answer(*keys_max), None),
             Ask::Write(_) => (Answer::Refused { why: "a write cannot be sent as a read request".to_owned() }, None),
             Ask::Read { fresh_ms: Some(_), placement, .. } if *placement > self.tables.placement_version() => {
                 (Answer::Refused { why: "it has not received the current placements yet".to_owned() }, None)
@@ -270,7 +270,7 @@ impl Member {
     fn can_judge(&self, ask: &Ask) -> bool {
         match ask {
             Ask::Rows { keys } => !self.are_locked(keys) || self.may_omit_rows(),
-            Ask::Write(_) | Ask::Unheld { .. } => true,
+            Ask::Write(_) | Ask::Unreplicated { .. } => true,
             Ask::Read { work, covers, fresh_ms, placement } => {
                 let knows_holders = fresh_ms.is_none() || *placement <= self.tables.placement_version();
                 let keys = work.commands().key_list();

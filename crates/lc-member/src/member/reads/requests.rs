@@ -11,7 +11,7 @@ use lc_policy::Ack;
 use lc_repl::{Input, Time};
 
 use crate::member::failover::heartbeats::Delays;
-use crate::member::{Member, Outgoing, UnheldTable};
+use crate::member::{Member, Outgoing, UnreplicatedTable};
 use crate::wire::{self, Answer, Ask};
 
 /// Identifies a pending request.
@@ -31,7 +31,7 @@ pub enum Settled {
     /// Too few regions acknowledged the write in time: the error, and the regions that did.
     NotHeld(lc_db::Error, Delivered),
     /// Another node has reported its unreplicated writes.
-    Unheld(Vec<UnheldTable>),
+    Unreplicated(Vec<UnreplicatedTable>),
     /// The command's requirements could not be met in time.
     Failed(lc_db::Error),
 }
@@ -55,7 +55,7 @@ pub struct Delivered {
     /// How old the answer may be, if it came from another region and that is known.
     pub staleness: Option<Time>,
     /// For a forwarded write, the `ack` setting with which it was acknowledged.
-    pub decided: Option<Ack>,
+    pub write_ack: Option<Ack>,
     /// For a write that this node executes after a failover, its outcome at the previous primary.
     pub again: Option<Box<Again>>,
 }
@@ -319,8 +319,8 @@ impl Member {
     fn may_answer_in_time(&self, now: Time, pending: &Pending, node: NodeId) -> bool {
         let Some((_, at)) = pending.asked.iter().find(|(asked, _)| *asked == node) else { return true };
         let refused = pending.refused.iter().any(|(other, _)| *other == node);
-        let patience = self.replicator.rtt(node).unwrap_or_default() * 3 / 2 + TIMEOUT_MIN;
-        pending.sides.contains_key(&node) || !refused && now.saturating_sub(*at) < patience
+        let timeout = self.replicator.rtt(node).unwrap_or_default() * 3 / 2 + TIMEOUT_MIN;
+        pending.sides.contains_key(&node) || !refused && now.saturating_sub(*at) < timeout
     }
 
     /// The nearest node that can run the command and was not asked yet, unless one is expected to answer.
@@ -418,7 +418,7 @@ impl Member {
     ) {
         let ticket = Ticket(id);
         let answer = match answer {
-            Answer::Unheld { tables } => return self.on_unheld(from, ticket, tables),
+            Answer::Unreplicated { tables } => return self.on_unreplicated(from, ticket, tables),
             Answer::ForwardOutcome { by, outcome } => {
                 return self.on_outcome(now, (from, by), ticket, (outcome, bytes));
             }
@@ -430,7 +430,7 @@ impl Member {
         }
         pending.delivered.wan_bytes += bytes as u64;
         match answer {
-            Answer::Unheld { .. } | Answer::ForwardOutcome { .. } => {}
+            Answer::Unreplicated { .. } | Answer::ForwardOutcome { .. } => {}
             Answer::Refused { why } => pending.refused.push((from, why)),
             Answer::Rows { applied, rows } => {
                 let wanted = pending.requirement.quorum.map_or(0, |_| pending.requirement.keys.len());
@@ -605,7 +605,7 @@ impl Settled {
             | Settled::Answered(_, delivered)
             | Settled::Held(delivered)
             | Settled::NotHeld(_, delivered) => delivered.waited = waited,
-            Settled::Unheld(_) | Settled::Failed(_) => {}
+            Settled::Unreplicated(_) | Settled::Failed(_) => {}
         }
     }
 }

@@ -99,7 +99,7 @@ mod tests {
             Table { name: "t".to_owned(), version: 1, policy: Policy::default(), placement_version: 0, target: None };
         let range = DiscardedRange { replica: ReplicaId(1), after: 1, upto: 9 };
         let homes = Homes { discards: BTreeMap::from([("t".to_owned(), vec![range])]), ..Homes::default() };
-        let (tables, mut cut) = (Tables::new(1, vec![table]).decided_by(homes), Cut::default());
+        let (tables, mut cut) = (Tables::new(1, vec![table]).with_homes(homes), Cut::default());
         let mut judge = |seq, ops| cut.judge(&entry((1, seq), 5, &[], ops), &tables);
         assert_eq!(judge(1, vec![put("t:a")]), Verdict::Whole);
         assert_eq!(judge(2, vec![put("t:a"), put("b")]), Verdict::Partly(vec![put("b")]));

@@ -108,7 +108,7 @@ impl Member {
     }
 
     pub(in crate::member) fn refuses_all_entries(&self) -> bool {
-        self.upkeep.room.is_used_up() || self.must_peers_wait_for_flush()
+        self.upkeep.space.is_used_up() || self.must_peers_wait_for_flush()
     }
 
     /// Records every dropped entry of a batch, because the first ones may be duplicates that need no resend.

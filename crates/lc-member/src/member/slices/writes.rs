@@ -5,7 +5,7 @@ use lc_core::{Dot, Hlc, HlcClock};
 use lc_crdt::{Entry, RowError, Stamp};
 use lc_db::{Error, Reply, Txn, WatchStamp};
 use lc_journal::Position;
-use lc_store::Fetch;
+use lc_store::RowFetch;
 
 use super::long_write::{Attempts, LongWrite};
 use crate::{Dependency, Member, Wait};
@@ -140,7 +140,7 @@ impl Member {
     fn within_budget(
         &mut self,
         write: &Write<'_>,
-        fetches: &mut Vec<Fetch>,
+        fetches: &mut Vec<RowFetch>,
         run: &mut Run<'_>,
     ) -> Result<(Reply, Option<Position>), Error> {
         let Some(slices) = self.settings.slices else { return self.execute_parts(write, run) };
@@ -171,7 +171,7 @@ impl Member {
     fn execute_entry(
         &mut self,
         write: &Write<'_>,
-        mut fetches: Option<&mut Vec<Fetch>>,
+        mut fetches: Option<&mut Vec<RowFetch>>,
         run: &mut Run<'_>,
     ) -> Result<(Reply, Option<Position>), Error> {
         self.check_may_write()?;

@@ -76,7 +76,7 @@ pub(crate) enum Do {
         bytes: u64,
     },
     /// The lost records in these ranges have been restored. They must be flushed.
-    Mended {
+    DiskRepaired {
         spans: Vec<Span>,
         /// Bytes of records received.
         bytes: u64,
@@ -142,7 +142,7 @@ pub(crate) enum Purpose {
     /// Finds the records that differ from a peer's; nothing is changed.
     Compare,
     /// Records in these ranges are lost. Entries are applied as usual.
-    Mend(Vec<Span>),
+    RepairDisk(Vec<Span>),
 }
 
 /// The progress of a transfer.
@@ -307,7 +307,7 @@ impl Ranges {
         let (table, left) = match &purpose {
             Purpose::Fill(table) => (table.clone(), vec![Span::all()]),
             Purpose::Compare => (Bytes::new(), vec![Span::all()]),
-            Purpose::Mend(spans) => (Bytes::new(), spans.clone()),
+            Purpose::RepairDisk(spans) => (Bytes::new(), spans.clone()),
             Purpose::CatchUp => {
                 let round = self.unfinished.take().unwrap_or(self.contexts.round() + 1);
                 self.contexts.begin(round);
@@ -332,7 +332,7 @@ impl Ranges {
     /// Ends a catch-up that a restart or a table change interrupted, once all records lost in a crash have arrived
     /// again as entries. Received records are kept, and entries that they already include are skipped for them.
     pub(crate) fn leave_to_journal(&mut self, rows: &mut dyn Rows, applied: &VersionVector) -> Result<(), RowError> {
-        if !self.contexts.mend_applied(rows, applied)? {
+        if !self.contexts.repair_applied(rows, applied)? {
             return Ok(());
         }
         self.unfinished = None;
@@ -553,7 +553,7 @@ impl Purpose {
     /// The name of the transferred table; empty for all tables.
     fn table(&self) -> Bytes {
         match self {
-            Purpose::CatchUp | Purpose::Compare | Purpose::Mend(_) => Bytes::new(),
+            Purpose::CatchUp | Purpose::Compare | Purpose::RepairDisk(_) => Bytes::new(),
             Purpose::Fill(table) => table.clone(),
         }
     }

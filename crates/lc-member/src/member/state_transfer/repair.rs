@@ -16,7 +16,7 @@ use crate::member::Member;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Differences {
     /// Ranges of about four records in which something differs.
-    pub stretches: u64,
+    pub ranges: u64,
     /// Keys; a key so large that it is compared in parts counts once for each of them.
     pub records: u64,
     /// Rows: strings, elements of collections, and the head row of each key.
@@ -214,7 +214,7 @@ impl Member {
     /// Records the keys that differed from the peer's, with the number of rows of each.
     pub(crate) fn on_differed(&mut self, differed: &BTreeMap<Bytes, u64>) {
         let tables = self.tables.clone();
-        self.state_transfer.repairs.found.stretches += 1;
+        self.state_transfer.repairs.found.ranges += 1;
         for (key, rows) in differed {
             self.state_transfer.repairs.found.add(&tables.of_key(key).name, key, *rows);
         }
@@ -254,7 +254,7 @@ impl Member {
     /// All differences are replaced, and on the disk.
     pub(crate) fn on_repaired(&mut self) {
         self.counters.repairs += 1;
-        self.counters.repaired_stretches += self.state_transfer.repairs.found.stretches;
+        self.counters.repaired_stretches += self.state_transfer.repairs.found.ranges;
         self.note_progress();
         if let Some(repair) = &mut self.state_transfer.repairs.repair {
             repair.state = RepairState::Counting;
@@ -290,7 +290,7 @@ impl Member {
             return;
         }
         let (from, replaces) = (view.from, *view.purpose != Purpose::Compare);
-        let stands = (view.progress.bytes, view.progress.stretches, view.moved);
+        let stands = (view.progress.bytes, view.progress.ranges, view.moved);
         let since = match self.state_transfer.repairs.stands {
             Some((before, since)) if before == stands => since,
             _ => now,

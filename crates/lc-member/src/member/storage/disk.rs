@@ -12,7 +12,7 @@ use crate::member::Member;
 
 /// The free space on the disk, as far as it is known.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Room {
+pub struct DiskSpace {
     /// Bytes that may still be written; `None` if the disk does not report that, or has no limit.
     pub free_bytes: Option<u64>,
     /// Why a write to the journal waits, if one does.
@@ -30,7 +30,7 @@ pub struct Room {
     looked_at: Option<Time>,
 }
 
-impl Room {
+impl DiskSpace {
     /// Whether no data can be accepted from clients or peers, because pending data is already waiting for space.
     pub fn is_used_up(&self) -> bool {
         self.journal_waits.is_some() || self.flush_waits.is_some()
@@ -83,8 +83,8 @@ impl Room {
     }
 
     fn refusal(&self) -> Option<lc_db::Error> {
-        let has_room = self.stalled.is_some() || self.is_used_up() && self.passing;
-        let kind = if has_room { lc_db::Error::Unavailable } else { lc_db::Error::DiskFull };
+        let has_space = self.stalled.is_some() || self.is_used_up() && self.passing;
+        let kind = if has_space { lc_db::Error::Unavailable } else { lc_db::Error::DiskFull };
         self.refuses().map(kind)
     }
 
@@ -116,29 +116,29 @@ impl Room {
 
 impl Member {
     /// The free space on the disk, as far as it is known.
-    pub fn room(&self) -> &Room {
-        &self.upkeep.room
+    pub fn space(&self) -> &DiskSpace {
+        &self.upkeep.space
     }
 
     /// Measures the free space about once a second, and more often when little is left. A disk that does not report it
     /// counts as having space until a write fails.
     pub(crate) fn look_at_disk(&mut self, now: Time) {
-        let every = self.upkeep.room.look_again_after(self.settings.disk.reserve_bytes);
-        if self.upkeep.room.looked_at.is_some_and(|at| now.saturating_sub(at) < every && now >= at) {
+        let every = self.upkeep.space.look_again_after(self.settings.disk.reserve_bytes);
+        if self.upkeep.space.looked_at.is_some_and(|at| now.saturating_sub(at) < every && now >= at) {
             return;
         }
-        let free = self.write_path.journal.room().ok().filter(|room| *room < u64::MAX);
+        let free = self.write_path.journal.free_space().ok().filter(|space| *space < u64::MAX);
         // Rows that are being flushed are known to fit, unless the flush is waiting for space.
         let table = &self.records.table;
-        let waiting = if self.upkeep.room.flush_waits.is_some() { table.flushing_bytes() } else { 0 };
+        let waiting = if self.upkeep.space.flush_waits.is_some() { table.flushing_bytes() } else { 0 };
         let dirty_bytes = (table.dirty_bytes() + waiting) as u64;
-        self.upkeep.room.look(now, free, self.settings.disk.reserve_bytes, dirty_bytes);
+        self.upkeep.space.look(now, free, self.settings.disk.reserve_bytes, dirty_bytes);
     }
 
     /// Refuses a write before it is tried.
     pub(crate) fn check_space(&mut self) -> Result<(), lc_db::Error> {
-        let room = &self.upkeep.room;
-        if room.is_used_up() || room.stalled.is_some() { self.refuse_for_space() } else { Ok(()) }
+        let space = &self.upkeep.space;
+        if space.is_used_up() || space.stalled.is_some() { self.refuse_for_space() } else { Ok(()) }
     }
 
     /// Refuses an executed write if space is low, unless its ops only delete data. A write of several entries is judged
@@ -148,7 +148,7 @@ impl Member {
         ops: &[Op],
         (part, next): (Option<Part>, Option<Part>),
     ) -> Result<(), lc_db::Error> {
-        if !self.upkeep.room.is_low() || part.is_some() {
+        if !self.upkeep.space.is_low() || part.is_some() {
             return Ok(());
         }
         // The first part of a copy only empties and hides the destination.
@@ -158,17 +158,17 @@ impl Member {
 
     /// Records whether the journal could be written, or why it waits.
     pub(crate) fn journal_waits(&mut self, error: Option<&Error>) {
-        self.upkeep.room.journal_waits = self.upkeep.room.waits(error);
+        self.upkeep.space.journal_waits = self.upkeep.space.waits(error);
     }
 
     /// Records whether rows could be flushed, or why they wait.
     pub(crate) fn flush_waits(&mut self, error: Option<&Error>) {
-        self.upkeep.room.flush_waits = self.upkeep.room.waits(error);
+        self.upkeep.space.flush_waits = self.upkeep.space.waits(error);
     }
 
     fn refuse_for_space(&mut self) -> Result<(), lc_db::Error> {
-        let Some(refusal) = self.upkeep.room.refusal() else { return Ok(()) };
-        self.counters.writes_without_room += 1;
+        let Some(refusal) = self.upkeep.space.refusal() else { return Ok(()) };
+        self.counters.writes_without_space += 1;
         Err(refusal)
     }
 }
@@ -199,14 +199,14 @@ const LOOK_EVERY_NEAR: Time = Time::from_millis(100);
 
 #[cfg(test)]
 mod tests {
-    use super::{Room, Time};
+    use super::{DiskSpace, Time};
 
     #[test]
     fn writes_resume_only_when_somewhat_more_than_the_reserve_is_free() {
-        let mut room = Room::default();
+        let mut space = DiskSpace::default();
         let mut free = |bytes: u64| {
-            room.look(Time::ZERO, Some(bytes), 1600, 0);
-            room.refuses().is_none()
+            space.look(Time::ZERO, Some(bytes), 1600, 0);
+            space.refuses().is_none()
         };
         assert_eq!(
             [2000, 1600, 1599, 1600, 1699, 1700, 1600].map(&mut free),
@@ -216,34 +216,34 @@ mod tests {
 
     #[test]
     fn a_refusal_says_how_much_must_be_freed() {
-        let mut room = Room::default();
-        room.look(Time::ZERO, Some(100 << 20), 160 << 20, 0);
-        assert_eq!(room.lacking_bytes(), 70 << 20);
-        assert!(room.refuses().unwrap().contains("once 73400320 more are"));
-        room.look(Time::ZERO, Some(170 << 20), 160 << 20, 0);
-        assert_eq!((room.lacking_bytes(), room.refuses()), (0, None));
+        let mut space = DiskSpace::default();
+        space.look(Time::ZERO, Some(100 << 20), 160 << 20, 0);
+        assert_eq!(space.lacking_bytes(), 70 << 20);
+        assert!(space.refuses().unwrap().contains("once 73400320 more are"));
+        space.look(Time::ZERO, Some(170 << 20), 160 << 20, 0);
+        assert_eq!((space.lacking_bytes(), space.refuses()), (0, None));
     }
 
     /// Regression: a full disk had no space for the dirty rows, and no client could delete anything while they waited.
     #[test]
     fn writes_stop_while_the_dirty_rows_still_fit() {
-        let mut room = Room::default();
-        room.look(Time::ZERO, Some(100 << 20), 16 << 20, 40 << 20);
-        assert!(!room.is_tight() && !room.is_low());
-        room.look(Time::ZERO, Some(90 << 20), 16 << 20, 40 << 20);
-        assert!(room.is_tight() && !room.is_low());
-        room.look(Time::ZERO, Some(50 << 20), 16 << 20, 40 << 20);
-        assert_eq!((room.is_low(), room.lacking_bytes()), (true, 7 << 20));
-        room.look(Time::ZERO, Some(20 << 20), 16 << 20, 0);
-        assert!(!room.is_low(), "they were written");
+        let mut space = DiskSpace::default();
+        space.look(Time::ZERO, Some(100 << 20), 16 << 20, 40 << 20);
+        assert!(!space.is_tight() && !space.is_low());
+        space.look(Time::ZERO, Some(90 << 20), 16 << 20, 40 << 20);
+        assert!(space.is_tight() && !space.is_low());
+        space.look(Time::ZERO, Some(50 << 20), 16 << 20, 40 << 20);
+        assert_eq!((space.is_low(), space.lacking_bytes()), (true, 7 << 20));
+        space.look(Time::ZERO, Some(20 << 20), 16 << 20, 0);
+        assert!(!space.is_low(), "they were written");
     }
 
     #[test]
     fn a_disk_with_unknown_free_space_refuses_nothing_until_a_write_fails() {
-        let mut room = Room::default();
-        room.look(Time::ZERO, None, 1600, 0);
-        assert_eq!(room.refuses(), None);
-        room.flush_waits = Some("commit rows: the disk is full".to_owned());
-        assert!(room.is_used_up() && room.refuses().unwrap().contains("commit rows"));
+        let mut space = DiskSpace::default();
+        space.look(Time::ZERO, None, 1600, 0);
+        assert_eq!(space.refuses(), None);
+        space.flush_waits = Some("commit rows: the disk is full".to_owned());
+        assert!(space.is_used_up() && space.refuses().unwrap().contains("commit rows"));
     }
 }

@@ -88,16 +88,16 @@ impl DiskRepair {
     /// Starts from the damage that opening the store found. Keys that may lack rows are missing from now on.
     pub(crate) fn open(records: &mut Records) -> Result<DiskRepair, lc_store::Error> {
         let store = records.table.store().clone();
-        let mut mending =
+        let mut repairing =
             DiskRepair { aside: store.aside().files, keys_missing: keys_of_lost(&*store), ..DiskRepair::default() };
         if let Some(lost) = lost_at_opening(&*store)? {
             if !lost.missing.is_empty() {
                 records.miss(lost.missing.spans().iter().cloned());
             }
-            mending.known.clone_from(&store.aside().gaps);
-            (mending.lost, mending.stage, mending.has_failed) = (lost, Stage::Flush, true);
+            repairing.known.clone_from(&store.aside().gaps);
+            (repairing.lost, repairing.stage, repairing.has_failed) = (lost, Stage::Flush, true);
         }
-        Ok(mending)
+        Ok(repairing)
     }
 
     /// How many gaps among the rows were found when the store was opened.
@@ -117,7 +117,7 @@ pub struct DiskRepairView {
     /// A description of the current step.
     pub doing: &'static str,
     /// Ranges of missing keys.
-    pub stretches: usize,
+    pub ranges: usize,
     /// Keys that were lost there; 0 until the store was rebuilt without them.
     pub keys: u64,
     /// The problem that blocks the repair, if any.
@@ -178,7 +178,7 @@ pub(crate) fn is_applied_to_missing(records: &Records, ranges: &Ranges, op: &Op)
 }
 
 pub(crate) fn is_fetching_missing(ranges: &Ranges) -> bool {
-    ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::Mend(_)))
+    ranges.progress().is_some_and(|(purpose, _)| matches!(purpose, Purpose::RepairDisk(_)))
 }
 
 /// Whether [`apply_readable`] deletes no key for a clear, and has all records fetched instead.
@@ -196,7 +196,7 @@ fn is_of_missing(records: &Records, op: &Op) -> bool {
 
 impl Member {
     /// The disk repair in progress; `None` if all records can be read.
-    pub fn mending(&self) -> Option<DiskRepairView> {
+    pub fn disk_repair_view(&self) -> Option<DiskRepairView> {
         let doing = match self.upkeep.disk_repair.stage {
             // Records that are missing after a rollback are not a disk fault.
             Stage::Healthy | Stage::Dropping if self.records.missing.is_empty() || self.records.rolled_back => {
@@ -207,8 +207,8 @@ impl Member {
             Stage::Flush | Stage::Flushing => "flushing records from memory",
             Stage::Rebuild | Stage::Rebuilding => "rebuilding the record store from its readable records",
         };
-        let (stretches, keys) = (self.records.missing.spans().len(), self.upkeep.disk_repair.keys_missing);
-        Some(DiskRepairView { doing, stretches, keys, trouble: self.upkeep.disk_repair.trouble.clone() })
+        let (ranges, keys) = (self.records.missing.spans().len(), self.upkeep.disk_repair.keys_missing);
+        Some(DiskRepairView { doing, ranges, keys, trouble: self.upkeep.disk_repair.trouble.clone() })
     }
 
     /// Files of the record store that could not be opened and were set aside, with their sizes. They are deleted once
@@ -436,7 +436,7 @@ impl Member {
         self.upkeep.disk_repair.trouble = sources.is_empty().then(|| self.why_nobody());
         if !sources.is_empty() {
             self.upkeep.disk_repair.misses = self.records.misses;
-            self.begin_filling(now, Purpose::Mend(self.records.missing.spans().to_vec()), sources);
+            self.begin_filling(now, Purpose::RepairDisk(self.records.missing.spans().to_vec()), sources);
         }
         self.report_corruption();
         true
@@ -469,7 +469,7 @@ impl Member {
     }
 
     /// The missing records of these ranges have arrived. More may be missing by now.
-    pub(crate) fn mended(&mut self, spans: &[Span], bytes: u64) {
+    pub(crate) fn finish_disk_repair(&mut self, spans: &[Span], bytes: u64) {
         self.counters.mended_bytes += bytes;
         let more = self.records.misses != self.upkeep.disk_repair.misses;
         let whole = !more && self.records.missing.spans().iter().all(|span| spans.contains(span));
@@ -477,7 +477,7 @@ impl Member {
             return;
         }
         self.records.miss_nothing();
-        self.counters.mends += 1;
+        self.counters.disk_repairs += 1;
         self.counters.mended_keys += std::mem::take(&mut self.upkeep.disk_repair.keys_missing);
         self.health.forget_corruption();
     }
@@ -507,17 +507,18 @@ impl Member {
 
     /// Reports unreadable records, and the progress of their repair, to operators.
     fn report_corruption(&mut self) {
-        let Some(view) = self.mending() else {
+        let Some(view) = self.disk_repair_view() else {
             self.health.forget_corruption();
             return;
         };
         let lost = match view.keys {
             0 => String::new(),
-            keys => format!(" ({keys} keys in {} ranges)", view.stretches),
+            keys => format!(" ({keys} keys in {} ranges)", view.ranges),
         };
         let trouble = view.trouble.map(|why| format!(": {why}")).unwrap_or_default();
-        let _ =
-            self.health.rot(format!("some records on this node's disk cannot be read{lost}; {}{trouble}", view.doing));
+        let _ = self
+            .health
+            .note_corruption(format!("some records on this node's disk cannot be read{lost}; {}{trouble}", view.doing));
     }
 }
 

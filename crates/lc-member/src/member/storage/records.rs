@@ -396,7 +396,7 @@ impl Records {
     pub(crate) fn scrubbed(&mut self, region: &str, (digest, keys): (Digest, u64)) {
         (self.digest, self.keys) = (digest, keys);
         self.range_counts = RangeCounts::default();
-        self.ended.begin_anew();
+        self.ended.reset();
         self.ends = Ends::default();
         self.databases = Databases::new(self.keys, None);
         self.shares = Shares::new(region, &self.tables);

@@ -9,7 +9,7 @@ use lc_crdt::{
     forget_row, head_row, keys_slice,
 };
 use lc_policy::Writers;
-use lc_store::{Fetch, prefetching, without_waiting};
+use lc_store::{RowFetch, prefetching, without_waiting};
 
 use super::records::{Lost, Records};
 use crate::member::Member;
@@ -57,7 +57,7 @@ impl Member {
     }
 
     /// Starts fetching the heads of these keys, all at once.
-    pub fn fetch_heads<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<Fetch> {
+    pub fn fetch_heads<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<RowFetch> {
         if !self.records.is_remote {
             return Vec::new();
         }
@@ -66,7 +66,7 @@ impl Member {
     }
 
     /// Starts fetching this node's rows for a quorum read.
-    pub fn fetch_quorum_rows(&self, keys: &[Bytes]) -> Vec<Fetch> {
+    pub fn fetch_quorum_rows(&self, keys: &[Bytes]) -> Vec<RowFetch> {
         without_waiting(|| self.quorum_rows(keys).is_ok()).1
     }
 
@@ -114,7 +114,7 @@ impl Records {
     }
 
     /// Starts fetching the rows of these ops. Returns no fetch if they are all in memory.
-    pub(crate) fn prefetch_ops<'a>(&self, ops: impl Iterator<Item = (&'a Entry, &'a Op)>) -> Vec<Fetch> {
+    pub(crate) fn prefetch_ops<'a>(&self, ops: impl Iterator<Item = (&'a Entry, &'a Op)>) -> Vec<RowFetch> {
         prefetching(|| ops.for_each(|(entry, op)| self.read_for(&entry.stamp(), op)))
     }
 

@@ -143,7 +143,7 @@ impl Retention {
             wall_ms,
             bounds: bounds_with(settings.disk, is_disk_low),
         };
-        (self.before, self.kept) = facts.decide(&spans);
+        (self.before, self.kept) = facts.cutoff(&spans);
     }
 
     /// Records when the first entry of each segment was executed. Reads each segment once.
@@ -151,14 +151,14 @@ impl Retention {
         let starts = std::iter::once(journal.first()).chain(spans.iter().map(|span| span.end));
         let unknown = starts.filter(|start| !self.begun_ms.contains_key(start));
         for start in unknown.take(AGES_AT_ONCE).collect::<Vec<_>>() {
-            let mut decided_ms = None;
+            let mut executed_ms = None;
             // An unreadable segment has no age. The error is reported when a peer requests it.
             let _ = journal.read(start, 1, |record| {
-                decided_ms = Entry::decode_hlc(record.payload).ok().map(|hlc| hlc.ms());
+                executed_ms = Entry::decode_hlc(record.payload).ok().map(|hlc| hlc.ms());
                 ControlFlow::Break(())
             });
-            if let Some(decided_ms) = decided_ms {
-                self.begun_ms.insert(start, decided_ms.min(wall_ms));
+            if let Some(executed_ms) = executed_ms {
+                self.begun_ms.insert(start, executed_ms.min(wall_ms));
             }
         }
     }
@@ -309,7 +309,7 @@ struct PeerFacts<'a> {
 
 impl Facts<'_> {
     /// The position before which everything may be dropped, and why no more may be.
-    fn decide(&self, spans: &[Span]) -> (Position, Option<Kept>) {
+    fn cutoff(&self, spans: &[Span]) -> (Position, Option<Kept>) {
         let mut before = Position(0);
         for span in spans {
             if span.end > self.flushed {
@@ -425,7 +425,7 @@ mod tests {
         let (none, quick, slow) = (BTreeMap::new(), vector(100, 34), vector(57, 50));
         let facts = facts(&none, &[(2, Some(&quick)), (3, Some(&slow))]);
         let kept = Kept::Peer { node: NodeId(3), origin: ReplicaId(1), has: 57, needs: 60 };
-        assert_eq!(facts.decide(&spans()), (Position(500), Some(kept)));
+        assert_eq!(facts.cutoff(&spans()), (Position(500), Some(kept)));
     }
 
     #[test]
@@ -433,20 +433,20 @@ mod tests {
         let (none, all) = (BTreeMap::new(), vector(1000, 1000));
         let facts = facts(&none, &[(2, Some(&all)), (9, None)]);
         let kept = Kept::Peer { node: NodeId(9), origin: ReplicaId(1), has: 0, needs: 10 };
-        assert_eq!(facts.decide(&spans()), (Position(0), Some(kept)));
+        assert_eq!(facts.cutoff(&spans()), (Position(0), Some(kept)));
     }
 
     #[test]
     fn unflushed_entries_are_kept_even_if_all_peers_have_them() {
         let (none, all) = (BTreeMap::new(), vector(1000, 1000));
         let facts = Facts { flushed: Position(399), ..facts(&none, &[(2, Some(&all))]) };
-        assert_eq!(facts.decide(&spans()), (Position(300), Some(Kept::Unflushed)));
+        assert_eq!(facts.cutoff(&spans()), (Position(300), Some(Kept::Unflushed)));
     }
 
     #[test]
     fn an_archive_keeps_entries_only_within_the_retention() {
         let none = BTreeMap::new();
-        let kept = |archived| Facts { archived: Some(Position(archived)), ..facts(&none, &[]) }.decide(&spans());
+        let kept = |archived| Facts { archived: Some(Position(archived)), ..facts(&none, &[]) }.cutoff(&spans());
         assert_eq!(kept(850), (Position(800), Some(Kept::Unarchived)));
         assert_eq!(kept(0), (Position(700), Some(Kept::Unarchived)));
     }
@@ -456,7 +456,7 @@ mod tests {
         let begun = (0..=10).map(|number| (Position(number * 100), 999_000 + number * 100)).collect();
         let kept = |from, changes_retain_ms| {
             let bounds = DiskBounds { changes_retain_ms, ..facts(&begun, &[]).bounds };
-            Facts { for_feeds: true, released: (Position(from), &[]), bounds, ..facts(&begun, &[]) }.decide(&spans())
+            Facts { for_feeds: true, released: (Position(from), &[]), bounds, ..facts(&begun, &[]) }.cutoff(&spans())
         };
         assert_eq!(kept(0, 5000), (Position(700), Some(Kept::ChangeFeeds)));
         assert_eq!(kept(0, 150), (Position(800), Some(Kept::ChangeFeeds)));
@@ -471,7 +471,7 @@ mod tests {
             let peers = vec![PeerFacts { node: NodeId(2), have: None, refill, absence_max_ms: 0 }];
             let (facts, excused) = (facts(&none, &[]), [NodeId(excused)]);
             let bounds = DiskBounds { journal_retain_bytes: 1 << 30, ..facts.bounds };
-            Facts { peers, bounds, released: (Position(300), &excused), ..facts }.decide(&spans()).0.0
+            Facts { peers, bounds, released: (Position(300), &excused), ..facts }.cutoff(&spans()).0.0
         };
         assert_eq!([dropped(2, vec![&all]), dropped(3, vec![&all]), dropped(2, Vec::new())], [300, 0, 0]);
     }
@@ -479,8 +479,8 @@ mod tests {
     #[test]
     fn a_node_alone_keeps_only_the_newest_segment() {
         let none = BTreeMap::new();
-        assert_eq!(facts(&none, &[]).decide(&spans()), (Position(1000), None));
-        assert_eq!(facts(&none, &[]).decide(&[]), (Position(0), None));
+        assert_eq!(facts(&none, &[]).cutoff(&spans()), (Position(1000), None));
+        assert_eq!(facts(&none, &[]).cutoff(&[]), (Position(0), None));
     }
 
     #[test]
@@ -488,18 +488,18 @@ mod tests {
         let (none, some, all) = (BTreeMap::new(), vector(10, 5), vector(1000, 1000));
         let refillable = || PeerFacts { node: NodeId(2), have: Some(&some), refill: vec![&all], absence_max_ms: 0 };
         let lax = |begun| Facts { peers: vec![refillable()], ..facts(begun, &[]) };
-        assert_eq!(lax(&none).decide(&spans()).0, Position(700), "400 bytes and the segment around them stay");
+        assert_eq!(lax(&none).cutoff(&spans()).0, Position(700), "400 bytes and the segment around them stay");
         let begun = (0..10).map(|number| (Position(number * 100), 994_000 + number * 100)).collect();
         let bounds = DiskBounds { journal_retain_bytes: 1 << 30, ..lax(&begun).bounds };
         assert_eq!(
-            Facts { bounds, ..lax(&begun) }.decide(&spans()).0,
+            Facts { bounds, ..lax(&begun) }.cutoff(&spans()).0,
             Position(900),
             "five seconds of 100 ms each stay"
         );
-        assert_eq!(facts(&begun, &[(2, Some(&some))]).decide(&spans()).0, Position(100), "and otherwise it keeps it");
+        assert_eq!(facts(&begun, &[(2, Some(&some))]).cutoff(&spans()).0, Position(100), "and otherwise it keeps it");
         let half = vector(40, 20);
         let behind = PeerFacts { node: NodeId(2), have: Some(&some), refill: vec![&half, &some], absence_max_ms: 0 };
-        let kept = Facts { peers: vec![behind], ..facts(&none, &[]) }.decide(&spans()).0;
+        let kept = Facts { peers: vec![behind], ..facts(&none, &[]) }.cutoff(&spans()).0;
         assert_eq!(kept, Position(400), "nobody gives it records of what the others lack too");
     }
 }

@@ -88,7 +88,7 @@ pub fn open_encrypted_records(
 }
 
 fn open_tables(dir: &Path, options: &FjallOptions) -> Result<FjallStore, Error> {
-    let store = FjallStore::open_mending(dir, options, NOTES)?;
+    let store = FjallStore::open_repairing(dir, options, NOTES)?;
     // Rows that can be read in a gap may be older than the lost ones.
     if store.aside().gaps.iter().any(|gap| gap.touches(NOTES, Some(OWN_END))) {
         let why = "the table files that cannot be opened contain the node's local metadata".to_owned();
@@ -101,15 +101,15 @@ fn open_tables(dir: &Path, options: &FjallOptions) -> Result<FjallStore, Error> 
 /// start tries again.
 fn finish_opening(store: impl Store, alone: bool) -> Result<Arc<dyn Store>, crate::Error> {
     if let Some(notes) = store.aside().lost {
-        let rotten = |why: &str| Error::Corrupt { doing: "open the record store", why: why.to_owned() };
+        let corrupted = |why: &str| Error::Corrupt { doing: "open the record store", why: why.to_owned() };
         if alone || !are_enough(&notes) {
-            return Err(crate::Error::of_store(rotten(
+            return Err(crate::Error::of_store(corrupted(
                 "the whole store was set aside as corrupt, and there is no other region to copy it from",
             )));
         }
         let mut missing = Missing::default();
         missing.add([Span::all()]);
-        let standing = standing_in(&notes).ok_or_else(|| rotten("the copy of its metadata has no checkpoint"))?;
+        let standing = standing_in(&notes).ok_or_else(|| corrupted("the copy of its metadata has no checkpoint"))?;
         let standing = Standing { digest: Digest::default(), keys: 0, ..standing };
         let kept =
             notes.into_iter().filter(|(row, _)| ![STANDING_ROW, MISSING_ROW, ROLLED_BACK_ROW].contains(&row.as_ref()));

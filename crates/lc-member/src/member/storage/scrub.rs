@@ -76,7 +76,7 @@ impl Scrub {
             // With the digest of the actual rows, peers notice the corrupt ones.
             records.scrubbed(&settings.region, pass.sums());
             counters.recounts_differed += 1;
-            counters.alarms += u64::from(why == Why::Again && health.rot(CORRUPT.to_owned()));
+            counters.alarms += u64::from(why == Why::Again && health.note_corruption(CORRUPT.to_owned()));
         }
         (why == Why::Repair).then(|| health.forget_corruption()).map(Ok)
     }

@@ -242,7 +242,7 @@ pub fn alter(store: &MemoryStore, row: Vec<u8>, new: impl FnOnce(Vec<u8>) -> Opt
 }
 
 /// Turns one bit of the last byte of the first place where `part` stands.
-pub fn rotten(mut bytes: Vec<u8>, part: &str) -> Option<Vec<u8>> {
+pub fn corrupted(mut bytes: Vec<u8>, part: &str) -> Option<Vec<u8>> {
     let at = bytes.windows(part.len()).position(|found| found == part.as_bytes()).unwrap();
     bytes[at + part.len() - 1] ^= 4;
     Some(bytes)

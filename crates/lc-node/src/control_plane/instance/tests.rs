@@ -59,7 +59,7 @@ fn a_directory_of_a_release_that_noted_no_birth_is_known_on_another_device_too()
 
 /// An archive that is unpacked where the directory was may get the freed inode numbers. The node must not write with that old data.
 #[test]
-fn files_that_were_made_anew_are_a_copy_whatever_their_inodes() {
+fn files_that_were_recreated_are_a_copy_whatever_their_inodes() {
     let there = FileId { device: 65024, inode: 10_019_221, born_ns: Some(7) };
     let found = |device, inode, born_ns| kin(mark_of(there), there.born_ns, FileId { device, inode, born_ns });
     assert_eq!(found(65024, 10_019_221, Some(7)), Kin::Same);
@@ -71,7 +71,7 @@ fn files_that_were_made_anew_are_a_copy_whatever_their_inodes() {
 }
 
 #[test]
-fn without_births_the_inode_decides() {
+fn without_births_the_inode_is_compared() {
     let there = FileId { device: 65024, inode: 10_019_221, born_ns: None };
     let found = |device, inode| kin(mark_of(there), None, FileId { device, inode, born_ns: Some(8) });
     assert_eq!(found(65024, 10_019_221), Kin::Same);

@@ -85,7 +85,7 @@ fn a_node_votes_only_after_it_has_answered_once() {
 }
 
 #[test]
-fn no_change_begins_that_the_new_voters_could_not_decide() {
+fn no_change_begins_that_the_new_voters_could_not_commit() {
     // Two of the six are left over: both majorities would need a third node.
     assert_eq!(voters(&six(), [1, 3, 5], &[4, 6], &[3, 5], 1), [1, 3, 5]);
     let mut catalogue = cluster(&[(1, "oslo"), (2, "kyiv"), (3, "rome")]);

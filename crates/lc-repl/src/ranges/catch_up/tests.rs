@@ -115,7 +115,7 @@ fn compared_with(
 /// Without that answer, writes committed over the equal ranges could get earlier stamps than the writes that `COMPARED`
 /// had seen there.
 #[test]
-fn equal_stretches_are_told_of_after_an_answer_that_says_how_late_they_are_stamped() {
+fn equal_ranges_are_told_of_after_an_answer_that_says_how_late_they_are_stamped() {
     let (mut catch_up, ask) = compared(&vector(7), false);
     assert_eq!((ask.spans.len(), &ask.at_least, catch_up.is_done()), (0, &vector(7), false));
     let out = answer(&mut catch_up, 9_000, ask.id, rows(&vector(8), 0));
@@ -125,7 +125,7 @@ fn equal_stretches_are_told_of_after_an_answer_that_says_how_late_they_are_stamp
 /// `COMPARED` restarted during a comparison and had more entries afterwards. The receiver covered the equal ranges with
 /// the vector from before the restart, and so lacked removals made since.
 #[test]
-fn who_is_compared_with_and_looks_again_is_compared_with_anew() {
+fn who_is_compared_with_and_looks_again_is_compared_with_again() {
     let mut looks = [(vector(7), true), (vector(8), false)].into_iter().cycle();
     let (mut catch_up, ask) = compared_with(&mut looks, |answers| answers == 1);
     assert_eq!((ask.spans.len(), &ask.at_least), (0, &vector(8)));
@@ -137,7 +137,7 @@ fn who_is_compared_with_and_looks_again_is_compared_with_anew() {
 /// Four regions asked each other for ever: equal ranges were covered with the vector of the first region, and the other
 /// ranges came from regions that lacked some of its entries, so the vector over all ranges never grew.
 #[test]
-fn what_comes_has_had_all_that_equal_stretches_have() {
+fn what_comes_has_had_all_that_equal_ranges_have() {
     let (mut catch_up, ask) = compared(&vector(7), true);
     assert_eq!((ask.spans.len(), &ask.at_least), (1, &vector(7)));
     let out = answer(&mut catch_up, 9_000, ask.id, rows(&vector(6), 1));
@@ -149,7 +149,7 @@ fn what_comes_has_had_all_that_equal_stretches_have() {
 
 /// The answer contained a key twice. Receivers reject such an answer, so the range was requested again for ever.
 #[test]
-fn a_stretch_that_was_put_back_twice_is_asked_for_once() {
+fn a_range_that_was_put_back_twice_is_asked_for_once() {
     let (mut catch_up, ask) = compared(&vector(7), true);
     let span = ask.spans[0].0.clone();
     let within = Span { from: span.from.clone(), to: [&span.from[..], b"\x01"].concat().into() };

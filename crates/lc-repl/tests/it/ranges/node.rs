@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use lc_crdt::{
-    Address, Contexts, DigestScan, Entry, Incoming, Known, Op, Room, RowError, Rows, SpanRows, SpanWriter, Tail, apply,
-    apply_outside, fingerprints, install, key_span,
+    Address, Contexts, DigestScan, Entry, Incoming, Known, Op, RowError, Rows, SpanLimits, SpanRows, SpanWriter, Tail,
+    apply, apply_outside, fingerprints, install, key_span,
 };
 use lc_repl::Time;
 use lc_repl::ranges::{
@@ -110,14 +110,14 @@ impl Node {
     pub fn put(&mut self, key: &str, value: &[u8]) {
         let at = Address::string(Bytes::copy_from_slice(key.as_bytes()));
         let value = Bytes::copy_from_slice(value);
-        self.decide(key, Op::Put { at, value, expires_ms: None, resets: Vec::new() });
+        self.execute(key, Op::Put { at, value, expires_ms: None, resets: Vec::new() });
     }
 
     pub fn delete(&mut self, key: &str) {
-        self.decide(key, Op::Delete { key: Bytes::copy_from_slice(key.as_bytes()), resets: Vec::new() });
+        self.execute(key, Op::Delete { key: Bytes::copy_from_slice(key.as_bytes()), resets: Vec::new() });
     }
 
-    fn decide(&mut self, key: &str, op: Op) {
+    fn execute(&mut self, key: &str, op: Op) {
         self.hlc += 1;
         let seq = self.applied.get(self.me) + 1;
         let deps = match self.contexts.is_empty() {
@@ -229,11 +229,11 @@ impl Node {
 
     fn read(&mut self, Job { ask, .. }: Job) -> RangeMessage {
         let mut rows = SpanWriter::default();
-        let mut room = Room { bytes: ask.bytes_max as usize, cells: 20_000 };
+        let mut space = SpanLimits { bytes: ask.bytes_max as usize, cells: 20_000 };
         let (mut whole, mut cut, mut offset) = (0, Bytes::new(), 0);
         for (span, known) in &ask.spans {
             let prints = Known::new(known);
-            let stopped = rows.read(&self.rows, span, (&prints, ask.salt, offset), &|_| true, &mut room);
+            let stopped = rows.read(&self.rows, span, (&prints, ask.salt, offset), &|_| true, &mut space);
             if let Some(place) = stopped.expect("map rows do not fail") {
                 cut = place;
                 break;

@@ -10,7 +10,7 @@ use lc_db::Reply;
 use lc_policy::KeyClass;
 
 use super::FailoverScenario;
-use super::checkers::Decided;
+use super::checkers::Executed;
 use super::control::tagged_key;
 use super::workload::About;
 use super::writes::Kind;
@@ -72,14 +72,14 @@ impl FailoverScenario {
     }
 
     /// Every entry of a transaction changes all of its keys.
-    pub(super) fn check_atomicity(&mut self, all: &[Decided]) {
+    pub(super) fn check_atomicity(&mut self, all: &[Executed]) {
         let sizes = self.writes.iter().filter_map(|write| match write.kind {
             Kind::Transaction { keys } => Some((write.name.as_str(), keys)),
             _ => None,
         });
         let sizes: BTreeMap<&str, usize> = sizes.collect();
         let partial = all.iter().filter_map(|one| {
-            let (name, changed) = (one.name.as_deref()?, changed_keys(&self.decided[&one.dot]));
+            let (name, changed) = (one.name.as_deref()?, changed_keys(&self.executed[&one.dot]));
             let keys = sizes.get(name).filter(|keys| **keys != changed)?;
             Some(format!("{name} changed {changed} of its {keys} keys in {}", one.dot))
         });
@@ -87,10 +87,10 @@ impl FailoverScenario {
     }
 
     /// The writes of one connection that count were executed in the order in which they were sent.
-    pub(super) fn check_order(&mut self, all: &[Decided]) {
+    pub(super) fn check_order(&mut self, all: &[Executed]) {
         let counting = all.iter().filter(|one| !one.is_discarded);
         let entries: BTreeMap<&str, &Entry> =
-            counting.filter_map(|one| Some((one.name.as_deref()?, &self.decided[&one.dot]))).collect();
+            counting.filter_map(|one| Some((one.name.as_deref()?, &self.executed[&one.dot]))).collect();
         let first_swap = |pipeline: &Range<usize>| {
             let names = self.writes[pipeline.clone()].iter().map(|write| write.name.as_str());
             let executed: Vec<(&str, &Entry)> = names.filter_map(|name| Some((name, *entries.get(name)?))).collect();

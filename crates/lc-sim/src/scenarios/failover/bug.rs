@@ -60,8 +60,10 @@ impl FailoverBug {
                 self.falsify_request(&mut request, member, tables);
                 Some(wire::encode_ask(id, &Ask::Write(request)))
             }
-            Frame::Lease(pulse) if self == FailoverBug::BrokenDiskKeepsLease && pulse.readiness.fault().is_some() => {
-                Some(wire::encode_lease(&LeaseHeartbeat { hears_most: true, readiness: Readiness::Ready, ..pulse }))
+            Frame::Lease(heartbeat)
+                if self == FailoverBug::BrokenDiskKeepsLease && heartbeat.readiness.fault().is_some() =>
+            {
+                Some(wire::encode_lease(&LeaseHeartbeat { hears_most: true, readiness: Readiness::Ready, ..heartbeat }))
             }
             _ => None,
         }
@@ -96,7 +98,7 @@ impl FailoverBug {
             return tables.clone();
         }
         let homes = Homes { discards: BTreeMap::new(), ..tables.homes().clone() };
-        Arc::new(tables.as_ref().clone().decided_by(homes))
+        Arc::new(tables.as_ref().clone().with_homes(homes))
     }
 }
 

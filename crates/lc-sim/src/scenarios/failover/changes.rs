@@ -13,6 +13,6 @@ impl FailoverScenario {
         consumers.follow(&mut world, BUSY);
         world.heal();
         consumers.follow(&mut world, BUSY + BUSY / 4);
-        (world.recover() && world.settle()).then(|| consumers.finish(&world, &world.decided))
+        (world.recover() && world.settle()).then(|| consumers.finish(&world, &world.executed))
     }
 }

@@ -16,7 +16,7 @@ use crate::cluster::Calls;
 use crate::cluster::call::Call;
 
 /// A committed write of a client.
-pub(super) struct Decided {
+pub(super) struct Executed {
     pub dot: Dot,
     key: String,
     /// The name of the client's write; `None`: a pop, or an element that was put back.
@@ -28,7 +28,7 @@ pub(super) struct Decided {
 impl FailoverScenario {
     pub(super) fn check_rest(&mut self) {
         let standing = self.standing();
-        let all: Vec<Decided> = standing.iter().filter_map(|dot| self.read_decided(&self.decided[dot])).collect();
+        let all: Vec<Executed> = standing.iter().filter_map(|dot| self.read_executed(&self.executed[dot])).collect();
         self.report.stranded = all.iter().filter(|one| one.is_discarded).count() as u64;
         self.check_acknowledged(&all);
         self.check_twice(&all);
@@ -42,7 +42,7 @@ impl FailoverScenario {
     }
 
     /// The client's write in an entry; `None`: it is a member's own.
-    fn read_decided(&self, entry: &Entry) -> Option<Decided> {
+    fn read_executed(&self, entry: &Entry) -> Option<Executed> {
         let of_client = |op: &&Op| op.key().is_some_and(|key| KeyClass::of(key).is_client_data());
         let op = entry.ops.iter().find(of_client)?;
         let key = op.key()?;
@@ -54,7 +54,7 @@ impl FailoverScenario {
             Op::Put { at, .. } | Op::Add { at, .. } => Some(at.field.as_ref()),
             _ => None,
         };
-        Some(Decided {
+        Some(Executed {
             dot: entry.dot,
             key: text(key),
             name: id.or(member).map(text),
@@ -64,7 +64,7 @@ impl FailoverScenario {
     }
 
     /// Acknowledged writes count. Those that only their home had to hold may be stranded instead.
-    fn check_acknowledged(&mut self, all: &[Decided]) {
+    fn check_acknowledged(&mut self, all: &[Executed]) {
         let mut fates: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
         for one in all {
             fates.entry(one.name.as_deref().unwrap_or_default()).or_default().insert(one.is_discarded);
@@ -86,7 +86,7 @@ impl FailoverScenario {
     }
 
     /// No request is carried out twice.
-    fn check_twice(&mut self, all: &[Decided]) {
+    fn check_twice(&mut self, all: &[Executed]) {
         let mut counted: BTreeMap<&str, Dot> = BTreeMap::new();
         let mut found = Vec::new();
         for one in all.iter().filter(|one| !one.is_discarded) {
@@ -100,7 +100,7 @@ impl FailoverScenario {
     }
 
     /// A write whose client was told that it was not applied does not count.
-    fn check_refused(&mut self, all: &[Decided]) {
+    fn check_refused(&mut self, all: &[Executed]) {
         let refused: BTreeSet<&String> =
             self.writes.iter().filter(|write| write.is_refused).map(|write| &write.name).collect();
         let applied = all.iter().filter(|one| !one.is_discarded).filter_map(|one| {
@@ -111,9 +111,9 @@ impl FailoverScenario {
     }
 
     /// Every counter is the number of increments that count.
-    fn check_numbers(&mut self, all: &[Decided]) {
+    fn check_numbers(&mut self, all: &[Executed]) {
         for key in [NEAR, FAR].iter().flat_map(|table| [0, 1].map(|number| key(table, "n", number))) {
-            let counts = |one: &&Decided| one.key == key && one.is_increment && !one.is_discarded;
+            let counts = |one: &&Executed| one.key == key && one.is_increment && !one.is_discarded;
             let counted = all.iter().filter(counts).count() as i64;
             for index in 0..self.places.len() {
                 let line = words(&format!("WITH READ eventual GET {key}"));
@@ -135,7 +135,7 @@ impl FailoverScenario {
     }
 
     /// Every discarded write is listed as stranded, in every region, and nothing else is.
-    fn check_stranded(&mut self, all: &[Decided]) {
+    fn check_stranded(&mut self, all: &[Executed]) {
         let mut expected: BTreeSet<Vec<u8>> = BTreeSet::new();
         for one in all.iter().filter(|one| one.is_discarded) {
             let table = one.key.split(':').next().unwrap_or_default();

@@ -97,7 +97,7 @@ impl Control {
     /// The change by which a node says that it is ready for another home, as soon as it is.
     pub(super) fn readiness_of(&self, node: NodeId, member: &Member) -> Option<Change> {
         let version = member.is_ready_for()?;
-        let last = member.decided_before(version)?;
+        let last = member.executed_before(version)?;
         let is_awaited = self.awaited(version)?.contains(&node);
         is_awaited.then_some(Change::Ready { node, version, decided: Some((last.replica.0, last.seq)) })
     }
@@ -122,11 +122,11 @@ impl Control {
         let (tables, regions) = (self.last(), self.catalogue.regions().len());
         let ready = |round: &lc_policy::Round| round.fenced.len() > regions / 2 && !round.is_enough;
         let (of, round) = tables.homes().rounds.iter().find(|(_, round)| ready(round))?;
-        let decides = tables.primary(key(FAR, "n", 0).as_bytes()).ok()?
+        let primary = tables.primary(key(FAR, "n", 0).as_bytes()).ok()?
             == lc_policy::Primary::Node(*of, &self.catalogue.node(*of)?.region);
         let order =
             Promotion { of: *of, round: round.number, table: Some(FAR.to_owned()), to: None, accept_loss: true };
-        (bug == Some(FailoverBug::MajorityIsEnough) && decides).then_some(Change::Promotion(order))
+        (bug == Some(FailoverBug::MajorityIsEnough) && primary).then_some(Change::Promotion(order))
     }
 
     /// The homes and the rounds, for the trace.

@@ -43,7 +43,7 @@ impl FailoverScenario {
         self.sim.note(format_args!("failback of {table} to {node} begins"));
         let delayed = self.sim.rng.chance(70.0).then(Vec::new);
         self.failback =
-            Some(Failback { table, node, slow, delayed, step: Step::Partition, give_up_at: self.sim.now + PATIENCE });
+            Some(Failback { table, node, slow, delayed, step: Step::Partition, give_up_at: self.sim.now + TIMEOUT });
         self.send_pipeline(slow, table);
         self.sim.after(self.sim.rng.between(ms(1), ms(600)), Event::Failback);
     }
@@ -62,8 +62,8 @@ impl FailoverScenario {
         let mut pause = self.sim.rng.between(ms(20), ms(200));
         match step {
             Step::Partition if !is_over => {
-                others.iter().for_each(|&other| self.sim.partition(node, other, PATIENCE));
-                self.sim.cut(node, slow, PATIENCE);
+                others.iter().for_each(|&other| self.sim.partition(node, other, TIMEOUT));
+                self.sim.cut(node, slow, TIMEOUT);
                 failback.step = Step::AwaitFailover;
             }
             Step::AwaitFailover if successor.is_some() || is_over => {
@@ -113,4 +113,4 @@ impl FailoverScenario {
     }
 }
 
-const PATIENCE: Duration = Duration::from_secs(12);
+const TIMEOUT: Duration = Duration::from_secs(12);

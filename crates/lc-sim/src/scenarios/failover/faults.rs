@@ -142,17 +142,17 @@ impl FailoverScenario {
         self.sim.note(format_args!("{index} has a disk fault for {lasts:?}: {fault:?}"));
         self.report.disk_faults += 1;
         self.places[index].break_disk(fault);
-        self.sim.after(lasts, Event::Mend { region: index });
+        self.sim.after(lasts, Event::Repair { region: index });
     }
 
     /// Repairs a disk. A node restarts if its disk has failed, and must resume by itself after any other fault.
-    pub(super) fn mend_disk(&mut self, index: usize) {
+    pub(super) fn repair_disk(&mut self, index: usize) {
         let Some(fault) = self.places[index].disk_fault else { return };
         self.sim.note(format_args!("{index} has a working disk again"));
         if fault == DiskFault::Fails {
             self.crash(index, self.sim.rng.between(ms(20), ms(500)));
         }
-        self.places[index].mend_disk();
+        self.places[index].repair_disk();
     }
 
     /// Only a disk with a fault may return errors.
@@ -173,7 +173,7 @@ impl FailoverScenario {
 
     pub(super) fn crash(&mut self, index: usize, lasts: Duration) {
         self.check_alarms(index);
-        self.note_decided(index);
+        self.note_executed(index);
         if self.places[index].machine.member.is_none() {
             return;
         }
@@ -196,7 +196,7 @@ impl FailoverScenario {
         self.sim.network.calm();
         self.sim.note(format_args!("all is healed"));
         for region in 0..self.places.len() {
-            self.mend_disk(region);
+            self.repair_disk(region);
             self.sim.plan(ms(1), ClusterEvent::Start { index: region });
         }
     }

@@ -10,7 +10,7 @@ use crate::cluster::{Frames, InFlight, Links};
 
 impl Frames for FailoverScenario {
     fn before_send(&mut self, from: usize, _frames: &mut Vec<Outgoing>) {
-        self.note_decided(from);
+        self.note_executed(from);
     }
 
     fn on_send(&mut self, from: usize, to: usize, frame: Bytes) {
@@ -38,7 +38,7 @@ impl FailoverScenario {
         let frame = self.bug.and_then(|bug| bug.falsified(&frame, member, &machine.in_use)).unwrap_or(frame);
         self.queues.delivering = Some(frame.clone());
         let out = self.receive(from, to, frame);
-        self.note_decided(to);
+        self.note_executed(to);
         self.queues.delivering = None;
         out
     }

@@ -44,7 +44,7 @@ impl FailoverScenario {
         if self.control.apply(self.sim.now, &prepare) == Ok(true)
             && let Some(version) = self.control.last().preparing().map(|preparing| preparing.version)
         {
-            self.moving = Some(Move { version, change, until: self.sim.now + PATIENCE });
+            self.moving = Some(Move { version, change, until: self.sim.now + TIMEOUT });
             self.spread(&prepare);
             self.sim.after(ms(50), Event::MoveOn);
         }
@@ -73,4 +73,4 @@ impl FailoverScenario {
 }
 
 /// How long the operator waits for all nodes.
-const PATIENCE: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(6);

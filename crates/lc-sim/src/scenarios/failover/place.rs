@@ -100,21 +100,21 @@ impl Place {
         self.disk_fault = Some(fault);
         match fault {
             DiskFault::Fails => self.disk.fail_sync_after(0),
-            DiskFault::Full => self.disk.leave_room(0),
+            DiskFault::Full => self.disk.leave_space(0),
             DiskFault::Hangs => {}
         }
     }
 
-    pub(super) fn mend_disk(&mut self) {
+    pub(super) fn repair_disk(&mut self) {
         self.disk_fault = None;
-        self.disk.mend();
+        self.disk.repair();
     }
 
     /// Starts the member from its disk.
     pub(super) fn start(&mut self, bug: Option<FailoverBug>) -> Result<(), lc_member::Error> {
         self.machine.begin_life();
         self.is_closed = false;
-        self.mend_disk();
+        self.repair_disk();
         self.disk = self.disk.reopen();
         if bug == Some(FailoverBug::FenceForgottenAtStart) {
             // There may be none.

@@ -12,7 +12,7 @@ use lc_db::{Reply, put_back};
 use lc_member::Frame;
 use lc_member::wire::{self, Ask, Forwarding, Intent};
 
-use super::checkers::Decided;
+use super::checkers::Executed;
 use super::control::tagged_key;
 use super::workload::About;
 use super::writes::{Kind, was_not_applied};
@@ -128,19 +128,19 @@ impl FailoverScenario {
     }
 
     /// Every pop that counts is the only one of its worker, whose node got that element or was told that the outcome is unknown.
-    pub(super) fn check_pops(&mut self, all: &[Decided]) {
-        let pushed = self.decided.values().flat_map(|entry| &entry.ops).filter_map(|op| match op {
+    pub(super) fn check_pops(&mut self, all: &[Executed]) {
+        let pushed = self.executed.values().flat_map(|entry| &entry.ops).filter_map(|op| match op {
             Op::Put { at, value, .. } if at.kind == lc_crdt::Kind::List => Some(((&at.key, &at.field), value)),
             _ => None,
         });
         let pushed: BTreeMap<(&Bytes, &Bytes), &Bytes> = pushed.collect();
         let (mut served, mut found) = (BTreeMap::new(), Vec::new());
-        for Decided { dot, .. } in all.iter().filter(|one| !one.is_discarded) {
+        for Executed { dot, .. } in all.iter().filter(|one| !one.is_discarded) {
             let Some(&worker) = self.queues.pops.get(dot) else { continue };
             if let Some(other) = served.insert(worker, dot) {
                 found.push(("twice", format!("the pop of worker {worker} counts as {other} and as {dot}")));
             }
-            let job = removed_element(&self.decided[dot]).and_then(|place| pushed.get(&place));
+            let job = removed_element(&self.executed[dot]).and_then(|place| pushed.get(&place));
             let reply = &self.queues.workers[worker].reply;
             let is_accounted_for = match reply {
                 Some(Reply::Array(parts)) => matches!(parts.last(), Some(Reply::Bulk(got)) if Some(&got) == job),

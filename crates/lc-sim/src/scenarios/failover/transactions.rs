@@ -105,7 +105,7 @@ impl FailoverScenario {
         if !self.accepts_clients(index) {
             return;
         }
-        let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_PATIENCE;
+        let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_TIMEOUT;
         let calls_max = CLIENTS.div_ceil(self.places.len());
         match self.sim.rng.below(24) {
             0..2 => self.send_audit(index, true),
@@ -212,5 +212,5 @@ const GROUPS: usize = 4;
 /// Clients in the whole cluster that wait for a reply at the same time. More would mostly wait for locks.
 const CLIENTS: usize = 9;
 /// A client whose request takes longer opens another connection.
-const CLIENT_PATIENCE: Duration = Duration::from_secs(1);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_MAX: Duration = Duration::from_secs(30);

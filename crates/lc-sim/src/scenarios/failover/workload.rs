@@ -67,13 +67,13 @@ impl Workload for FailoverScenario {
 
     fn note_commits(&mut self, index: usize, call: &mut Call<About>, _before: Commits) {
         self.queues.executing = call.about.worker();
-        self.note_decided(index);
+        self.note_executed(index);
         self.queues.executing = None;
     }
 
     fn note_job_commits(&mut self, index: usize, _before: Commits) {
         self.queues.is_long_write = true;
-        self.note_decided(index);
+        self.note_executed(index);
         self.queues.is_long_write = false;
     }
 

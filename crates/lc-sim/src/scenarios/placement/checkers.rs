@@ -39,7 +39,7 @@ impl PlacementScenario {
             standing.extend(place.dots());
         }
         let mut entries: Vec<Entry> =
-            standing.into_iter().filter_map(|dot: Dot| self.decided.get(&dot).cloned()).collect();
+            standing.into_iter().filter_map(|dot: Dot| self.executed.get(&dot).cloned()).collect();
         // The order of stamps is a causal one.
         entries.sort_by_key(|entry| (entry.hlc, entry.dot));
         entries
@@ -154,7 +154,7 @@ fn encoded(entry: &Entry) -> Vec<u8> {
 }
 
 /// The table that its region must not have and of which an entry contains data, if there is one.
-pub(super) fn decided_astray(entry: &Entry, tables: &Tables, region: &str) -> Option<&'static str> {
+pub(super) fn executed_outside_placement(entry: &Entry, tables: &Tables, region: &str) -> Option<&'static str> {
     let bytes = encoded(entry);
     RESTRICTED.into_iter().find(|table| !holds(tables, region, table) && tells(&bytes, table))
 }

@@ -55,7 +55,7 @@ impl PlacementScenario {
             let rows = keys.iter().map(|_| KeyRows::default()).collect();
             return wire::encode_answer(id, &Answer::Rows { applied: snapshot.applied, rows });
         }
-        bug.change_sent(frame, |entry| self.decided.get(&entry.dot).cloned(), snapshot.digest)
+        bug.change_sent(frame, |entry| self.executed.get(&entry.dot).cloned(), snapshot.digest)
     }
 
     fn check_sent(&mut self, from: usize, to: usize, frame: &Bytes) {

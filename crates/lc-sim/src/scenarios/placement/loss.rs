@@ -89,7 +89,7 @@ impl PlacementScenario {
     pub(super) fn leave_out_lost(&mut self, entries: &mut [Entry]) -> Remains {
         let Some(left) = self.left() else { return Remains::default() };
         let mut remains = Remains::default();
-        remains.unsure.extend(RESTRICTED.iter().filter(|table| self.plan.anew.contains(**table)));
+        remains.unsure.extend(RESTRICTED.iter().filter(|table| self.plan.reinitialized.contains(**table)));
         let journals: Vec<BTreeSet<(Dot, Vec<u8>)>> =
             self.living().map(|place| ops_of(&place.machine.entries().unwrap_or_default(), left)).collect();
         for entry in entries.iter_mut().filter(|entry| entry.dot.replica.node() == node(left)) {
@@ -134,7 +134,7 @@ impl PlacementScenario {
         }
         let standing: BTreeSet<Dot> = entries.iter().map(|entry| entry.dot).collect();
         let of_lost =
-            self.decided.iter().filter(|(dot, _)| dot.replica.node() == node(left) && !standing.contains(dot));
+            self.executed.iter().filter(|(dot, _)| dot.replica.node() == node(left) && !standing.contains(dot));
         // Some regions may have had a part of writes that came only as records.
         for (_, entry) in of_lost.filter(|(dot, _)| self.living().any(|place| place.took_over(**dot))) {
             remains.keys.extend(entry.ops.iter().filter_map(Op::key).cloned());

@@ -23,7 +23,7 @@ pub(super) struct Plan {
     /// The node that was taken out for good, and since which version.
     pub left: Option<(usize, usize)>,
     /// Tables that only this region held, and that were reinitialized.
-    pub anew: BTreeSet<String>,
+    pub reinitialized: BTreeSet<String>,
 }
 
 impl Plan {
@@ -36,7 +36,7 @@ impl Plan {
             told: BTreeSet::new(),
             first_speaks: false,
             left: None,
-            anew: BTreeSet::new(),
+            reinitialized: BTreeSet::new(),
         };
         if rng.chance(60.0) {
             plan.versions = vec![at_level(layout, Tables::new(1, vec![plan.table(rng, "all", None, 1)]))];
@@ -72,7 +72,7 @@ impl Plan {
         for old in before.iter().filter(|table| table.name != lc_policy::DEFAULT_TABLE) {
             let mut lies = without(&old.policy.placement, &name);
             if lies.as_ref().is_some_and(Vec::is_empty) {
-                self.anew.insert(old.name.clone());
+                self.reinitialized.insert(old.name.clone());
                 lies = Some(vec![anew_in.clone()]);
             }
             let target = old.target.as_ref().and_then(|target| without(target, &name));

@@ -19,7 +19,7 @@ pub(crate) struct About {
     purpose: Purpose,
     /// Which version of the catalogue was known here when the call began.
     known: usize,
-    decided: Option<Dot>,
+    executed: Option<Dot>,
 }
 
 /// The client's aim, and how its answer is checked.
@@ -81,20 +81,20 @@ impl Workload for PlacementScenario {
     }
 
     fn note_commits(&mut self, index: usize, call: &mut Call<About>, before: Commits) {
-        if self.note_decided(index, before.last) {
-            call.about.decided = self.places[index].machine.member.as_ref().map(|member| member.last_dot());
+        if self.note_executed(index, before.last) {
+            call.about.executed = self.places[index].machine.member.as_ref().map(|member| member.last_dot());
         }
     }
 
     fn note_job_commits(&mut self, index: usize, before: Commits) {
-        self.note_decided(index, before.last);
+        self.note_executed(index, before.last);
     }
 
     fn answer(&mut self, index: usize, mut call: Call<About>) {
         let codes: Vec<&'static str> = call.errors().map(Error::code).collect();
         let refused = call.refused.take();
         self.check_elsewhere(index, &call, codes.contains(&"ELSEWHERE"));
-        if let Some(dot) = call.about.decided {
+        if let Some(dot) = call.about.executed {
             self.acknowledged.push(dot);
             self.check_held(dot, call.request.promised(), index, refused.as_ref());
         }
@@ -136,8 +136,10 @@ impl PlacementScenario {
 
     /// Why a reader here must be shown this member, if it must.
     fn why_owed(&self, index: usize, policy: &Policy, grown: &Grown) -> Option<&'static str> {
-        let anew = self.plan.anew.iter().any(|table| tells(grown.key.as_bytes(), table));
-        if anew || policy.placement != grown.placement || grown.need <= Copies::ONE && Some(grown.region) == self.left()
+        let reinitialized = self.plan.reinitialized.iter().any(|table| tells(grown.key.as_bytes(), table));
+        if reinitialized
+            || policy.placement != grown.placement
+            || grown.need <= Copies::ONE && Some(grown.region) == self.left()
         {
             return None;
         }
@@ -164,7 +166,7 @@ impl PlacementScenario {
     fn begin(&mut self, index: usize, steps: Vec<Words>, purpose: Purpose, token: Option<String>) {
         self.report.commands += 1;
         let place = &self.places[index];
-        let about = About { purpose, known: place.known, decided: None };
+        let about = About { purpose, known: place.known, executed: None };
         let mut call = Call::new(about, steps, self.sim.now, place.machine.tables.clone());
         if let Some(token) = token {
             let resumed =
@@ -203,7 +205,7 @@ impl PlacementScenario {
         if matches!(need, Copies::Zones(_)) && refused.is_none() {
             self.outlasting.insert(dot);
         }
-        let ops = self.decided[&dot].ops.len();
+        let ops = self.executed[&dot].ops.len();
         let whole = |place: &mut Place| place.ops_of(dot).is_some_and(|have| have >= ops);
         let holds: Vec<bool> = self.places.iter_mut().map(whole).collect();
         let truth = self.sim.layout.places_of(index, (0..holds.len()).filter(|&node| holds[node]), need);
@@ -258,7 +260,7 @@ impl PlacementScenario {
         // Members that only the lost region had are lost with it, and its sessions go on without them.
         let of_lost = |member: &str| {
             let wrote = |grown: &Grown| grown.member == member && self.is_unsure(grown);
-            self.grown.iter().any(wrote) || self.plan.anew.contains(table)
+            self.grown.iter().any(wrote) || self.plan.reinitialized.contains(table)
         };
         let shown: Vec<&[u8]> = shown
             .iter()

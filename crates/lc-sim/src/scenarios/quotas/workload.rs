@@ -43,7 +43,7 @@ impl Workload for QuotaScenario {
         if let (About::Limit { at_ms }, Some(member)) = (&mut call.about, &self.machine(index).member)
             && member.last_dot() != before.last
         {
-            let entry = Entry::decode(member.last_decided().1.to_vec().into()).expect("a member reads what it writes");
+            let entry = Entry::decode(member.last_executed().1.to_vec().into()).expect("a member reads what it writes");
             *at_ms = entry.hlc.ms();
         }
     }

@@ -66,10 +66,10 @@ impl Faults for ReplicationScenario {
                 let life = region.machine.life;
                 let damaged =
                     region.machine.member.as_ref().is_some_and(|member| member.health().journal_damage().is_some());
-                self.report.rotten_starts += u64::from(damaged);
+                self.report.corrupt_starts += u64::from(damaged);
                 self.started(index, Ok(()));
                 self.end_soon(index, life);
-                let unlike = checkers::unlike_decided(&self.regions[index], &self.history);
+                let unlike = checkers::altered_entry(&self.regions[index], &self.history);
                 self.sim.violations(unlike);
             }
             Err(error) => self.start_failed(index, &error),
@@ -106,23 +106,23 @@ impl ReplicationScenario {
                 region.disk.fail_sync_after(rng.below(3));
             }
             FaultKind::FullDisk => {
-                region.disk.leave_room(rng.below(1 << rng.below(18)));
+                region.disk.leave_space(rng.below(1 << rng.below(18)));
                 if rng.chance(50.0) {
                     region.store.set_commit(Commit::Full);
                 }
             }
             FaultKind::Unreadable => (0..=rng.below(6)).for_each(|_| region.disk.spoil_block()),
-            FaultKind::Rot => (0..=rng.below(6)).for_each(|_| region.disk.rot_bit(region.flushed())),
+            FaultKind::Rot => (0..=rng.below(6)).for_each(|_| region.disk.corrupt_bit(region.flushed())),
             FaultKind::StoreFails if rng.chance(50.0) => region.store.spoil(1 + rng.below(60), rng.u64()),
             FaultKind::StoreFails => region.store.set_commit(Commit::Fails { made: rng.chance(50.0) }),
             _ => {}
         }
-        self.sim.after(lasts, Event::Mend { region: index });
+        self.sim.after(lasts, Event::Repair { region: index });
     }
 
-    pub(super) fn on_mend(&mut self, index: usize) {
+    pub(super) fn on_repair(&mut self, index: usize) {
         self.sim.note(format_args!("{index} is repaired"));
-        self.regions[index].mend();
+        self.regions[index].repair();
     }
 
     /// Cuts off one node, or its whole region where that has several.

@@ -16,7 +16,7 @@ impl Frames for ReplicationScenario {
         };
         let frame = match self.options.bug {
             Some(bug) => {
-                self.pulses.extend(bug::pulse_of(&frame).map(|sent_ns| ((from, to), sent_ns)));
+                self.heartbeats.extend(bug::heartbeat_time_of(&frame).map(|sent_ns| ((from, to), sent_ns)));
                 let frame = self.said.pass(bug, (from, to), frame);
                 bug.change_sent(from, frame)
             }
@@ -37,7 +37,7 @@ impl Frames for ReplicationScenario {
                 let sender = self.regions[from].machine.member.as_ref();
                 let arrival = Arrival {
                     receiver: member.last_dot(),
-                    pulse: self.pulses.get(&(to, from)).copied(),
+                    heartbeat: self.heartbeats.get(&(to, from)).copied(),
                     wall_ms: self.regions[to].wall_ms(self.sim.now),
                     question: self.said.question(to, from),
                     sender_applied: sender.map(|sender| sender.snapshot().applied).unwrap_or_default(),
@@ -49,7 +49,7 @@ impl Frames for ReplicationScenario {
         let committed = member.counters().entries_decided;
         let out = self.receive(from, to, frame);
         // The frame may be a forwarded write, which the member has now executed.
-        self.note_decided(to, committed);
+        self.note_executed(to, committed);
         out
     }
 }

@@ -108,7 +108,7 @@ impl ReplicationScenario {
         for roamer in &mut self.roamers {
             if roamer.token.as_deref().and_then(seen_by).is_some_and(|seen| !applied.covers_all(&seen)) {
                 roamer.lost(None);
-                roamer.begin_anew();
+                roamer.reset();
             }
         }
     }

@@ -102,11 +102,11 @@ impl ReplicationScenario {
                 }
             };
             if !found.keys.is_empty() {
-                let decided = member.snapshot().counters.entries_decided;
+                let executed = member.snapshot().counters.entries_decided;
                 let reply = collapse_keys(member, wall_ms, &found.keys);
                 self.report.collapsed += found.found.keys;
                 self.sim.note(format_args!("{index} collapses {:?}: {reply:?}", found.keys));
-                let dot = self.note_decided(index, decided);
+                let dot = self.note_executed(index, executed);
                 self.history.acknowledged.extend(dot);
                 self.sync_soon(index);
             }

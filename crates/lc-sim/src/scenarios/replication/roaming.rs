@@ -5,7 +5,7 @@ use lc_db::{ConsistencyOverride, Error, Reply, Session};
 use lc_member::Request;
 use lc_policy::{Copies, Read};
 
-use super::workload::{About, Decided, Purpose};
+use super::workload::{About, Executed, Purpose};
 use super::{Event, ReplicationScenario};
 use crate::clients::{self, Words};
 use crate::cluster::call::{Call, connection};
@@ -52,7 +52,7 @@ impl ReplicationScenario {
         }
         roamer.connection = None;
         if self.sim.rng.chance(15.0) {
-            roamer.begin_anew();
+            roamer.reset();
         }
         self.regions[elsewhere].machine.member.as_ref()?;
         let resume =
@@ -63,12 +63,12 @@ impl ReplicationScenario {
     /// Remembers a write to a numbered key that a region has just committed.
     pub(super) fn note_numbered(&mut self, call: &Call<About>) {
         if let Purpose::Roam { roamer, doing: Doing::Write { key, number, removes, .. }, .. } = &call.about.purpose
-            && let Some(Decided { dot, .. }) = call.about.decided
+            && let Some(Executed { dot, .. }) = call.about.executed
         {
             let (session, key, number, removes) = (self.session_of(*roamer), key.clone(), *number, *removes);
             self.newest.insert(0, key.clone());
             self.newest.truncate(2);
-            self.history.steps.push(Step::Decided { session, key, number, removes, dot, lost: false });
+            self.history.steps.push(Step::Executed { session, key, number, removes, dot, lost: false });
         }
     }
 
@@ -127,9 +127,9 @@ impl ReplicationScenario {
         refused: bool,
     ) {
         let (session, key) = (self.session_of(roamer), key.to_owned());
-        match call.about.decided {
-            Some(decided) => {
-                let held_by = if refused { 0 } else { decided.need.regions() };
+        match call.about.executed {
+            Some(executed) => {
+                let held_by = if refused { 0 } else { executed.need.regions() };
                 self.history.steps.push(Step::Told { session, key, number, held_by, at: self.sim.now });
                 self.roamers[roamer].wrote(table, number, removes);
             }

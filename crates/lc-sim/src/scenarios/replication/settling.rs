@@ -15,7 +15,7 @@ impl ReplicationScenario {
         self.sim.phase = Phase::Settling;
         self.part_from_lost();
         for region in 0..self.regions.len() {
-            self.regions[region].mend();
+            self.regions[region].repair();
             self.on_clock_right(region);
             self.regions[region].slow_until = Duration::ZERO;
             if self.regions[region].given_up {

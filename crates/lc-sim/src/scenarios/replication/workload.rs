@@ -20,11 +20,11 @@ pub(crate) struct About {
     pub purpose: Purpose,
     pub overrides: ConsistencyOverride,
     /// The write that the call committed, if it did.
-    pub decided: Option<Decided>,
+    pub executed: Option<Executed>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) struct Decided {
+pub(crate) struct Executed {
     pub dot: Dot,
     /// The copies that it must have.
     pub need: Copies,
@@ -66,16 +66,16 @@ impl Workload for ReplicationScenario {
     }
 
     fn note_commits(&mut self, index: usize, call: &mut Call<About>, before: Commits) {
-        if let Some(dot) = self.note_decided(index, before.count) {
+        if let Some(dot) = self.note_executed(index, before.count) {
             let tables = &self.regions[index].machine.tables;
             let need = dials::ack_needed(tables, call.keys(), &call.about.overrides, self.history.regions);
-            call.about.decided = Some(Decided { dot, need });
+            call.about.executed = Some(Executed { dot, need });
             self.note_numbered(call);
         }
     }
 
     fn note_job_commits(&mut self, index: usize, before: Commits) {
-        self.note_decided(index, before.count);
+        self.note_executed(index, before.count);
     }
 
     /// A client that was shown siblings replaces exactly those.
@@ -104,9 +104,9 @@ impl Workload for ReplicationScenario {
 
     fn answer(&mut self, index: usize, mut call: Call<About>) {
         let refused = call.refused.take();
-        if let Some(decided) = call.about.decided {
-            self.history.acknowledged.push(decided.dot);
-            self.note_promise(index, decided, refused.as_ref());
+        if let Some(executed) = call.about.executed {
+            self.history.acknowledged.push(executed.dot);
+            self.note_promise(index, executed, refused.as_ref());
         }
         match call.about.purpose.clone() {
             Purpose::Roam { roamer, doing, again } => {
@@ -134,14 +134,14 @@ impl ReplicationScenario {
         (session, request): (Session, Request),
         overrides: ConsistencyOverride,
     ) {
-        let about = About { purpose, overrides, decided: None };
+        let about = About { purpose, overrides, executed: None };
         let call = Call::new(about, steps, self.sim.now, self.regions[index].machine.tables.clone());
         self.submit(index, Call { session, request, ..call });
     }
 
     /// Compares the answer that a client gets about its write with how many regions or zones have the write at this moment.
-    fn note_promise(&mut self, index: usize, decided: Decided, refused: Option<&Error>) {
-        let Decided { dot, need } = decided;
+    fn note_promise(&mut self, index: usize, executed: Executed, refused: Option<&Error>) {
+        let Executed { dot, need } = executed;
         if need <= Copies::ONE {
             return;
         }

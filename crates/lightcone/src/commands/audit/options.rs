@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use crate::Error;
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 use crate::commands::restore::time;
 
 /// `lightcone audit`.
@@ -14,7 +14,7 @@ use crate::commands::restore::time;
 pub struct AuditOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: AuditAction,

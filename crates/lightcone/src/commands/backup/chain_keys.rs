@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::manifest::{Backup, MANIFEST, Manifest, names};
 use crate::Error;
 use crate::cli::BackupOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::commands::keys::unwrap_with;
 
 /// The file of one backup's key.
@@ -73,8 +73,8 @@ pub fn directory(given: Option<&Path>, backups: &Path) -> PathBuf {
 
 impl NewKey {
     /// Gets a key from an encrypted node, or creates one if `--keys` is given; otherwise `None`.
-    pub async fn create(door: &NodeDoor, options: &BackupOptions) -> Result<Option<NewKey>, Error> {
-        let (secret, wrapped) = match door.ask_if_found("POST", "/v1/keys/backup").await? {
+    pub async fn create(endpoint: &NodeEndpoint, options: &BackupOptions) -> Result<Option<NewKey>, Error> {
+        let (secret, wrapped) = match endpoint.ask_if_found("POST", "/v1/keys/backup").await? {
             Some(body) => {
                 let BackupKey { key, wrapped } = body.parse()?;
                 let parsed = Secret::from_hex(&key).zip(serde_json::from_value::<WrappedKey>(wrapped).ok());

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::retire::RetireOptions;
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone backup`.
 #[derive(Args, Debug)]
@@ -16,7 +16,7 @@ pub struct BackupOptions {
     pub action: Option<BackupAction>,
     /// The node to connect to. It must be in the region that is backed up.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The region.
     // The defaults of this and the next option only fill the fields beside a subcommand.
     #[arg(long, value_name = "NAME", required = true, default_value = "-", hide_default_value = true)]
@@ -128,7 +128,7 @@ pub enum RollBack {
 pub struct RestoreTablesOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// A backup that `lightcone backup` took, or a directory of such backups.
     #[arg(long, value_name = "DIR")]
     pub from: PathBuf,

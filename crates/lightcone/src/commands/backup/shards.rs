@@ -9,13 +9,13 @@ use super::manifest::{Manifest, names};
 use super::take_next;
 use crate::Error;
 use crate::cli::BackupOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 
 /// Backs up the cluster, or its shards one after another.
 pub(super) async fn take_all(mut options: BackupOptions) -> Result<(), Error> {
-    let (node, only) = (NodeDoor::open(&options.door)?, options.door.shard);
+    let (node, only) = (NodeEndpoint::open(&options.endpoint)?, options.endpoint.shard);
     let shards = shards_of(&node, only).await?;
     if shards.is_empty() {
         return terminal::print(&take_next(&options).await?);
@@ -24,9 +24,9 @@ pub(super) async fn take_all(mut options: BackupOptions) -> Result<(), Error> {
     for shard in &shards {
         let name = format!("{PREFIX}{}", shard.number);
         (options.to, options.keys) = (to.join(&name), keys.as_ref().map(|keys| keys.join(&name)));
-        (options.door.shard, options.of_shard) = (Some(shard.number), Some(*shard));
+        (options.endpoint.shard, options.of_shard) = (Some(shard.number), Some(*shard));
         let result = take_next(&options).await?;
-        if options.door.json {
+        if options.endpoint.json {
             results.push(result.trim_end().to_owned());
         } else {
             terminal::print(&format!("shard {}, slots {}: {result}", shard.number, shard.slots))?;
@@ -37,11 +37,11 @@ pub(super) async fn take_all(mut options: BackupOptions) -> Result<(), Error> {
             "a shard was split during the backup, so some slots may be missing; repeat it".to_owned(),
         ));
     }
-    if options.door.json { terminal::print(&format!("{{\"shards\":[{}]}}\n", results.join(","))) } else { Ok(()) }
+    if options.endpoint.json { terminal::print(&format!("{{\"shards\":[{}]}}\n", results.join(","))) } else { Ok(()) }
 }
 
 /// All shards, or the one that is named. Empty unless the cluster has several.
-async fn shards_of(node: &NodeDoor, only: Option<u16>) -> Result<Vec<Shard>, Error> {
+async fn shards_of(node: &NodeEndpoint, only: Option<u16>) -> Result<Vec<Shard>, Error> {
     let Some(body) = node.ask_if_found("GET", "/v1/shards").await? else { return Ok(Vec::new()) };
     let listed = body.parse::<Shards>()?.shards.into_iter();
     let mut shards: Vec<Shard> =

@@ -9,7 +9,7 @@ use lc_api::bundles::{Exported, Imported, NewExport, Transfer};
 use lc_bundle::Envelope;
 
 use crate::Error;
-use crate::client::endpoint::{NextSteps, NodeDoor};
+use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::segment;
 use crate::commands::backup::progress::Progress;
 
@@ -21,7 +21,7 @@ pub struct Checked {
 }
 
 /// Writes a bundle. The file gets its name only when it is complete, so a courier never picks up a part of it.
-pub async fn export(node: &NodeDoor, request: &NewExport, directory: &Path) -> Result<(PathBuf, Exported), Error> {
+pub async fn export(node: &NodeEndpoint, request: &NewExport, directory: &Path) -> Result<(PathBuf, Exported), Error> {
     let failed = || Error::system(format!("write to {}", directory.display()));
     fs::create_dir_all(directory).map_err(failed())?;
     let mut file = tempfile::Builder::new().prefix(".export-").tempfile_in(directory).map_err(failed())?;
@@ -55,7 +55,12 @@ pub fn check(file: &Path) -> Result<Checked, Error> {
 }
 
 /// Applies a bundle. If the future is dropped, a part of it stays applied, and the import can be repeated.
-pub async fn import(node: &NodeDoor, file: &Path, checked: Checked, accepts_future: bool) -> Result<Imported, Error> {
+pub async fn import(
+    node: &NodeEndpoint,
+    file: &Path,
+    checked: Checked,
+    accepts_future: bool,
+) -> Result<Imported, Error> {
     let start = format!("/v1/bundles/imports{}", if accepts_future { "?accept_future_timestamps=true" } else { "" });
     let begun: Transfer = node.upload(&start, checked.envelope, NEXT_STEPS).await?.parse()?;
     let route = format!("/v1/bundles/imports/{}", segment(&begun.id));

@@ -3,14 +3,14 @@
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone canary`.
 #[derive(Args, Debug)]
 pub struct CanaryOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: CanaryAction,

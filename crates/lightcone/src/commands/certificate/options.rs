@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone certificate`.
 #[derive(Args, Debug)]
 pub struct CertificateOptions {
     /// For `renew` on a node without the CA key: a node that has the key.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The local node's configuration file.
     #[arg(long, value_name = "FILE", global = true, default_value = "node.toml")]
     pub config: PathBuf,

@@ -52,10 +52,11 @@ fn holds(facts: &CertificateFacts, now_ms: u64) -> String {
 
 fn files(config: &Config) -> Vec<&Path> {
     let link = &config.node.link;
-    let doors = [&config.resp.tls, &config.http.tls].into_iter().flatten();
-    let of_doors = doors.flat_map(|tls| [Some(tls.certificate.as_path()), tls.client_authority.as_deref()]).flatten();
+    let listeners = [&config.resp.tls, &config.http.tls].into_iter().flatten();
+    let of_listeners =
+        listeners.flat_map(|tls| [Some(tls.certificate.as_path()), tls.client_authority.as_deref()]).flatten();
     let mut files = vec![link.certificate_file.as_path(), link.authority_file.as_path()];
-    for file in of_doors {
+    for file in of_listeners {
         if !files.contains(&file) {
             files.push(file);
         }

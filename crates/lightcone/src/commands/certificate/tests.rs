@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::said;
 use crate::cli::{Cli, Command};
-use crate::client::test_endpoint::TestDoor;
+use crate::client::test_endpoint::TestEndpoint;
 
 /// Some day in 2026.
 const NOW_MS: u64 = 1_780_000_000_000;
@@ -99,7 +99,7 @@ async fn a_node_without_that_key_asks_one_that_has_it_and_believes_only_what_fit
     let authority = Authority::generate("shop").expect("made");
     let dir = node(&authority, false);
     let trusted = authority.certificate_pem();
-    let door = TestDoor::open({
+    let endpoint = TestEndpoint::open({
         let trusted = trusted.clone();
         move |question, body| {
             let region = if question.ends_with("/nodes/1/certificates") { "oslo" } else { "kyiv" };
@@ -110,16 +110,16 @@ async fn a_node_without_that_key_asks_one_that_has_it_and_believes_only_what_fit
     })
     .await;
     let before = text(dir.path(), "node.pem");
-    run(dir.path(), &["renew", "--at", &door.url()]).await.expect("renewed");
+    run(dir.path(), &["renew", "--at", &endpoint.url()]).await.expect("renewed");
     assert!(text(dir.path(), "node.pem") != before && is_trusted(dir.path(), &trusted));
-    assert!(!door.asked()[0].1.to_string().contains("PRIVATE"));
+    assert!(!endpoint.asked()[0].1.to_string().contains("PRIVATE"));
     assert!(
         run(dir.path(), &["add-authority"]).await.expect_err("no key").contains("run this command on a node that has")
     );
 
     let present = text(dir.path(), "node.pem");
     let stranger = Authority::generate("shop").expect("made");
-    let wrong = TestDoor::open(move |_, body| {
+    let wrong = TestEndpoint::open(move |_, body| {
         let csr = body["csr"].as_str().expect("a request");
         let signed = stranger.sign(csr, &NodeName::new("kyiv", 1).expect("a name"), None).expect("signed");
         let pem = Value::from(stranger.certificate_pem());

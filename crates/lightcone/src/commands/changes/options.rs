@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// Options of `lightcone changes`.
 #[derive(Args, Debug)]
@@ -31,5 +31,5 @@ pub struct ChangesOptions {
     pub fallback: Vec<String>,
     /// The node to ask first.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
 }

@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use crate::Error;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 
 /// A reader of the ledger, with its position.
 pub struct Ledger<'a> {
-    door: &'a NodeDoor,
+    endpoint: &'a NodeEndpoint,
     table: Option<&'a str>,
     after: Option<String>,
     at_end: bool,
@@ -16,8 +16,8 @@ pub struct Ledger<'a> {
 
 impl<'a> Ledger<'a> {
     /// Starts at the beginning. With `table`, only that table's conflicts are read.
-    pub fn new(door: &'a NodeDoor, table: Option<&'a str>) -> Ledger<'a> {
-        Ledger { door, table, after: None, at_end: false }
+    pub fn new(endpoint: &'a NodeEndpoint, table: Option<&'a str>) -> Ledger<'a> {
+        Ledger { endpoint, table, after: None, at_end: false }
     }
 
     /// The next conflicts; `None` at the end of the ledger.
@@ -25,7 +25,7 @@ impl<'a> Ledger<'a> {
         if self.at_end {
             return Ok(None);
         }
-        let body = self.door.ask("GET", &self.path(), None, &[]).await?;
+        let body = self.endpoint.ask("GET", &self.path(), None, &[]).await?;
         let (losses, next) = (body.list("conflicts")?, text(&body.json()?["next"]));
         self.at_end = next.is_none() || losses.is_empty();
         // After the last page, the last conflict's cursor is the position for later ones.
@@ -35,7 +35,7 @@ impl<'a> Ledger<'a> {
             if !losses.is_empty() && self.after.as_ref() == Some(&after) {
                 return Err(Error::Asked(format!(
                     "the response from {} has no cursor for the next page",
-                    self.door.shown()
+                    self.endpoint.shown()
                 )));
             }
             self.after = Some(after);

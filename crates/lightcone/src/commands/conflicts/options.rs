@@ -2,14 +2,14 @@
 
 use clap::{Args, Subcommand};
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone conflicts`.
 #[derive(Args, Debug)]
 pub struct ConflictsOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// Include only this table.
     #[arg(long, value_name = "NAME")]
     pub table: Option<String>,

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use super::ledger_page::Ledger;
 use super::{Rows, newest, restore, show};
 use crate::cli::{Cli, Command, ConflictsAction, ConflictsOptions};
-use crate::client::endpoint::NodeDoor;
-use crate::client::test_endpoint::{TestDoor, problem};
+use crate::client::endpoint::NodeEndpoint;
+use crate::client::test_endpoint::{TestEndpoint, problem};
 
 fn options(words: &[&str]) -> ConflictsOptions {
     match Cli::try_parse_from(["lightcone", "conflicts"].iter().chain(words)).expect("right options").command {
@@ -24,8 +24,8 @@ fn loss(number: u64) -> Value {
 }
 
 /// A node whose ledger has five conflicts, in pages of two.
-async fn node() -> (TestDoor, NodeDoor) {
-    let door = TestDoor::open(|question, _| {
+async fn node() -> (TestEndpoint, NodeEndpoint) {
+    let endpoint = TestEndpoint::open(|question, _| {
         if question == "POST /v1/conflicts/1-3-9f3a77c1/restore" {
             return (200, json!({ "id": "1-3-9f3a77c1", "key": "carts:3", "field": null }));
         }
@@ -39,19 +39,19 @@ async fn node() -> (TestDoor, NodeDoor) {
         (200, json!({ "conflicts": losses, "next": next }))
     })
     .await;
-    let words = ["--at", &door.url()].map(str::to_owned);
-    let asked = NodeDoor::open(&options(&[&words[0], &words[1]]).door).expect("a right URL");
-    (door, asked)
+    let words = ["--at", &endpoint.url()].map(str::to_owned);
+    let asked = NodeEndpoint::open(&options(&[&words[0], &words[1]]).endpoint).expect("a right URL");
+    (endpoint, asked)
 }
 
 #[tokio::test]
 async fn the_newest_losses_are_listed_and_later_ones_follow() {
-    let (door, asked) = node().await;
+    let (endpoint, asked) = node().await;
     let mut ledger = Ledger::new(&asked, Some("carts"));
     let losses = newest(&mut ledger, 3).await.expect("losses");
     assert_eq!(losses, [loss(3), loss(4), loss(5)]);
     assert_eq!(ledger.rest().await.expect("nothing new"), Vec::<Value>::new());
-    let questions: Vec<String> = door.asked().into_iter().map(|(question, _)| question).collect();
+    let questions: Vec<String> = endpoint.asked().into_iter().map(|(question, _)| question).collect();
     assert_eq!(
         questions[..2],
         ["GET /v1/conflicts?limit=200&table=carts", "GET /v1/conflicts?limit=200&table=carts&after=2"]
@@ -62,9 +62,9 @@ async fn the_newest_losses_are_listed_and_later_ones_follow() {
 
 #[tokio::test]
 async fn a_ledger_whose_cursor_stands_still_does_not_go_round() {
-    let door = TestDoor::open(|_, _| (200, json!({ "conflicts": [loss(1)], "next": "1" }))).await;
-    let words = ["--at".to_owned(), door.url()];
-    let asked = NodeDoor::open(&options(&[&words[0], &words[1]]).door).expect("a right URL");
+    let endpoint = TestEndpoint::open(|_, _| (200, json!({ "conflicts": [loss(1)], "next": "1" }))).await;
+    let words = ["--at".to_owned(), endpoint.url()];
+    let asked = NodeEndpoint::open(&options(&[&words[0], &words[1]]).endpoint).expect("a right URL");
     let error = newest(&mut Ledger::new(&asked, None), 10).await.expect_err("a broken node").to_string();
     assert!(error.ends_with("has no cursor for the next page"), "{error}");
 }
@@ -88,7 +88,7 @@ id            when (UTC)               table/key/field  rule  winner            
 
 #[tokio::test]
 async fn one_loss_is_shown_whole_and_put_back() {
-    let (_door, asked) = node().await;
+    let (_endpoint, asked) = node().await;
     let text = show(&mut Ledger::new(&asked, None), "1-3-9f3a77c1", false).await.expect("kept");
     let expected = "\
 1-3-9f3a77c1  carts/carts:3
@@ -117,7 +117,8 @@ To restore the losing value: lightcone conflicts restore 1-3-9f3a77c1
 fn options_stand_before_or_behind_what_to_do() {
     let restore = options(&["restore", "1-3-9f3a77c1", "--json"]);
     assert!(
-        matches!(restore.action, Some(ConflictsAction::Restore { id }) if id == "1-3-9f3a77c1") && restore.door.json
+        matches!(restore.action, Some(ConflictsAction::Restore { id }) if id == "1-3-9f3a77c1")
+            && restore.endpoint.json
     );
     let list = options(&["--table", "carts", "--follow", "--limit", "5"]);
     assert!(list.follow && list.limit == 5 && list.action.is_none());

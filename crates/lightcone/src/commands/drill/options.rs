@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone drill`.
 #[derive(Args, Debug)]
 pub struct DrillOptions {
     /// The node that coordinates the drill. It must be in another region.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: DrillAction,

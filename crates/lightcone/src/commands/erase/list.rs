@@ -9,7 +9,7 @@ use lc_api::erasures::ErasureList;
 
 use crate::Error;
 use crate::archive::store::Store;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
 
 /// The route that returns a node's list.
@@ -44,12 +44,12 @@ pub fn read(directory: &Path) -> Result<ErasureList, Error> {
 }
 
 /// Adds a node's list to that of a directory of backups.
-pub async fn update(node: &NodeDoor, directory: &Path) -> Result<(), Error> {
+pub async fn update(node: &NodeEndpoint, directory: &Path) -> Result<(), Error> {
     add(node.ask("GET", ROUTE, None, &[]).await?.parse()?, directory)
 }
 
 /// The part of a node's list that the backups of a region need.
-pub async fn for_region(node: &NodeDoor, region: &str) -> Result<ErasureList, Error> {
+pub async fn for_region(node: &NodeEndpoint, region: &str) -> Result<ErasureList, Error> {
     match node.ask("GET", &format!("{ROUTE}?for={}", segment(region)), None, &[]).await {
         // Release 7458f05 has one list for all regions.
         Err(error) if error.has_code("invalid_request") => node.ask("GET", ROUTE, None, &[]).await?.parse(),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone erase`.
 #[derive(Args, Debug)]
@@ -13,7 +13,7 @@ use crate::cli::DoorOptions;
 pub struct EraseOptions {
     /// The node to connect to. Its region must hold the keys' tables.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The keys, at most 1000. Put `--` before a key that has the name of an action.
     #[arg(value_name = "KEY", required_unless_present = "keys_from")]
     pub keys: Vec<String>,

@@ -7,7 +7,7 @@ use super::list;
 use crate::Error;
 use crate::archive::listing::{MARKER, Timeline};
 use crate::archive::store::Store;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::commands::backup::manifest::{Backup, MANIFEST, names, number};
 use crate::output::shown::printable;
 use crate::server::config::ArchiveConfig;
@@ -73,7 +73,7 @@ impl Place {
     }
 
     /// Adds the node's erased keys to the list here, as far as the regions of these backups may have had them.
-    pub async fn update_list(&self, node: &NodeDoor) -> Result<(), Error> {
+    pub async fn update_list(&self, node: &NodeEndpoint) -> Result<(), Error> {
         match &self.content {
             Content::Backups(all) if all.is_empty() => list::update(node, Path::new(&self.name)).await?,
             Content::Backups(_) => {

@@ -2,14 +2,14 @@
 
 use clap::{Args, Subcommand};
 
-use crate::cli::{DialOptions, DoorOptions, TableAction, TableOptions};
+use crate::cli::{DialOptions, EndpointOptions, TableAction, TableOptions};
 
 /// `lightcone home`.
 #[derive(Args, Debug)]
 pub struct HomeOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: HomeAction,
@@ -57,6 +57,6 @@ impl HomeOptions {
         let (HomeAction::Move { table: name, to, .. } | HomeAction::Failover { table: name, to, .. }) = self.action;
         let dials = Box::new(DialOptions { home: Some(to), with, ..DialOptions::default() });
         let action = TableAction::Alter { name, dials, dry_run: false, expect_version: None, collapse: false };
-        TableOptions { door: self.door, action }
+        TableOptions { endpoint: self.endpoint, action }
     }
 }

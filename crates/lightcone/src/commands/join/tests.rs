@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::join;
 use crate::cli::{Cli, Command, JoinOptions, NewNodeOptions};
-use crate::client::test_endpoint::{TestDoor, problem};
+use crate::client::test_endpoint::{TestEndpoint, problem};
 use crate::server::config;
 
 fn invited_by(authority: &Authority) -> String {
@@ -49,9 +49,9 @@ fn admission(authority: &Authority, body: &Value) -> Value {
 }
 
 /// An endpoint that admits nodes. `change` modifies the answer.
-async fn admitting(authority: &Arc<Authority>, change: impl Fn(&mut Value) + Send + Sync + 'static) -> TestDoor {
+async fn admitting(authority: &Arc<Authority>, change: impl Fn(&mut Value) + Send + Sync + 'static) -> TestEndpoint {
     let authority = authority.clone();
-    TestDoor::open(move |_, body| {
+    TestEndpoint::open(move |_, body| {
         let mut answer = admission(&authority, body);
         change(&mut answer);
         (200, answer)
@@ -66,12 +66,12 @@ fn entries(path: &Path) -> usize {
 #[tokio::test]
 async fn a_node_that_joins_has_everything_to_start_with_and_its_key_never_left() {
     let authority = Arc::new(Authority::generate("test").expect("made"));
-    let door = admitting(&authority, |_| {}).await;
+    let endpoint = admitting(&authority, |_| {}).await;
     let world = tempfile::tempdir().expect("a directory");
     let data = world.path().join("oslo");
     let more = ["--resp", "127.0.0.1:7011", "--latitude", "59.9", "--longitude", "-10.7", "--jurisdictions", "no, eu"];
     let token = invited_by(&authority);
-    let text = join(&options(&door.url(), &token, &data, &more)).await.expect("admitted");
+    let text = join(&options(&endpoint.url(), &token, &data, &more)).await.expect("admitted");
     let command =
         format!("    lightcone server --config {}/node.toml\n", data.canonicalize().expect("there").display());
     assert!(text.starts_with("node 4 of cluster shop, in region oslo\n") && text.ends_with(&command), "{text}");
@@ -88,8 +88,8 @@ async fn a_node_that_joins_has_everything_to_start_with_and_its_key_never_left()
     let mode = |name: &str| fs::metadata(data.join(name)).expect("there").permissions().mode() & 0o777;
     assert_eq!(mode("node.key"), 0o600);
 
-    let (question, body) = door.asked().remove(0);
-    assert_eq!((question.as_str(), door.asked().len()), ("POST /v1/join", 1));
+    let (question, body) = endpoint.asked().remove(0);
+    assert_eq!((question.as_str(), endpoint.asked().len()), ("POST /v1/join", 1));
     assert_eq!((&body["link_address"], &body["token"]), (&json!(link_address()), &json!(token)));
     assert_eq!((&body["latitude"], body["instance"].as_str().map(str::len)), (&json!(59.9), Some(32)));
     assert!(!body.to_string().contains("PRIVATE"));
@@ -105,7 +105,7 @@ async fn an_answer_that_is_not_of_the_cluster_that_invited_is_not_believed() {
     let world = tempfile::tempdir().expect("a directory");
     let data = world.path().join("oslo");
     let token = invited_by(&authority);
-    for (door, said) in [
+    for (endpoint, said) in [
         (
             admitting(&authority, set("authority", json!(strange))).await,
             "another cluster, or the connection was intercepted",
@@ -119,12 +119,12 @@ async fn an_answer_that_is_not_of_the_cluster_that_invited_is_not_believed() {
         ),
         (admitting(&authority, set("peers", json!(3))).await, "runs a compatible version"),
     ] {
-        let error = join(&options(&door.url(), &token, &data, &[])).await.expect_err(said).to_string();
+        let error = join(&options(&endpoint.url(), &token, &data, &[])).await.expect_err(said).to_string();
         assert!(error.contains(said) && error.contains("no files were written here"), "{error}");
         assert_eq!(entries(world.path()), 0, "{said}");
     }
     // A certificate with the right name for another key.
-    let swapped = TestDoor::open({
+    let swapped = TestEndpoint::open({
         let authority = authority.clone();
         move |_, _| {
             let other = lc_net::SigningRequest::generate().expect("made");
@@ -146,9 +146,9 @@ async fn a_token_that_is_used_expired_or_foreign_says_so_and_leaves_nothing() {
         (400, "bad_token", "this token has expired"),
         (404, "not_found", "this cluster made no such token"),
     ] {
-        let door = TestDoor::open(move |_, _| problem(status, code, detail)).await;
+        let endpoint = TestEndpoint::open(move |_, _| problem(status, code, detail)).await;
         let data = world.path().join("oslo");
-        let error = join(&options(&door.url(), &token, &data, &[])).await.expect_err(detail).to_string();
+        let error = join(&options(&endpoint.url(), &token, &data, &[])).await.expect_err(detail).to_string();
         assert_eq!(
             error,
             format!("{detail}\ncreate a new token with `lightcone region invite REGION` on a node of the cluster")
@@ -160,7 +160,7 @@ async fn a_token_that_is_used_expired_or_foreign_says_so_and_leaves_nothing() {
 #[tokio::test]
 async fn what_this_machine_can_refuse_does_not_cost_the_token() {
     let authority = Arc::new(Authority::generate("test").expect("made"));
-    let door = admitting(&authority, |_| {}).await;
+    let endpoint = admitting(&authority, |_| {}).await;
     let world = tempfile::tempdir().expect("a directory");
     let (data, taken) = (world.path().join("oslo"), world.path().join("taken"));
     fs::create_dir(&taken).expect("made");
@@ -168,7 +168,7 @@ async fn what_this_machine_can_refuse_does_not_cost_the_token() {
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").expect("a free port");
     let busy = socket.local_addr().expect("bound").to_string();
     let token = invited_by(&authority);
-    let with = |data: &Path, token: &str, more: &[&str]| options(&door.url(), token, data, more);
+    let with = |data: &Path, token: &str, more: &[&str]| options(&endpoint.url(), token, data, more);
     let address = |address: &str| {
         let options = with(&data, &token, &[]);
         JoinOptions { node: NewNodeOptions { link_address: address.parse().expect("one"), ..options.node }, ..options }
@@ -192,30 +192,30 @@ async fn what_this_machine_can_refuse_does_not_cost_the_token() {
         error.contains("POST http://127.0.0.1:1/v1/join: ") && error.contains("select another node with --to"),
         "{error}"
     );
-    assert!(door.asked().is_empty() && entries(world.path()) == 1 && entries(&taken) == 1);
+    assert!(endpoint.asked().is_empty() && entries(world.path()) == 1 && entries(&taken) == 1);
 }
 
 #[tokio::test]
 async fn a_token_may_come_from_a_file_and_the_answer_be_json() {
     let authority = Arc::new(Authority::generate("test").expect("made"));
-    let door = admitting(&authority, |_| {}).await;
+    let endpoint = admitting(&authority, |_| {}).await;
     let world = tempfile::tempdir().expect("a directory");
     let (file, data) = (world.path().join("token"), world.path().join("oslo"));
     fs::write(&file, format!("{}\n", invited_by(&authority))).expect("written");
-    let options = options(&door.url(), &format!("@{}", file.display()), &data, &["--json"]);
+    let options = options(&endpoint.url(), &format!("@{}", file.display()), &data, &["--json"]);
     let said: Value = serde_json::from_str(&join(&options).await.expect("admitted")).expect("JSON");
     assert_eq!((&said["node_id"], &said["cluster"]), (&json!(4), &json!("shop")));
     assert!(said["config"].as_str().expect("a path").ends_with("/oslo/node.toml"));
 }
 
 #[tokio::test]
-async fn doors_that_are_open_to_other_machines_get_a_certificate_and_secrets_of_their_own() {
+async fn listeners_that_are_open_to_other_machines_get_a_certificate_and_secrets_of_their_own() {
     let authority = Arc::new(Authority::generate("test").expect("made"));
-    let door = admitting(&authority, |_| {}).await;
+    let endpoint = admitting(&authority, |_| {}).await;
     let world = tempfile::tempdir().expect("a directory");
     let data = world.path().join("oslo");
     let open = ["--http", "0.0.0.0:8379", "--resp", "0.0.0.0:6379"];
-    join(&options(&door.url(), &invited_by(&authority), &data, &open)).await.expect("admitted");
+    join(&options(&endpoint.url(), &invited_by(&authority), &data, &open)).await.expect("admitted");
     let config = config::load(&data.join("node.toml")).expect("a right configuration");
     let token = config.http.token.expect("one");
     assert!(token.len() == 64 && !config.node.password.expect("one").is(token.as_bytes()));

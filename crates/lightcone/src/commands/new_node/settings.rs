@@ -78,9 +78,9 @@ impl Settings {
     }
 
     /// Checks that the listeners' addresses are free.
-    pub fn can_open_doors(&self) -> Result<(), Error> {
-        let doors = [("--resp", self.resp.unwrap_or(RESP_USUAL)), ("--http", self.http())];
-        doors.into_iter().try_for_each(|(option, address)| {
+    pub fn can_listen(&self) -> Result<(), Error> {
+        let listeners = [("--resp", self.resp.unwrap_or(RESP_USUAL)), ("--http", self.http())];
+        listeners.into_iter().try_for_each(|(option, address)| {
             TcpListener::bind(address).map(drop).map_err(|error| {
                 Error::Usage(format!(
                     "{option} {address}: this machine cannot listen on this address ({error}); stop the \
@@ -147,7 +147,7 @@ impl Settings {
         if !member.joined {
             let _ = writeln!(text, "authority_key_file = \"{AUTHORITY_KEY}\"");
         }
-        Ok(text + &self.doors())
+        Ok(text + &self.listeners())
     }
 
     /// The file without the listeners, with the section of links at the end.
@@ -171,13 +171,13 @@ impl Settings {
         text
     }
 
-    fn doors(&self) -> String {
-        let doors = [
+    fn listeners(&self) -> String {
+        let listeners = [
             ("resp", self.resp, self.resp_is_open(), "password_file", RESP_PASSWORD),
             ("http", self.http, self.http_is_open(), "token_file", HTTP_TOKEN),
         ];
         let mut text = String::new();
-        for (section, listen, is_open, setting, secret) in doors {
+        for (section, listen, is_open, setting, secret) in listeners {
             let Some(address) = listen else { continue };
             let _ = write!(text, "\n[{section}]\nlisten = \"{address}\"\n");
             if is_open {
@@ -223,7 +223,7 @@ mod tests {
     use crate::server::config;
 
     #[test]
-    fn doors_that_nobody_placed_are_where_the_configuration_has_them() {
+    fn listeners_that_nobody_placed_are_where_the_configuration_has_them() {
         let text = "node_id = 1\nregion = \"a\"\ncluster = \"a\"\ndata_dir = \"d\"\n[link]\nlisten = \"127.0.0.1:1\"\ncertificate_file = \"a\"\nkey_file = \"a\"\nauthority_file = \"a\"\n";
         let config = config::parse("node.toml".as_ref(), text).expect("right");
         assert_eq!((config.resp.listen, config.http.listen), (RESP_USUAL, HTTP_USUAL));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone plan`.
 #[derive(Args, Debug)]
@@ -22,5 +22,5 @@ pub struct PlanOptions {
     pub sample_s: u64,
     /// The node to connect to with --from-cluster.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
 }

@@ -3,7 +3,7 @@ use serde_json::json;
 
 use super::said;
 use crate::cli::{Cli, Command};
-use crate::client::test_endpoint::TestDoor;
+use crate::client::test_endpoint::TestEndpoint;
 
 async fn ask(words: &[&str]) -> Result<String, String> {
     let options = match Cli::try_parse_from(["lightcone", "plan"].iter().chain(words)).expect("right options").command {
@@ -15,7 +15,7 @@ async fn ask(words: &[&str]) -> Result<String, String> {
 
 #[tokio::test]
 async fn a_cluster_is_asked_for_its_regions_tables_and_twice_for_its_status() {
-    let door = TestDoor::open(|question, _| match question {
+    let endpoint = TestEndpoint::open(|question, _| match question {
         "GET /v1/regions" => (200, json!({ "regions": [{ "name": "us-east", "nodes": [{ "state": "active" }] }] })),
         "GET /v1/tables" => (200, json!({ "tables": [{ "name": "default", "policy": {} }] })),
         _ => (
@@ -25,10 +25,10 @@ async fn a_cluster_is_asked_for_its_regions_tables_and_twice_for_its_status() {
         ),
     })
     .await;
-    let page = ask(&["--from-cluster", "--sample-s", "1", "--at", &door.url()]).await.expect("a page");
+    let page = ask(&["--from-cluster", "--sample-s", "1", "--at", &endpoint.url()]).await.expect("a page");
     assert!(page.contains("# default keeps its dials"), "{page}");
     assert!(page.contains("unknown: too few writes yet"), "{page}");
-    let asked: Vec<String> = door.asked().into_iter().map(|(question, _)| question).collect();
+    let asked: Vec<String> = endpoint.asked().into_iter().map(|(question, _)| question).collect();
     assert_eq!(
         asked,
         ["GET /v1/regions", "GET /v1/tables", "GET /v1/table-sizes", "GET /status", "GET /status", "GET /v1/routes"]
@@ -37,7 +37,7 @@ async fn a_cluster_is_asked_for_its_regions_tables_and_twice_for_its_status() {
 
 #[tokio::test]
 async fn something_that_is_no_node_is_told_by_its_answer() {
-    let door = TestDoor::open(|_, _| (200, json!({ "hello": 1 }))).await;
-    let error = ask(&["--from-cluster", "--sample-s", "1", "--at", &door.url()]).await.expect_err("no node");
+    let endpoint = TestEndpoint::open(|_, _| (200, json!({ "hello": 1 }))).await;
+    let error = ask(&["--from-cluster", "--sample-s", "1", "--at", &endpoint.url()]).await.expect_err("no node");
     assert!(error.starts_with("unexpected response from the node"), "{error}");
 }

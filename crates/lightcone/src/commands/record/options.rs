@@ -2,14 +2,14 @@
 
 use clap::{Args, Subcommand};
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone record`.
 #[derive(Args, Debug)]
 pub struct RecordOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: RecordAction,

@@ -7,12 +7,12 @@ use lc_env::{Clock, RealClock};
 use lc_route::{FULL_WEIGHT, RouteMap};
 
 use crate::Error;
-use crate::client::endpoint::{Body, NodeDoor};
+use crate::client::endpoint::{Body, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::{UNKNOWN, printable};
 
 /// Starts the drain, and shows its progress for up to `timeout_ms`, if that is given.
-pub(super) async fn run(node: &NodeDoor, region: &str, timeout_ms: Option<u64>) -> Result<(Body, String), Error> {
+pub(super) async fn run(node: &NodeEndpoint, region: &str, timeout_ms: Option<u64>) -> Result<(Body, String), Error> {
     let mut body = node.ask("PUT", &path(region), None, &[]).await?;
     let Some(timeout_ms) = timeout_ms else { return Ok((body, format!("{region} is draining\n"))) };
     let (clock, mut shown) = (RealClock::new(), String::new());
@@ -45,7 +45,7 @@ pub(super) async fn run(node: &NodeDoor, region: &str, timeout_ms: Option<u64>) 
     }
 }
 
-pub(super) async fn end(node: &NodeDoor, region: &str) -> Result<(Body, String), Error> {
+pub(super) async fn end(node: &NodeEndpoint, region: &str) -> Result<(Body, String), Error> {
     let body = node.ask("DELETE", &path(region), None, &[]).await?;
     let map: RouteMap = node.ask("GET", "/v1/routes", None, &[]).await?.parse()?;
     let text = match map.regions.get(region).map_or(FULL_WEIGHT, |it| it.weight) {
@@ -58,7 +58,7 @@ pub(super) async fn end(node: &NodeDoor, region: &str) -> Result<(Body, String),
     Ok((body, text))
 }
 
-pub(super) async fn set_weight(node: &NodeDoor, region: &str, weight: u32) -> Result<(Body, String), Error> {
+pub(super) async fn set_weight(node: &NodeEndpoint, region: &str, weight: u32) -> Result<(Body, String), Error> {
     let path = format!("/v1/regions/{}/weight", segment(region));
     let body = node.ask("PUT", &path, Some(&lc_api::to_json(&Weight { weight })), &[]).await?;
     Ok((body, format!("{region} has weight {weight}\n")))

@@ -3,14 +3,14 @@
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone region`.
 #[derive(Args, Debug)]
 pub struct RegionOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: RegionAction,

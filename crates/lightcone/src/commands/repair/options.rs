@@ -2,14 +2,14 @@
 
 use clap::Args;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone repair`.
 #[derive(Args, Debug)]
 pub struct RepairOptions {
     /// The node whose records are replaced.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The region to copy records from. Default: the nearest region that has all of the node's tables.
     #[arg(long, value_name = "REGION", conflicts_with = "show")]
     pub from: Option<String>,

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::Error;
 use crate::cli::RestoreTablesOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::commands::backup::manifest::newest;
 use crate::output::terminal;
 
@@ -12,8 +12,8 @@ use crate::output::terminal;
 pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> {
     let backup = newest(&options.from)?
         .ok_or_else(|| Error::Usage(format!("{} contains no complete backup", options.from.display())))?;
-    let door = NodeDoor::open(&options.door)?;
-    let known = door.ask("GET", "/v1/tables", None, &[]).await?.json()?;
+    let endpoint = NodeEndpoint::open(&options.endpoint)?;
+    let known = endpoint.ask("GET", "/v1/tables", None, &[]).await?.json()?;
     let exists = |name: &str| known["tables"].as_array().into_iter().flatten().any(|table| table["name"] == name);
     let mut refused = Vec::new();
     for table in backup.manifest.tables.as_array().into_iter().flatten() {
@@ -25,7 +25,7 @@ pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> 
         let outcome = match name != DEFAULT && exists(name) {
             true => Ok(EXISTS.to_owned()),
             false if options.dry_run => Ok("would be created".to_owned()),
-            false => declare(&door, name, table).await,
+            false => declare(&endpoint, name, table).await,
         };
         match outcome {
             Ok(done) => terminal::print(&format!("table {name}: {done}\n"))?,
@@ -42,7 +42,7 @@ pub async fn declare_tables(options: RestoreTablesOptions) -> Result<(), Error> 
     }
 }
 
-async fn declare(door: &NodeDoor, name: &str, table: &Value) -> Result<String, Error> {
+async fn declare(endpoint: &NodeEndpoint, name: &str, table: &Value) -> Result<String, Error> {
     let mut body = table["policy"].clone();
     let (verb, path, done) = match name {
         DEFAULT => ("PATCH", "/v1/tables/default", "dials updated"),
@@ -52,7 +52,7 @@ async fn declare(door: &NodeDoor, name: &str, table: &Value) -> Result<String, E
             ("POST", "/v1/tables", "created")
         }
     };
-    match door.ask(verb, path, Some(&body), &[]).await {
+    match endpoint.ask(verb, path, Some(&body), &[]).await {
         Ok(body) => {
             Ok(done.to_owned() + &body.cluster().map_or(String::new(), |cluster| format!(" in cluster {cluster}")))
         }

@@ -5,11 +5,11 @@ use std::path::Path;
 use lc_route::{Latencies, Network, RouteMap};
 
 use crate::Error;
-use crate::client::endpoint::NodeDoor;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 
-pub(super) async fn run(node: &NodeDoor, import: Option<&Path>, clear: bool, json: bool) -> Result<(), Error> {
+pub(super) async fn run(node: &NodeEndpoint, import: Option<&Path>, clear: bool, json: bool) -> Result<(), Error> {
     let map = async || node.ask("GET", "/v1/routes", None, &[]).await?.parse::<RouteMap>();
     if let Some(file) = import {
         let text = lc_env::read_text(file).map_err(Error::system(format!("read {}", file.display())))?;

@@ -8,14 +8,14 @@ use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 use lc_route::{Policy, RecordKind, Source};
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone route`.
 #[derive(Args, Debug)]
 pub struct RouteOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: RouteAction,

@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::options::DnsRecordAction;
 use crate::Error;
-use crate::client::endpoint::{Body, NodeDoor};
+use crate::client::endpoint::{Body, NodeEndpoint};
 use crate::client::http::segment;
 use crate::output::shown::printable;
 use crate::output::text_table::TextTable;
@@ -16,7 +16,7 @@ struct Records {
 }
 
 /// Sends the request, and returns the response as text and as it came. If the future is dropped, a change may be made.
-pub(super) async fn run(node: &NodeDoor, action: DnsRecordAction, bold: bool) -> Result<(String, Body), Error> {
+pub(super) async fn run(node: &NodeEndpoint, action: DnsRecordAction, bold: bool) -> Result<(String, Body), Error> {
     let (verb, body) = match action {
         DnsRecordAction::List => {
             let body = node.ask("GET", PATH, None, &[]).await?;

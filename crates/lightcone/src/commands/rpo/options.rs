@@ -2,14 +2,14 @@
 
 use clap::Args;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone rpo`.
 #[derive(Args, Debug)]
 pub struct RpoOptions {
     /// The node to connect to. Any node can answer.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The region assumed to fail. Default: each region in turn.
     pub region: Option<String>,
     /// Also list the affected keys.

@@ -5,8 +5,8 @@ use lc_api::splits::{NewSplit, SplitResult};
 use lc_api::to_json;
 
 use crate::Error;
-use crate::cli::DoorOptions;
-use crate::client::endpoint::NodeDoor;
+use crate::cli::EndpointOptions;
+use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
@@ -23,10 +23,10 @@ pub struct SplitOptions {
 }
 
 /// Splits the shard and prints both halves. If the future is dropped, the split continues.
-pub async fn run(door: &DoorOptions, options: SplitOptions) -> Result<(), Error> {
+pub async fn run(endpoint: &EndpointOptions, options: SplitOptions) -> Result<(), Error> {
     let request = to_json(&NewSplit { nodes: options.nodes, dry_run: options.dry_run });
-    let body = NodeDoor::open(door)?.ask("POST", "/v1/shards/split", Some(&request), &[]).await?;
-    if door.json {
+    let body = NodeEndpoint::open(endpoint)?.ask("POST", "/v1/shards/split", Some(&request), &[]).await?;
+    if endpoint.json {
         return terminal::print(&format!("{}\n", body.text));
     }
     let SplitResult { kept, new, paused_ms, .. } = body.parse()?;

@@ -3,14 +3,14 @@
 use clap::{Args, Subcommand};
 use lc_core::duration_ms;
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone timestamps`.
 #[derive(Args, Debug)]
 pub struct StampsOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// Include only values whose timestamps are more than this far ahead of the node's clock, such as 500ms, 1s, 2m or
     /// 3h.
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = duration_ms, global = true)]

@@ -3,8 +3,8 @@ use serde_json::{Value, json};
 
 use super::{list, rewrite, rewrite_all};
 use crate::cli::{Cli, Command, StampsOptions};
-use crate::client::endpoint::NodeDoor;
-use crate::client::test_endpoint::{TestDoor, problem};
+use crate::client::endpoint::NodeEndpoint;
+use crate::client::test_endpoint::{TestEndpoint, problem};
 
 fn options(words: &[&str]) -> Result<StampsOptions, clap::Error> {
     match Cli::try_parse_from(["lightcone", "timestamps"].iter().chain(words))?.command {
@@ -21,8 +21,8 @@ fn stamp(key: Value, field: Value) -> Value {
 }
 
 /// A node with three values in two pages.
-async fn node(words: &[&str]) -> (TestDoor, NodeDoor, StampsOptions) {
-    let door = TestDoor::open(|question, body| match question.split_once('?') {
+async fn node(words: &[&str]) -> (TestEndpoint, NodeEndpoint, StampsOptions) {
+    let endpoint = TestEndpoint::open(|question, body| match question.split_once('?') {
         _ if question == "POST /v1/stamps/rewrite" => {
             let hidden: Vec<&Value> =
                 body["keys"].as_array().expect("keys").iter().filter(|key| **key == "b").collect();
@@ -40,15 +40,15 @@ async fn node(words: &[&str]) -> (TestDoor, NodeDoor, StampsOptions) {
         _ => problem(404, "not_found", "no such path"),
     })
     .await;
-    let url = door.url();
+    let url = endpoint.url();
     let options = options(&[&["--at", &url], words].concat()).expect("right options");
-    let asked = NodeDoor::open(&options.door).expect("a right URL");
-    (door, asked, options)
+    let asked = NodeEndpoint::open(&options.endpoint).expect("a right URL");
+    (endpoint, asked, options)
 }
 
 #[tokio::test]
 async fn all_pages_are_listed_for_people() {
-    let (door, asked, options) = node(&["--ahead", "2s", "--table", "carts"]).await;
+    let (endpoint, asked, options) = node(&["--ahead", "2s", "--table", "carts"]).await;
     let text = list(&asked, &options).await.expect("a list");
     let expected = "\
 table/key/field    type    timestamp (UTC)            ahead  by
@@ -58,7 +58,7 @@ carts/base64:/w==  string  2027-01-15 09:00:00.000  60 min  eu-west (r2)
 ";
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(words(&text), words(expected), "{text}");
-    let questions: Vec<String> = door.asked().into_iter().map(|(question, _)| question).collect();
+    let questions: Vec<String> = endpoint.asked().into_iter().map(|(question, _)| question).collect();
     assert_eq!(
         questions,
         [
@@ -70,21 +70,22 @@ carts/base64:/w==  string  2027-01-15 09:00:00.000  60 min  eu-west (r2)
 
 #[tokio::test]
 async fn keys_are_rewritten_and_what_hides_or_drags_is_said() {
-    let (door, asked, _) = node(&[]).await;
+    let (endpoint, asked, _) = node(&[]).await;
     let outcome = rewrite(&asked, vec![json!("a"), json!("b")], 1000).await.expect("rewritten");
     assert_eq!(
         outcome.text(),
         "1 value rewritten\nb: skipped, because a value of another type hides it\nthis node has seen timestamps 3600000 ms ahead; until its clock catches up, its ordinary writes get even later timestamps\n"
     );
-    assert_eq!(door.asked()[0].1, json!({ "keys": ["a", "b"], "ahead_ms": 1000 }));
+    assert_eq!(endpoint.asked()[0].1, json!({ "keys": ["a", "b"], "ahead_ms": 1000 }));
 }
 
 #[tokio::test]
 async fn all_means_every_page_and_bytes_that_are_no_text_go_back_as_they_came() {
-    let (door, asked, options) = node(&["rewrite", "--all"]).await;
+    let (endpoint, asked, options) = node(&["rewrite", "--all"]).await;
     let outcome = rewrite_all(&asked, &options).await.expect("rewritten");
     assert_eq!(outcome.json(), json!({ "rewritten": 2, "hidden": ["b"], "node_ahead_ms": 3_600_000 }));
-    let orders: Vec<Value> = door.asked().into_iter().map(|(_, body)| body).filter(|body| !body.is_null()).collect();
+    let orders: Vec<Value> =
+        endpoint.asked().into_iter().map(|(_, body)| body).filter(|body| !body.is_null()).collect();
     assert_eq!(orders[1], json!({ "keys": [{ "base64": "/w==" }], "ahead_ms": 1000 }));
 }
 

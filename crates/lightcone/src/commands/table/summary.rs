@@ -42,8 +42,8 @@ fn write(told: &Value, dials: &Value) -> Option<String> {
         acks => format!("is on disk in {acks} of {regions} regions before OK{}", took(told, "write_measured_ms")),
     };
     let waits = match told["decides"].as_str().filter(|_| home) {
-        Some(decides) => {
-            let who = decides.split(';').next().unwrap_or(decides);
+        Some(executed_by) => {
+            let who = executed_by.split(';').next().unwrap_or(executed_by);
             format!("is executed by {}, and {waits}", printable(who))
         }
         None => waits,

@@ -3,10 +3,10 @@ use serde_json::{Value, json};
 
 use super::said;
 use crate::cli::{Cli, Command, TableOptions};
-use crate::client::test_endpoint::{TestDoor, problem};
+use crate::client::test_endpoint::{TestEndpoint, problem};
 
-fn options(door: &TestDoor, words: &[&str]) -> TableOptions {
-    let url = door.url();
+fn options(endpoint: &TestEndpoint, words: &[&str]) -> TableOptions {
+    let url = endpoint.url();
     let words = ["lightcone", "table"].iter().chain(words).copied().chain(["--at", &url]);
     match Cli::try_parse_from(words).expect("right options").command {
         Command::Table(options) => options,
@@ -14,8 +14,8 @@ fn options(door: &TestDoor, words: &[&str]) -> TableOptions {
     }
 }
 
-async fn ask(door: &TestDoor, words: &[&str]) -> Result<String, String> {
-    said(options(door, words), false).await.map_err(|error| error.to_string())
+async fn ask(endpoint: &TestEndpoint, words: &[&str]) -> Result<String, String> {
+    said(options(endpoint, words), false).await.map_err(|error| error.to_string())
 }
 
 fn carts(version: u64) -> Value {
@@ -25,8 +25,8 @@ fn carts(version: u64) -> Value {
 }
 
 /// A node with the table `carts`, where a change to `lww` would collapse values.
-async fn node() -> TestDoor {
-    TestDoor::open(|question, body| match question {
+async fn node() -> TestEndpoint {
+    TestEndpoint::open(|question, body| match question {
         "GET /v1/tables" => (200, json!({ "tables": [carts(1)] })),
         "POST /v1/tables" if body["read"] == "strong" => problem(
             422,
@@ -76,7 +76,7 @@ async fn node() -> TestDoor {
 
 #[tokio::test]
 async fn a_table_is_created_with_the_dials_that_were_given() {
-    let door = node().await;
+    let endpoint = node().await;
     let words = [
         "create",
         "carts",
@@ -89,64 +89,65 @@ async fn a_table_is_created_with_the_dials_that_were_given() {
         "--wait-ms",
         "50",
     ];
-    let text = ask(&door, &words).await.expect("created");
+    let text = ask(&endpoint, &words).await.expect("created");
     assert_eq!(text, "table carts was created; `lightcone table show carts` shows its guarantees and costs\n");
     let body = json!({ "name": "carts", "preset": "crdt", "ack": "majority", "placement": ["eu-west", "us-east"], "wait_ms": 50 });
-    assert_eq!(door.asked(), [("POST /v1/tables".to_owned(), body)]);
-    let text = ask(&door, &["create", "carts", "--dry-run"]).await.expect("right");
+    assert_eq!(endpoint.asked(), [("POST /v1/tables".to_owned(), body)]);
+    let text = ask(&endpoint, &["create", "carts", "--dry-run"]).await.expect("right");
     assert!(text.starts_with("table carts would be created; nothing was changed\n"), "{text}");
-    assert_eq!(door.asked()[1].0, "POST /v1/tables?dry_run=true");
+    assert_eq!(endpoint.asked()[1].0, "POST /v1/tables?dry_run=true");
 }
 
 #[tokio::test]
 async fn a_promise_that_cannot_be_kept_is_refused_with_the_nearest_and_the_next_step() {
-    let door = node().await;
-    let error = ask(&door, &["create", "carts", "--read", "strong"]).await.expect_err("refused");
+    let endpoint = node().await;
+    let error = ask(&endpoint, &["create", "carts", "--read", "strong"]).await.expect_err("refused");
     assert_eq!(
         error,
         "read=strong needs writers=consensus; the nearest that can be kept is read=quorum(2)\n\
          nothing was changed; `lightcone table presets` shows valid combinations of dials"
     );
-    let error = ask(&door, &["show", "crats"]).await.expect_err("unknown");
+    let error = ask(&endpoint, &["show", "crats"]).await.expect_err("unknown");
     assert_eq!(error, "there is no table 'crats'\n`lightcone table list` shows the existing tables");
 }
 
 #[tokio::test]
 async fn a_change_that_collapses_values_is_made_only_if_that_was_agreed_to() {
-    let door = node().await;
-    let error = ask(&door, &["alter", "carts", "--merge", "lww"]).await.expect_err("not agreed");
+    let endpoint = node().await;
+    let error = ask(&endpoint, &["alter", "carts", "--merge", "lww"]).await.expect_err("not agreed");
     assert!(
         error.starts_with("this change would collapse 3 keys, 6 values: each key keeps one of its concurrent values"),
         "{error}"
     );
     assert!(error.ends_with("nothing was changed; to confirm, add --collapse"), "{error}");
-    let questions = |door: &TestDoor| door.asked().into_iter().map(|(question, _)| question).collect::<Vec<_>>();
-    assert_eq!(questions(&door), ["PATCH /v1/tables/carts?dry_run=true"]);
-    let text = ask(&door, &["alter", "carts", "--merge", "lww", "--dry-run"]).await.expect("right");
+    let questions =
+        |endpoint: &TestEndpoint| endpoint.asked().into_iter().map(|(question, _)| question).collect::<Vec<_>>();
+    assert_eq!(questions(&endpoint), ["PATCH /v1/tables/carts?dry_run=true"]);
+    let text = ask(&endpoint, &["alter", "carts", "--merge", "lww", "--dry-run"]).await.expect("right");
     assert!(text.ends_with("it would collapse 3 keys, 6 values; to confirm, add --collapse\n"), "{text}");
-    let text = ask(&door, &["alter", "carts", "--merge", "lww", "--collapse"]).await.expect("agreed");
+    let text = ask(&endpoint, &["alter", "carts", "--merge", "lww", "--collapse"]).await.expect("agreed");
     assert!(text.starts_with("table carts was changed, version 2\n"), "{text}");
-    assert_eq!(door.asked()[2], ("PATCH /v1/tables/carts".to_owned(), json!({ "merge": "lww", "collapse": true })));
+    assert_eq!(endpoint.asked()[2], ("PATCH /v1/tables/carts".to_owned(), json!({ "merge": "lww", "collapse": true })));
     // A change that collapses nothing needs no agreement.
-    ask(&door, &["alter", "carts", "--ack", "majority"]).await.expect("harmless");
-    assert_eq!(questions(&door)[3..], ["PATCH /v1/tables/carts?dry_run=true", "PATCH /v1/tables/carts"]);
+    ask(&endpoint, &["alter", "carts", "--ack", "majority"]).await.expect("harmless");
+    assert_eq!(questions(&endpoint)[3..], ["PATCH /v1/tables/carts?dry_run=true", "PATCH /v1/tables/carts"]);
 }
 
 #[tokio::test]
 async fn a_narrower_placement_says_who_removes_copies() {
-    let door = node().await;
+    let endpoint = node().await;
     let words = ["alter", "carts", "--placement", "eu-west"];
-    let text = ask(&door, &[&words[..], &["--dry-run"]].concat()).await.expect("right");
+    let text = ask(&endpoint, &[&words[..], &["--dry-run"]].concat()).await.expect("right");
     assert!(
         text.contains("\nthese regions would remove their copies: us-east\n\nit would collapse nothing\n"),
         "{text}"
     );
-    let text = ask(&door, &words).await.expect("changed");
+    let text = ask(&endpoint, &words).await.expect("changed");
     assert!(
         text.contains("\n\nthese regions remove their copies: us-east\nthe old values stay in their files"),
         "{text}"
     );
-    let error = ask(&door, &["alter", "carts", "--placement", "everywhere"]).await.expect_err("elsewhere");
+    let error = ask(&endpoint, &["alter", "carts", "--placement", "everywhere"]).await.expect_err("elsewhere");
     assert!(
         error.ends_with("ask a node of eu-west\nnothing was changed; select a node of that region with --at"),
         "{error}"
@@ -155,9 +156,9 @@ async fn a_narrower_placement_says_who_removes_copies() {
 
 #[tokio::test]
 async fn a_wider_placement_says_that_it_has_begun_and_how_to_watch_it() {
-    let door = node().await;
+    let endpoint = node().await;
     let words = ["alter", "papers", "--placement", "everywhere"];
-    let text = ask(&door, &[&words[..], &["--dry-run"]].concat()).await.expect("right");
+    let text = ask(&endpoint, &[&words[..], &["--dry-run"]].concat()).await.expect("right");
     assert!(text.contains("\nits records would be copied to tokyo, us-east\n\nit would collapse nothing\n"), "{text}");
     assert!(
         text.contains(
@@ -165,7 +166,7 @@ async fn a_wider_placement_says_that_it_has_begun_and_how_to_watch_it() {
         ),
         "{text}"
     );
-    let text = ask(&door, &words).await.expect("begun");
+    let text = ask(&endpoint, &words).await.expect("begun");
     assert!(text.starts_with("table papers was changed, version 2\n"), "{text}");
     assert!(
         text.ends_with(
@@ -177,10 +178,11 @@ async fn a_wider_placement_says_that_it_has_begun_and_how_to_watch_it() {
 
 #[tokio::test]
 async fn a_change_of_nothing_or_of_another_version_is_refused() {
-    let door = node().await;
-    let error = ask(&door, &["alter", "carts"]).await.expect_err("nothing to change");
-    assert!(error.starts_with("nothing to change: pass at least one dial") && door.asked().is_empty(), "{error}");
-    let error = ask(&door, &["alter", "carts", "--ack", "all", "--expect-version", "7"]).await.expect_err("too late");
+    let endpoint = node().await;
+    let error = ask(&endpoint, &["alter", "carts"]).await.expect_err("nothing to change");
+    assert!(error.starts_with("nothing to change: pass at least one dial") && endpoint.asked().is_empty(), "{error}");
+    let error =
+        ask(&endpoint, &["alter", "carts", "--ack", "all", "--expect-version", "7"]).await.expect_err("too late");
     assert_eq!(
         error,
         "table carts is at version 1, not 7\n\
@@ -196,15 +198,17 @@ async fn dials_that_the_table_has_already_change_nothing() {
 
 #[tokio::test]
 async fn lists_and_json_are_what_the_node_says() {
-    let door = node().await;
-    assert!(ask(&door, &["list"]).await.expect("a list").contains("\ncarts        1  any      majority  lww"));
-    let said: Value = serde_json::from_str(&ask(&door, &["list", "--json"]).await.expect("a list")).expect("JSON");
+    let endpoint = node().await;
+    assert!(ask(&endpoint, &["list"]).await.expect("a list").contains("\ncarts        1  any      majority  lww"));
+    let said: Value = serde_json::from_str(&ask(&endpoint, &["list", "--json"]).await.expect("a list")).expect("JSON");
     assert_eq!(said, json!({ "tables": [carts(1)] }));
-    assert_eq!(ask(&door, &["drop", "carts", "--json"]).await.as_deref(), Ok("{}\n"));
-    assert!(ask(&door, &["drop", "carts"]).await.expect("dropped").starts_with("table carts was dropped"));
-    assert!(ask(&door, &["history", "carts"]).await.expect("a history").contains("created: writers any, ack majority"));
+    assert_eq!(ask(&endpoint, &["drop", "carts", "--json"]).await.as_deref(), Ok("{}\n"));
+    assert!(ask(&endpoint, &["drop", "carts"]).await.expect("dropped").starts_with("table carts was dropped"));
     assert!(
-        ask(&door, &["presets", "crdt"])
+        ask(&endpoint, &["history", "carts"]).await.expect("a history").contains("created: writers any, ack majority")
+    );
+    assert!(
+        ask(&endpoint, &["presets", "crdt"])
             .await
             .expect("a preset")
             .ends_with("merge = \"lww\"\nplacement = \"everywhere\"\nread = \"session\"\n")

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::cli::DoorOptions;
+use crate::cli::EndpointOptions;
 
 /// `lightcone user`.
 #[derive(Args, Debug)]
 pub struct UserOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: UserAction,
@@ -48,7 +48,7 @@ pub enum UserAction {
 pub struct RoleOptions {
     /// The node to connect to.
     #[command(flatten)]
-    pub door: DoorOptions,
+    pub endpoint: EndpointOptions,
     /// The action.
     #[command(subcommand)]
     pub action: RoleAction,

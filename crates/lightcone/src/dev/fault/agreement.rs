@@ -15,7 +15,7 @@ pub async fn reached(world: &WorldView) -> bool {
             tokio::time::sleep(PAUSE).await;
         }
     };
-    tokio::time::timeout(PATIENCE, waiting).await.is_ok()
+    tokio::time::timeout(TIMEOUT, waiting).await.is_ok()
 }
 
 /// The status of each region's node, in the world's order; null: the node is not running or does not answer.
@@ -49,7 +49,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Time limit for one answer of a node.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// A link is dialled again within about two seconds; catching up with many writes takes longer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,9 @@
 use lc_core::Level;
 use lc_node::{Node, Status};
 use lc_route::RouteMap;
-use lc_watch::{BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, Routing, Shortfall, TemporaryPrimary};
+use lc_watch::{
+    BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, RoutingProblems, Shortfall, TemporaryPrimary,
+};
 
 use super::month::Month;
 use crate::server::config;
@@ -58,7 +60,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
         temporary_primaries: temporary_primaries(&status, &routes),
-        routing: Routing {
+        routing: RoutingProblems {
             rollbacks: node.rollbacks(),
             failing_probes: failing_probes(&routes),
             drained: drained(&status, &routes),

@@ -83,12 +83,12 @@ fn unfit(config: &Config, now_ms: u64) -> Vec<String> {
         Ok(other.then(|| format!("the certificate is for {}, but this is {node}", identity.name())))
     };
     let of_links = own().unwrap_or_else(|error| Some(error.to_string()));
-    let of_door = |name: &str, tls: &Option<super::TlsFiles>| {
+    let of_listener = |name: &str, tls: &Option<super::TlsFiles>| {
         let error = tls.as_ref()?.load().err()?;
         Some(format!("[{name}]: {error}"))
     };
-    let doors = [of_door("resp", &config.resp.tls), of_door("http", &config.http.tls)];
-    of_links.map(|trouble| format!("[link]: {trouble}")).into_iter().chain(doors.into_iter().flatten()).collect()
+    let listeners = [of_listener("resp", &config.resp.tls), of_listener("http", &config.http.tls)];
+    of_links.map(|trouble| format!("[link]: {trouble}")).into_iter().chain(listeners.into_iter().flatten()).collect()
 }
 
 #[cfg(test)]

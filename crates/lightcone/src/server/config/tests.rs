@@ -157,7 +157,7 @@ fn two_nodes_cannot_share_a_number_or_an_address() {
 }
 
 #[test]
-fn beyond_loopback_a_door_needs_certificates_and_must_know_its_clients() {
+fn beyond_loopback_a_listener_needs_certificates_and_must_know_its_clients() {
     let end = "or listen on 127.0.0.1";
     refused(
         "[resp]\nlisten = \"0.0.0.0:6379\"",
@@ -288,7 +288,7 @@ fn what_is_configured_goes_before_what_follows_from_the_memory() {
 }
 
 #[test]
-fn the_largest_request_and_reply_fit_into_the_room_for_all() {
+fn the_largest_request_and_reply_fit_into_the_space_for_all() {
     refused(
         "[resp]\nbuffers_bytes_max = 67108864\n",
         "resp.buffers_bytes_max = 67108864: must be at least request_bytes_max + limits.reply_bytes_max + 4 MiB; set it to 138412032 or more",

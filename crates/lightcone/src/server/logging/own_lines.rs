@@ -55,7 +55,7 @@ enum Word {
 impl Writes {
     /// `reason_told`: whether the log says already why writes are refused.
     fn at_start(takes_writes: bool, reason_told: bool) -> Writes {
-        Writes { refused_s: if reason_told { PATIENCE_S } else { 0 }, told: !takes_writes }
+        Writes { refused_s: if reason_told { DELAY_S } else { 0 }, told: !takes_writes }
     }
 
     /// The message after another check, if one is due. Short refusals are not logged: a new node waits a moment for the others.
@@ -65,29 +65,29 @@ impl Writes {
             return std::mem::take(&mut self.told).then_some(Word::Taken);
         }
         self.refused_s += 1;
-        self.told |= self.refused_s == PATIENCE_S;
-        (self.refused_s == PATIENCE_S).then_some(Word::Refused)
+        self.told |= self.refused_s == DELAY_S;
+        (self.refused_s == DELAY_S).then_some(Word::Refused)
     }
 }
 
 /// The log target of these messages.
 const OWN: &str = "lightcone";
 /// A majority of the nodes confirms a new one within a few round trips.
-const PATIENCE_S: u64 = 5;
+const DELAY_S: u64 = 5;
 
 #[cfg(test)]
 mod tests {
-    use super::{PATIENCE_S, Word, Writes};
+    use super::{DELAY_S, Word, Writes};
 
     #[test]
     fn a_refusal_is_told_once_it_lasts_and_its_end_once() {
         let mut writes = Writes::at_start(false, false);
         assert_eq!((writes.look(false), writes.look(true), writes.look(true)), (None, Some(Word::Taken), None));
         assert_eq!((writes.look(false), writes.look(true)), (None, None), "it passed");
-        let told: Vec<Word> = (0..3 * PATIENCE_S).filter_map(|_| writes.look(false)).collect();
+        let told: Vec<Word> = (0..3 * DELAY_S).filter_map(|_| writes.look(false)).collect();
         assert_eq!((told, writes.look(true)), (vec![Word::Refused], Some(Word::Taken)));
         let mut on_a_full_disk = Writes::at_start(false, true);
-        assert!((0..3 * PATIENCE_S).all(|_| on_a_full_disk.look(false).is_none()), "told at the start");
+        assert!((0..3 * DELAY_S).all(|_| on_a_full_disk.look(false).is_none()), "told at the start");
         assert_eq!(on_a_full_disk.look(true), Some(Word::Taken));
     }
 }

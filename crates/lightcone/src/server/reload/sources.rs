@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use lc_db::Credential;
 use lc_env::{Clock, RealClock};
-use lc_net::DoorTls;
+use lc_net::ListenerTls;
 use lc_node::Node;
 
 use super::Source;
@@ -35,13 +35,13 @@ impl Source for LinkCertificate {
 }
 
 /// A listener's certificate, and the authority for its clients' certificates.
-pub struct DoorCertificate {
+pub struct ListenerCertificate {
     pub name: &'static str,
     pub files: TlsFiles,
-    pub tls: DoorTls,
+    pub tls: ListenerTls,
 }
 
-impl Source for DoorCertificate {
+impl Source for ListenerCertificate {
     fn name(&self) -> &'static str {
         self.name
     }

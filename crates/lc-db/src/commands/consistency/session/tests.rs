@@ -96,7 +96,7 @@ fn levels_that_mean_nothing_or_cannot_be_kept_are_refused() {
 }
 
 #[test]
-fn the_latest_write_is_known_only_where_one_node_decides() {
+fn the_latest_write_is_known_only_with_a_single_primary() {
     let mut paris = Replica::new(1);
     assert_eq!(paris.run("SESSION READ strong"), "OK");
     assert!(paris.run("GET a").starts_with("ERR read=strong requires a key in a table with a home"));

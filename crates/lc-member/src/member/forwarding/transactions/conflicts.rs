@@ -57,7 +57,7 @@ impl Member {
         }
         let mut has_news = false;
         for (key, mode) in &waiter.keys {
-            let lock = self.lock_view().lock_on(key).ok().flatten().filter(|lock| !lock.has_room_for(*mode));
+            let lock = self.lock_view().lock_on(key).ok().flatten().filter(|lock| !lock.has_space_for(*mode));
             for holder in lock.iter().flat_map(|lock| &lock.holders).filter(|it| it.arrival > waiter.position.0) {
                 has_news |= self.exchange.forwarding.transactions.participant.wound(holder.attempt);
             }

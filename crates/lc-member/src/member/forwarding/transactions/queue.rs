@@ -99,7 +99,7 @@ impl LockQueue {
         self.waiters.len()
     }
 
-    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+    pub(super) fn has_space_for(&self, bytes: usize) -> bool {
         self.bytes + bytes <= BYTES_MAX
     }
 

@@ -62,7 +62,7 @@ impl Member {
         let bytes = request_bytes(&request.write) + undeclared.iter().map(Bytes::len).sum::<usize>() + WAITER_BYTES;
         let mut keys = self.awaited_keys(&request.write);
         keys.extend(undeclared.into_iter().map(|key| (key, LockMode::Exclusive)));
-        if !self.exchange.forwarding.transactions.queue.has_room_for(bytes) {
+        if !self.exchange.forwarding.transactions.queue.has_space_for(bytes) {
             return self.refuse(&origin, request, "too many commands are waiting for locks", out);
         }
         // A write can meet further uncommitted writes each time it runs, and its waits add up.

@@ -40,7 +40,7 @@ impl Ranges {
             let part = Incoming { span: &span, ..*incoming };
             doubtful.extend(merge(rows, &part, &covered)?);
             if self.contexts.is_torn(&span) {
-                self.contexts.mend(rows, &part)?;
+                self.contexts.repair(rows, &part)?;
             }
             self.contexts.cover(rows, &span, incoming.vector)?;
             if span.to == left.to {

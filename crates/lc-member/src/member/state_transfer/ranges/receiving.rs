@@ -178,8 +178,8 @@ impl Ranges {
                 out.push(Do::Compared { with: work.source });
                 return Ok(());
             }
-            Purpose::Mend(spans) => {
-                out.push(Do::Mended { spans: spans.clone(), bytes: work.catch_up.progress().bytes });
+            Purpose::RepairDisk(spans) => {
+                out.push(Do::DiskRepaired { spans: spans.clone(), bytes: work.catch_up.progress().bytes });
                 return Ok(());
             }
         }

@@ -1,7 +1,7 @@
 //! The sending side: answers peers that request hashes or records.
 
 use bytes::Bytes;
-use lc_crdt::{Contexts, FINGERPRINT_BYTES, Known, Room, RowError, SpanWriter};
+use lc_crdt::{Contexts, FINGERPRINT_BYTES, Known, RowError, SpanLimits, SpanWriter};
 use lc_repl::Time;
 use lc_repl::ranges::{Job, RangeAnswer, RangeMessage, RangeRows};
 
@@ -18,7 +18,7 @@ pub(super) fn answers_beside(commands: u64) -> usize {
 fn read(job: &Job, contexts: &Contexts, here: &Here<'_>, cells: &mut usize) -> Result<RangeMessage, RowError> {
     let (to, ask) = (job.to, &job.ask);
     let mut rows = SpanWriter::default();
-    let mut room = Room { bytes: ask.bytes_max as usize, cells: CELLS_AT_ONCE };
+    let mut space = SpanLimits { bytes: ask.bytes_max as usize, cells: CELLS_AT_ONCE };
     let (mut whole, mut cut, mut offset, mut vector) = (0, Bytes::new(), 0, None);
     let wanted = |key: &[u8]| (here.shares)(to, &ask.table, key);
     for (span, prints) in &ask.spans {
@@ -27,7 +27,7 @@ fn read(job: &Job, contexts: &Contexts, here: &Here<'_>, cells: &mut usize) -> R
             break;
         }
         let known = Known::new(prints);
-        if let Some(place) = rows.read(&*here.rows, &even, (&known, ask.salt, offset), &wanted, &mut room)? {
+        if let Some(place) = rows.read(&*here.rows, &even, (&known, ask.salt, offset), &wanted, &mut space)? {
             cut = place;
             break;
         }
@@ -38,7 +38,7 @@ fn read(job: &Job, contexts: &Contexts, here: &Here<'_>, cells: &mut usize) -> R
         offset += prints.len() / FINGERPRINT_BYTES;
         whole += 1;
     }
-    *cells += CELLS_AT_ONCE - room.cells + whole as usize;
+    *cells += CELLS_AT_ONCE - space.cells + whole as usize;
     let vector = vector.unwrap_or_else(|| here.applied.clone());
     let rows = RangeRows { vector, hlc: here.hlc, whole, cut, rows: rows.finish(), uncommitted: Bytes::new() };
     Ok(RangeMessage::Answer { id: ask.id, answer: RangeAnswer::Rows(rows) })

@@ -45,7 +45,7 @@ impl Ended {
     }
 
     /// Restarts the count from the first expiry time.
-    pub(crate) fn begin_anew(&mut self) {
+    pub(crate) fn reset(&mut self) {
         (self.keys, self.place) = (0, (0, Bytes::new()));
     }
 }
@@ -55,7 +55,7 @@ impl Records {
     pub(crate) fn count_ended(&mut self, now_ms: u64) {
         if now_ms.saturating_add(SET_BACK_MS) < self.ended.place.0 {
             // The clock was set back, and some keys have not expired after all.
-            self.ended.begin_anew();
+            self.ended.reset();
             self.databases.forget_expired();
         }
         let (place_ms, key) = self.ended.place.clone();

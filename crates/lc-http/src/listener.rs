@@ -13,7 +13,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use lc_db::Credential;
-use lc_net::DoorTls;
+use lc_net::ListenerTls;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -22,10 +22,10 @@ use tokio::task::JoinSet;
 use crate::access::Caller;
 use crate::admission::Tokens;
 use crate::asked::Behind;
+use crate::body_memory::BodyMemory;
 use crate::keep_alive::{HEAD_MAX, KeepAlive, Turns};
-use crate::patience::{Patient, is_unread};
-use crate::room::Room;
 use crate::routes::{self, router};
+use crate::stall_limit::{StallLimited, is_unread};
 use crate::{Database, Error, Inside, openapi};
 
 /// The settings of a listener.
@@ -59,21 +59,21 @@ impl Default for Settings {
 }
 
 /// A listening listener.
-pub struct Door {
+pub struct Listener {
     listener: TcpListener,
     settings: Settings,
     tokens: Tokens,
     database: Option<Arc<dyn Database>>,
-    tls: Option<DoorTls>,
+    tls: Option<ListenerTls>,
 }
 
-impl Door {
-    /// Starts to listen. Connections wait in the backlog until [`Door::serve`] runs.
-    pub async fn open(address: SocketAddr, settings: Settings) -> Result<Door, Error> {
+impl Listener {
+    /// Starts to listen. Connections wait in the backlog until [`Listener::serve`] runs.
+    pub async fn open(address: SocketAddr, settings: Settings) -> Result<Listener, Error> {
         let listener = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
         let tokens = [&settings.token, &settings.read_token, &settings.metrics_token];
         let [full, read, metrics] = tokens.map(|token| token.clone().map(Credential::new));
-        Ok(Door { listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
+        Ok(Listener { listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
     }
 
     /// The address on which the listener listens.
@@ -97,25 +97,25 @@ impl Door {
     }
 
     /// Adds the routes for records, tables and regions. Without a database, only the node's state can be read.
-    pub fn with_database(self, database: Arc<dyn Database>) -> Door {
-        Door { database: Some(database), ..self }
+    pub fn with_database(self, database: Arc<dyn Database>) -> Listener {
+        Listener { database: Some(database), ..self }
     }
 
     /// Requires TLS on every connection, unless `tls` is `None`.
-    pub fn with_tls(self, tls: Option<DoorTls>) -> Door {
-        Door { tls, ..self }
+    pub fn with_tls(self, tls: Option<ListenerTls>) -> Listener {
+        Listener { tls, ..self }
     }
 
     /// Serves until `stop` resolves, then ends every connection. Dropping the future does the same.
     pub async fn serve(self, inside: Arc<dyn Inside>, stop: impl Future<Output = ()>) {
         let settings = self.settings;
         let told = inside.clone();
-        let room = Room::new(settings.bodies_bytes_max);
-        let behind = Behind { inside, database: self.database, room, description };
+        let body_memory = BodyMemory::new(settings.bodies_bytes_max);
+        let behind = Behind { inside, database: self.database, body_memory, description };
         let router = router(behind, &self.tokens);
-        let patience = Patience { limit: settings.stall_timeout, told: Some(told) };
+        let stall_limit = StallLimit { limit: settings.stall_timeout, told: Some(told) };
         let connections_max = settings.connections_max.max(1);
-        Served { listener: self.listener, tls: self.tls, connections_max, router, patience }.until(stop).await;
+        Served { listener: self.listener, tls: self.tls, connections_max, router, stall_limit }.until(stop).await;
     }
 }
 
@@ -125,16 +125,16 @@ fn description() -> Value {
 }
 
 /// A server without a listener, for connections opened elsewhere, such as in-memory ones.
-pub struct Doorway {
+pub struct InMemoryEndpoint {
     router: Router,
 }
 
-impl Doorway {
+impl InMemoryEndpoint {
     /// Takes the services behind the server, and the token that every request except `/health` must present.
-    pub fn new(inside: Arc<dyn Inside>, database: Option<Arc<dyn Database>>, token: Option<&str>) -> Doorway {
-        let behind = Behind { inside, database, room: Room::new(BODIES_BYTES_MAX), description };
+    pub fn new(inside: Arc<dyn Inside>, database: Option<Arc<dyn Database>>, token: Option<&str>) -> InMemoryEndpoint {
+        let behind = Behind { inside, database, body_memory: BodyMemory::new(BODIES_BYTES_MAX), description };
         let full = token.map(|token| Credential::new(token.to_owned()));
-        Doorway { router: router(behind, &Tokens { full, ..Tokens::default() }) }
+        InMemoryEndpoint { router: router(behind, &Tokens { full, ..Tokens::default() }) }
     }
 
     /// Serves one client until either side ends the connection. Dropping the future ends it as well.
@@ -143,13 +143,13 @@ impl Doorway {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let crowded = Arc::new(AtomicBool::new(false));
-        serve_connection(Box::new(stream), None, self.router.clone(), Patience::usual(), crowded).await;
+        serve_connection(Box::new(stream), None, self.router.clone(), StallLimit::usual(), crowded).await;
     }
 }
 
 /// Serves any router to a few programs at a time, with this server's time limit for a request's head.
 pub async fn serve_router(listener: TcpListener, router: Router, stop: impl Future<Output = ()>) {
-    Served { listener, tls: None, connections_max: OPERATORS_MAX, router, patience: Patience::usual() }
+    Served { listener, tls: None, connections_max: OPERATORS_MAX, router, stall_limit: StallLimit::usual() }
         .until(stop)
         .await;
 }
@@ -161,24 +161,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// Time limit for clients that do not read their responses, and the node to be told when one reaches it.
 #[derive(Clone)]
-struct Patience {
+struct StallLimit {
     limit: Option<Duration>,
     told: Option<Arc<dyn Inside>>,
 }
 
-impl Patience {
-    fn usual() -> Patience {
-        Patience { limit: Some(STALL_MAX), told: None }
+impl StallLimit {
+    fn usual() -> StallLimit {
+        StallLimit { limit: Some(STALL_MAX), told: None }
     }
 }
 
 /// A listener and the router behind it.
 struct Served {
     listener: TcpListener,
-    tls: Option<DoorTls>,
+    tls: Option<ListenerTls>,
     connections_max: usize,
     router: Router,
-    patience: Patience,
+    stall_limit: StallLimit,
 }
 
 impl Served {
@@ -187,13 +187,13 @@ impl Served {
         let crowded = Arc::new(AtomicBool::new(false));
         tokio::pin!(stop);
         loop {
-            let room = tasks.len() < self.connections_max;
-            crowded.store(!room, Ordering::SeqCst);
+            let body_memory = tasks.len() < self.connections_max;
+            crowded.store(!body_memory, Ordering::SeqCst);
             tokio::select! {
                 biased;
                 () = &mut stop => break,
                 // Connections beyond the bound wait in the backlog until another ends. While they do, idle connections are closed soon.
-                accepted = self.listener.accept(), if room => match accepted {
+                accepted = self.listener.accept(), if body_memory => match accepted {
                     Ok((stream, address)) => self.spawn(&mut tasks, stream, Caller(address), crowded.clone()),
                     Err(error) if is_of_one_connection(&error) => {}
                     Err(error) => {
@@ -213,7 +213,7 @@ impl Served {
 
     /// Neither async nor generic, so that the task is compiled, and optimised, with this crate instead of its caller.
     fn spawn(&self, tasks: &mut JoinSet<()>, tcp: TcpStream, caller: Caller, crowded: Arc<AtomicBool>) {
-        let (tls, router, patience) = (self.tls.clone(), self.router.clone(), self.patience.clone());
+        let (tls, router, stall_limit) = (self.tls.clone(), self.router.clone(), self.stall_limit.clone());
         tasks.spawn(async move {
             let stream: Box<dyn Stream> = match tls {
                 None => Box::new(tcp),
@@ -222,7 +222,7 @@ impl Served {
                     _ => return,
                 },
             };
-            serve_connection(stream, Some(caller), router, patience, crowded).await;
+            serve_connection(stream, Some(caller), router, stall_limit, crowded).await;
         });
     }
 }
@@ -239,11 +239,11 @@ async fn serve_connection(
     stream: Box<dyn Stream>,
     caller: Option<Caller>,
     router: Router,
-    patience: Patience,
+    stall_limit: StallLimit,
     crowded: Arc<AtomicBool>,
 ) {
     let turns = Turns::default();
-    let stream = KeepAlive::new(Patient::new(stream, patience.limit), turns.clone(), crowded);
+    let stream = KeepAlive::new(StallLimited::new(stream, stall_limit.limit), turns.clone(), crowded);
     let router = TowerToHyperService::new(router);
     let service = service_fn(|mut request: hyper::Request<_>| {
         turns.next();
@@ -265,7 +265,7 @@ async fn serve_connection(
     if let Err(error) = serving.await {
         if is_unread(&error) {
             tracing::info!(reason = %error, "disconnected an HTTP client that is not reading its response");
-            patience.told.iter().for_each(|inside| inside.left_unread());
+            stall_limit.told.iter().for_each(|inside| inside.left_unread());
         }
         tracing::debug!(%error, "an HTTP connection ended early");
     }

@@ -38,7 +38,7 @@ impl Rules {
     }
 
     /// The home commits a write whose id its chain does not hold, or the hand-over. An epoch's first entry opens it (R6).
-    pub fn decide<const N: usize>(&self, w: &World<N>, home: usize, op: Op) -> Option<World<N>> {
+    pub fn execute<const N: usize>(&self, w: &World<N>, home: usize, op: Op) -> Option<World<N>> {
         let Claim { epoch, begin } = self.may_execute(w, home)?;
         let (mine, known) = (&w.regions[home], w.known(home));
         if !mine.has(first_of(epoch)) {

@@ -1,4 +1,4 @@
-//! Turns one bit of a stored value, as a disk or a memory does that no checksum covers: `rot_row DIR TEXT`, for tests of scrubbing.
+//! Turns one bit of a stored value, as a disk or a memory does that no checksum covers: `corrupt_row DIR TEXT`, for tests of scrubbing.
 //! No process may have the store open.
 
 use std::path::Path;
@@ -8,7 +8,7 @@ use lc_store::{FjallOptions, FjallStore, Store};
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [dir, text] = arguments.as_slice() else { panic!("rot_row DIR TEXT") };
+    let [dir, text] = arguments.as_slice() else { panic!("corrupt_row DIR TEXT") };
     let store = FjallStore::open(Path::new(dir), &FjallOptions::default()).expect("a store");
     let place = |value: &[u8]| value.windows(text.len()).position(|part| part == text.as_bytes());
     // Only heads and elements; other rows are derived from them.

@@ -8,8 +8,8 @@ use prost::Message;
 
 use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
 
-pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
-    let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = decide;
+pub(super) fn of(request: &WriteRequest) -> WriteRequestMessage {
+    let WriteRequest { write, asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = request;
     WriteRequestMessage {
         commands: write.commands.iter().map(|words| encode_command(words)).collect(),
         is_transaction: write.is_transaction,
@@ -27,11 +27,11 @@ pub(super) fn of(decide: &WriteRequest) -> WriteRequestMessage {
         is_lost: *is_lost,
         is_noted: *is_noted,
         attempt: *attempt,
-        first_sent_ms: decide.first_sent_ms,
-        target_process: decide.target.map(|target| target.process),
-        target_version: decide.target.map_or(0, |target| target.version),
-        after: decide.after,
-        intent: decide.intent as u32,
+        first_sent_ms: request.first_sent_ms,
+        target_process: request.target.map(|target| target.process),
+        target_version: request.target.map_or(0, |target| target.version),
+        after: request.after,
+        intent: request.intent as u32,
         anchor: write.anchor.clone(),
         lock: write.lock.as_deref().map(LockRequest::encode),
     }
@@ -223,7 +223,7 @@ mod tests {
             anchor: Some(Bytes::from_static(b"orders:2")),
             ..ForwardedWrite::default()
         };
-        let decide = WriteRequest {
+        let request = WriteRequest {
             write,
             asker: 7,
             settled_below: 40,
@@ -237,7 +237,7 @@ mod tests {
             after: Some(39),
             intent: Intent::Cancel,
         };
-        let ask = Ask::Write(Box::new(decide));
+        let ask = Ask::Write(Box::new(request));
         let Ok(Frame::Ask { id: 41, ask: read }) = decode(encode_ask(41, &ask)) else { panic!("an ask") };
         assert_eq!(read, ask);
         let entry: VersionVector = [(ReplicaId(2), 9)].into_iter().collect();

@@ -14,8 +14,9 @@ pub(crate) fn frame_bytes(message: &Message) -> usize {
         Message::Want { origin, after } => 3 + number(origin.0.into()) + number(*after),
         Message::Resend { origin, after } => 5 + number(origin.0.into()) + number(*after),
         Message::Hello { durable, .. } => 7 + vector(durable),
-        Message::Have { replica, durable, journal, applied, pulse, known, watermarks, .. } => {
-            let stamps = 9 * (2 + usize::from(pulse.echo.is_some())) + pulse.echo.map_or(0, |(_, held)| number(held));
+        Message::Have { replica, durable, journal, applied, heartbeat, known, watermarks, .. } => {
+            let stamps =
+                9 * (2 + usize::from(heartbeat.echo.is_some())) + heartbeat.echo.map_or(0, |(_, held)| number(held));
             let known =
                 known.iter().map(|known| varint(known.origin.0.into()) + varint(known.seq) + varint(known.age_ms));
             // A moment in Unix ms has six bytes.

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
 /// A stream whose other end must read a MiB, or everything that is pending, within a time limit.
-pub(crate) struct Patient<S> {
+pub(crate) struct StallLimited<S> {
     stream: S,
     limit: Option<Duration>,
     /// Set while data waits to be read by the client.
@@ -19,10 +19,10 @@ pub(crate) struct Patient<S> {
     taken_bytes: usize,
 }
 
-impl<S> Patient<S> {
+impl<S> StallLimited<S> {
     /// Without a limit the stream waits for ever.
-    pub(crate) fn new(stream: S, limit: Option<Duration>) -> Patient<S> {
-        Patient { stream, limit, until: None, taken_bytes: 0 }
+    pub(crate) fn new(stream: S, limit: Option<Duration>) -> StallLimited<S> {
+        StallLimited { stream, limit, until: None, taken_bytes: 0 }
     }
 
     /// The outcome of a write, or an error once the time limit is reached.
@@ -35,11 +35,11 @@ impl<S> Patient<S> {
     fn took(&mut self, bytes: usize) {
         self.taken_bytes += bytes;
         if self.taken_bytes >= PROGRESS_BYTES {
-            self.begin_anew();
+            self.reset();
         }
     }
 
-    fn begin_anew(&mut self) {
+    fn reset(&mut self) {
         (self.until, self.taken_bytes) = (None, 0);
     }
 }
@@ -62,7 +62,7 @@ pub(crate) fn is_unread(error: &(dyn Error + 'static)) -> bool {
     false
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for StallLimited<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -72,7 +72,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for StallLimited<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.stream).poll_write(context, bytes);
         if let Poll::Ready(Ok(taken)) = &outcome {
@@ -101,7 +101,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
         let outcome = Pin::new(&mut self.stream).poll_flush(context);
         if outcome.is_ready() {
             // The client has read everything pending.
-            self.begin_anew();
+            self.reset();
         }
         self.judge(context, outcome)
     }
@@ -120,12 +120,12 @@ mod tests {
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
-    use super::{Patient, is_unread};
+    use super::{StallLimited, is_unread};
 
     #[tokio::test]
     async fn what_nobody_takes_is_given_up_and_what_is_taken_in_time_is_not() {
         let (near, mut far) = duplex(64 * 1024);
-        let mut patient = Patient::new(near, Some(Duration::from_millis(200)));
+        let mut patient = StallLimited::new(near, Some(Duration::from_millis(200)));
         let slow = tokio::spawn(async move {
             let mut piece = vec![0; 1 << 20];
             for _ in 0..6 {

@@ -9,7 +9,7 @@ mod world;
 use world::World;
 
 #[test]
-fn every_script_tells_its_story() {
+fn every_script_passes() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
     let mut scripts: Vec<_> = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()).collect();
     scripts.sort();

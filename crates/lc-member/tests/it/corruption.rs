@@ -193,7 +193,7 @@ impl Scene {
             let states: Vec<_> = running.iter().map(|&id| self.member(id).snapshot()).collect();
             let same =
                 states.windows(2).all(|pair| (&pair[0].applied, pair[0].digest) == (&pair[1].applied, pair[1].digest));
-            if same && running.iter().all(|&id| self.member(id).mending().is_none()) {
+            if same && running.iter().all(|&id| self.member(id).disk_repair_view().is_none()) {
                 return;
             }
         }
@@ -201,7 +201,7 @@ impl Scene {
             .nodes
             .iter()
             .filter_map(|node| node.member.as_ref())
-            .map(|member| (member.mending(), member.snapshot().digest))
+            .map(|member| (member.disk_repair_view(), member.snapshot().digest))
             .collect();
         panic!("they do not become equal: {views:?}");
     }
@@ -225,7 +225,7 @@ impl Scene {
     }
 
     /// Flips a bit in the largest table of a stopped node's store, for each of these parts of it.
-    fn rot(&mut self, id: u16, parts: &[f64]) {
+    fn corrupt(&mut self, id: u16, parts: &[f64]) {
         let table = largest_table(self.node(id).dir.path());
         let mut bytes = std::fs::read(&table).unwrap();
         parts.iter().for_each(|part| {
@@ -278,10 +278,10 @@ fn largest_table(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn a_node_with_rot_serves_everything_else_and_gets_what_was_lost_from_a_peer() {
+fn a_node_with_corruption_serves_everything_else_and_gets_what_was_lost_from_a_peer() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
-    scene.rot(1, &[0.2, 0.5, 0.8]);
+    scene.corrupt(1, &[0.2, 0.5, 0.8]);
     scene.start(1);
     // The other node is stopped, so nobody can help yet.
     scene.wire.clear();
@@ -289,12 +289,12 @@ fn a_node_with_rot_serves_everything_else_and_gets_what_was_lost_from_a_peer() {
     let refused = scene.refused(1);
     assert!(refused > 0 && refused < KEYS / 10, "{refused} keys are refused");
     scene.pass(Duration::from_secs(3));
-    let view = scene.member(1).mending().expect("it has noticed");
+    let view = scene.member(1).disk_repair_view().expect("it has noticed");
     assert!(view.keys > 0 && view.trouble.is_some(), "{view:?}");
     let refused_now = scene.refused(1);
     assert!(refused_now >= refused && refused_now < KEYS / 10, "{refused_now} keys are refused");
     let counts = scene.member(1).snapshot().counters;
-    assert_eq!((counts.rebuilds, counts.unreadable_stretches, counts.mends), (1, 3, 0));
+    assert_eq!((counts.rebuilds, counts.unreadable_stretches, counts.disk_repairs), (1, 3, 0));
     // Writes go on, but not over missing keys.
     let lost: Vec<u32> = (0..KEYS).filter(|number| scene.get(1, &key(*number)).is_err()).collect();
     assert_eq!(scene.set(1, &key(lost[0]), b"new").unwrap_err().code(), "CORRUPT");
@@ -309,8 +309,8 @@ fn a_node_with_rot_serves_everything_else_and_gets_what_was_lost_from_a_peer() {
     scene.start(2);
     scene.settle();
     let counts = scene.member(1).snapshot().counters;
-    assert_eq!((counts.mends, scene.refused(1)), (1, 0));
-    assert!(scene.member(1).mending().is_none() && scene.member(1).health().rotten().is_none());
+    assert_eq!((counts.disk_repairs, scene.refused(1)), (1, 0));
+    assert!(scene.member(1).disk_repair_view().is_none() && scene.member(1).health().corruption().is_none());
     assert_eq!(scene.rows(1), scene.rows(2));
     assert_eq!(scene.get(1, b"another").unwrap().unwrap(), b"new");
     scene.set(1, &key(lost[0]), b"new").unwrap();
@@ -323,10 +323,10 @@ fn a_node_with_rot_serves_everything_else_and_gets_what_was_lost_from_a_peer() {
 }
 
 #[test]
-fn entries_that_come_for_what_is_lost_are_taken_and_are_in_effect_once_it_is_mended() {
+fn entries_that_come_for_what_is_lost_are_taken_and_are_in_effect_once_it_is_repaired() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
-    scene.rot(1, &[0.1, 0.4, 0.6, 0.7]);
+    scene.corrupt(1, &[0.1, 0.4, 0.6, 0.7]);
     // Meanwhile the other node changes every kind of record everywhere.
     for number in (0..KEYS).step_by(3) {
         scene.write(2, &mut |txn| txn.delete(&key(number)).map(drop)).unwrap();
@@ -342,15 +342,15 @@ fn entries_that_come_for_what_is_lost_are_taken_and_are_in_effect_once_it_is_men
     scene.settle();
     assert!(scene.member(1).health().executes_writes().is_ok());
     let counts = scene.member(1).snapshot().counters;
-    assert!(counts.rebuilds >= 1 && counts.mends >= 1, "{counts:?}");
+    assert!(counts.rebuilds >= 1 && counts.disk_repairs >= 1, "{counts:?}");
     assert_eq!(scene.rows(1), scene.rows(2));
 }
 
 #[test]
-fn a_flush_of_all_records_comes_through_rot() {
+fn a_flush_of_all_records_survives_corruption() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
-    scene.rot(1, &[0.3]);
+    scene.corrupt(1, &[0.3]);
     scene.write(2, &mut |txn| txn.clear()).unwrap();
     scene.set(2, b"after", b"it").unwrap();
     scene.start(1);
@@ -372,10 +372,10 @@ fn corruption_among_rows_that_were_removed_in_bulk_is_repaired_while_writes_cont
         scene.settle();
         scene.flush_all();
         scene.stop(1);
-        scene.rot(1, &[0.4]);
+        scene.corrupt(1, &[0.4]);
         scene.start(1);
         scene.pass(Duration::from_secs(1));
-        assert!(scene.member(1).mending().is_none(), "nothing has read the block yet");
+        assert!(scene.member(1).disk_repair_view().is_none(), "nothing has read the block yet");
         scene.write(1, &mut |txn| txn.delete(b"big").map(drop)).unwrap();
         assert!(scene.member(1).snapshot().digest_pending, "the rows are removed in bulk");
         for step in 0..crash_after.unwrap_or(20) {
@@ -395,12 +395,12 @@ fn corruption_among_rows_that_were_removed_in_bulk_is_repaired_while_writes_cont
 }
 
 #[test]
-fn two_nodes_with_rot_in_different_places_help_each_other() {
+fn two_nodes_with_corruption_in_different_places_help_each_other() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
     scene.stop(2);
-    scene.rot(1, &[0.45]);
-    scene.rot(2, &[0.75]);
+    scene.corrupt(1, &[0.45]);
+    scene.corrupt(2, &[0.75]);
     scene.start(1);
     scene.start(2);
     (1..=2).for_each(|id| assert!(scene.refused(id) > 0));
@@ -413,14 +413,14 @@ fn two_nodes_with_rot_in_different_places_help_each_other() {
 fn a_node_alone_says_what_is_lost_and_serves_the_rest() {
     let mut scene = Scene::with_records(1);
     scene.stop(1);
-    scene.rot(1, &[0.5]);
+    scene.corrupt(1, &[0.5]);
     scene.start(1);
     let refused = scene.refused(1);
     scene.pass(Duration::from_secs(5));
-    let view = scene.member(1).mending().expect("what is lost stays lost");
+    let view = scene.member(1).disk_repair_view().expect("what is lost stays lost");
     assert!(refused > 0 && view.keys >= u64::from(refused), "{view:?}");
     assert!(view.trouble.unwrap().contains("backup"));
-    assert!(scene.member(1).health().rotten().unwrap().contains("keys"));
+    assert!(scene.member(1).health().corruption().unwrap().contains("keys"));
     scene.set(1, b"another", b"new").unwrap();
     scene.flush_all();
     scene.stop(1);
@@ -433,10 +433,10 @@ fn a_node_alone_says_what_is_lost_and_serves_the_rest() {
 fn a_crash_between_any_two_steps_leaves_nothing_wrong() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
-    scene.rot(1, &[0.15, 0.4, 0.65]);
-    let rotten = copied(scene.node(1).dir.path());
+    scene.corrupt(1, &[0.15, 0.4, 0.65]);
+    let corrupted = copied(scene.node(1).dir.path());
     for steps in 1..=12 {
-        scene.node(1).dir = copied(rotten.path());
+        scene.node(1).dir = copied(corrupted.path());
         // Both nodes write all the time, also to missing keys.
         for number in (steps..KEYS).step_by(97) {
             scene.write(2, &mut |txn| txn.delete(&key(number)).map(drop)).unwrap();
@@ -461,13 +461,13 @@ fn a_crash_between_any_two_steps_leaves_nothing_wrong() {
 #[derive(Default, Debug)]
 struct Outcomes {
     /// Unreadable blocks, whose records came from the other node.
-    mended: u32,
+    repaired: u32,
     /// Table files that could not be opened and were rewritten, without any missing key.
     whole: u32,
     /// The same, with missing keys.
     in_part: u32,
     /// The whole store was put aside.
-    anew: u32,
+    reinitialized: u32,
     unnoticed: u32,
 }
 
@@ -487,11 +487,11 @@ impl Outcomes {
         let of_files = put_aside.iter().any(|(name, bytes)| name.starts_with("tables/") && *bytes > 0);
         let of_store = put_aside.iter().any(|(name, bytes)| name == "store" && *bytes > 0);
         assert_eq!(counters.files_put_aside, put_aside.len() as u64);
-        *(match (of_store, of_files, counters.mends > 0, counters.rebuilds > 0) {
-            (true, ..) => &mut self.anew,
+        *(match (of_store, of_files, counters.disk_repairs > 0, counters.rebuilds > 0) {
+            (true, ..) => &mut self.reinitialized,
             (false, true, false, false) => &mut self.whole,
             (false, true, ..) => &mut self.in_part,
-            (false, false, _, true) => &mut self.mended,
+            (false, false, _, true) => &mut self.repaired,
             (false, false, _, false) => &mut self.unnoticed,
         }) += 1;
         scene.stop(1);
@@ -519,7 +519,7 @@ fn other_files(dir: &Path) -> Vec<PathBuf> {
 
 /// Overwrites the last bytes of the largest table, and flips a bit in these parts of it.
 fn cut_off_end(scene: &mut Scene, id: u16, parts: &[f64]) {
-    scene.rot(id, parts);
+    scene.corrupt(id, parts);
     let table = largest_table(scene.node(id).dir.path());
     let mut bytes = std::fs::read(&table).unwrap();
     let end = bytes.len() - 512;
@@ -528,7 +528,7 @@ fn cut_off_end(scene: &mut Scene, id: u16, parts: &[f64]) {
 }
 
 #[test]
-fn a_table_that_cannot_be_opened_and_has_rotten_blocks_too_serves_the_rest_and_gets_what_was_lost() {
+fn a_table_that_cannot_be_opened_and_has_corrupted_blocks_too_serves_the_rest_and_gets_what_was_lost() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
     cut_off_end(&mut scene, 1, &[0.1, 0.3, 0.6]);
@@ -539,7 +539,7 @@ fn a_table_that_cannot_be_opened_and_has_rotten_blocks_too_serves_the_rest_and_g
     let put_aside = scene.member(1).put_aside().to_vec();
     assert!(put_aside.len() == 1 && put_aside[0].1 > 100_000, "{put_aside:?}");
     scene.pass(Duration::from_secs(3));
-    let view = scene.member(1).mending().expect("it knows what it lacks");
+    let view = scene.member(1).disk_repair_view().expect("it knows what it lacks");
     assert!(view.keys > 0 && view.trouble.is_some(), "{view:?}");
     let counts = scene.member(1).snapshot().counters;
     assert_eq!((counts.rebuilds, counts.unreadable_stretches, counts.files_put_aside, counts.alarms), (1, 3, 1, 1));
@@ -555,7 +555,7 @@ fn a_table_that_cannot_be_opened_and_has_rotten_blocks_too_serves_the_rest_and_g
     scene.settle();
     scene.until_nothing_is_aside(1);
     assert_eq!((scene.rows(1), scene.refused(1)), (scene.rows(2), 0));
-    assert!(scene.member(1).health().rotten().is_none());
+    assert!(scene.member(1).health().corruption().is_none());
     assert_eq!(scene.get(1, b"another").unwrap().unwrap(), b"new");
 }
 
@@ -568,7 +568,7 @@ fn a_node_alone_opens_what_it_can_and_otherwise_moves_nothing_and_says_what_to_d
     scene.start(1);
     assert_eq!(scene.refused(1), 0);
     scene.until_nothing_is_aside(1);
-    assert!(scene.member(1).mending().is_none());
+    assert!(scene.member(1).disk_repair_view().is_none());
     scene.stop(1);
     scene.node(1).dir = copied(good.path());
     cut_off_end(&mut scene, 1, &[0.5]);
@@ -576,7 +576,7 @@ fn a_node_alone_opens_what_it_can_and_otherwise_moves_nothing_and_says_what_to_d
     scene.pass(Duration::from_secs(5));
     let refused = scene.refused(1);
     assert!(refused > 0 && refused < KEYS / 10, "{refused} keys are lost");
-    assert!(scene.member(1).mending().unwrap().trouble.unwrap().contains("backup"));
+    assert!(scene.member(1).disk_repair_view().unwrap().trouble.unwrap().contains("backup"));
     scene.stop(1);
     scene.node(1).dir = copied(good.path());
     let list = scene.node(1).dir.path().join("records/keyspaces/1/current");
@@ -590,7 +590,7 @@ fn a_node_alone_opens_what_it_can_and_otherwise_moves_nothing_and_says_what_to_d
     }
 }
 
-fn rot_list_of_tables(scene: &mut Scene, id: u16) {
+fn corrupt_list_of_tables(scene: &mut Scene, id: u16) {
     let list = scene.node(id).dir.path().join("records/keyspaces/1/current");
     let mut bytes = std::fs::read(&list).unwrap();
     bytes[3] ^= 0x20;
@@ -614,7 +614,7 @@ fn writes_that_only_the_journal_of_a_lost_store_had_get_to_the_others_and_come_b
     scene.pass(Duration::from_secs(1));
     let last = scene.member(1).snapshot().applied.clone();
     scene.stop(1);
-    rot_list_of_tables(&mut scene, 1);
+    corrupt_list_of_tables(&mut scene, 1);
     scene.start(1);
     assert_eq!(scene.member(1).snapshot().applied, last, "it knows what it had applied");
     assert_eq!(scene.refused(1), KEYS);
@@ -637,7 +637,7 @@ fn what_others_write_while_all_of_a_lost_store_comes_is_in_effect_wherever_it_ha
     for flushes in [false, true] {
         let mut scene = Scene::with_records(3);
         scene.stop(1);
-        rot_list_of_tables(&mut scene, 1);
+        corrupt_list_of_tables(&mut scene, 1);
         scene.start(1);
         for step in 0..60u32 {
             for writer in 2..=3u32 {
@@ -667,12 +667,14 @@ fn what_others_write_while_all_of_a_lost_store_comes_is_in_effect_wherever_it_ha
 fn nodes_that_have_all_lost_their_stores_show_nothing_as_absent_and_keep_what_they_put_aside() {
     let mut scene = Scene::with_records(2);
     (1..=2).for_each(|id| scene.stop(id));
-    (1..=2).for_each(|id| rot_list_of_tables(&mut scene, id));
+    (1..=2).for_each(|id| corrupt_list_of_tables(&mut scene, id));
     (1..=2).for_each(|id| scene.start(id));
     scene.pass(Duration::from_secs(30));
     for id in 1..=2 {
         assert_eq!(scene.refused(id), KEYS);
-        assert!(scene.member(id).mending().is_some() && aside(&mut scene, id).join("store/keyspaces").exists());
+        assert!(
+            scene.member(id).disk_repair_view().is_some() && aside(&mut scene, id).join("store/keyspaces").exists()
+        );
     }
 }
 
@@ -685,11 +687,11 @@ fn a_crash_between_any_two_steps_of_a_start_leaves_nothing_wrong() {
     cut_off_end(&mut scene, 1, &[0.2, 0.5]);
     let table = copied(scene.node(1).dir.path());
     scene.node(1).dir = copied(good.path());
-    rot_list_of_tables(&mut scene, 1);
+    corrupt_list_of_tables(&mut scene, 1);
     let store = copied(scene.node(1).dir.path());
-    for (what, rotten) in [("table", &table), ("store", &store)] {
+    for (what, corrupted) in [("table", &table), ("store", &store)] {
         for steps in [0, 1, 2, 3, 4, 5, 7, 10] {
-            scene.node(1).dir = copied(rotten.path());
+            scene.node(1).dir = copied(corrupted.path());
             for number in (steps..KEYS).step_by(97) {
                 scene.write(2, &mut |txn| txn.delete(&key(number)).map(drop)).unwrap();
                 scene.set(2, &key(number), &value(number)).unwrap();
@@ -717,14 +719,14 @@ fn a_crash_between_files_leaves_the_old_or_the_new_and_gaps_are_known_before() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);
     cut_off_end(&mut scene, 1, &[0.2, 0.5]);
-    let rotten = copied(scene.node(1).dir.path());
+    let corrupted = copied(scene.node(1).dir.path());
     drop(open_store(scene.node(1).dir.path(), false).unwrap());
     let opened = copied(scene.node(1).dir.path());
-    let table = largest_table(rotten.path()).strip_prefix(rotten.path()).unwrap().to_owned();
+    let table = largest_table(corrupted.path()).strip_prefix(corrupted.path()).unwrap().to_owned();
     // The gaps were noted and the file was put aside, but it is not replaced yet; half of its successor is there.
     scene.node(1).dir = copied(opened.path());
     let half = std::fs::read(opened.path().join(&table)).unwrap();
-    std::fs::copy(rotten.path().join(&table), scene.node(1).dir.path().join(&table)).unwrap();
+    std::fs::copy(corrupted.path().join(&table), scene.node(1).dir.path().join(&table)).unwrap();
     std::fs::write(aside(&mut scene, 1).join("table"), &half[..half.len() / 2]).unwrap();
     std::fs::write(aside(&mut scene, 1).join("blocks"), b"some").unwrap();
     let mut outcomes = Outcomes::default();
@@ -737,15 +739,15 @@ fn a_crash_between_files_leaves_the_old_or_the_new_and_gaps_are_known_before() {
     std::fs::write(&gaps, bytes).unwrap();
     outcomes.look(&mut scene, "the list of gaps is corrupt");
     // The whole store was put aside, and the empty one not begun.
-    scene.node(1).dir = copied(rotten.path());
+    scene.node(1).dir = copied(corrupted.path());
     std::fs::create_dir(aside(&mut scene, 1)).unwrap();
     let records = scene.node(1).dir.path().join("records");
     std::fs::rename(&records, aside(&mut scene, 1).join("store")).unwrap();
     outcomes.look(&mut scene, "nothing in the place of the store");
-    assert_eq!((outcomes.in_part, outcomes.anew), (1, 2), "{outcomes:?}");
+    assert_eq!((outcomes.in_part, outcomes.reinitialized), (1, 2), "{outcomes:?}");
     // The copied notes of a store that were corrupted with it.
     scene.node(1).dir = copied(opened.path());
-    rot_list_of_tables(&mut scene, 1);
+    corrupt_list_of_tables(&mut scene, 1);
     let notes = scene.node(1).dir.path().join("records/notes");
     std::fs::write(&notes, b"something else").unwrap();
     let error = open_store(scene.node(1).dir.path(), false).map(drop).unwrap_err().to_string();
@@ -780,7 +782,7 @@ fn segments(disk: &MemoryDisk) -> Vec<(String, usize)> {
 }
 
 #[test]
-fn who_needs_entries_of_a_rotten_journal_gets_records_in_their_place() {
+fn who_needs_entries_of_a_corrupted_journal_gets_records_in_their_place() {
     let mut scene = Scene::new(2);
     scene.settle();
     scene.stop(2);
@@ -793,7 +795,7 @@ fn who_needs_entries_of_a_rotten_journal_gets_records_in_their_place() {
     scene.pass(Duration::from_secs(1));
     let segments = segments(&scene.node(1).disk);
     assert!(segments.len() > 2, "{segments:?}");
-    scene.node(1).disk.rot(&segments[1].0, 2000, 0x10);
+    scene.node(1).disk.corrupt(&segments[1].0, 2000, 0x10);
     scene.start(2);
     scene.settle();
     assert_eq!(scene.rows(1), scene.rows(2));
@@ -806,7 +808,7 @@ fn who_needs_entries_of_a_rotten_journal_gets_records_in_their_place() {
 }
 
 #[test]
-fn a_node_starts_with_a_journal_that_rotted_where_the_rows_have_it_all() {
+fn a_node_starts_with_a_journal_that_was_corrupted_where_the_rows_have_it_all() {
     let mut scene = Scene::new(2);
     scene.settle();
     scene.stop(2);
@@ -825,7 +827,7 @@ fn a_node_starts_with_a_journal_that_rotted_where_the_rows_have_it_all() {
     let segments = segments(&scene.node(1).disk);
     // The first entry of all is among the damaged ones: nothing that can still be read says that it existed.
     for (name, offset) in [(&segments[0].0, 3), (&segments[0].0, 600)] {
-        scene.node(1).disk.rot(name, offset, 0x10);
+        scene.node(1).disk.corrupt(name, offset, 0x10);
     }
     scene.start(1);
     let one = scene.member(1).snapshot();
@@ -845,13 +847,13 @@ fn a_node_starts_with_a_journal_that_rotted_where_the_rows_have_it_all() {
 
 /// Corruption in the last write looked like a torn write, which was cut. The next write then lay before the position from which a start reads.
 #[test]
-fn what_follows_a_last_write_that_rotted_survives_the_next_crash() {
+fn what_follows_a_last_write_that_was_corrupted_survives_the_next_crash() {
     let mut scene = Scene::new(1);
     scene.set(1, b"first", &value(1)).unwrap();
     scene.flush_all();
     scene.stop(1);
     let journal = scene.node(1).disk.list().unwrap().into_iter().find(|name| name.ends_with(".journal")).unwrap();
-    scene.node(1).disk.rot(&journal, 700, 0x10);
+    scene.node(1).disk.corrupt(&journal, 700, 0x10);
     scene.start(1);
     scene.set(1, b"second", b"short").unwrap();
     let now = scene.now;
@@ -863,7 +865,7 @@ fn what_follows_a_last_write_that_rotted_survives_the_next_crash() {
 }
 
 #[test]
-fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_do() {
+fn a_journal_that_was_corrupted_beyond_the_rows_says_so_at_the_next_start_and_what_to_do() {
     let mut scene = Scene::with_records(1);
     let before: usize = segments(&scene.node(1).disk).len();
     (0..KEYS).for_each(|number| drop(scene.set(1, &key(number), &value(number + 1)).unwrap()));
@@ -877,7 +879,7 @@ fn a_journal_that_rotted_beyond_the_rows_says_so_at_the_next_start_and_what_to_d
     scene.stop(1);
     let segments = segments(&scene.node(1).disk);
     assert!(segments.len() > before);
-    scene.node(1).disk.rot(&segments[before].0, 2000, 0x10);
+    scene.node(1).disk.corrupt(&segments[before].0, 2000, 0x10);
     let node = scene.node(1);
     let store = open_store(node.dir.path(), true).unwrap();
     let refused = Member::open(settings(1, 1), Arc::new(node.disk.clone()), store).map(drop).unwrap_err().to_string();
@@ -888,7 +890,7 @@ mod long_form {
     use super::{Outcomes, Scene, aside, copied, largest_table, open_store, other_files};
 
     #[test]
-    fn wherever_a_bit_of_a_table_flips_the_node_mends_itself() {
+    fn wherever_a_bit_of_a_table_flips_the_node_repairs_itself() {
         let mut scene = Scene::with_records(2);
         scene.stop(1);
         let table = largest_table(scene.node(1).dir.path());
@@ -910,11 +912,14 @@ mod long_form {
             outcomes.look(&mut scene, &format!("turn {turn}"));
         }
         println!("{outcomes:?}");
-        assert!(outcomes.mended >= 11 && outcomes.whole >= 15 && outcomes.anew + outcomes.in_part == 0, "{outcomes:?}");
+        assert!(
+            outcomes.repaired >= 11 && outcomes.whole >= 15 && outcomes.reinitialized + outcomes.in_part == 0,
+            "{outcomes:?}"
+        );
     }
 
     #[test]
-    fn whichever_other_file_of_the_store_rots_the_node_mends_itself_or_says_what_to_do() {
+    fn whichever_other_file_of_the_store_is_corrupted_the_node_repairs_itself_or_says_what_to_do() {
         let mut scene = Scene::with_records(2);
         scene.stop(1);
         let good = copied(scene.node(1).dir.path());
@@ -943,7 +948,7 @@ mod long_form {
             }
         }
         println!("{outcomes:?}, refused: {refused:?}");
-        assert!(outcomes.anew >= 5 && outcomes.in_part + outcomes.mended == 0, "{outcomes:?}");
+        assert!(outcomes.reinitialized >= 5 && outcomes.in_part + outcomes.repaired == 0, "{outcomes:?}");
         assert!(refused.iter().all(|file| file == "records/version"), "{refused:?}");
     }
 }

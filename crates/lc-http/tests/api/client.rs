@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use lc_http::{Door, Settings};
+use lc_http::{Listener, Settings};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -53,10 +53,10 @@ impl Client {
     pub async fn with(node: Node, settings: Settings) -> Client {
         let node = Arc::new(node);
         let bearer = format!("Bearer {}", settings.token.as_deref().unwrap_or("none is needed"));
-        let door = Door::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
-        let door = door.with_database(node.clone());
-        let address = door.address().expect("it listens");
-        tokio::spawn(door.serve(node.clone(), std::future::pending()));
+        let listener = Listener::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
+        let listener = listener.with_database(node.clone());
+        let address = listener.address().expect("it listens");
+        tokio::spawn(listener.serve(node.clone(), std::future::pending()));
         let description = send(address, "GET", "/v1/openapi.json", &[("authorization", &bearer)], b"").await.json();
         assert_eq!(description["openapi"], "3.1.0");
         Client { address, node, description }

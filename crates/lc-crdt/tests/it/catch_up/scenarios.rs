@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use lc_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use lc_crdt::{
-    Address, Contexts, Entry, Incoming, Kind, Known, Op, Room, SpanRows, SpanWriter, Tail, apply_outside, fingerprints,
-    install, key_span, merge, place_of,
+    Address, Contexts, Entry, Incoming, Kind, Known, Op, SpanLimits, SpanRows, SpanWriter, Tail, apply_outside,
+    fingerprints, install, key_span, merge, place_of,
 };
 
 use crate::world::{Intent, Replica};
@@ -22,15 +22,15 @@ fn delete() -> Intent {
     Intent::Delete { key: "a" }
 }
 
-fn decide(replica: &mut Replica, id: ReplicaId, intent: Intent) -> Entry {
-    replica.decide(id, &[intent]).expect("an intent that always does something")
+fn execute(replica: &mut Replica, id: ReplicaId, intent: Intent) -> Entry {
+    replica.execute(id, &[intent]).expect("an intent that always does something")
 }
 
 fn read(sender: &Replica, prints: &[u8]) -> SpanRows {
     let mut sent = SpanWriter::default();
-    let mut room = Room { bytes: usize::MAX, cells: usize::MAX };
+    let mut space = SpanLimits { bytes: usize::MAX, cells: usize::MAX };
     let known = Known::new(prints);
-    sent.read(&sender.rows, &Span::all(), (&known, SALT, 0), &|_| true, &mut room).unwrap();
+    sent.read(&sender.rows, &Span::all(), (&known, SALT, 0), &|_| true, &mut space).unwrap();
     SpanRows::decode(sent.finish()).unwrap()
 }
 
@@ -42,9 +42,9 @@ fn incoming<'a>(sent: &'a SpanRows, vector: &'a VersionVector, span: &'a Span) -
 /// that write.
 fn undone() -> (Replica, Replica, Entry) {
     let (mut lima, mut tokyo) = (Replica::default(), Replica::default());
-    let written = decide(&mut lima, LIMA, set());
-    decide(&mut lima, LIMA, delete());
-    lima.receive(&decide(&mut tokyo, TOKYO, set()));
+    let written = execute(&mut lima, LIMA, set());
+    execute(&mut lima, LIMA, delete());
+    lima.receive(&execute(&mut tokyo, TOKYO, set()));
     assert!(lima.rows.0 == tokyo.rows.0);
     (lima, tokyo, written)
 }
@@ -79,7 +79,7 @@ fn a_cell_that_the_stream_touched_after_it_was_named_as_known_is_not_the_senders
 
 /// The same with a comparison: a range was equal when both sides scanned it.
 #[test]
-fn a_stretch_that_the_stream_touched_after_it_was_looked_at_is_not_known_to_be_equal() {
+fn a_range_that_the_stream_touched_after_it_was_looked_at_is_not_known_to_be_equal() {
     let (lima, mut tokyo, written) = undone();
     let mut tail = Tail::new(usize::MAX);
     let (looked, mark) = (read(&tokyo, &[]), tail.mark());
@@ -96,13 +96,13 @@ fn a_stretch_that_the_stream_touched_after_it_was_looked_at_is_not_known_to_be_e
 /// deletion.
 fn torn() -> (Replica, Replica, Contexts, Entry) {
     let (mut lima, mut tokyo) = (Replica::default(), Replica::default());
-    decide(&mut lima, LIMA, set());
+    execute(&mut lima, LIMA, set());
     let (mut contexts, store) = (Contexts::default(), tokyo.clone());
     contexts.begin(1);
     install(&mut tokyo.rows, &incoming(&read(&lima, &[]), &lima.applied, &Span::all()), &[]).unwrap();
     contexts.cover(&mut tokyo.rows, &Span::all(), &lima.applied).unwrap();
     let claim = contexts.least(&[key_span(b"a")], &tokyo.applied);
-    let deletion = tokyo.decide_after(TOKYO, &[delete()], claim).unwrap();
+    let deletion = tokyo.execute_after(TOKYO, &[delete()], claim).unwrap();
 
     let mut tokyo = store;
     let mut contexts = Contexts::open(&tokyo.rows).unwrap();
@@ -148,7 +148,7 @@ fn a_merge_with_what_a_crash_took_replaces_it_as_the_write_did() {
     let incoming = incoming(&sent, &lima.applied, &span);
     merge(&mut tokyo.rows, &incoming, &covered).unwrap();
     assert!(!read(&tokyo, &[]).keys.is_empty(), "the value stands where the deletion did not find it");
-    contexts.mend(&mut tokyo.rows, &incoming).unwrap();
+    contexts.repair(&mut tokyo.rows, &incoming).unwrap();
     assert!(read(&tokyo, &[]).keys.is_empty());
     contexts.cover(&mut tokyo.rows, &span, &lima.applied).unwrap();
     assert!(!contexts.is_torn(&Span::all()));
@@ -156,7 +156,7 @@ fn a_merge_with_what_a_crash_took_replaces_it_as_the_write_did() {
 
 /// A sender that lacks the lost entries cannot repair the range.
 #[test]
-fn a_torn_stretch_stays_torn_under_a_vector_that_lacks_what_it_is_owed() {
+fn a_torn_range_stays_torn_under_a_vector_that_lacks_what_it_is_owed() {
     let (lima, mut tokyo, mut contexts, _) = torn();
     contexts.cover(&mut tokyo.rows, &Span::all(), &[(ReplicaId(7), 7)].into_iter().collect()).unwrap();
     assert!(contexts.is_torn(&key_span(b"a")));
@@ -173,7 +173,7 @@ fn a_write_over_what_was_flushed_tears_nothing() {
     contexts.cover(&mut tokyo.rows, &key_span(b"a"), &[(LIMA, 4)].into_iter().collect()).unwrap();
     let before = contexts.clone();
     let seen: VersionVector = [(LIMA, 4), (ReplicaId(3), 2)].into_iter().collect();
-    let write = tokyo.decide_after(TOKYO, &[set()], seen).unwrap();
+    let write = tokyo.execute_after(TOKYO, &[set()], seen).unwrap();
     contexts.tear(&mut tokyo.rows, &write, &[(ReplicaId(3), 2)].into_iter().collect()).unwrap();
     assert_eq!(contexts, before);
     contexts.tear(&mut tokyo.rows, &write, &VersionVector::new()).unwrap();
@@ -184,7 +184,7 @@ fn a_write_over_what_was_flushed_tears_nothing() {
 
 /// Both sides have more keys and bytes than one batch holds, and most of them differ.
 #[test]
-fn a_stretch_with_many_large_rows_becomes_the_senders() {
+fn a_range_with_many_large_rows_becomes_the_senders() {
     let (mut lima, mut tokyo) = (Replica::default(), Replica::default());
     for (replica, id, step, fill) in [(&mut lima, LIMA, 2, b'l'), (&mut tokyo, TOKYO, 3, b't')] {
         for number in (0..4500).step_by(step) {
@@ -210,7 +210,7 @@ fn a_stretch_with_many_large_rows_becomes_the_senders() {
 
 /// If the key were written twice, the answer would be malformed, because its keys must ascend.
 #[test]
-fn a_key_that_goes_on_in_the_next_stretch_of_an_answer_travels_once() {
+fn a_key_that_goes_on_in_the_next_range_of_an_answer_travels_once() {
     let (mut lima, mut tokyo) = (Replica::default(), Replica::default());
     for (number, field) in (1..).zip(["w", "x", "y", "z"]) {
         let at = Address { key: "a".into(), kind: Kind::Hash, field: field.into() };
@@ -221,9 +221,9 @@ fn a_key_that_goes_on_in_the_next_stretch_of_an_answer_travels_once() {
     }
     let middle = fingerprints(&lima.rows, &Span::all(), &|_| true, SALT, 9).unwrap().unwrap().1.remove(2);
     let halves = [Span::new("", middle.clone()), Span::new(middle, "")];
-    let (mut sent, mut room) = (SpanWriter::default(), Room { bytes: usize::MAX, cells: usize::MAX });
+    let (mut sent, mut space) = (SpanWriter::default(), SpanLimits { bytes: usize::MAX, cells: usize::MAX });
     for half in &halves {
-        sent.read(&lima.rows, half, (&Known::default(), SALT, 0), &|_| true, &mut room).unwrap();
+        sent.read(&lima.rows, half, (&Known::default(), SALT, 0), &|_| true, &mut space).unwrap();
     }
     let sent = SpanRows::decode(sent.finish()).unwrap();
     assert_eq!((sent.keys.len(), sent.keys[0].1.elements.len()), (1, 4));

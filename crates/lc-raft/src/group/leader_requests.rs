@@ -26,7 +26,7 @@ impl Member {
     /// [`Error::Stopped`] if this member stopped.
     pub(super) async fn ask_once(&self, hint: Option<u16>, ask: &Ask, deadline: Instant) -> Result<Verdict, Error> {
         match hint.or_else(|| self.leader()) {
-            Some(leader) if leader == self.settings.me => self.decide(ask.clone(), deadline).await,
+            Some(leader) if leader == self.settings.me => self.run_as_leader(ask.clone(), deadline).await,
             // A command cannot be sent twice, so it waits for a link. A restarted member remembers its leader.
             Some(leader) if self.wire.reaches(leader) => Ok(self.forward(leader, ask, deadline).await),
             _ => self.running().map(|()| Verdict::NotLeader(None)),
@@ -37,11 +37,11 @@ impl Member {
     ///
     /// # Errors
     /// [`Error::Stopped`].
-    pub(super) async fn decide(&self, ask: Ask, deadline: Instant) -> Result<Verdict, Error> {
+    pub(super) async fn run_as_leader(&self, ask: Ask, deadline: Instant) -> Result<Verdict, Error> {
         let left = deadline.saturating_duration_since_now();
         // A command that was handed to openraft cannot be taken back, but a read can be abandoned.
         let late = if ask == Ask::Read { Verdict::NoQuorum } else { Verdict::Unknown };
-        let decided = async {
+        let verdict = async {
             match ask {
                 Ask::Propose(command) => self.propose_here(command).await,
                 Ask::Read => self.read_here(left).await,
@@ -49,7 +49,7 @@ impl Member {
                 Ask::Remove(node) => self.remove_here(node).await,
             }
         };
-        Types::timeout(left, decided).await.unwrap_or(Ok(late))
+        Types::timeout(left, verdict).await.unwrap_or(Ok(late))
     }
 
     async fn forward(&self, leader: u16, ask: &Ask, deadline: Instant) -> Verdict {
@@ -146,8 +146,8 @@ impl Member {
     /// Whether a learner has accepted anything from this leader. A node that never started must not count for a majority: a group of one could then commit
     /// nothing more, not even the node's removal.
     async fn answers(&self, node: u16) -> Result<bool, Error> {
-        let patience = Duration::from_millis(2 * self.settings.answer_timeout_ms);
-        self.wait_for_learner(node, Some(patience), |has, _| has.is_some()).await
+        let timeout = Duration::from_millis(2 * self.settings.answer_timeout_ms);
+        self.wait_for_learner(node, Some(timeout), |has, _| has.is_some()).await
     }
 
     /// Waits until `is_so` holds for the learner's last index and the last index of the leader's log. Returns false if that does not
@@ -155,7 +155,7 @@ impl Member {
     async fn wait_for_learner(
         &self,
         node: u16,
-        patience: Option<Duration>,
+        timeout: Option<Duration>,
         is_so: impl Fn(Option<u64>, u64) -> bool + Send,
     ) -> Result<bool, Error> {
         let ended = move |metrics: &RaftMetrics<Types>| {
@@ -163,7 +163,7 @@ impl Member {
             let has = progress.get(&node).and_then(|has| has.as_ref()).map(|has| has.index);
             is_so(has, metrics.last_log_index.unwrap_or(0))
         };
-        match self.core.wait(patience).metrics(ended, "a learner's progress").await {
+        match self.core.wait(timeout).metrics(ended, "a learner's progress").await {
             Ok(_) => Ok(true),
             Err(WaitError::Timeout(..)) => Ok(false),
             Err(WaitError::ShuttingDown) => Err(self.stopped(Fatal::Stopped)),

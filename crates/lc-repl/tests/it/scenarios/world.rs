@@ -222,7 +222,7 @@ impl World {
         let deps = node.replicator.applied().iter().filter(|(replica, _)| *replica != me).collect();
         let dot = Dot::new(me, prev_seq + 1);
         node.log.0.insert((me, dot.seq), Written { prev_seq, deps });
-        node.replicator.decided(dot);
+        node.replicator.note_executed(dot);
         self.durable(index);
     }
 

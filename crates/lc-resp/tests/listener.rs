@@ -12,7 +12,7 @@ use lc_db::{
     AckRequirement, Engine, Error, Host, ReadRequirement, RecordAccess, Reply, Session, Txn, View, WatchStamp,
 };
 use lc_policy::{Ack, Policy, Read, Table, Tables};
-use lc_resp::{Client, Connect, Door, Ends, Excess, Executed, Plain, Settings};
+use lc_resp::{Client, Connect, Ends, Excess, Executed, Listener, Plain, Settings};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
@@ -243,9 +243,10 @@ async fn open(settings: Settings) -> (SocketAddr, Arc<World>) {
         exceeded: Mutex::default(),
         prefetched: Mutex::default(),
     });
-    let door = Door::open("127.0.0.1:0".parse().expect("an address"), Plain, settings).await.expect("a free port");
-    let address = door.address().expect("it listens");
-    tokio::spawn(door.serve(Lobby(world.clone()), std::future::pending()));
+    let listener =
+        Listener::open("127.0.0.1:0".parse().expect("an address"), Plain, settings).await.expect("a free port");
+    let address = listener.address().expect("it listens");
+    tokio::spawn(listener.serve(Lobby(world.clone()), std::future::pending()));
     (address, world)
 }
 
@@ -261,7 +262,7 @@ async fn connect(address: SocketAddr) -> TcpStream {
 async fn talk(stream: &mut TcpStream, sent: &[u8], expected: &str) {
     stream.write_all(sent).await.expect("the server reads");
     let mut back = vec![0; expected.len()];
-    let read = tokio::time::timeout(PATIENCE, stream.read_exact(&mut back)).await;
+    let read = tokio::time::timeout(TIMEOUT, stream.read_exact(&mut back)).await;
     read.expect("an answer in time").expect("an answer");
     assert_eq!(String::from_utf8_lossy(&back), expected);
 }
@@ -269,7 +270,7 @@ async fn talk(stream: &mut TcpStream, sent: &[u8], expected: &str) {
 /// Everything that the server sends until it closes the connection.
 async fn rest(stream: &mut TcpStream) -> String {
     let mut back = Vec::new();
-    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut back)).await;
+    let read = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut back)).await;
     read.expect("the server closes in time").expect("a clean end");
     String::from_utf8_lossy(&back).into_owned()
 }
@@ -481,7 +482,7 @@ async fn an_end_of_input_is_not_the_end_of_output() {
     assert_eq!(rest(&mut stream).await, "+OK\r\n$1\r\n1\r\n");
 }
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_turns_of_a_pipeline_share_one_wait_for_other_regions() {
@@ -493,7 +494,7 @@ async fn the_turns_of_a_pipeline_share_one_wait_for_other_regions() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, is_executed).await.expect("the last write does not wait for the first");
+    tokio::time::timeout(TIMEOUT, is_executed).await.expect("the last write does not wait for the first");
     world.others.send_replace(Others::Answering);
     talk(&mut stream, b"", &"+OK\r\n".repeat(1000)).await;
 }
@@ -604,7 +605,7 @@ async fn half_a_large_request_is_waited_for_only_so_long_and_half_a_small_one_fo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_requests_share_a_room_and_small_ones_need_none() {
+async fn large_requests_share_a_memory_limit_and_small_ones_need_none() {
     let (address, world) = open(Settings { buffers_bytes_max: 6 << 20, ..impatient() }).await;
     let half = |length: usize| [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$8000000\r\n".as_slice(), &vec![b'x'; length]].concat();
     let (mut first, mut second, mut third) = (connect(address).await, connect(address).await, connect(address).await);
@@ -621,7 +622,7 @@ async fn large_requests_share_a_room_and_small_ones_need_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_reply_without_room_is_told_so_and_the_connection_goes_on() {
+async fn a_large_reply_without_space_is_told_so_and_the_connection_goes_on() {
     let (address, world) = open(Settings { buffers_bytes_max: 12 << 20, ..settings() }).await;
     let (mut deaf, mut other) = (connect(address).await, connect(address).await);
     let value = vec![b'v'; 7 << 20];
@@ -638,5 +639,5 @@ async fn a_large_reply_without_room_is_told_so_and_the_connection_goes_on() {
     );
     talk(&mut other, b"getset k small\r\n", &taken).await;
     talk(&mut other, b"get k\r\n", "$5\r\nsmall\r\n").await;
-    assert_eq!(*world.exceeded.lock().expect("no panic"), [Excess::NoRoomToReply; 2]);
+    assert_eq!(*world.exceeded.lock().expect("no panic"), [Excess::NoSpaceToReply; 2]);
 }

@@ -15,7 +15,7 @@ use crate::errors::Kind;
 
 /// The memory budget of one listener.
 #[derive(Clone)]
-pub(crate) struct Room {
+pub(crate) struct BodyMemory {
     units: Arc<Semaphore>,
 }
 
@@ -26,10 +26,10 @@ pub(crate) struct Share {
     bytes: usize,
 }
 
-impl Room {
+impl BodyMemory {
     /// Creates a budget of `bytes` for concurrent bodies.
-    pub(crate) fn new(bytes: usize) -> Room {
-        Room { units: Arc::new(Semaphore::new(bytes / UNIT_BYTES)) }
+    pub(crate) fn new(bytes: usize) -> BodyMemory {
+        BodyMemory { units: Arc::new(Semaphore::new(bytes / UNIT_BYTES)) }
     }
 
     /// A share that holds nothing yet.
@@ -89,12 +89,12 @@ const PIECE_BYTES: usize = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
-    use super::Room;
+    use super::BodyMemory;
 
     #[test]
-    fn a_share_that_does_not_fit_is_refused_and_given_back_room_is_room_again() {
-        let room = Room::new(4096);
-        let (mut one, mut other) = (room.share(), room.share());
+    fn a_share_that_does_not_fit_is_refused_and_released_memory_is_free_again() {
+        let body_memory = BodyMemory::new(4096);
+        let (mut one, mut other) = (body_memory.share(), body_memory.share());
         assert!(one.grow(1).is_ok() && one.grow(1023).is_ok() && one.grow(2048).is_ok());
         assert_eq!(other.grow(1025).map_err(|problem| problem.code), Err("busy"));
         assert!(other.grow(1024).is_ok());

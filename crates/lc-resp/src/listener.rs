@@ -105,23 +105,23 @@ impl Default for Settings {
 }
 
 /// A listening listener.
-pub struct Door<S> {
+pub struct Listener<S> {
     listener: TcpListener,
     secure: Arc<S>,
     settings: Arc<Settings>,
     buffers: Buffers,
 }
 
-impl<S: Secure> Door<S> {
-    /// Starts to listen. Connections wait in the backlog until [`Door::serve`] runs.
-    pub async fn open(address: SocketAddr, secure: S, settings: Settings) -> Result<Door<S>, Error> {
+impl<S: Secure> Listener<S> {
+    /// Starts to listen. Connections wait in the backlog until [`Listener::serve`] runs.
+    pub async fn open(address: SocketAddr, secure: S, settings: Settings) -> Result<Listener<S>, Error> {
         let listener = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
         let buffers = Buffers::new(settings.buffers_bytes_max);
-        Ok(Door { listener, secure: Arc::new(secure), settings: Arc::new(settings), buffers })
+        Ok(Listener { listener, secure: Arc::new(secure), settings: Arc::new(settings), buffers })
     }
 
     /// Makes this listener use the memory of `other` for large requests and replies, so that one limit holds for both.
-    pub fn share_buffers_of(&mut self, other: &Door<S>) {
+    pub fn share_buffers_of(&mut self, other: &Listener<S>) {
         self.buffers = other.buffers.clone();
     }
 

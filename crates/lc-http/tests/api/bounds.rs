@@ -97,7 +97,7 @@ async fn one_connection_too_many_waits_until_another_ends() {
 }
 
 #[tokio::test]
-async fn an_answer_that_nobody_takes_is_given_up_and_others_find_room_again() {
+async fn an_answer_that_nobody_takes_is_given_up_and_others_find_space_again() {
     let settings =
         Settings { bodies_bytes_max: 8 << 20, stall_timeout: Some(Duration::from_secs(3)), ..Settings::default() };
     let client = Client::with(furnished(), settings).await;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use lc_http::{Door, Settings};
+use lc_http::{Listener, Settings};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -13,10 +13,10 @@ use crate::node::Node;
 async fn open(node: Node, token: Option<&str>) -> (SocketAddr, Arc<Node>) {
     let node = Arc::new(node);
     let settings = Settings { token: token.map(str::to_owned), ..Settings::default() };
-    let door = Door::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
-    let address = door.address().expect("it listens");
+    let listener = Listener::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
+    let address = listener.address().expect("it listens");
     let inside = node.clone();
-    tokio::spawn(door.serve(inside, std::future::pending()));
+    tokio::spawn(listener.serve(inside, std::future::pending()));
     (address, node)
 }
 

@@ -25,13 +25,13 @@ mod public;
 pub use self::public::PublicTls;
 
 /// A listener's TLS stream at the node's end.
-pub type DoorStream = tokio_rustls::server::TlsStream<TcpStream>;
+pub type ListenerStream = tokio_rustls::server::TlsStream<TcpStream>;
 /// A listener's TLS stream at the end of an operator's command.
 pub type VisitorStream = tokio_rustls::client::TlsStream<TcpStream>;
 
 /// The node's end of TLS at a listener. Cheap to clone; all clones present the same certificate, also after a renewal.
 #[derive(Clone)]
-pub struct DoorTls {
+pub struct ListenerTls {
     shown: Arc<RwLock<Shown>>,
 }
 
@@ -55,12 +55,12 @@ impl Shown {
     }
 }
 
-impl DoorTls {
+impl ListenerTls {
     /// Reads the certificate (with any intermediate ones) and its key, PEM. With `client_authority`, clients must present a certificate of that authority.
     ///
     /// # Errors
     /// `File` or `Certificate`, saying which file and what is wrong with it.
-    pub fn load(certificate: &Path, key: &Path, client_authority: Option<&Path>) -> Result<DoorTls, Error> {
+    pub fn load(certificate: &Path, key: &Path, client_authority: Option<&Path>) -> Result<ListenerTls, Error> {
         let chain = certificates(certificate)?;
         let validity = Validity::of_chain(&chain)?;
         let key = private_key(key)?;
@@ -80,14 +80,14 @@ impl DoorTls {
         let config =
             builder.with_single_cert(chain, key).map_err(|e| unusable("use certificate and key together", &e))?;
         let shown = Shown { acceptor: TlsAcceptor::from(Arc::new(config)), validity };
-        Ok(DoorTls { shown: Arc::new(RwLock::new(shown)) })
+        Ok(ListenerTls { shown: Arc::new(RwLock::new(shown)) })
     }
 
     /// Uses the certificate of `newer` for new connections. Open connections continue.
     ///
     /// # Errors
     /// `Certificate` if the newer certificate is not valid at this time (Unix ms) and the present one is; the present one then stays.
-    pub fn renew(&self, newer: &DoorTls, now_ms: u64) -> Result<(), Error> {
+    pub fn renew(&self, newer: &ListenerTls, now_ms: u64) -> Result<(), Error> {
         let newer = newer.shown.read().clone();
         let mut shown = self.shown.write();
         shown.check_successor(&newer, now_ms)?;
@@ -104,7 +104,7 @@ impl DoorTls {
     ///
     /// # Errors
     /// The error that ended the handshake.
-    pub async fn accept(&self, stream: TcpStream) -> io::Result<DoorStream> {
+    pub async fn accept(&self, stream: TcpStream) -> io::Result<ListenerStream> {
         let acceptor = self.shown.read().acceptor.clone();
         acceptor.accept(stream).await
     }
@@ -219,7 +219,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
-    use super::{DoorStream, DoorTls, TcpStream, VisitorStream, VisitorTls, io};
+    use super::{ListenerStream, ListenerTls, TcpStream, VisitorStream, VisitorTls, io};
     use crate::{Authority, Fingerprint, NodeName};
 
     fn files() -> (tempfile::TempDir, [std::path::PathBuf; 3]) {
@@ -233,13 +233,13 @@ mod tests {
     }
 
     async fn shake(
-        door: DoorTls,
+        tls: ListenerTls,
         visitor: VisitorTls,
         host: &str,
-    ) -> (io::Result<DoorStream>, io::Result<VisitorStream>) {
+    ) -> (io::Result<ListenerStream>, io::Result<VisitorStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let accepting = async { door.accept(listener.accept().await.unwrap().0).await };
+        let accepting = async { tls.accept(listener.accept().await.unwrap().0).await };
         let connecting = async { visitor.connect(host, TcpStream::connect(address).await.unwrap()).await };
         tokio::join!(accepting, connecting)
     }
@@ -247,8 +247,8 @@ mod tests {
     #[tokio::test]
     async fn a_visitor_who_trusts_the_authority_gets_in() {
         let (_dir, [authority, certificate, key]) = files();
-        let door = DoorTls::load(&certificate, &key, None).unwrap();
-        let (inside, outside) = shake(door, VisitorTls::load(&authority).unwrap(), "oslo").await;
+        let tls = ListenerTls::load(&certificate, &key, None).unwrap();
+        let (inside, outside) = shake(tls, VisitorTls::load(&authority).unwrap(), "oslo").await;
         let (mut inside, mut outside) = (inside.unwrap(), outside.unwrap());
         outside.write_all(b"PING").await.unwrap();
         let mut read = [0; 4];
@@ -257,12 +257,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_door_of_another_name_or_authority_is_not_trusted() {
+    async fn an_endpoint_of_another_name_or_authority_is_not_trusted() {
         let (_dir, [authority, certificate, key]) = files();
         let (_other_dir, [other, ..]) = files();
-        let door = DoorTls::load(&certificate, &key, None).unwrap();
-        assert!(shake(door.clone(), VisitorTls::load(&authority).unwrap(), "tokyo").await.1.is_err());
-        assert!(shake(door, VisitorTls::load(&other).unwrap(), "oslo").await.1.is_err());
+        let tls = ListenerTls::load(&certificate, &key, None).unwrap();
+        assert!(shake(tls.clone(), VisitorTls::load(&authority).unwrap(), "tokyo").await.1.is_err());
+        assert!(shake(tls, VisitorTls::load(&other).unwrap(), "oslo").await.1.is_err());
     }
 
     #[tokio::test]
@@ -274,7 +274,7 @@ mod tests {
             <[u8; 16]>::try_from(&fingerprint.bytes()[..16]).unwrap()
         };
         let ours = || VisitorTls::invited(beginning(&authority)).unwrap();
-        let alone = DoorTls::load(&certificate, &key, None).unwrap();
+        let alone = ListenerTls::load(&certificate, &key, None).unwrap();
         let error = shake(alone, ours(), "oslo").await.1.unwrap_err();
         assert!(error.to_string().contains("UnknownIssuer"), "the authority's certificate was not shown: {error}");
         assert_eq!(super::TlsFailure::of(&std::io::Error::other(error)), Some(super::TlsFailure::UnknownIssuer));
@@ -282,20 +282,20 @@ mod tests {
             fs::write(to, fs::read_to_string(to).unwrap() + &fs::read_to_string(from).unwrap()).unwrap();
         };
         add(&certificate, &authority);
-        let both = DoorTls::load(&certificate, &key, None).unwrap();
+        let both = ListenerTls::load(&certificate, &key, None).unwrap();
         assert!(shake(both.clone(), ours(), "oslo").await.1.is_ok());
         assert!(shake(both.clone(), ours(), "tokyo").await.1.is_err());
         assert!(shake(both, VisitorTls::invited(beginning(&other)).unwrap(), "oslo").await.1.is_err());
         // Anybody can present the authority's public certificate, but it did not sign theirs.
         add(&other_certificate, &authority);
-        let pretender = DoorTls::load(&other_certificate, &other_key, None).unwrap();
+        let pretender = ListenerTls::load(&other_certificate, &other_key, None).unwrap();
         assert!(shake(pretender, ours(), "oslo").await.1.is_err());
     }
 
     #[tokio::test]
     async fn a_visitor_without_a_certificate_is_refused_where_one_is_asked_for() {
         let (_dir, [authority, certificate, key]) = files();
-        let door = DoorTls::load(&certificate, &key, Some(&authority)).unwrap();
-        assert!(shake(door, VisitorTls::load(&authority).unwrap(), "oslo").await.0.is_err());
+        let tls = ListenerTls::load(&certificate, &key, Some(&authority)).unwrap();
+        assert!(shake(tls, VisitorTls::load(&authority).unwrap(), "oslo").await.0.is_err());
     }
 }

@@ -129,7 +129,7 @@ impl Known {
             tables: crate::test_hooks::enforced_tables(config, control_plane.restored.or_those_of(catalogue)),
             regions,
             left: catalogue.nodes().filter(|node| !node.is_active()).map(|node| node.id).collect(),
-            cursor_keys: crate::changes::cursor_keys(catalogue, &session_keys),
+            cursor_keys: crate::request::changes::cursor_keys(catalogue, &session_keys),
             session_keys,
             peers,
         }
@@ -478,9 +478,9 @@ impl Node {
     }
 
     /// The control plane's own state, for operators.
-    pub(crate) fn control_plane_status(&self) -> crate::status::ControlPlaneStatus {
+    pub(crate) fn control_plane_status(&self) -> crate::monitoring::status::ControlPlaneStatus {
         let status = self.control_plane.status();
-        crate::status::ControlPlaneStatus {
+        crate::monitoring::status::ControlPlaneStatus {
             leader: status.leader.map(|leader| self.region_of(leader)),
             voters: status.voters.iter().map(|&voter| self.region_of(voter)).collect(),
             voter_nodes: status.voters.iter().copied().collect(),

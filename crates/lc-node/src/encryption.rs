@@ -21,7 +21,7 @@ pub use usage::{Usage, usage};
 /// Whether a data directory can be used only with its keys.
 pub fn is_encrypted(data_dir: &Path) -> bool {
     let records = data_dir.join(RECORDS);
-    let is_marked = records.is_file() && !crate::bucket::has_records(data_dir);
+    let is_marked = records.is_file() && !crate::storage::bucket::has_records(data_dir);
     is_marked || (!records.is_dir() && data_dir.join(ENCRYPTED_RECORDS).exists())
 }
 

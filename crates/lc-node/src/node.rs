@@ -16,14 +16,14 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::activity::Activity;
-use crate::clients::Clients;
 use crate::control_plane::{self, ControlPlane, Known};
-use crate::disk_threads::{self, Wakeup};
-use crate::durable::{Durable, Waits};
-use crate::links::{self, PeerLinks};
-use crate::waiting::Waiting;
+use crate::peers::links::{self, PeerLinks};
+use crate::request::clients::Clients;
+use crate::request::waiting::Waiting;
+use crate::request::write_queue::WriteQueue;
+use crate::storage::disk_threads::{self, Wakeup};
+use crate::storage::durable::{Durable, Waits};
 use crate::watchdog::Watchdog;
-use crate::write_queue::WriteQueue;
 use crate::{ClientExcess, ClientInfo, Config, Connection, Error};
 
 /// A running node. Its public methods may be called from any task.
@@ -34,12 +34,12 @@ pub struct Node {
     pub(crate) outlines: Arc<lc_member::Outlines>,
     pub(crate) clock: RealClock,
     pub(crate) clients: Clients,
-    pub(crate) access: crate::access::AccessControl,
+    pub(crate) access: crate::request::access::AccessControl,
     pub(crate) audit: Arc<crate::audit::Audit>,
     pub(crate) links: PeerLinks,
     pub(crate) wakeup: Wakeup,
-    pub(crate) gathering: crate::gathering::Gathering,
-    pub(crate) slices: crate::slices::Slices,
+    pub(crate) gathering: crate::storage::gathering::Gathering,
+    pub(crate) slices: crate::request::slices::Slices,
     pub(crate) activity: Activity,
     pub(crate) watchdog: Watchdog,
     pub(crate) durable: watch::Sender<Durable>,
@@ -62,22 +62,22 @@ pub struct Node {
     pub(crate) told: crate::admin::Told,
     pub(crate) drills: crate::drill::Drills,
     pub(crate) erasing: crate::erasure::Erasing,
-    pub(crate) feeds: crate::changes::Feeds,
-    pub(crate) messages: crate::messages::Messages,
-    pub(crate) tracking: crate::tracking::Tracking,
-    pub(crate) latencies: crate::latencies::Latencies,
-    pub(crate) observation: crate::clients::Observation,
-    pub(crate) traces: crate::traces::Traces,
-    pub(crate) reports: crate::reports::Reports,
+    pub(crate) feeds: crate::request::changes::Feeds,
+    pub(crate) messages: crate::peers::messages::Messages,
+    pub(crate) tracking: crate::request::tracking::Tracking,
+    pub(crate) latencies: crate::monitoring::latencies::Latencies,
+    pub(crate) observation: crate::request::clients::Observation,
+    pub(crate) traces: crate::monitoring::traces::Traces,
+    pub(crate) reports: crate::peers::reports::Reports,
     pub(crate) routing: crate::routing::RoutingState,
     pub(crate) remote: crate::remote::RemoteState,
     pub(crate) shards: crate::shards::Shards,
     pub(crate) peer_requests: crate::peers::PeerRequests,
     pub(crate) monitor: std::sync::OnceLock<crate::Monitor>,
-    pub(crate) glances: crate::overview::Glances,
+    pub(crate) glances: crate::monitoring::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
-    pub(crate) relayed_commands: crate::relayed_commands::RelayedCommands,
-    pub(crate) fetches: crate::fetching::Fetches,
+    pub(crate) relayed_commands: crate::peers::relayed_commands::RelayedCommands,
+    pub(crate) fetches: crate::peers::fetching::Fetches,
     seeds: AtomicU64,
     /// Frames that the placement check has dropped.
     pub(crate) frames_withheld: AtomicU64,
@@ -113,7 +113,7 @@ impl Node {
         member.raise_level(known.tables.level())?;
         crate::shards::check_records(&config, &control_plane.catalogue(), &member)?;
         await_cluster(&mut member, &control_plane, &config, is_clone);
-        crate::disk_repair_log::tell_put_aside(&member, &config.data_dir);
+        crate::monitoring::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };
         let node = Arc::new(Node {
             outlines: member.outlines(),
@@ -125,7 +125,7 @@ impl Node {
             links: PeerLinks::default(),
             wakeup: Wakeup::default(),
             gathering: Default::default(),
-            slices: crate::slices::Slices::default(),
+            slices: crate::request::slices::Slices::default(),
             activity: Activity::default(),
             watchdog: Watchdog::start(tokio::runtime::Handle::current()),
             durable: watch::Sender::new(durable),
@@ -143,22 +143,22 @@ impl Node {
             told: crate::admin::Told::default(),
             drills: crate::drill::Drills::default(),
             erasing: crate::erasure::Erasing::default(),
-            feeds: crate::changes::Feeds::default(),
-            messages: crate::messages::Messages::default(),
-            tracking: crate::tracking::Tracking::default(),
-            latencies: crate::latencies::Latencies::default(),
+            feeds: crate::request::changes::Feeds::default(),
+            messages: crate::peers::messages::Messages::default(),
+            tracking: crate::request::tracking::Tracking::default(),
+            latencies: crate::monitoring::latencies::Latencies::default(),
             observation: Default::default(),
-            traces: crate::traces::Traces::default(),
-            reports: crate::reports::Reports::default(),
+            traces: crate::monitoring::traces::Traces::default(),
+            reports: crate::peers::reports::Reports::default(),
             routing: crate::routing::RoutingState::default(),
             remote: crate::remote::RemoteState::default(),
             shards: crate::shards::Shards::default(),
             peer_requests: crate::peers::PeerRequests::new(RealRandom.u64()),
             monitor: Default::default(),
-            glances: crate::overview::Glances::default(),
+            glances: crate::monitoring::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
-            relayed_commands: crate::relayed_commands::RelayedCommands::default(),
-            fetches: crate::fetching::Fetches::default(),
+            relayed_commands: crate::peers::relayed_commands::RelayedCommands::default(),
+            fetches: crate::peers::fetching::Fetches::default(),
             seeds: AtomicU64::new(RealRandom.u64()),
             frames_withheld: AtomicU64::new(0),
             threads: parking_lot::Mutex::default(),
@@ -186,7 +186,7 @@ impl Node {
         tokio::spawn(crate::audit::run(node.clone()));
         crate::routing::start(&node);
         tokio::spawn(crate::aggregates::follow(node.clone()));
-        tokio::spawn(crate::global_copies::run(Arc::downgrade(&node)));
+        tokio::spawn(crate::storage::global_copies::run(Arc::downgrade(&node)));
         tokio::spawn(crate::admin::stranded::after_failover::listing::remove_retried(Arc::downgrade(&node)));
         tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
@@ -380,14 +380,14 @@ pub fn check_data_owner(config: &Config) -> Result<(), Error> {
     if config.data_dir.is_dir() {
         lc_member::Identity::read(&RealDisk::open(&config.data_dir)?, &config.cluster, NodeId(config.node_id))?;
     }
-    crate::bucket::check_configured(config)
+    crate::storage::bucket::check_configured(config)
 }
 
 /// Opens the record store. Returns whether it was cloned just now.
 fn open_store(config: &Config, disk: &Arc<dyn lc_env::Disk>) -> Result<(Arc<dyn Store>, bool), Error> {
-    crate::bucket::check_configured(config)?;
+    crate::storage::bucket::check_configured(config)?;
     match &config.bucket {
-        Some(bucket) => crate::bucket::open_store(config, bucket, disk),
+        Some(bucket) => crate::storage::bucket::open_store(config, bucket, disk),
         None => Ok((crate::encryption::open_store(config, disk.as_ref(), &store_options(config))?, false)),
     }
 }

@@ -1,9 +1,18 @@
-//! Frames and requests between the nodes of one shard, other than the member's own.
+//! Traffic between the nodes of one shard: link events, outgoing frames, and the node's own requests and messages.
 //!
 //! A new kind of request needs two [`Tag`]s and a handler in `dispatch.rs`. The sender calls [`PeerRequest::send`], and the
 //! handler calls [`Requester::reply`].
 
+pub(crate) mod audience;
 mod dispatch;
+pub(crate) mod fetching;
+pub(crate) mod heartbeats;
+pub(crate) mod links;
+pub(crate) mod messages;
+pub(crate) mod outbound;
+pub(crate) mod peer_queries;
+pub(crate) mod relayed_commands;
+pub(crate) mod reports;
 mod requests;
 mod tag;
 

@@ -21,10 +21,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use self::tables::{declarations_of, tables_of};
-use crate::archive::{Checkpoint, Definitions, Vector, stored, vector_of};
 use crate::control_plane::RESTORED_TABLES;
 use crate::encryption::{self, create_store, records_name};
 use crate::erasure::lists::{RESTORED_ERASURES, exported, imported};
+use crate::storage::archive::{Checkpoint, Definitions, Vector, stored, vector_of};
 use crate::{BEGINS_CLUSTER, Error};
 
 /// A restored data directory that is being filled, beside its final path. If it is dropped before [`Draft::finish`], the next attempt removes it.

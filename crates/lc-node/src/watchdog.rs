@@ -8,7 +8,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 
 use tokio::runtime::Handle;
 
-use crate::turn::TURN_MAX;
+use crate::request::turn::TURN_MAX;
 
 /// Its thread ends when this is dropped.
 pub(crate) struct Watchdog(SyncSender<()>);

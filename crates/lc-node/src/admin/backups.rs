@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{Refusal, RefusalKind};
-use crate::archive::stored;
+use crate::storage::archive::stored;
 use crate::{Node, control_plane};
 
 const DIGEST_WAIT_MAX: Duration = Duration::from_secs(20);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Refusal, RefusalKind};
 use crate::Node;
 use crate::control_plane::{Kinship, LINK_VERSION, is_reachable};
-use crate::status::PeerStatus;
+use crate::monitoring::status::PeerStatus;
 
 /// The part of the cluster that is lost.
 #[derive(Clone, Copy)]

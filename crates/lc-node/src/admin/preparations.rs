@@ -90,7 +90,7 @@ impl Node {
         until.saturating_sub(self.now())
     }
 
-    fn nodes_away(&self, is_away: impl Fn(&crate::status::PeerStatus) -> bool) -> Vec<NodeId> {
+    fn nodes_away(&self, is_away: impl Fn(&crate::monitoring::status::PeerStatus) -> bool) -> Vec<NodeId> {
         let status = self.status();
         status.peers.iter().filter(|peer| is_away(peer)).map(|peer| NodeId(peer.node_id)).collect()
     }

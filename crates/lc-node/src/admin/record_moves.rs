@@ -12,7 +12,7 @@ use lc_policy::{Ack, Table, key_in_partition, parent_of};
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
-use crate::fetching::Purpose;
+use crate::peers::fetching::Purpose;
 
 impl Node {
     /// Moves a record. If the future is dropped, the record may exist under both keys until the request is repeated.

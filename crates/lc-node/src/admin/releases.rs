@@ -9,7 +9,7 @@ use lc_policy::Tables;
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
-use crate::status::PeerStatus;
+use crate::monitoring::status::PeerStatus;
 
 /// A feature of a change that only later releases know.
 struct New {

@@ -8,7 +8,7 @@ use lc_core::{ReplicaId, VersionVector};
 use serde::{Deserialize, Serialize};
 
 use super::{Refusal, RefusalKind};
-use crate::archive::stored;
+use crate::storage::archive::stored;
 use crate::{Node, Peer};
 
 /// How far a node is, as it reports to the other nodes of its region.

@@ -19,7 +19,7 @@ use super::merge_functions::check_function;
 use super::residency::{add_placement, inherited};
 use super::{Refusal, RefusalKind};
 use crate::Node;
-use crate::status::temporary_primaries;
+use crate::monitoring::status::temporary_primaries;
 
 impl Node {
     /// Every table with its dials.

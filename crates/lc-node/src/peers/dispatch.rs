@@ -10,7 +10,8 @@ use lc_member::{EntryBatch, wire};
 use super::{Requester, Tag};
 use crate::blocking::run_blocking_if;
 use crate::control_plane::{self, bootstrap, quorum_recovery, relay, split};
-use crate::{Node, audience, drill, fetching, messages, peer_queries, relayed_commands, remote, reports, routing};
+use crate::peers::{audience, fetching, messages, peer_queries, relayed_commands, reports};
+use crate::{Node, drill, remote, routing};
 
 pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &Bytes) {
     let tag = Tag::of(frame);

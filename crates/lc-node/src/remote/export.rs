@@ -152,7 +152,7 @@ impl Node {
         put_bytes(&mut bytes, &serde_json::to_vec(&status).unwrap_or_default());
         bytes.extend(if has_catalogue { catalogue.snapshot_for_remote() } else { Vec::new() });
         let piece = writer.finish(&bytes, |signed| {
-            let identity = crate::links::identity(&self.config.link);
+            let identity = crate::peers::links::identity(&self.config.link);
             identity.and_then(|it| it.sign(signed, session.created_ms)).map_err(Refusal::unavailable)
         })?;
         session.outcome = Some((manifest.upto, catalogue.version()));

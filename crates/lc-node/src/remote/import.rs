@@ -188,7 +188,7 @@ impl Node {
         if catalogue.cluster().is_some_and(|cluster| cluster.id.to_string() != *cluster_id) {
             return Err(refused("the bundle is from another cluster".to_owned()));
         }
-        let identity = crate::links::identity(&self.config.link);
+        let identity = crate::peers::links::identity(&self.config.link);
         let signer = identity.and_then(|identity| identity.verify(&envelope.signed, &envelope.proof, *created_ms));
         let signer =
             signer.map_err(|error| refused(format!("the bundle is damaged or from another cluster: {error}")))?;

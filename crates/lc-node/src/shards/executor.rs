@@ -9,7 +9,7 @@ use lc_db::{CarriedScripts, Error, Ownership, Receipt, RecordAccess, Reply, Sess
 
 use super::command_frames::{Call, Caller, Opening, Response};
 use super::link::{COMMANDS, Link};
-use crate::turn::Turn;
+use crate::request::turn::Turn;
 use crate::{ClientInfo, Connection, Node, Unreleased};
 
 /// The session of one link.

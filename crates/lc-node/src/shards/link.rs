@@ -135,7 +135,7 @@ impl Node {
         if let Some(tls) = &*tls {
             return Ok(tls.clone());
         }
-        let loaded = crate::links::identity(&self.config.link).and_then(|identity| ShardTls::new(&identity));
+        let loaded = crate::peers::links::identity(&self.config.link).and_then(|identity| ShardTls::new(&identity));
         Ok(tls.insert(loaded.map_err(|error| io::Error::other(error.to_string()))?).clone())
     }
 

@@ -1,4 +1,4 @@
-//! The waits of one simulated connection, and its way to the member. A node has both in `lc-node/src/connection/`.
+//! The waits of one simulated connection, and its way to the member. A node has both in `lc-node/src/request/connection/`.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;

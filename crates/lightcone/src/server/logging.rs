@@ -81,7 +81,7 @@ mod tests {
         let shows = |filter: &str, target: &str, level| {
             without_foreign_chatter(filter.parse::<Targets>().expect("a filter")).would_enable(target, &level)
         };
-        assert!(shows("info", "lc_node::links", Level::INFO) && !shows("info", "openraft::core", Level::INFO));
+        assert!(shows("info", "lc_node::peers::links", Level::INFO) && !shows("info", "openraft::core", Level::INFO));
         assert!(shows("info", "openraft::core", Level::WARN) && !shows("error", "openraft::core", Level::WARN));
         assert!(!shows("info", "openraft::raft::raft_inner", Level::ERROR));
         let heartbeat = "openraft::core::heartbeat::worker";

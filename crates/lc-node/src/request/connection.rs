@@ -8,8 +8,8 @@ use bytes::Bytes;
 use lc_db::{Reply, Session};
 use lc_member::Request;
 
-use crate::clients::Client;
-use crate::waiting::Awaited;
+use crate::request::clients::Client;
+use crate::request::waiting::Awaited;
 use crate::{ClientExcess, ClientInfo, Node};
 
 mod driver;

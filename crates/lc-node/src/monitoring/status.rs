@@ -8,7 +8,7 @@ use lc_repl::{Alarm, PeerView};
 use serde::Serialize;
 
 use crate::Node;
-use crate::memory::{MemoryStatus, PressureStatus};
+use crate::monitoring::memory::{MemoryStatus, PressureStatus};
 
 mod filling;
 mod primaries;

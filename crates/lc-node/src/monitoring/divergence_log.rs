@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::Node;
-use crate::status::{DivergenceStatus, FillingStatus};
+use crate::monitoring::status::{DivergenceStatus, FillingStatus};
 
 /// The messages that were logged already.
 #[derive(Default)]

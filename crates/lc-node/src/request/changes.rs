@@ -14,7 +14,7 @@ pub use lc_crdt::Kind;
 pub use lc_member::changes::{Change, Element, Event, FeedError, Record, Value};
 pub use lc_policy::client_key;
 
-use crate::durable::Durable;
+use crate::storage::durable::Durable;
 use crate::{Node, OPERATOR};
 
 /// The node's open feeds.

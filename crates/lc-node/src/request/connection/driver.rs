@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Connection;
-use crate::waiting::{Awaited, Hold};
+use crate::request::waiting::{Awaited, Hold};
 
 /// The state between a connection's steps.
 #[derive(Default)]

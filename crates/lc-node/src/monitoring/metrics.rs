@@ -13,7 +13,7 @@ use lc_db::Outcome;
 use lc_member::ledger::Totals;
 
 use crate::Node;
-use crate::status::{PeerStatus, Status};
+use crate::monitoring::status::{PeerStatus, Status};
 
 /// A metric.
 pub struct Metric {

@@ -12,9 +12,9 @@ use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
 
 use crate::blocking::run_blocking_if;
-use crate::divergence_log::DivergenceLog;
-use crate::heartbeats::{self, LinkRuntime};
-use crate::turn::Turn;
+use crate::monitoring::divergence_log::DivergenceLog;
+use crate::peers::heartbeats::{self, LinkRuntime};
+use crate::request::turn::Turn;
 use crate::{Error, LinkConfig, Node, control_plane, peers};
 
 /// The links, and the WAN emulation of a development world.

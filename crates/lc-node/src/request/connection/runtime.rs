@@ -11,10 +11,10 @@ use lc_member::{LongWrite, Member, Outgoing, Runtime, Ticket};
 use tokio::sync::watch;
 
 use crate::Node;
-use crate::durable::Durable;
-use crate::tracking::as_writer;
-use crate::waiting::Awaited;
-use crate::write_queue::Slot;
+use crate::request::tracking::as_writer;
+use crate::request::waiting::Awaited;
+use crate::request::write_queue::Slot;
+use crate::storage::durable::Durable;
 
 /// The node, and its records of one connection's writes.
 pub(super) struct NodeRuntime {

@@ -6,8 +6,8 @@ use lc_policy::Topology;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::clients::Rate;
-use crate::reports::{Link, Report, is_heard};
+use crate::peers::reports::{Link, Report, is_heard};
+use crate::request::clients::Rate;
 use crate::{Node, Status};
 
 /// Rates that are only measured while somebody looks.

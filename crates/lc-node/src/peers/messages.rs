@@ -20,10 +20,10 @@ use lc_env::{Random, RealRandom};
 use lc_member::{Label, Outgoing};
 use parking_lot::{Mutex, RwLock};
 
-use crate::audience::Others;
-use crate::clients::Client;
-use crate::inbox::Unread;
 use crate::peers::Tag;
+use crate::peers::audience::Others;
+use crate::request::clients::Client;
+use crate::request::inbox::Unread;
 use crate::{ClientExcess, Node};
 
 mod tallies;

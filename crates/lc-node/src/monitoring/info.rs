@@ -152,7 +152,7 @@ fn memory(status: &Status, cache: lc_policy::Cache) -> Vec<(&'static str, String
             ("used_memory_rss_human", human(resident)),
         ]);
     }
-    if let Some(peak) = crate::memory::peak_bytes() {
+    if let Some(peak) = crate::monitoring::memory::peak_bytes() {
         fields.extend([("used_memory_peak", peak.to_string()), ("used_memory_peak_human", human(peak))]);
     }
     if let Some(there_is) = memory.there_is_bytes {

@@ -11,9 +11,9 @@ use lc_journal::SyncJob;
 use parking_lot::{Condvar, Mutex};
 
 use crate::Node;
-use crate::disk_repair_log::DiskRepairLog;
-use crate::durable::Waits;
-use crate::reclaiming::Reclaiming;
+use crate::monitoring::disk_repair_log::DiskRepairLog;
+use crate::storage::durable::Waits;
+use crate::storage::reclaiming::Reclaiming;
 
 /// Tells a thread that there is work.
 #[derive(Default)]
@@ -69,7 +69,7 @@ pub(crate) fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     vec![
         lc_env::spawn_thread("journal-sync", move || sync_loop(&syncer)),
         lc_env::spawn_thread("row-flush", move || flush_loop(&flusher)),
-        lc_env::spawn_thread("slices", move || crate::slices::run(&slicer)),
+        lc_env::spawn_thread("slices", move || crate::request::slices::run(&slicer)),
     ]
 }
 

@@ -11,7 +11,7 @@ use parking_lot::{Condvar, Mutex, RwLockWriteGuard};
 use tokio::sync::watch;
 
 use crate::Node;
-use crate::disk_threads::Wakeup;
+use crate::storage::disk_threads::Wakeup;
 
 /// The signals between the member, the thread that applies slices, and the commands that wait for locked keys.
 #[derive(Default)]

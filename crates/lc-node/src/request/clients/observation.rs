@@ -8,7 +8,7 @@ use lc_db::{Call, Error, MONITOR, Monitoring, Reply};
 use parking_lot::RwLock;
 
 use crate::Node;
-use crate::clients::Client;
+use crate::request::clients::Client;
 
 #[derive(Default)]
 pub(crate) struct Observation {

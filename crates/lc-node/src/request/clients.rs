@@ -18,7 +18,7 @@ mod rate;
 pub(crate) use observation::Observation;
 pub(crate) use rate::Rate;
 
-use crate::inbox::Inbox;
+use crate::request::inbox::Inbox;
 
 /// A client's details, as known by its listener.
 #[derive(Clone, Debug, Default)]

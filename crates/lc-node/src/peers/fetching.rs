@@ -19,7 +19,7 @@ use lc_policy::{Primary, Tables, Topology};
 
 use crate::admin::record_moves::is_adoption;
 use crate::peers::{HEAD_BYTES_MAX, PeerRequest, Requester, Tag};
-use crate::waiting::Awaited;
+use crate::request::waiting::Awaited;
 use crate::{ClientInfo, Node};
 
 /// The requests that this node executes for others.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
-use crate::durable::Durable;
+use crate::storage::durable::Durable;
 
 /// The queue of one node.
 #[derive(Default)]
@@ -90,7 +90,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::{Slot, WriteQueue};
-    use crate::durable::Durable;
+    use crate::storage::durable::Durable;
 
     const TIMEOUT: Duration = Duration::from_secs(5);
     const SOON: Duration = Duration::from_millis(20);

@@ -10,8 +10,8 @@ use lc_db::{Call, Engine, Error, RecordAccess, ReplicaWait, Reply, Run, Session,
 use lc_member::{MayWait, Runtime, Wait};
 
 use super::{Connection, Unreleased};
-use crate::clients::NOT_UNBLOCKED;
-use crate::waiting::Awaited;
+use crate::request::clients::NOT_UNBLOCKED;
+use crate::request::waiting::Awaited;
 
 /// The state of the current command, and the writes that `WAIT` covers.
 #[derive(Default)]
@@ -105,7 +105,7 @@ impl Connection {
     /// Whether the commands since [`Connection::worked`] have taken so long that other connections have to get a turn.
     #[inline]
     pub fn is_turn_over(&self) -> bool {
-        self.serving.busy >= crate::turn::TURN_MAX
+        self.serving.busy >= crate::request::turn::TURN_MAX
     }
 
     /// The wait for the end of `CLIENT PAUSE`, if that applies to the command.

@@ -13,7 +13,7 @@ use lc_policy::Tables;
 
 use super::Connection;
 use super::driver::FETCH_TIMEOUT;
-use crate::clients::{NOT_UNBLOCKED, WITH_ERROR};
+use crate::request::clients::{NOT_UNBLOCKED, WITH_ERROR};
 
 impl RecordAccess for Connection {
     fn host(&self) -> &dyn Host {

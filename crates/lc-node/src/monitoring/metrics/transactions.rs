@@ -3,7 +3,7 @@
 use lc_member::TransactionCounters;
 
 use super::{Metric, Section, Severity, counter, gauge};
-use crate::status::Status;
+use crate::monitoring::status::Status;
 
 /// They exist while a table has a home.
 pub(super) const METRICS: &[Metric] = &[

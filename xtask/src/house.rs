@@ -1,8 +1,8 @@
-//! Style rules that Clippy does not check: function length, names, crate docs and retired words.
+//! Style rules that Clippy does not check: function length, names, crate docs, retired words and the size of `Member` and `Node`.
 
 mod functions;
+mod growth;
 mod masked;
-mod messages;
 pub mod retired;
 
 use std::path::Path;
@@ -21,28 +21,37 @@ const EMPTY_WORDS: &[&str] = &["manager", "helper", "helpers", "util", "utils", 
 /// The sections that each crate's docs must have.
 const CARD: &[&str] = &["//! In:", "//! Out:", "//! Never:", "//! Proof:", "//! Start:"];
 
-/// Judges every source. Returns how many files were read.
+/// The folders with source text, and its extensions.
+const FOLDERS: &[&str] = &["bench", "console", "crates", "examples", "fuzz", "packaging", "tests", "xtask"];
+const EXTENSIONS: &[&str] = &["rs", "py", "ts", "tsx", "js", "mjs", "html", "luau"];
+
+/// Checks every source. Returns how many files were read.
 pub fn check() -> Result<usize, Vec<Finding>> {
-    let sources = workspace::rust_sources();
-    let findings: Vec<Finding> = sources.iter().flat_map(|path| judge_file(path)).chain(messages::check()).collect();
+    let sources: Vec<_> = EXTENSIONS.iter().flat_map(|kind| workspace::files_under(FOLDERS, kind)).collect();
+    let (mut findings, mut counts) = (Vec::new(), growth::Counts::default());
+    for path in &sources {
+        let name = workspace::shown(path);
+        let Ok(text) = std::fs::read_to_string(path) else {
+            findings.push(format!("{name}: cannot be read as text"));
+            continue;
+        };
+        findings.extend(retired::in_source(&name, &text));
+        if name.ends_with(".rs") {
+            let code = masked::code_only(&text);
+            findings.extend(judge(&name, &text, &code));
+            counts.add(&name, &code);
+        }
+    }
+    findings.extend(counts.findings());
     if findings.is_empty() { Ok(sources.len()) } else { Err(findings) }
 }
 
-fn judge_file(path: &Path) -> Vec<Finding> {
-    let name = workspace::shown(path);
-    let Ok(text) = std::fs::read_to_string(path) else {
-        return vec![format!("{name}: cannot be read as text")];
-    };
-    judge(&name, &text)
-}
-
-/// All rules on one file; `name` is its path from the root.
-fn judge(name: &str, text: &str) -> Vec<Finding> {
-    let code = masked::code_only(text);
+/// The rules for one Rust file; `name` is its path from the root, and `code` is its masked text.
+fn judge(name: &str, text: &str, code: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(file_name(name));
     findings.extend(crate_docs(name, text));
-    findings.extend(functions::longer_than(FUNCTION_LINES_MAX, &code).into_iter().map(|(line, function, lines)| {
+    findings.extend(functions::longer_than(FUNCTION_LINES_MAX, code).into_iter().map(|(line, function, lines)| {
         format!("{name}:{line}: `{function}` has {lines} lines, {FUNCTION_LINES_MAX} are allowed")
     }));
     for (index, line) in code.lines().enumerate() {
@@ -112,7 +121,9 @@ fn words_of(name: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::judge;
+    fn judge(name: &str, text: &str) -> Vec<String> {
+        super::judge(name, text, &super::masked::code_only(text))
+    }
 
     #[test]
     fn a_clean_file_has_no_findings() {

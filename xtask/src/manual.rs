@@ -31,7 +31,10 @@ pub fn check() -> Result<Result<usize, Vec<String>>, Failure> {
     let mut findings = links::broken(&pages, &|path| workspace::root().join(path).exists());
     findings.extend(links::not_in_index(&pages));
     for (path, page) in &pages {
-        let found = page.prose.iter().filter_map(|(line, text)| Some((line, retired::first_in(text)?)));
+        let found = page
+            .prose
+            .iter()
+            .filter_map(|(line, text)| Some((line, retired::first_in(&path.to_string_lossy(), text)?)));
         findings.extend(found.map(|(line, finding)| format!("{}:{line}: {finding}", path.display())));
     }
     debian::node()?;

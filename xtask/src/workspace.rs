@@ -45,11 +45,6 @@ pub fn use_server(program: PathBuf) {
     assert!(SERVER.set(program).is_ok(), "the program is chosen once");
 }
 
-/// Every Rust source of our own, sorted, so that findings come in the same order everywhere.
-pub fn rust_sources() -> Vec<PathBuf> {
-    files_under(&["crates", "xtask", "bench", "fuzz"], "rs")
-}
-
 /// The project's own files with this extension in these folders, sorted.
 pub fn files_under(folders: &[&str], extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();

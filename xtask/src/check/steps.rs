@@ -55,7 +55,7 @@ pub const BUILD: &str = "build";
 pub const STEPS: &[Step] = &[
     lint("format", "check formatting with rustfmt", Same, |_| format()),
     lint("graph", "check the dependencies between crates", Same, |_| ruled(graph::check())),
-    lint("house", "lint function length, names, crate docs and retired words in messages", Same, |_| {
+    lint("house", "lint function length, names, crate docs, retired words and method counts", Same, |_| {
         ruled(house::check())
     }),
     lint("manual", "build the manual; check its links, search results and retired words", Same, |_| {

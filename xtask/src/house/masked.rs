@@ -18,24 +18,6 @@ pub fn code_only(text: &str) -> String {
     masked
 }
 
-/// The content of each string literal, and the byte offset at which the literal starts.
-pub fn strings(text: &str) -> Vec<(usize, &str)> {
-    let source: Vec<char> = text.chars().collect();
-    let offsets: Vec<usize> = text.char_indices().map(|(offset, _)| offset).chain([text.len()]).collect();
-    let mut found = Vec::new();
-    let mut at = 0;
-    while at < source.len() {
-        let end = literal_end(&source, at);
-        if end > at && !matches!(source[at], '/' | '\'') {
-            let literal = &text[offsets[at]..offsets[end]];
-            let content = literal.split_once('"').and_then(|(_, rest)| rest.rsplit_once('"'));
-            found.extend(content.map(|(content, _)| (offsets[at], content)));
-        }
-        at = end.max(at + 1);
-    }
-    found
-}
-
 /// Where the comment or literal that begins at `at` ends; `at` itself if none begins there.
 fn literal_end(source: &[char], at: usize) -> usize {
     let next = source.get(at + 1).copied();

@@ -83,8 +83,9 @@ async fn send(entry: Entry, [oslo, kyiv]: [Arc<Node>; 2], line: String) -> Value
 }
 
 /// Starts a long write that keeps a key locked until the result is dropped.
-async fn lock(node: &Arc<Node>, key: String) -> std::sync::mpsc::Sender<()> {
-    let ((unlock, unlocked), (locked, mut is_locked)) = (std::sync::mpsc::channel(), tokio::sync::watch::channel(()));
+async fn lock(node: &Arc<Node>, key: String) -> std::sync::mpsc::SyncSender<()> {
+    let ((unlock, unlocked), (locked, mut is_locked)) =
+        (std::sync::mpsc::sync_channel(0), tokio::sync::watch::channel(()));
     let (mut connection, mut is_first) = (node.connect(ClientInfo::default()), true);
     let mut write = move |txn: &mut Txn<'_>| {
         if std::mem::take(&mut is_first) {

@@ -182,7 +182,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
-    use lc_core::NodeId;
+    use lc_core::{Level, NodeId};
     use lc_policy::{Homes, Policy, Table, Tables};
 
     use crate::testing::{Replica, placed};
@@ -192,7 +192,7 @@ mod tests {
         let policy = Policy::from_words([("writers", "home(oslo)")]).expect("valid");
         let table = Table { name: "jobs".to_owned(), version: 1, policy, placement_version: 0, target: None };
         let homes = Homes { nodes: BTreeMap::from([("oslo".to_owned(), NodeId(2))]), ..Homes::default() };
-        Arc::new(Tables::new(1, vec![table]).with_homes(homes))
+        Arc::new(Tables::new(1, vec![table]).at_level(Level::LIFECYCLE).with_homes(homes))
     }
 
     #[test]

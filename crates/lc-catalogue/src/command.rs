@@ -25,6 +25,7 @@ pub struct Command {
 /// A requested change. Each can be proposed again after a lost answer: the second time nothing changes.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[allow(clippy::large_enum_variant, reason = "changes are rare, and the log keeps them encoded")]
 pub enum Change {
     /// Founds the cluster. The first proposal wins.
     Genesis {

@@ -83,7 +83,7 @@ def test_a_retry_gets_its_reply_after_the_table_has_stopped_allowing_transaction
         return transaction.rpush("orders", request_id).execute()
 
     assert check_out("eu-west", "first") == [99, 1]
-    cluster.cli("table", "alter", "accounts", "--writers", "home(segment(2))", "--failover", "manual", "--ack", "majority")
+    cluster.cli("table", "alter", "accounts", "--writers", "home", "--failover", "manual", "--ack", "majority")
     cluster.wait_converged()
     for region in cluster.regions:
         with pytest.raises(redis.ResponseError, match="CROSSHOME"):

@@ -11,8 +11,8 @@ use lc_policy::{KeyClass, Tables, erasure_list_key};
 
 use super::Member;
 use super::forwarding::primary_lookup::Executor;
+use crate::Write;
 use crate::placement::encoded;
-use crate::{Write, Written};
 
 /// What became of a stored reply that must be emptied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -129,7 +129,7 @@ impl Member {
             // It has expired.
             false => txn.delete(key).map(|_| Reply::OK),
         });
-        if let Written::Done(outcome, _) = written { outcome.map(|_| Redaction::Done) } else { Ok(Redaction::NotYet) }
+        written.result().map(|_| Redaction::Done)
     }
 
     /// Removes the ops on erased keys from a page of the stranded writes under `key`. Returns the cursor of the next page;

@@ -57,6 +57,9 @@ pub struct Origin {
     pub awaited: BTreeSet<String>,
     /// The edition of the restored tables and users.
     pub edition: Edition,
+    /// The edition at the time of the records, if the users and restrictions are from a later one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_edition: Option<Edition>,
     /// See [`Provenance::clusters`]; empty if the backup does not record them.
     pub clusters: Vec<String>,
     /// Whether the old cluster had other shards.

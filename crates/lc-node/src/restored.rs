@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
-use lc_catalogue::{Access, Origin, Provenance, Restore, RestoredWrites, Setup};
+use lc_catalogue::{Access, Edition, Origin, Provenance, Restore, RestoredWrites, Setup};
 use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
@@ -78,6 +78,8 @@ pub struct Target<'a> {
     pub setup: &'a Setup,
     /// The old cluster, as far as the backup records it.
     pub provenance: &'a Provenance,
+    /// The edition at the time of the records. That of `provenance` may be later.
+    pub edition: Edition,
     /// The placement version of a backup that does not list its failovers.
     pub placement_version: Option<u64>,
     /// The regions whose backups the tables with a home wait for.
@@ -340,6 +342,7 @@ fn declaration(
         region: target.region.to_owned(),
         awaited: target.awaited.clone(),
         edition: target.provenance.edition,
+        records_edition: Some(target.edition).filter(|edition| *edition != target.provenance.edition),
         clusters: target.provenance.clusters.clone(),
         is_shard: target.is_shard,
     };

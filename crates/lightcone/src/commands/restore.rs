@@ -41,6 +41,7 @@ struct Content<'a> {
     source: Source,
     /// The tables, the users and the setup at the restored time.
     tables: &'a Value,
+    edition: lc_node::archive::Edition,
     access: &'a Value,
     setup: &'a Setup,
     latest: &'a Latest,
@@ -96,7 +97,9 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let setup = &last.manifest.setup.clone().unwrap_or_default();
     let placement_version = last.manifest.provenance.is_none().then_some(last.manifest.placement_version);
     let tables = &last.manifest.tables;
-    let content = Content { source, tables, access: &access, setup, latest: &latest, erasures, placement_version };
+    let edition = last.manifest.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
+    let content =
+        Content { source, tables, edition, access: &access, setup, latest: &latest, erasures, placement_version };
     let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
     print(&node, &outcome, options, json!({ "backup": last.dir.display().to_string() }), "")
 }
@@ -115,7 +118,9 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let source = Source { region: region.clone(), location: plan.location.clone() };
     let fill = async |draft: &mut Draft| plan.fill(draft).await;
     let (tables, access, setup) = (&plan.definitions.tables, &plan.definitions.access, &plan.definitions.setup);
-    let content = Content { source, tables, access, setup, latest: &plan.latest, erasures, placement_version: None };
+    let edition = plan.definitions.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
+    let content =
+        Content { source, tables, edition, access, setup, latest: &plan.latest, erasures, placement_version: None };
     let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
     let (restored, complete_ms) = (&outcome.restored, outcome.complete_ms);
     let timeline = format!("{url}/{}", plan.timeline.key(""));
@@ -144,7 +149,7 @@ async fn restore(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     options: &RestoreOptions,
-    Content { source, tables, access, setup, latest, mut erasures, placement_version }: Content<'_>,
+    Content { source, tables, edition, access, setup, latest, mut erasures, placement_version }: Content<'_>,
     fill: impl AsyncFnOnce(&mut Draft) -> Result<Option<u64>, Error>,
 ) -> Result<Outcome, Error> {
     for file in &options.erasures {
@@ -171,6 +176,7 @@ async fn restore(
         access: if options.roll_back.contains(&RollBack::Users) { access } else { &latest.access },
         setup: if options.roll_back.contains(&RollBack::Services) { setup } else { &latest.setup },
         provenance: &latest.provenance,
+        edition,
         placement_version,
         awaited: &awaited,
         is_shard: node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE),

@@ -52,6 +52,9 @@ pub(in crate::catalogue) struct Origins {
     /// Each table's latest version that comes from a backup.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub table_versions: BTreeMap<String, u64>,
+    /// For each node whose backup was accepted, the editions of its records and of its restrictions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    editions: BTreeMap<u16, (Edition, Edition)>,
     /// Present in a shard, once it has accepted a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) erasures: Option<ShardErasures>,
@@ -204,6 +207,7 @@ impl Catalogue {
             }
             origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
             origins.vectors.insert(*node, vector.clone());
+            origins.editions.insert(*node, (origin.records_edition.unwrap_or(*edition), *edition));
             origins.discarded.extend(&origin.discarded);
             if !origin.uncommitted.is_empty() {
                 origins.uncommitted.insert((origin.region.clone(), origin.uncommitted.clone()));
@@ -222,18 +226,23 @@ impl Catalogue {
 
     /// Compares an added backup with those of the other nodes: by their writes, or else by their editions.
     pub(super) fn age_of(&self, restore: &Restore, is_newest: bool) -> Age {
+        let own = self.foreign_origin(restore).map(|origin| origin.writes.node);
+        let accepted = self.origins().into_iter().flat_map(|origins| &origins.editions);
+        let mut accepted = accepted.filter(|(node, _)| Some(**node) != own).map(|(_, editions)| *editions);
         let moment = self.origins().zip(self.foreign_origin(restore)).and_then(|(origins, origin)| {
             let RestoredWrites { node, vector } = &origin.writes;
             let mut others = origins.vectors.iter().filter(|(other, _)| *other != node).peekable();
             others.peek()?;
             let others = union(others.map(|(_, vector)| vector));
-            let by_edition = if is_newest { Ordering::Greater } else { origin.edition.cmp(&origins.edition) };
+            let latest = accepted.clone().map(|(records, _)| records).max().unwrap_or_default();
+            let by_edition = origin.records_edition.unwrap_or(origin.edition).cmp(&latest);
             Some(covers(vector, &others).cmp(&covers(&others, vector)).then(by_edition))
         });
         // Backups of release 7458f05 have no edition.
         let edition = self.foreign_origin(restore).map(|origin| origin.edition).filter(|it| *it != Edition::default());
         let knows_restrictions = edition == Some(self.restored_edition());
-        let others_know_restrictions = !is_newest && self.restored_edition() != Edition::default();
+        let others_know_restrictions =
+            accepted.any(|(_, known)| known == self.restored_edition() && known != Edition::default());
         Age { is_newest, knows_restrictions, others_know_restrictions, moment: moment.unwrap_or(Ordering::Equal) }
     }
 

@@ -330,6 +330,34 @@ fn a_backup_that_may_not_know_a_restriction_does_not_drop_its_table() {
 }
 
 #[test]
+fn a_rejected_backup_does_not_vouch_for_a_drop() {
+    let [old, new] = [12, 20].map(|version| Edition { generation: 7, version });
+    let mut catalogue = founded_by(with_edition((1, "oslo"), (12, old, None)));
+    submit(&mut catalogue, report(3, "rome", new.version, &[], Vec::new())).expect("its tables are never accepted");
+    join(&mut catalogue, 2, "kyiv");
+    submit(&mut catalogue, with_edition((2, "kyiv"), (10, new, Some("kyiv,oslo")))).expect("both have the keys");
+    assert!(!catalogue.tables().may_receive("rome", b"t:1"));
+}
+
+#[test]
+fn a_backup_with_later_users_does_not_drop_the_tables_that_were_created_after_it() {
+    let [before, created, latest] = [11, 12, 20].map(|version| Edition { generation: 7, version });
+    let earlier = |node| {
+        let mut restore = with_edition(node, (10, latest, None));
+        restore.origin.as_mut().expect("set").records_edition = Some(before);
+        restore
+    };
+    let later = |node| with_edition(node, (10, created, Some("everywhere")));
+    let (oslo, kyiv) = ((1, "oslo"), (2, "kyiv"));
+    for (first, second) in [(earlier(oslo), later(kyiv)), (later(oslo), earlier(kyiv))] {
+        let mut catalogue = founded_by(first);
+        join(&mut catalogue, 2, "kyiv");
+        submit(&mut catalogue, second).expect("both have the keys");
+        assert!(catalogue.tables().named("t").is_some());
+    }
+}
+
+#[test]
 fn a_part_of_a_report_concerns_only_the_names_in_its_range() {
     let part = |name, from: &str, until: Option<&str>| {
         let mut restore = report(2, "kyiv", 12, &[], vec![table(name, &[])]);

@@ -51,19 +51,19 @@ impl Restoring {
         }
         let mut unfinished = unfinished(known, &own, self.standing.hlc.ms());
         let all: KeyHashes = known.iter().chain(&own).flat_map(|keys| keys.hashes.iter().copied()).collect();
-        self.copies_ledger = has_all_tables;
-        let keys: KeyHashes = unfinished.iter().flat_map(|keys| keys.hashes.iter().copied()).collect();
-        let has_redacted = self.redact_replies(&unfinished, &keys, declared)?;
         if all.is_empty() {
-            return Ok(Erased { needs_copy: has_redacted, ..Erased::default() });
+            return Ok(Erased::default());
         }
         let is_list = |key: &[u8]| matches!(KeyClass::of(key), KeyClass::StrandedWrites | KeyClass::ErasureList);
         self.ledger.forget_keys(&mut self.records.table, &|key| is_list(key) || all.covers(key))?;
         let with_keys = known.iter().chain(&own).filter(|keys| !keys.hashes.is_empty());
         let by_time: BTreeSet<(u64, u64)> = with_keys.map(|keys| (keys.requested_ms, keys.id)).collect();
         let ids = by_time.into_iter().rev().map(|(_, id)| id).collect();
+        self.copies_ledger = has_all_tables;
+        let keys: KeyHashes = unfinished.iter().flat_map(|keys| keys.hashes.iter().copied()).collect();
+        self.redact_replies(&unfinished, &keys, declared)?;
         // Rows that the replayed entries have deleted are still in the store's files.
-        let needs_copy = has_redacted || !keys.is_empty() || own.iter().any(|keys| keys.may_be_in(None, self.rows_ms));
+        let needs_copy = !keys.is_empty() || own.iter().any(|keys| keys.may_be_in(None, self.rows_ms));
         // The restored cluster's backups must carry every known erasure, also one whose keys these records never had.
         let finished = own.iter().filter(|keys| keys.deleted_ms.is_some() && listed.contains(&keys.table));
         let finished: BTreeSet<(u64, &String)> = finished.map(|keys| (keys.id, &keys.table)).collect();

@@ -95,7 +95,7 @@ impl<'a> Iterator for Scan<'a> {
 struct Below<'a> {
     stack: Stack<'a>,
     down: bool,
-    /// The range from the last seek to the end of the scan.
+    /// The range from the last seek to the end of the scan. Unused if the scan needs no seek.
     bounds: Bounds,
     /// `None` once the scan has ended.
     rows: Option<Merge<'a>>,
@@ -111,19 +111,23 @@ struct Below<'a> {
 
 impl<'a> Below<'a> {
     fn new(stack: Stack<'a>, from: &[u8], to: Option<&[u8]>, down: bool) -> Below<'a> {
-        let (bounds, last) = (Bounds::new(from, to), Vec::new());
+        let (bounds, last) = (Bounds { from: Bytes::new(), to: None }, Vec::new());
         let (rows, stopped_at, known, collected) = (None, None, None, None);
         let mut below =
             Below { stack, down, bounds, rows, last, dead_rows_left: u64::MAX, stopped_at, known, collected };
         let start = if down { to } else { Some(from) };
         let past_gap = start.and_then(|start| stack.gaps.lock().skip(start, down));
-        let has_rows = |to: &&[u8]| !down && past_gap.as_ref().is_none_or(|edge| edge < to);
-        match to.filter(has_rows).map_or(Lookup::Unwanted, |to| stack.small_ranges.lock().look_up(from, to)) {
+        let is_far_end = |edge: &[u8]| if down { edge <= from } else { to.is_some_and(|to| edge >= to) };
+        if past_gap.as_deref().is_some_and(is_far_end) {
+            return below;
+        }
+        match to.filter(|_| !down).map_or(Lookup::Unwanted, |to| stack.small_ranges.lock().look_up(from, to)) {
             Lookup::Known(rows) => below.known = Some((rows, 0)),
             Lookup::Wanted(collected) => below.collected = Some(collected),
             Lookup::Unwanted => {}
         }
         if below.known.is_none() {
+            below.bounds = Bounds::new(from, to);
             below.seek(past_gap);
         }
         below

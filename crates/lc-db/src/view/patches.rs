@@ -29,16 +29,20 @@ impl View<'_> {
         is_back: bool,
         visit: &mut dyn FnMut(&[u8], Cell) -> bool,
     ) -> Result<(), Error> {
-        let prefix = element_prefix(key, kind);
-        let (from, to) = ([&prefix, names.start].concat(), [&prefix, names.end].concat());
+        let mut bounds = element_prefix(key, kind);
+        let prefix_bytes = bounds.len();
+        bounds.extend_from_slice(names.start);
+        bounds.extend_from_within(..prefix_bytes);
+        bounds.extend_from_slice(names.end);
+        let (from, to) = bounds.split_at(prefix_bytes + names.start.len());
         let mut decoded = Ok(true);
         let mut each = |row: &[u8], bytes: &Bytes| {
-            decoded = Cell::decode(bytes.clone()).map(|cell| visit(element_of(row, prefix.len()).1, cell));
+            decoded = Cell::decode(bytes.clone()).map(|cell| visit(element_of(row, prefix_bytes).1, cell));
             matches!(decoded, Ok(true))
         };
         match is_back {
-            false => self.rows.scan(&from, &to, &mut each)?,
-            true => self.rows.scan_back(&from, &to, &mut each)?,
+            false => self.rows.scan(from, to, &mut each)?,
+            true => self.rows.scan_back(from, to, &mut each)?,
         }
         Ok(decoded.map(drop).map_err(RowError::from)?)
     }

@@ -734,10 +734,11 @@ impl<'a> Txn<'a> {
             return self.push_under_rules(&op);
         }
         // Most entries have a single op, so reserve space for exactly one; a second op moves it once.
-        if self.ops.is_empty() {
-            self.ops.reserve_exact(1);
+        if self.ops.capacity() == 0 {
+            self.ops = vec![op];
+        } else {
+            self.ops.push(op);
         }
-        self.ops.push(op);
         Ok(())
     }
 

@@ -18,7 +18,9 @@ use crate::{Command, Engine, Error, Reply, View};
 #[inline]
 pub(crate) fn translated(command: &Command, args: Args<'_>) -> Option<Vec<Bytes>> {
     let candidates = if has_only_first(command) { &args[..args.len().min(1)] } else { args };
-    if candidates.iter().any(|arg| arg.contains(&0)) { translate(command, args) } else { None }
+    // Unlike `contains`, a loop without an early exit is vectorised.
+    let has_zero = |arg: &&[u8]| arg.iter().fold(false, |found, &byte| found | (byte == 0));
+    if candidates.iter().any(has_zero) { translate(command, args) } else { None }
 }
 
 fn translate(command: &Command, args: Args<'_>) -> Option<Vec<Bytes>> {

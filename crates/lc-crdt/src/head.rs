@@ -1,6 +1,6 @@
 //! The head row of a key: its string cell, its expiry, and its number of elements of each kind.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, limits};
 
@@ -218,9 +218,10 @@ impl Head {
 
     /// The value of a row that holds one plain string and nothing else, without decoding the rest. Such a key exists
     /// and never expires.
-    pub fn plain_string(row: &Bytes) -> Option<Bytes> {
-        let (_, value_at) = Head::plain(row).ok()??;
-        Some(row.slice(value_at..))
+    pub fn plain_string(mut row: Bytes) -> Option<Bytes> {
+        let (_, value_at) = Head::plain(&row).ok()??;
+        row.advance(value_at);
+        Some(row)
     }
 
     /// The sequence number of a plain string's write, and the offset of its value, if the row holds one plain string
@@ -382,10 +383,10 @@ mod tests {
             let mut row = Vec::new();
             plain(seq).encode(&mut row);
             let row = Bytes::from(row);
-            assert_eq!(Head::plain_string(&row).as_deref(), Some(b"value".as_slice()));
+            assert_eq!(Head::plain_string(row.clone()).as_deref(), Some(b"value".as_slice()));
             assert_eq!(Head::decode(row.clone()).unwrap(), plain(seq));
             // A truncated row is refused, never read beyond its end.
-            (1..10).for_each(|length| assert_eq!(Head::plain_string(&row.slice(..length)), None));
+            (1..10).for_each(|length| assert_eq!(Head::plain_string(row.slice(..length)), None));
         }
     }
 }

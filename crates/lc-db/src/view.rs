@@ -316,7 +316,7 @@ impl<'a> View<'a> {
             self.note_lookup(key, false);
             return Ok(None);
         };
-        if let Some(value) = Head::plain_string(&row) {
+        if let Some(value) = Head::plain_string(row) {
             self.note_lookup(key, true);
             return Ok(Some(value));
         }

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use mlua::{Error, IntoLua, Lua, MultiValue, Result, Table, Value as Lu};
+use mlua::{BorrowedBytes, Either, Error, IntoLua, Lua, MultiValue, Result, Table, Value as Lu};
 
 use crate::{budget, number};
 
@@ -171,13 +171,13 @@ impl IntoLua for Text<'_> {
 }
 
 /// The name and the arguments of a command: texts, or numbers with all of their digits.
-pub(crate) fn words_of(values: &MultiValue) -> Result<Vec<Vec<u8>>> {
+pub(crate) fn words_of(values: &MultiValue) -> Result<Vec<Either<BorrowedBytes, Vec<u8>>>> {
     let (mut words, mut bytes) = (Vec::with_capacity(values.len()), 0);
     for value in values {
         words.push(match value {
-            Lu::String(text) => copied(text, &mut bytes)?,
-            Lu::Integer(number) => number.to_string().into_bytes(),
-            Lu::Number(number) => number::general(*number, 17).into_bytes(),
+            Lu::String(text) => Either::Left(borrowed(text, &mut bytes)?),
+            Lu::Integer(number) => Either::Right(number.to_string().into_bytes()),
+            Lu::Number(number) => Either::Right(number::general(*number, 17).into_bytes()),
             _ => return Err(Error::runtime("Lua redis lib command arguments must be strings or integers")),
         });
     }
@@ -186,9 +186,14 @@ pub(crate) fn words_of(values: &MultiValue) -> Result<Vec<Vec<u8>>> {
 
 /// Copies a string out of the Lua state, and adds its length to `bytes`.
 fn copied(text: &mlua::LuaString, bytes: &mut usize) -> Result<Vec<u8>> {
+    borrowed(text, bytes).map(|text| text.to_vec())
+}
+
+/// Like [`copied`], but the string stays in the Lua state.
+fn borrowed(text: &mlua::LuaString, bytes: &mut usize) -> Result<BorrowedBytes> {
     let text = text.as_bytes();
     *bytes += text.len();
-    budget::gathered(*bytes).map(|()| text.to_vec())
+    budget::gathered(*bytes).map(|()| text)
 }
 
 /// A number without its fraction. One beyond 64 bits becomes the least, as the processors do it on which Redis runs.

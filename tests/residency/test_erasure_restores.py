@@ -1,6 +1,7 @@
 """Restores from before an erasure: stored replies, and merges with backups from after it."""
 
 import secrets
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -91,6 +92,42 @@ def test_backups_from_before_and_after_an_erasure_merge_and_are_purged(
     wait_agreeing(*restored)
     for node in restored:
         person.assert_erased(node)
+
+
+@pytest.mark.short
+def test_a_region_serves_no_client_until_it_has_merged_a_later_backup(nodes: Nodes, tmp_path: Path) -> None:
+    us, eu = two_regions(nodes)
+    count = ("WITH", "ID", "once", "INCR", "count")
+    us.redis.set("ann", "private")
+    wait_agreeing(us, eu)
+    back_up(eu, tmp_path)
+    assert (us.redis.incr("count"), us.redis.execute_command(*count)) == (1, 2)
+    us.cli("erase", "ann")
+    back_up(us, tmp_path)
+    later = nodes.init("us-east")
+    later.restore("--from", tmp_path / "us-east")
+    earlier = nodes.join(later.start(), "eu-west")
+    earlier.restore("--from", tmp_path / "eu-west")
+    earlier.spawn()
+    with ThreadPoolExecutor() as threads:
+        read = threads.submit(wait_until, lambda: [earlier.redis.get("ann")], "the first read")
+        assert wait_until(lambda: earlier.redis.execute_command(*count), "the first retry") == 2
+        assert read.result() == [None]
+
+
+def test_a_waiting_table_refuses_reads_once_the_backups_differ(nodes: Nodes, tmp_path: Path) -> None:
+    us, eu = two_regions(nodes)
+    nodes.join(us, "ap-northeast").start()
+    us.cli("table", "create", "people", "--home", "us-east")
+    back_up(eu, tmp_path)
+    wait_until(lambda: us.redis.set("people:ann", "private"), "the table accepts writes")
+    back_up(us, tmp_path)
+    us, eu = restore_both(nodes, tmp_path, us, eu)
+    read = ("WITH", "READ", "eventual", "GET", "people:ann")
+    with pytest.raises(redis.RedisError, match="region remove.*ap-northeast"):
+        eu.redis.execute_command(*read)
+    us.cli("region", "remove", "ap-northeast")
+    assert wait_until(lambda: eu.redis.execute_command(*read), "the table opens") == "private"
 
 
 def test_backups_of_one_moment_agree_although_only_one_region_knows_an_erasure(nodes: Nodes, tmp_path: Path) -> None:

@@ -200,7 +200,7 @@ def test_a_restored_shard_opens_only_with_all_erasures(nodes: Nodes, tmp_path: P
     second.restore("--from", tmp_path / "backup" / f"shard-{lost}")
     second.spawn()
     wait_until(lambda: "--erasures FILE" in second.log.read_text(), "the shard rejects the second node")
-    with pytest.raises(redis.RedisError, match="UNAVAILABLE|shard list"):
+    with pytest.raises(redis.RedisError, match="lightcone alarms|--erasures FILE"):
         second.redis.get(key)
     second.stop(is_crash=True)
     shutil.rmtree(second.data)

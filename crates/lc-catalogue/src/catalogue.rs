@@ -67,6 +67,9 @@ pub struct Catalogue {
     /// Present if the cluster was restored from a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored: Option<restores::Restored>,
+    /// Present in a shard that has accepted a backup, or was created after an erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shard_erasures: Option<restores::ShardErasures>,
     /// The unfinished erasures and the latest finished ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     erasures: Vec<crate::Erasure>,
@@ -270,6 +273,8 @@ impl Catalogue {
             temporary: self.temporary(&homes),
             declared: self.primaries.declared.clone(),
             waiting: self.waits(),
+            hides_waiting: self.hides_waiting_tables(),
+            unmerged: self.unmerged_writes(),
             ..homes
         };
         tables

@@ -89,7 +89,9 @@ impl Origin {
     /// Whether this part of the report would list a table if the backup had it.
     pub(crate) fn covers(&self, table: &str) -> bool {
         let range = self.table_names.as_ref();
-        range.is_some_and(|it| it.from.as_str() <= table && it.until.as_deref().is_none_or(|until| table < until))
+        // A part repeats the tables that may enclose its first one.
+        let is_reached = |it: &NameRange| it.from.as_str() <= table || it.from.starts_with(table);
+        range.is_some_and(|it| is_reached(it) && it.until.as_deref().is_none_or(|until| table < until))
     }
 
     /// The first table of the report's next part.

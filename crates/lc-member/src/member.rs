@@ -216,9 +216,15 @@ impl Member {
         self.caught_up()
     }
 
-    /// Refuses clients of a node that came back and still lacks the writes that it missed.
+    /// Refuses clients of a node that came back and still lacks the writes that it missed, or those of another backup.
     pub(crate) fn caught_up(&self) -> Result<(), lc_db::Error> {
-        self.health.caught_up().map_err(lc_db::Error::Unavailable)
+        self.health.caught_up().and_then(|()| self.check_merged()).map_err(lc_db::Error::Unavailable)
+    }
+
+    /// Fails while this node lacks writes that another node has restored.
+    fn check_merged(&self) -> Result<(), String> {
+        let missing = self.tables.homes().unmerged.iter().find(|(writes, _)| !self.has_applied(writes));
+        missing.map_or(Ok(()), |(_, why)| Err(why.clone()))
     }
 
     /// Refuses to show rows if an entry that counts as applied is not in them, or if a new node's first records are still on their way. Other nodes know which

@@ -174,7 +174,8 @@ impl Node {
         node.open_audit();
         let wait = control_plane::why_wait(&node);
         node.member.write().wait_with_writes(wait);
-        if node.control_plane.restored.has_homes() {
+        // A backup may have writes that a failover discarded, and keys that were erased before another backup.
+        if node.control_plane.restored.is_pending() {
             node.member.write().wait_with_reads();
         }
         crate::erasure::start(&node);

@@ -45,6 +45,10 @@ pub struct Homes {
     pub declared: BTreeMap<String, Vec<String>>,
     /// Restored tables that have no primary yet, each with the condition that it waits for, in words.
     pub waiting: BTreeMap<String, String>,
+    /// Whether the waiting tables refuse reads too, because the backups are from different moments.
+    pub hides_waiting: bool,
+    /// Restored writes that some node lacks, each with the reason for which such a node refuses its clients.
+    pub unmerged: Vec<(VersionVector, String)>,
 }
 
 /// Writes that are discarded, because the primary that committed them had been replaced.

@@ -17,6 +17,7 @@ use lc_core::{NodeId, Numbering};
 use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Table, Tables, Topology, Writers};
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::erasures::ShardErasures;
 use self::origins::Origins;
 use self::placements::Age;
 use super::{Catalogue, Done};

@@ -286,8 +286,8 @@ fn transaction(slot: u16, mut queued: Vec<Words>, watch: Watch, id: Option<&Byte
     Ok(ShardRoute::Owner(ToOwner { slot, commands, watch, writes: true, blocks: false }))
 }
 
-pub(crate) const STARTING: &str =
-    "this shard does not have the cluster's newest tables and users yet; `lightcone shard list` shows why";
+pub(crate) const STARTING: &str = "this shard does not have the cluster's newest tables and users yet; `lightcone alarms` or \
+     `lightcone shard list` shows why";
 const NO_TRACKING: &str = "CLIENT TRACKING is not supported for plain clients of a cluster with several shards, because \
     a node sees only the changes of its own shard; use a cluster client";
 

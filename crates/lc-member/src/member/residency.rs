@@ -36,10 +36,15 @@ impl Member {
         foreign.map_or(Ok(()), |slot| Err(lc_db::Error::Moved(slot)))
     }
 
-    /// Refuses reads of keys that must not be here.
+    /// Refuses reads of keys that must not be here, or whose table waits for other backups.
     pub(super) fn check_read(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.check_slots(keys.iter().copied())?;
         self.check_quorum_read(keys, false)?;
+        if self.tables.homes().hides_waiting
+            && let Some(key) = keys.iter().find(|key| self.tables.primary(key).is_err_and(|why| why.awaited.is_some()))
+        {
+            lc_db::primary_of(&self.tables, &[*key])?;
+        }
         if self.tables.restricted().is_empty() {
             return Ok(());
         }

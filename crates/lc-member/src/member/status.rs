@@ -325,6 +325,7 @@ pub struct Snapshot {
 impl Member {
     /// The member as it is now.
     pub fn snapshot(&self) -> Snapshot {
+        let refuses_clients = self.health.refuses_clients.clone().or_else(|| self.check_merged().err());
         Snapshot {
             replica: self.me,
             applied: self.replicator.applied().clone(),
@@ -345,7 +346,7 @@ impl Member {
             clocks: self.clocks.peers(),
             space: self.upkeep.space.clone(),
             counters: self.counters.clone(),
-            health: self.health.clone(),
+            health: Health { refuses_clients, ..self.health.clone() },
         }
     }
 

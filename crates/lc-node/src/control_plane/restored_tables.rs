@@ -1,6 +1,6 @@
 //! The first start of a restored node: it declares its backup's tables in the catalogue.
 //!
-//! Until the catalogue has them, the node accepts no writes and follows the tables in the file that the restore left.
+//! Until the catalogue has them, the node serves no clients and follows the tables in the file that the restore left.
 //! So it never treats a restricted key as a key of `default`, and never deletes rows that are placed here. It
 //! sends no records either. Afterwards every node reports how far it has merged the other nodes' backups.
 
@@ -75,12 +75,6 @@ impl RestoredTables {
         rejection.as_ref().map_or(DECLARING.to_owned(), |why| format!("the catalogue rejected its restore: {why}"))
     }
 
-    /// Whether the backup has a table with a home, and so may have writes that a failover discarded. The node must not
-    /// show those, so it serves no client until the catalogue has accepted the backup.
-    pub(crate) fn has_homes(&self) -> bool {
-        self.restore.tables.iter().any(|table| table.policy.writers != Writers::Any)
-    }
-
     /// Whether the node has yet to declare the tables.
     pub(crate) fn is_pending(&self) -> bool {
         self.declared_at.load(Ordering::SeqCst) > 0
@@ -137,7 +131,7 @@ pub(super) async fn declare(node: &Node) -> bool {
     true
 }
 
-/// Reports this node's restored writes while a table waits for them, until the node stops.
+/// Reports this node's restored writes while a table or a node waits for them, until the node stops.
 pub(super) async fn report_merges(node: Arc<Node>) {
     let control_plane = &node.control_plane;
     let mut published = control_plane.published.clone();
@@ -163,6 +157,11 @@ async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
         for part in parts(restore) {
             let change = Change::Restore(part);
             version = node.control_plane.propose(node.wall_ms(), node.actor(), change).await?.version;
+        }
+        // Founders start together, and another one may be about to report a later backup.
+        if node.control_plane.newcomer.founds {
+            node.control_plane.wait_until(FOUNDERS_TIMEOUT, Catalogue::knows_all_backups).await;
+            version = version.max(node.control_plane.catalogue().version());
         }
     }
     Ok(version)
@@ -207,6 +206,7 @@ fn batches(tables: &[RestoredTable]) -> Vec<(NameRange, Vec<RestoredTable>)> {
 }
 
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const FOUNDERS_TIMEOUT: Duration = Duration::from_secs(10);
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// How soon the task notices that the node has stopped.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);

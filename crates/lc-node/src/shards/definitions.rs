@@ -110,11 +110,11 @@ impl Node {
         failure.map_or(Ok(self.control_plane.catalogue().version()), |why| Err(Refusal::unavailable(why)))
     }
 
-    /// Makes a restored shard require the erasures that another shard knows. It stays closed if a node's restore lacks one.
+    /// Makes a new shard require the erasures that another shard knows. It stays closed if a node's restore lacks one.
     async fn require_erasures(&self, other: &Definitions) -> Result<(), String> {
         let catalogue = self.control_plane.catalogue();
         for required in other.required_erasures() {
-            if catalogue.awaits_definitions() && catalogue.must_require(&required).map_err(|why| why.to_string())? {
+            if catalogue.copied().is_none() && catalogue.must_require(&required).map_err(|why| why.to_string())? {
                 self.copy_change(Change::Erasure(ErasureChange::Require(required))).await.map_err(|it| it.text)?;
             }
         }

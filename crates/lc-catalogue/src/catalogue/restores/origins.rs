@@ -14,7 +14,6 @@ use lc_core::{Level, NodeId, ReplicaId, VersionVector};
 use lc_policy::{Policy, Writers};
 use serde::{Deserialize, Serialize};
 
-use super::erasures::ShardErasures;
 use super::{Age, Restore};
 use crate::{Catalogue, DiscardedEntries, Edition, Node, Origin, Provenance, Refused, RestoredWrites, names};
 
@@ -55,9 +54,6 @@ pub(in crate::catalogue) struct Origins {
     /// For each node whose backup was accepted, the editions of its records and of its restrictions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     editions: BTreeMap<u16, (Edition, Edition)>,
-    /// Present in a shard, once it has accepted a backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) erasures: Option<ShardErasures>,
 }
 
 impl Origins {
@@ -132,9 +128,38 @@ impl Catalogue {
         latest.map(|((after, replica), upto)| DiscardedEntries(replica, after, upto)).collect()
     }
 
-    /// Whether some table waits for the nodes' reports of their restored writes.
+    /// Whether a table or a node waits for the nodes' reports of their restored writes.
     pub fn is_merging_backups(&self) -> bool {
         self.origins().is_some() && self.restored.as_ref().is_some_and(|restored| !restored.waiting.is_empty())
+            || !self.unmerged_writes().is_empty()
+    }
+
+    /// Whether every node has reported its backup, or has started without one.
+    pub fn knows_all_backups(&self) -> bool {
+        self.active_nodes().all(|node| self.has_records(node))
+    }
+
+    /// If two backups differ, one that a table still waits for may be from after an erasure.
+    pub(in crate::catalogue) fn hides_waiting_tables(&self) -> bool {
+        self.origins().is_some_and(|origins| origins.are_different) && !self.waiting_tables().is_empty()
+    }
+
+    /// Each node's restored writes, until all nodes have reported them. A node without them lacks request ids and
+    /// erasures, so it refuses clients for the given reason.
+    pub(in crate::catalogue) fn unmerged_writes(&self) -> Vec<(VersionVector, String)> {
+        let Some(origins) = self.origins().filter(|origins| origins.are_different) else { return Vec::new() };
+        let reported = |node: &Node| origins.vectors.get(&node.id.0);
+        let is_merged = |vector| self.active_nodes().all(|node| reported(node).is_some_and(|own| covers(own, vector)));
+        let unmerged = |node: &Node| {
+            let vector = reported(node).filter(|vector| !is_merged(*vector))?;
+            let (id, region) = (node.id.0, &node.region);
+            let why = format!(
+                "this node has not merged the backup of node {id} in {region} yet; retry shortly, or see `lightcone \
+                 alarms` (if that node is lost, run `lightcone region remove-node {id}`)"
+            );
+            Some((vector.iter().map(|(replica, seq)| (ReplicaId(*replica), *seq)).collect(), why))
+        };
+        self.active_nodes().filter_map(unmerged).collect()
     }
 
     /// Whether a node that has applied these entries has merged all backups; `None` if they are from the same moment.
@@ -203,7 +228,7 @@ impl Catalogue {
         // The backup can be rejected until the last of its tables is reported.
         if !restore.tables.is_empty() && origin.next_table().is_none() {
             if origins.is_shard {
-                origins.erasures.get_or_insert_default().add_backup(origin);
+                self.shard_erasures.get_or_insert_default().add_backup(origin);
             }
             origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
             origins.vectors.insert(*node, vector.clone());

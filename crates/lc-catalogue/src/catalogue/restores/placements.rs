@@ -38,7 +38,12 @@ impl Catalogue {
         let names: BTreeSet<&str> = tables.map(|table| table.name.as_str()).collect();
         let others = self.active_nodes().filter(|node| self.has_records(node) && node.id.0 != origin.writes.node);
         let regions: BTreeSet<&str> = others.map(|node| node.region.as_str()).collect();
-        for name in names {
+        // A parent is dropped with its last partition, which may be in the next part.
+        let is_deferred = |name: &str| {
+            let is_left = backup.named(name).is_none() && new.named(name).is_some();
+            is_left && origin.next_table().is_some_and(|next| next.starts_with(name))
+        };
+        for name in names.into_iter().filter(|name| !is_deferred(name)) {
             let holds = |tables: &Tables, region: &str| tables.named_or_enclosing(name).is_held_in(region);
             let only_in = |one, other| regions.iter().find(|region| holds(one, region) && !holds(other, region));
             let (has, should_have) = (holds(backup, own), holds(&new, own));

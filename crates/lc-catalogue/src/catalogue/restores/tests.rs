@@ -403,6 +403,49 @@ fn every_backup_of_a_shard_must_obey_the_erasures_in_its_tables() {
 }
 
 #[test]
+fn a_shard_whose_first_node_starts_empty_requires_the_erasures_too() {
+    let mut catalogue = crate::catalogue::testing::three_regions();
+    catalogue.level = Level::LIFECYCLE.0;
+    let required = RequiredErasures { table: "t".to_owned(), placement: Placement::Everywhere, ids: [7].into() };
+    apply(&mut catalogue, 10, Change::Erasure(ErasureChange::Require(required))).expect("no backup is accepted yet");
+    let backup = |erasures: &[u64]| {
+        let mut restore = report(2, "kyiv", 10, &[], vec![table("t", &[])]);
+        let origin = restore.origin.as_mut().expect("set");
+        (origin.is_shard, origin.erasures) = (true, erasures.iter().copied().collect());
+        origin.writes.vector = [(9, 10)].into();
+        restore
+    };
+    assert!(submit(&mut catalogue, backup(&[])).is_err_and(|why| why.to_string().contains("--erasures FILE")));
+    submit(&mut catalogue, backup(&[7])).expect("restored again");
+}
+
+#[test]
+fn a_parent_is_dropped_with_a_partition_in_a_later_part() {
+    let tables = ["t", "t:eu"].map(|name| table(name, &[]));
+    let mut catalogue = founded_by(report(1, "oslo", 10, &[], tables.to_vec()));
+    join(&mut catalogue, 2, "kyiv");
+    for (name, from, until) in [("a", "", Some("t2")), ("t2", "t2", None)] {
+        let mut part = report(2, "kyiv", 12, &[], vec![table(name, &[])]);
+        let names = NameRange { from: from.to_owned(), until: until.map(str::to_owned) };
+        part.origin.as_mut().expect("set").table_names = Some(names);
+        submit(&mut catalogue, part).expect("both have the keys");
+    }
+    assert!(catalogue.tables().named("t").is_none());
+}
+
+#[test]
+fn a_later_backup_is_required_until_it_is_merged_or_its_node_is_removed() {
+    assert!(merged((10, None), (10, None)).expect("one moment").unmerged_writes().is_empty());
+    let mut catalogue = merged((10, None), (12, None)).expect("no table has a home");
+    let [(writes, why)] = &catalogue.unmerged_writes()[..] else { panic!("only the later backup is required") };
+    assert!(writes.get(ReplicaId(1)) == 12 && why.contains("remove-node 2") && catalogue.is_merging_backups());
+    let mut lost = catalogue.clone();
+    apply(&mut lost, 30, Change::RemoveRegion { region: "kyiv".to_owned() }).expect("present");
+    merge(&mut catalogue, 1, 12);
+    assert!(!catalogue.is_merging_backups() && !lost.is_merging_backups());
+}
+
+#[test]
 fn a_widening_is_taken_from_the_same_archive_and_after_a_rename() {
     let backup = |node, region, writes, placement| {
         let mut restore = report(node, region, writes, &[], vec![table("t", &[("placement", placement)])]);

@@ -460,7 +460,7 @@ impl Member {
             self.check_is_primary(now, &keys)?;
         }
         self.check_receiver(origin.route.node, &keys)?;
-        self.health.answers_clients().map_err(Error::NoHome)?;
+        self.health.answers_clients().and_then(|()| self.check_merged()).map_err(Error::NoHome)?;
         let nodes = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]);
         let nodes: Vec<NodeId> = nodes.collect();
         let (regions, zones) = (self.region_count_of(&nodes), self.zone_count_of(&nodes));

@@ -77,7 +77,14 @@ pub struct NodeProgress {
     pub why: String,
 }
 
-/// The fixed value of [`NodeProgress::why`] for a remote node that has not reported yet. Clients compare with it.
+impl NodeProgress {
+    /// Whether this is a remote node that has not reported yet. Released nodes say so only in `why`.
+    pub fn awaits_remote_report(&self) -> bool {
+        self.why == AWAITS_REMOTE
+    }
+}
+
+/// The fixed value of [`NodeProgress::why`] for a remote node that has not reported yet.
 pub const AWAITS_REMOTE: &str = "for the report of this remote region";
 
 /// The response of `GET /v1/erased-keys`, and the content of `erasures.json`.

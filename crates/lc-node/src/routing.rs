@@ -48,6 +48,13 @@ pub(crate) struct RoutingState {
     pub(crate) latencies: Mutex<LatencySamples>,
 }
 
+impl RoutingState {
+    /// Whether none of a region's nodes is reachable.
+    pub(crate) fn is_unreachable(&self, region: &RegionRoute) -> bool {
+        region.health == Health::Down && !region.nodes.iter().any(|node| self.observer.lock().is_reachable(node.id))
+    }
+}
+
 impl Node {
     /// Watches the route map. The map is empty until the cluster is initialized, and its lags are those of the moment
     /// at which it last changed.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::{FULL_WEIGHT, Health, NodeRoute, RegionRoute, Service, ServiceHealth};
 
 /// The reason for a region of which no node is reachable.
-pub const UNREACHABLE: &str = "unreachable";
+const UNREACHABLE: &str = "unreachable";
 
 /// What a node tells its peers about itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -234,7 +234,8 @@ impl Observer {
         heard.filter(move |other| self.report_of(**other).is_some_and(|report| report.hears.contains(&id)))
     }
 
-    fn is_reachable(&self, id: u16) -> bool {
+    /// Whether this node hears a node, directly or through a peer.
+    pub fn is_reachable(&self, id: u16) -> bool {
         id == self.own.node || self.listeners_of(id).next().is_some()
     }
 

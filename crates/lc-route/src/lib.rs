@@ -22,7 +22,7 @@ mod table;
 
 pub use canary::{Outcomes, Requests, Verdict};
 pub use error::Error;
-pub use health::{Observer, Peer, Probed, Report, ServedZone, UNREACHABLE};
+pub use health::{Observer, Peer, Probed, Report, ServedZone};
 pub use latency::{LATENCIES_MAX, LatencySamples};
 pub use location::Location;
 pub use map::{Health, Latencies, NodeRoute, RegionRoute, RouteMap, ServiceHealth};

@@ -205,7 +205,7 @@ async fn be_away(
         let is_fenced =
             |lost: &u16| tables.homes().rounds.get(&NodeId(*lost)).is_some_and(|round| !round.fenced.is_empty());
         let is_detected = nodes.iter().any(is_fenced) || nodes.iter().map(round_of).ne(rounds.iter().copied());
-        let is_rerouted = node.route_map().regions.get(region).is_some_and(|it| it.why == lc_route::UNREACHABLE);
+        let is_rerouted = node.route_map().regions.get(region).is_some_and(|it| node.routing.is_unreachable(it));
         let ttl_ms = node.control_plane.catalogue().traffic().ttl_ms(region);
         node.note_drill(|drill| {
             drill.away_ms = Some(ms(away));

@@ -10,7 +10,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use lc_api::erasures::{AWAITS_REMOTE, Erasure, Erasures, Key, NewErasure, NodeProgress};
+use lc_api::erasures::{Erasure, Erasures, Key, NewErasure, NodeProgress};
 use lc_api::to_json;
 use lc_env::{Clock, RealClock};
 
@@ -167,7 +167,7 @@ fn pending(erasure: &Erasure) -> String {
     let is_pending = |node: &&NodeProgress| !["purged", "waiting", "deleted", "exempt"].contains(&node.state.as_str());
     // If no node is at work, the erasure waits for a remote region.
     let has_workers = erasure.nodes.iter().any(|node| is_pending(&node));
-    let is_pending = |node: &&NodeProgress| if has_workers { is_pending(node) } else { node.why == AWAITS_REMOTE };
+    let is_pending = |node: &&NodeProgress| if has_workers { is_pending(node) } else { node.awaits_remote_report() };
     let shown = |node: &NodeProgress| match node.why.as_str() {
         "" => format!("{} {}", node.region, node.state),
         why => format!("{} {} ({why})", node.region, node.state),

@@ -90,10 +90,7 @@ impl<T> Request<T> {
         watched: &[(Bytes, WatchStamp)],
         run: &mut Run<'_>,
     ) -> Outcome {
-        write.run(run);
-        while runtime.commit_part(&mut write) {
-            write.run(run);
-        }
+        write.run_parts(run, |write| runtime.commit_part(write));
         let outcome = self
             .commit(runtime, true, |member, (wall_ms, _), _| member.commit_long_write(wall_ms, &mut write, watched));
         runtime.end_long_write(&write);

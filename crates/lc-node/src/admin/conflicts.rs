@@ -1,11 +1,14 @@
 //! The conflict ledger for operators, and restoring a write that lost.
 
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
+use lc_db::{Caller, Error, Operation};
 use lc_member::ledger::{Cursor, Filter, KeptValue, LossId, LossRecord, NotACursor};
 use serde_json::{Value, json};
 
 use super::{Refusal, RefusalKind};
-use crate::Node;
+use crate::{ClientInfo, Node, OPERATOR};
 
 impl Node {
     /// Losing writes, oldest first, after a cursor.
@@ -37,7 +40,7 @@ impl Node {
     }
 
     /// Writes a lost value again. If the future is dropped, the value may still be written.
-    pub async fn restore_conflict(&self, id: &str) -> Result<Value, Refusal> {
+    pub async fn restore_conflict(self: &Arc<Node>, id: &str) -> Result<Value, Refusal> {
         let id: LossId =
             id.parse().map_err(|error: lc_member::ledger::NotALossId| Refusal::invalid(error.to_string()))?;
         let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
@@ -49,12 +52,20 @@ impl Node {
                 ),
             )
         })?;
-        let (outcome, wait) = self.write_records(|txn| record.restore(txn));
-        self.wakeup.urgent();
-        outcome.map_err(Refusal::invalid)?;
-        if let Some(wait) = wait {
-            self.durable(wait).await.map_err(Refusal::unavailable)?;
-        }
+        let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
+        let (mut caller, keys) = (Caller::system(OPERATOR), [&record.key[..]]);
+        let restored = connection.perform(&mut caller, |caller, it| {
+            let operation = Operation { name: "conflicts restore", keys: &keys };
+            // The first check's error names the primary.
+            match it.check_primary(&keys).and_then(|()| caller.write(it, operation, |txn| record.restore(txn))) {
+                Err(Error::Later) => Err(Error::Later),
+                executed => Ok(executed),
+            }
+        });
+        restored
+            .await
+            .map_err(|error| Refusal::new(RefusalKind::Unknown, error.to_string()))?
+            .map_err(Refusal::invalid)?;
         Ok(json!({ "id": id.to_string(), "key": text_or_base64(&record.key), "field": field(&record) }))
     }
 

@@ -20,7 +20,8 @@ impl Node {
         })
     }
 
-    /// The same for a write of any size. The position must be durable before the outcome is reported.
+    /// The same for maintenance writes of any size, which wait for no other node. The position must be durable before
+    /// the outcome is reported.
     pub(crate) fn write_records(
         &self,
         mut run: impl FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
@@ -30,12 +31,7 @@ impl Node {
             let write = Write::deferrable(self.wall_ms(), self.seed(), &mut attempts);
             let written = self.member.write().run_write(write, &mut run);
             let Written::Long(mut write) = written else { return written };
-            crate::run_blocking(|| {
-                write.run(&mut run);
-                while self.commit_part(&mut write) {
-                    write.run(&mut run);
-                }
-            });
+            crate::run_blocking(|| write.run_parts(&mut run, |write| self.commit_part(write)));
             let mut member = self.member.write();
             let written = member.finish_long_write(self.wall_ms(), &mut write);
             self.release_after_slice(member);

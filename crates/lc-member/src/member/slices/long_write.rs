@@ -97,6 +97,14 @@ impl Attempts {
 }
 
 impl LongWrite {
+    /// Runs one part after another, for as long as `commit` returns true.
+    pub fn run_parts(&mut self, run: &mut super::writes::Run<'_>, mut commit: impl FnMut(&mut LongWrite) -> bool) {
+        self.run(run);
+        while commit(self) {
+            self.run(run);
+        }
+    }
+
     /// Runs the write, or its next part.
     pub fn run(&mut self, run: &mut dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error>) {
         let (heads, mut attempt) = (self.rows.take_heads(), 0);

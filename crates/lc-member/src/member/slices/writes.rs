@@ -10,7 +10,7 @@ use lc_store::RowFetch;
 use super::long_write::{Attempts, LongWrite};
 use crate::{Dependency, Member, Wait};
 
-type Run<'a> = dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error> + 'a;
+pub(super) type Run<'a> = dyn FnMut(&mut Txn<'_>) -> Result<Reply, Error> + 'a;
 
 /// The conditions under which [`Member::run_write`] runs a write.
 pub struct Write<'a> {

@@ -74,11 +74,12 @@ const AT_ONCE: usize = 16;
 
 #[cfg(test)]
 mod tests {
-    use lc_catalogue::{Alteration, Catalogue, Change, ClusterId, Command, NodeClaim, Secret};
+    use lc_catalogue::{Alteration, Catalogue, Change, Command, NodeClaim};
     use lc_core::NodeId;
     use lc_policy::{Policy, PolicyChange};
 
     use super::awaited;
+    use crate::control_plane::voters::tests::cluster;
 
     fn claim(node: u16, region: &str) -> NodeClaim {
         NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"))
@@ -90,19 +91,13 @@ mod tests {
 
     /// The table of carts is moving from oslo to kyiv and rome as well.
     fn catalogue() -> Catalogue {
-        let genesis = Change::Genesis {
-            cluster: "shop".to_owned(),
-            cluster_id: ClusterId([9; 16]),
-            session_key: Secret::new([1; 32]),
-            nodes: vec![claim(1, "oslo"), claim(2, "kyiv"), claim(3, "rome")],
-        };
         let policy = place("oslo").apply(&Policy::default());
         let (name, note) = ("carts".to_owned(), String::new());
         let create = Change::CreateTable { name: name.clone(), policy, note: note.clone() };
         let alteration = Alteration::Change(place("everywhere"));
         let widen = Change::AlterTable { name, alteration, expect_version: None, collapse: false, note };
-        let mut catalogue = Catalogue::default();
-        for (at_ms, change) in (1..).zip([genesis, create, widen]) {
+        let mut catalogue = cluster(&[(1, "oslo"), (2, "kyiv"), (3, "rome")]);
+        for (at_ms, change) in (1..).zip([create, widen]) {
             catalogue.apply(&Command { at_ms, actor: "ann".to_owned(), change }).expect("right");
         }
         catalogue

@@ -132,22 +132,14 @@ const FOUNDERS_TIMEOUT: Duration = Duration::from_secs(3);
 mod tests {
     use std::collections::BTreeMap;
 
-    use lc_catalogue::{Catalogue, Change, ClusterId, Command, NodeClaim, Secret};
+    use lc_catalogue::{Catalogue, Change, Command};
     use lc_core::{Level, NodeId};
 
     use super::reached;
+    use crate::control_plane::voters::tests::cluster;
 
     fn catalogue() -> Catalogue {
-        let claim = |(node, region): (u16, &str)| NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"));
-        let change = Change::Genesis {
-            cluster: "shop".to_owned(),
-            cluster_id: ClusterId([9; 16]),
-            session_key: Secret::new([1; 32]),
-            nodes: [(1, "oslo"), (2, "kyiv"), (3, "rome")].map(claim).to_vec(),
-        };
-        let mut catalogue = Catalogue::default();
-        catalogue.apply(&Command { at_ms: 1, actor: "ann".to_owned(), change }).expect("a beginning");
-        catalogue
+        cluster(&[(1, "oslo"), (2, "kyiv"), (3, "rome")])
     }
 
     #[test]

@@ -293,11 +293,12 @@ const LOOKED_FOR_MS: u64 = 30 * 24 * 3_600_000;
 
 #[cfg(test)]
 mod tests {
-    use lc_catalogue::{Catalogue, Change, ClusterId, Command, NodeClaim, Secret};
+    use lc_catalogue::Change;
     use lc_core::{NodeId, ReplicaId, VersionVector};
     use lc_env::{Disk, MemoryDisk};
 
     use super::{FILE, Leaving, Notice, Removal, Word, vector};
+    use crate::control_plane::voters::tests::cluster;
 
     fn some(pairs: &[(u16, u64)]) -> VersionVector {
         pairs.iter().map(|&(replica, seq)| (ReplicaId(replica), seq)).collect()
@@ -329,16 +330,7 @@ mod tests {
     /// A node of the removed region reported an unknown outcome after five seconds, because the others had stopped talking to it.
     #[test]
     fn a_node_knows_which_removals_include_it() {
-        let claim = |(node, region)| NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"));
-        let nodes = [(1, "oslo"), (2, "oslo"), (3, "kyiv")].map(claim);
-        let change = Change::Genesis {
-            cluster: "shop".to_owned(),
-            cluster_id: ClusterId([9; 16]),
-            session_key: Secret::new([1; 32]),
-            nodes: nodes.to_vec(),
-        };
-        let mut catalogue = Catalogue::default();
-        catalogue.apply(&Command { at_ms: 1, actor: "ann".to_owned(), change }).expect("a first beginning");
+        let catalogue = cluster(&[(1, "oslo"), (2, "oslo"), (3, "kyiv")]);
         let of = |node, change| Leaving::of(&catalogue, node, &change).map(|leaving| leaving.0);
         let oslo = || Change::RemoveRegion { region: "oslo".to_owned() };
         assert_eq!(of(1, oslo()), Some(vec![NodeId(1), NodeId(2)]));

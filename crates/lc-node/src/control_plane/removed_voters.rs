@@ -119,20 +119,16 @@ const REST: Duration = Duration::from_millis(250);
 
 #[cfg(test)]
 mod tests {
-    use lc_catalogue::{Catalogue, Change, ClusterId, Command, NodeClaim, Secret};
+    use lc_catalogue::{Catalogue, Change, Command};
     use lc_core::NodeId;
 
     use super::{among, is_last_of_two};
+    use crate::control_plane::voters::tests::{apply, cluster};
 
     /// Nodes 1 to 3, after the removal of some.
     fn without(removed: &[u16]) -> Catalogue {
-        let nodes = [1, 2, 3].map(|node| NodeClaim::new(NodeId(node), "oslo", &format!("10.0.0.{node}:7"))).to_vec();
-        let (cluster, cluster_id, session_key) = ("shop".to_owned(), ClusterId([9; 16]), Secret::new([1; 32]));
-        let removals = removed.iter().map(|node| Change::RemoveNode { node: NodeId(*node) });
-        let mut catalogue = Catalogue::default();
-        for change in [Change::Genesis { cluster, cluster_id, session_key, nodes }].into_iter().chain(removals) {
-            catalogue.apply(&Command { at_ms: 1, actor: "ann".to_owned(), change }).expect("a valid change");
-        }
+        let mut catalogue = cluster(&[1, 2, 3].map(|node| (node, "oslo")));
+        removed.iter().for_each(|node| apply(&mut catalogue, Change::RemoveNode { node: NodeId(*node) }));
         catalogue
     }
 

@@ -139,4 +139,4 @@ const ANSWERS_WITHIN: Duration = Duration::from_millis(2000);
 const LOST_AFTER: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -8,7 +8,7 @@ use lc_raft::Status;
 use super::{Reach, choose};
 
 /// A cluster of these nodes, each with its region.
-fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
+pub(crate) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
     let claim = |&(node, region): &(u16, &str)| NodeClaim {
         instance: Some(1000 + u64::from(node)),
         ..NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"))
@@ -24,7 +24,7 @@ fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
     catalogue
 }
 
-fn apply(catalogue: &mut Catalogue, change: Change) {
+pub(crate) fn apply(catalogue: &mut Catalogue, change: Change) {
     catalogue.apply(&Command { at_ms: 1, actor: "ann".to_owned(), change }).expect("it makes sense");
 }
 

@@ -50,6 +50,11 @@ impl Reply {
         Reply::Bulk(Bytes::copy_from_slice(bytes.as_ref()))
     }
 
+    /// A map with fixed names.
+    pub(crate) fn fields(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+        Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
+    }
+
     /// Bytes, or nil.
     pub fn bulk_or_nil(bytes: Option<Bytes>) -> Reply {
         bytes.map_or(Reply::Nil, Reply::Bulk)

@@ -56,22 +56,14 @@ impl Rows for MapRows {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        for (row, value) in self.rows.range(from.to_vec()..to.to_vec()) {
-            self.visited.fetch_add(1, Ordering::Relaxed);
-            if !visit(row, value) {
-                break;
-            }
-        }
+        let rows = self.rows.range(from.to_vec()..to.to_vec());
+        rows.inspect(|_| _ = self.visited.fetch_add(1, Ordering::Relaxed)).all(|(row, value)| visit(row, value));
         Ok(())
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
-        for (row, value) in self.rows.range(from.to_vec()..to.to_vec()).rev() {
-            self.visited.fetch_add(1, Ordering::Relaxed);
-            if !visit(row, value) {
-                break;
-            }
-        }
+        let rows = self.rows.range(from.to_vec()..to.to_vec()).rev();
+        rows.inspect(|_| _ = self.visited.fetch_add(1, Ordering::Relaxed)).all(|(row, value)| visit(row, value));
         Ok(())
     }
 

@@ -83,7 +83,7 @@ impl<T> Sessions<T> {
     }
 
     fn get(&self, now: Duration, id: &str) -> Result<Shared<T>, Refusal> {
-        let unknown = || Refusal::new(RefusalKind::NotFound, "no such export or import; run the command again");
+        let unknown = || Refusal::not_found("no such export or import; run the command again");
         let mut all = self.0.lock();
         let (used, session) = all.get_mut(id).ok_or_else(unknown)?;
         *used = now;

@@ -74,7 +74,7 @@ impl Counter {
             Some(_) => "reachable",
         };
         let node = self.holders.iter().find(|holder| holder.replica.node() == replica.node());
-        fields([
+        Reply::fields([
             ("node", number(replica.node().0.into())),
             ("incarnation", number(replica.incarnation().into())),
             ("region", node.map_or(Reply::Nil, |holder| Reply::bulk(&holder.region))),
@@ -170,7 +170,7 @@ pub(crate) fn describe(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
     let mut replicas = book.replicas();
     replicas.retain(|replica| book.share(*replica) > 0);
     replicas.extend(counter.holders.iter().map(|holder| holder.replica));
-    Ok(fields([
+    Ok(Reply::fields([
         ("total", number(book.total())),
         ("reserved", number(book.spent())),
         ("available", number(book.available())),
@@ -193,8 +193,4 @@ pub(super) fn rebalance(txn: &mut Txn<'_>, key: &[u8], stored: Stored, refused: 
 
 fn number(units: u64) -> Reply {
     Reply::Int(units as i64)
-}
-
-fn fields<const N: usize>(fields: [(&str, Reply); N]) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }

@@ -13,6 +13,7 @@ use lc_store::Frozen;
 
 use super::Member;
 use super::storage::records::Records;
+use super::storage::records::Standing;
 use crate::Error;
 use crate::backup::put_row;
 use crate::log::begins_after;
@@ -52,6 +53,13 @@ impl FlushWish {
     }
 }
 
+fn moment_of(
+    Standing { applied, position, digest, keys, hlc, .. }: Standing,
+    uncommitted: VersionVector,
+) -> BackupMoment {
+    BackupMoment { vector: applied, position, digest: digest.0, keys, hlc, uncommitted }
+}
+
 impl Member {
     /// Makes the next flush begin soon, however few rows it has. Rows that change without an entry are then no older in the store than in memory.
     pub fn ask_flush(&mut self) {
@@ -70,32 +78,14 @@ impl Member {
     /// The rows as the last flush left them, and the moment at which they stand.
     pub fn freeze(&self) -> Result<(Arc<dyn Frozen>, BackupMoment), Error> {
         let frozen = self.records.table.store().freeze()?;
-        let standing = Records::standing_of(frozen.as_ref())?;
-        let moment = BackupMoment {
-            vector: standing.applied,
-            position: standing.position,
-            digest: standing.digest.0,
-            keys: standing.keys,
-            hlc: standing.hlc,
-            ..BackupMoment::default()
-        };
+        let moment = moment_of(Records::standing_of(frozen.as_ref())?, VersionVector::new());
         Ok((frozen, moment))
     }
 
     /// The current moment. Its records are durable once the journal is, up to `position`.
     pub fn backup_moment(&self) -> BackupMoment {
-        let standing = self.standing();
-        BackupMoment {
-            vector: standing.applied,
-            position: standing.position,
-            digest: standing.digest.0,
-            keys: standing.keys,
-            hlc: standing.hlc,
-            uncommitted: match self.tables.level() >= Level::LIFECYCLE {
-                true => self.last_uncommitted_writes(),
-                false => VersionVector::new(),
-            },
-        }
+        let has_level = self.tables.level() >= Level::LIFECYCLE;
+        moment_of(self.standing(), if has_level { self.last_uncommitted_writes() } else { VersionVector::new() })
     }
 
     /// The catalogue's version that determines which rows are here; `None` while rows that must not be here are still looked for.

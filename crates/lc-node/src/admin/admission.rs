@@ -169,7 +169,7 @@ impl Node {
 fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Option<&str>) -> Result<usize, Refusal> {
     let mut found: Vec<usize> = (0..nodes.len()).filter(|at| nodes[*at].node_id == id).collect();
     if found.is_empty() {
-        return Err(Refusal::new(RefusalKind::NotFound, format!("no node has the id {id}: see GET /v1/regions")));
+        return Err(Refusal::not_found(format!("no node has the id {id}: see GET /v1/regions")));
     }
     if found.len() > 1 {
         found.retain(|at| region.is_none_or(|region| nodes[*at].region == region));
@@ -183,7 +183,7 @@ fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Opti
             "several shards have a node {id}, and none of them has this region and link address; if the address has \
              changed, start the node so that it registers the new one"
         );
-        Refusal::new(RefusalKind::Conflict, text)
+        Refusal::conflict(text)
     })
 }
 

@@ -57,7 +57,7 @@ impl Node {
     /// One report, from this node's copy of the catalogue.
     pub fn aggregate_report(&self, name: &str) -> Result<api::Report, Refusal> {
         let catalogue = self.control_plane.catalogue();
-        let unknown = || Refusal::new(RefusalKind::NotFound, format!("there is no report {name:?}"));
+        let unknown = || Refusal::not_found(format!("there is no report {name:?}"));
         Ok(shown(&catalogue, name, catalogue.reports().get(name).ok_or_else(unknown)?, self.right_ms()))
     }
 }

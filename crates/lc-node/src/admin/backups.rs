@@ -12,7 +12,7 @@ use lc_store::Frozen;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{Refusal, RefusalKind};
+use super::Refusal;
 use crate::storage::archive::stored;
 use crate::{Node, control_plane};
 
@@ -147,10 +147,7 @@ impl Node {
         let running = self.backups.running.lock();
         let busy = running.as_ref().filter(|running| now.saturating_sub(running.state.lock().asked) < BUSY);
         busy.map_or(Ok(()), |running| {
-            Err(Refusal::new(
-                RefusalKind::Conflict,
-                format!("backup {} is in progress; only one backup can run at a time", running.id),
-            ))
+            Err(Refusal::conflict(format!("backup {} is in progress; only one backup can run at a time", running.id)))
         })
     }
 
@@ -250,9 +247,8 @@ impl Node {
 
     fn running(&self, id: &str) -> Result<Arc<Running>, Refusal> {
         let running = self.backups.running.lock().clone().filter(|running| running.id == id);
-        let running = running.ok_or_else(|| {
-            Refusal::new(RefusalKind::NotFound, "no such backup: it has finished or timed out; start a new backup")
-        })?;
+        let running = running
+            .ok_or_else(|| Refusal::not_found("no such backup: it has finished or timed out; start a new backup"))?;
         running.state.lock().asked = self.now();
         Ok(running)
     }
@@ -341,7 +337,7 @@ fn moment(moment: &BackupMoment) -> Value {
 fn again(error: lc_member::Error) -> Refusal {
     match error {
         lc_member::Error::Journal(lc_journal::Error::Gone { .. }) => {
-            Refusal::new(RefusalKind::Conflict, "the journal was truncated during the backup; start a new backup")
+            Refusal::conflict("the journal was truncated during the backup; start a new backup")
         }
         error => Refusal::unavailable(format!("{error}; start a new backup")),
     }
@@ -350,8 +346,7 @@ fn again(error: lc_member::Error) -> Refusal {
 fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
     match member.is_being_filled().map_err(again)? || !member.has_rolled_back() {
         false => Ok(()),
-        true => Err(Refusal::new(
-            RefusalKind::Conflict,
+        true => Err(Refusal::conflict(
             "this region is catching up by state transfer; retry when the transfer is complete, or back up \
              another region",
         )),
@@ -361,12 +356,11 @@ fn refuse_while_filled(member: &lc_member::Member) -> Result<(), Refusal> {
 fn repaired() -> Refusal {
     let why =
         "a state transfer, a repair or a clean-up has changed this node's records during the backup; retry shortly";
-    Refusal::new(RefusalKind::Conflict, why)
+    Refusal::conflict(why)
 }
 
 fn moving() -> Refusal {
-    Refusal::new(
-        RefusalKind::Conflict,
+    Refusal::conflict(
         "a table's placement has just changed, or this node has just started, and it is still checking its rows \
          against the placements; retry shortly",
     )

@@ -32,10 +32,7 @@ impl Node {
         };
         let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
         record.map(|record| record.cursor).ok_or_else(|| {
-            Refusal::new(
-                RefusalKind::NotFound,
-                format!("conflict {id} is not in this node's ledger; list from the beginning"),
-            )
+            Refusal::not_found(format!("conflict {id} is not in this node's ledger; list from the beginning"))
         })
     }
 
@@ -45,12 +42,9 @@ impl Node {
             id.parse().map_err(|error: lc_member::ledger::NotALossId| Refusal::invalid(error.to_string()))?;
         let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
         let record = record.ok_or_else(|| {
-            Refusal::new(
-                RefusalKind::NotFound,
-                format!(
-                    "conflict {id} is not in this node's ledger; it may have been evicted by the age or size limit"
-                ),
-            )
+            Refusal::not_found(format!(
+                "conflict {id} is not in this node's ledger; it may have been evicted by the age or size limit"
+            ))
         })?;
         let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
         let (mut caller, keys) = (Caller::system(OPERATOR), [&record.key[..]]);

@@ -8,7 +8,7 @@ use lc_catalogue::TrafficChange;
 use lc_route::{Record, RecordKind, is_within, plain_name};
 use serde::Serialize;
 
-use super::{Refusal, RefusalKind};
+use super::Refusal;
 use crate::Node;
 
 /// A response that lists records.
@@ -49,7 +49,7 @@ impl Node {
             .retain(|it| it.name == name && it.kind == kind && value.as_ref().is_none_or(|value| it.value == *value));
         if records.is_empty() {
             let why = format!("{name:?} has no such {kind} record; `lightcone route record list` shows the records");
-            return Err(Refusal::new(RefusalKind::NotFound, why));
+            return Err(Refusal::not_found(why));
         }
         self.change_traffic(TrafficChange::RemoveRecords { name, kind, value }).await?;
         Ok(DnsRecords { records })

@@ -77,7 +77,7 @@ impl Node {
 
     /// One erasure. Safe to cancel.
     pub async fn erasure(&self, id: &str) -> Result<api::Erasure, Refusal> {
-        let unknown = || Refusal::new(RefusalKind::NotFound, "no such erasure; only the latest finished ones are kept");
+        let unknown = || Refusal::not_found("no such erasure; only the latest finished ones are kept");
         self.erasures().await.erasures.into_iter().find(|erasure| erasure.id == id).ok_or_else(unknown)
     }
 
@@ -114,7 +114,7 @@ impl Node {
             let table = tables.of_key(key);
             if !table.is_held_in(&self.config.region) {
                 let elsewhere = lc_db::Error::elsewhere(table, &self.config.region);
-                return Err(Refusal::new(RefusalKind::Conflict, format!("{elsewhere}; nothing was erased")));
+                return Err(Refusal::conflict(format!("{elsewhere}; nothing was erased")));
             }
             self.check_escaped(key)?;
             // A record that cannot be read is erased like any other.
@@ -146,7 +146,7 @@ impl Node {
         let key = lc_policy::client_key(stored);
         let exists = || matches!(self.read_records(|member| member.oldest_write_ms(self.wall_ms(), &key)), Ok(Some(_)));
         if KeyClass::of(&key) == KeyClass::RequestId && exists() {
-            return Err(Refusal::new(RefusalKind::Conflict, UNESCAPED));
+            return Err(Refusal::conflict(UNESCAPED));
         }
         Ok(())
     }

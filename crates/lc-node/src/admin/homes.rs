@@ -25,7 +25,7 @@ impl Node {
             None => home_of(table)?,
         };
         let Some((region, of)) = tables.homes().node_in(name, &from) else {
-            return Err(Refusal::new(RefusalKind::NotFound, format!("there is no region {from:?}")));
+            return Err(Refusal::not_found(format!("there is no region {from:?}")));
         };
         // A table whose move is unfinished waits for its previous primary.
         let previous = tables.homes().moving.get(name).map(|moving| NodeId(moving.from));
@@ -35,7 +35,7 @@ impl Node {
                 "{region} is reachable and may still be executing writes; `lightcone home move {name} --to \
                  {to}` moves the home without losing writes"
             );
-            return Err(Refusal::new(RefusalKind::Conflict, why));
+            return Err(Refusal::conflict(why));
         }
         let from = self.region_of(of.0);
         let round = |node: &Node| node.tables().homes().round_of(of);

@@ -6,7 +6,7 @@ use lc_catalogue::{Catalogue, Change, Refused};
 use lc_core::NodeId;
 use serde_json::{Value, json};
 
-use super::{Refusal, RefusalKind};
+use super::Refusal;
 use crate::Node;
 use crate::control_plane::{Kinship, LINK_VERSION, is_reachable};
 use crate::monitoring::status::PeerStatus;
@@ -87,7 +87,7 @@ impl Node {
     /// Refuses if the region or node is not lost, or if it can be removed in the ordinary way.
     fn check_lost(&self, lost: &Lost<'_>, peers: &[PeerStatus]) -> Result<(), Refusal> {
         let region = lost.region;
-        let conflict = |why: String| Err(Refusal::new(RefusalKind::Conflict, why));
+        let conflict = |why: String| Err(Refusal::conflict(why));
         let catalogue = self.control_plane.catalogue();
         if let Some(why) = self.control_plane.removal.why() {
             return conflict(format!("this node cannot act for the cluster: {why}"));
@@ -167,7 +167,7 @@ impl Node {
                     format!("{at} belongs to another control plane, which was reinitialized without this node")
                 }
             };
-            return Err(Refusal::new(RefusalKind::Conflict, why));
+            return Err(Refusal::conflict(why));
         }
         Ok(())
     }

@@ -58,8 +58,7 @@ impl Node {
         match self.move_homes(changes).await? {
             Some(answer) => Ok(answer),
             None if is_unchanged && self.tables().homes().temporary.is_empty() => self.preview(&first),
-            None => Err(Refusal::new(
-                RefusalKind::Conflict,
+            None => Err(Refusal::conflict(
                 "tables move together only if each has one home region, their present and new primaries are healthy, \
                  and no other move, failover or upgrade is in progress; retry, or move them one by one",
             )),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lc_catalogue::{Catalogue, Change, Outcome};
 use lc_core::NodeId;
 
-use super::{Refusal, RefusalKind};
+use super::Refusal;
 use crate::Node;
 
 impl Node {
@@ -104,14 +104,11 @@ impl Node {
             [region] => (format!("region {region} is"), region.as_str()),
             [region, ..] => (format!("regions {} are", regions.join(", ")), region.as_str()),
         };
-        Refusal::new(
-            RefusalKind::Conflict,
-            format!(
-                "{who} unreachable or still catching up. A table's home or placement changes only when every \
+        Refusal::conflict(format!(
+            "{who} unreachable or still catching up. A table's home or placement changes only when every \
                  region is ready, so that no unreplicated write is lost. Wait until all regions are ready (lightcone \
                  status), or remove a failed region first (lightcone region remove {one})"
-            ),
-        )
+        ))
     }
 }
 

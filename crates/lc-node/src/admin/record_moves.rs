@@ -71,7 +71,7 @@ impl Node {
             };
             if !is_done(reply)? {
                 let text = "another record has the new key; nothing was changed, pass --replace to overwrite it";
-                return Err(Refusal::new(RefusalKind::Conflict, text));
+                return Err(Refusal::conflict(text));
             }
             if is_done(self.execute_fetch(&script(DELETE, from, content.into_iter())).await.0)? {
                 return Ok(());
@@ -79,7 +79,7 @@ impl Node {
         }
         let text = "the record keeps changing, and now exists under both keys; stop its writers, and repeat the move \
             with --replace";
-        Err(Refusal::new(RefusalKind::Conflict, text))
+        Err(Refusal::conflict(text))
     }
 
     /// A record's type, its expiry and its items, as the scripts below take them.
@@ -95,9 +95,7 @@ impl Node {
             [kind] if kind == "stream" => {
                 Err(Refusal::invalid("a stream can be moved only in a region that stores both partitions"))
             }
-            [] | [_] => {
-                Err(Refusal::new(RefusalKind::NotFound, "there is no such record; it may have been moved already"))
-            }
+            [] | [_] => Err(Refusal::not_found("there is no such record; it may have been moved already")),
             _ => Ok(content),
         }
     }

@@ -54,6 +54,14 @@ impl Refusal {
         Refusal::new(RefusalKind::Invalid, reason.to_string())
     }
 
+    pub(crate) fn not_found(text: impl Into<String>) -> Refusal {
+        Refusal::new(RefusalKind::NotFound, text)
+    }
+
+    pub(crate) fn conflict(text: impl Into<String>) -> Refusal {
+        Refusal::new(RefusalKind::Conflict, text)
+    }
+
     pub(crate) fn unavailable(reason: impl ToString) -> Refusal {
         Refusal::new(RefusalKind::Unavailable, reason.to_string())
     }

@@ -142,7 +142,7 @@ impl Node {
     /// Withdraws an unused invitation.
     pub async fn uninvite(&self, id: &str) -> Result<Value, Refusal> {
         let known = self.control_plane.catalogue().invitation_of_id(id).map(|invitation| invitation.token_hash);
-        let unknown = || Refusal::new(RefusalKind::NotFound, format!("this node knows no invitation {id}"));
+        let unknown = || Refusal::not_found(format!("this node knows no invitation {id}"));
         let token_hash = known.ok_or_else(unknown)?;
         self.propose(Change::RevokeInvitation { token_hash }).await?;
         let catalogue = self.control_plane.catalogue();

@@ -48,10 +48,7 @@ impl Node {
         nodes.sort_by_key(|node| !member.reaches(*node));
         nodes.first().copied().ok_or_else(|| {
             let others: Vec<&str> = known.peers.iter().map(|peer| peer.region.as_str()).collect();
-            Refusal::new(
-                RefusalKind::NotFound,
-                format!("from: unknown region '{region}'; the regions are {}", others.join(", ")),
-            )
+            Refusal::not_found(format!("from: unknown region '{region}'; the regions are {}", others.join(", ")))
         })
     }
 }
@@ -61,7 +58,7 @@ fn refusal(region: &str, refused: &RepairRefused) -> Refusal {
         RepairRefused::UnderWay => Refusal::new(RefusalKind::UnderWay, refused.to_string()),
         RepairRefused::CatchingUp => Refusal::new(RefusalKind::CatchingUp, refused.to_string()),
         RepairRefused::Unreachable => unreachable_now(format!("{region} is unreachable")),
-        RepairRefused::Arriving(_) => Refusal::new(RefusalKind::Conflict, format!("{region}: {refused}")),
+        RepairRefused::Arriving(_) => Refusal::conflict(format!("{region}: {refused}")),
         RepairRefused::NotWell(why) => Refusal::unavailable(why.clone()),
     }
 }

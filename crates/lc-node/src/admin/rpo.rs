@@ -10,7 +10,7 @@ use lc_policy::Placement;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{Refusal, RefusalKind, text_or_base64};
+use super::{Refusal, text_or_base64};
 use crate::Node;
 
 /// The last answers of other nodes, and when they came, Unix ms.
@@ -29,7 +29,7 @@ impl Node {
         let names: Vec<String> = catalogue.regions().map(|region| region.name.clone()).collect();
         if let Some(region) = region.filter(|region| !names.iter().any(|name| name == region)) {
             let why = format!("there is no region {region:?}; the regions are {}", names.join(", "));
-            return Err(Refusal::new(RefusalKind::NotFound, why));
+            return Err(Refusal::not_found(why));
         }
         let keys_max = if keys { KEYS_MAX } else { 0 };
         let mut regions = Vec::new();

@@ -212,7 +212,7 @@ pub(super) fn check_region(map: &RouteMap, region: &str) -> Result<(), Refusal> 
         return Ok(());
     }
     let known: Vec<&str> = map.regions.keys().map(String::as_str).collect();
-    Err(Refusal::new(RefusalKind::NotFound, format!("region {region:?} does not exist; regions: {}", known.join(", "))))
+    Err(Refusal::not_found(format!("region {region:?} does not exist; regions: {}", known.join(", "))))
 }
 
 impl From<lc_route::Error> for Refusal {

@@ -126,7 +126,7 @@ fn awaited(catalogue: &Catalogue, split: Option<&Split>) -> String {
 
 fn not_split(why: &str) -> Refusal {
     let text = format!("the shard was not split: {why}. A split needs every node; check `lightcone status`, and retry");
-    Refusal::new(RefusalKind::Conflict, text)
+    Refusal::conflict(text)
 }
 
 const ATTEMPTS_MAX: usize = 3;

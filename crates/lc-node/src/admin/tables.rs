@@ -456,21 +456,16 @@ impl Body {
     }
 
     fn text(&mut self, name: &str) -> Result<Option<String>, Refusal> {
-        match self.0.remove(name) {
-            None | Some(Value::Null) => Ok(None),
-            Some(Value::String(text)) => Ok(Some(text)),
-            Some(other) => Err(Refusal::invalid(format!("{name}: must be a string, not {other}"))),
-        }
+        self.take(name, "a string", |value| value.as_str().map(str::to_owned))
+    }
+
+    fn take<T>(&mut self, name: &str, expected: &str, parse: fn(&Value) -> Option<T>) -> Result<Option<T>, Refusal> {
+        let Some(value) = self.0.remove(name).filter(|value| !value.is_null()) else { return Ok(None) };
+        parse(&value).map(Some).ok_or_else(|| Refusal::invalid(format!("{name}: must be {expected}, not {value}")))
     }
 
     fn number(&mut self, name: &str) -> Result<Option<u64>, Refusal> {
-        match self.0.remove(name) {
-            None | Some(Value::Null) => Ok(None),
-            Some(value) => value
-                .as_u64()
-                .map(Some)
-                .ok_or_else(|| Refusal::invalid(format!("{name}: must be a whole number, not {value}"))),
-        }
+        self.take(name, "a whole number", Value::as_u64)
     }
 
     fn names(&mut self, name: &str) -> Result<Vec<String>, Refusal> {
@@ -479,11 +474,7 @@ impl Body {
     }
 
     fn flag(&mut self, name: &str) -> Result<bool, Refusal> {
-        match self.0.remove(name) {
-            None | Some(Value::Null) => Ok(false),
-            Some(Value::Bool(flag)) => Ok(flag),
-            Some(other) => Err(Refusal::invalid(format!("{name}: must be true or false, not {other}"))),
-        }
+        Ok(self.take(name, "true or false", Value::as_bool)?.unwrap_or(false))
     }
 
     fn change(self) -> Result<PolicyChange, Refusal> {
@@ -529,14 +520,11 @@ fn refuse_collapse(name: &str, counts: Collapse) -> Result<(), Refusal> {
         return Ok(());
     }
     let Collapse { keys, values, increments, collections } = counts;
-    Err(Refusal::new(
-        RefusalKind::Conflict,
-        format!(
-            "table {name:?}: this change would collapse {keys} keys with {values} extra concurrent values and \
+    Err(Refusal::conflict(format!(
+        "table {name:?}: this change would collapse {keys} keys with {values} extra concurrent values and \
              {increments} increments, and {collections} collections; confirm with \"collapse\": true, or alter \
              the table's merge first"
-        ),
-    ))
+    )))
 }
 
 fn collapse_json(counts: Collapse) -> Value {

@@ -65,7 +65,7 @@ impl Node {
     async fn delete_entry(&self, by: &str, kind: &str, change: UserChange, name: String) -> Result<Deleted, Refusal> {
         match self.change_access(by, AccessChange::Users { change, is_admin: true }).await? {
             true => Ok(Deleted { name }),
-            false => Err(Refusal::new(RefusalKind::NotFound, format!("there is no {kind} {name:?}"))),
+            false => Err(Refusal::not_found(format!("there is no {kind} {name:?}"))),
         }
     }
 

@@ -12,8 +12,8 @@ use super::plan::{Plan, Planned, is_executed_in, plan};
 use super::probe::Probe;
 use super::report::{Drill, State};
 use crate::Node;
+use crate::admin::Refusal;
 use crate::admin::moves::move_to;
-use crate::admin::{Refusal, RefusalKind};
 
 impl Node {
     /// Begins a drill, or only checks whether it could begin. `body`: `{"region", "for_ms"?, "dry_run"?, "accept_stop"?}`.
@@ -30,16 +30,13 @@ impl Node {
         plan.drill.would_have_lost = self.rpo(Some(region), false).await?["regions"][0].clone();
         self.keep_acknowledged(&mut plan.drill.would_have_lost);
         if self.drills.away.is_led_elsewhere(self.now()) {
-            return Err(Refusal::new(
-                RefusalKind::Conflict,
-                "another node is running a drill; wait until it has finished",
-            ));
+            return Err(Refusal::conflict("another node is running a drill; wait until it has finished"));
         }
         if !dry_run {
             away::tell_of_lead(self, LEAD_TOLD_FOR);
             let mut led = self.drills.led.lock();
             if led.as_ref().is_some_and(|drill| drill.ended_ms.is_none()) {
-                return Err(Refusal::new(RefusalKind::Conflict, "a drill is already running"));
+                return Err(Refusal::conflict("a drill is already running"));
             }
             plan.drill.state = State::Running;
             plan.drill.began_ms = Some(self.right_ms());
@@ -75,7 +72,7 @@ impl Node {
     pub fn end_drill(&self) -> Result<Value, Refusal> {
         let mut led = self.drills.led.lock();
         let running = led.as_mut().filter(|drill| drill.state == State::Running);
-        let drill = running.ok_or_else(|| Refusal::new(RefusalKind::NotFound, "no drill is running"))?;
+        let drill = running.ok_or_else(|| Refusal::not_found("no drill is running"))?;
         drill.state = State::Stopped;
         "stopped by an operator".clone_into(&mut drill.step);
         Ok(json!(drill))

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::report::{Drill, OfTable, State};
 use crate::Node;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::Refusal;
 
 /// A drill that can be begun.
 pub(super) struct Plan {
@@ -29,13 +29,13 @@ pub(super) struct Planned {
 
 /// Finds everything that stands against a drill before anything is done.
 pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: bool) -> Result<Plan, Refusal> {
-    let conflict = |why: String| Refusal::new(RefusalKind::Conflict, why);
+    let conflict = |why: String| Refusal::conflict(why);
     let catalogue = node.control_plane.catalogue();
     let tables = node.tables();
     let names: Vec<&str> = catalogue.regions().map(|region| region.name.as_str()).collect();
     if !names.contains(&region) {
         let why = format!("there is no region {region:?}; the regions are {}", names.join(", "));
-        return Err(Refusal::new(RefusalKind::NotFound, why));
+        return Err(Refusal::not_found(why));
     }
     if region == node.config.region {
         let why = format!("the drill would isolate {region}; send the request to a node in another region");

@@ -80,7 +80,7 @@ impl Node {
         let known = self.known();
         let of_region = || known.peers.iter().filter(|peer| peer.region == region);
         if of_region().next().is_none() {
-            return Err(Refusal::new(RefusalKind::NotFound, format!("there is no other region {region:?}")));
+            return Err(Refusal::not_found(format!("there is no other region {region:?}")));
         }
         let label = match check_command(&known.tables, words, &self.config.region, region) {
             Ok(label) => label,

@@ -12,7 +12,7 @@ use lc_member::bundles::{BundleError, Export, ExportStep, Start};
 
 use super::{RETRY, STEP_TIMEOUT, ledger};
 use crate::Node;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::Refusal;
 
 /// An export in progress.
 pub(super) struct Session {
@@ -41,7 +41,7 @@ impl Node {
         let unknown = || {
             let text =
                 format!("no bundles can go to {region:?} from here; `lightcone bundle status` lists the regions");
-            Refusal::new(RefusalKind::NotFound, text)
+            Refusal::not_found(text)
         };
         let recipient = nodes.min().ok_or_else(unknown)?;
         let contact = self.remote.ledger.lock().contacts.get(&recipient).cloned().unwrap_or_default();

@@ -9,7 +9,7 @@ use lc_member::bundles::BundleError;
 use parking_lot::MutexGuard;
 
 use crate::Node;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::Refusal;
 
 /// The problems that imports have shown since the start, by remote region.
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl Node {
     pub async fn accept_clock(&self) -> Result<AcceptedClock, Refusal> {
         if self.config.remote.is_none() {
             let text = "this node compares its clock with those of its peers; run the command on a remote node";
-            return Err(Refusal::new(RefusalKind::Conflict, text));
+            return Err(Refusal::conflict(text));
         }
         self.member.write().accept_clock(self.now(), self.wall_ms());
         self.flush_for_backup().await?;
@@ -80,7 +80,7 @@ impl Node {
             None => ", and import the file with --accept-future-timestamps",
         };
         let RemoteProblem { text, action, .. } = self.note_ahead(sender, "a write", ahead_ms, next_step);
-        Refusal::new(RefusalKind::Conflict, format!("{text}, so the import stopped there; {action}"))
+        Refusal::conflict(format!("{text}, so the import stopped there; {action}"))
     }
 
     fn note_ahead(&self, sender: &str, what: &str, ahead_ms: u64, next_step: &str) -> RemoteProblem {

@@ -31,6 +31,7 @@ pub struct ClientInfo {
     pub descriptor: Option<i32>,
 }
 
+#[derive(Default)]
 pub(crate) struct Clients {
     /// 40 hexadecimal digits, new at each start, by which a client notices that the node was restarted.
     pub run_id: String,
@@ -100,6 +101,7 @@ impl ClientExcess {
     }
 }
 
+#[derive(Default)]
 pub(crate) struct Client {
     pub id: u64,
     info: ClientInfo,
@@ -141,34 +143,11 @@ pub(crate) struct Client {
     pub receives_unasked: AtomicBool,
 }
 
-impl Default for Clients {
-    fn default() -> Clients {
-        let mut run_id: String = (0..3).map(|_| format!("{:016x}", RealRandom.u64())).collect();
-        run_id.truncate(40);
-        Clients {
-            run_id,
-            cluster_enabled: AtomicBool::default(),
-            next_id: AtomicU64::default(),
-            connected: Mutex::default(),
-            gateways: Mutex::default(),
-            accepted: AtomicU64::default(),
-            commands: AtomicU64::default(),
-            rate: Mutex::default(),
-            byte_rates: Default::default(),
-            hits: AtomicU64::default(),
-            misses: AtomicU64::default(),
-            read_bytes: AtomicU64::default(),
-            written_bytes: AtomicU64::default(),
-            refused: AtomicU64::default(),
-            exceeded: Default::default(),
-            buffer_bytes: AtomicU64::default(),
-        }
-    }
-}
-
 impl Clients {
     pub(crate) fn new(cluster_enabled: bool) -> Clients {
-        Clients { cluster_enabled: AtomicBool::new(cluster_enabled), ..Clients::default() }
+        let mut run_id: String = (0..3).map(|_| format!("{:016x}", RealRandom.u64())).collect();
+        run_id.truncate(40);
+        Clients { run_id, cluster_enabled: AtomicBool::new(cluster_enabled), ..Clients::default() }
     }
 
     /// Takes note of how much there has been so far.
@@ -201,23 +180,8 @@ impl Clients {
             info,
             since_ms: now_ms,
             last_ms: AtomicU64::new(now_ms),
-            is_in_request: AtomicBool::new(false),
-            last: Mutex::new(""),
             queued: AtomicI64::new(-1),
-            watched: AtomicU64::new(0),
-            killed: AtomicBool::new(false),
-            kill: tokio::sync::Notify::new(),
-            database: AtomicU8::new(0),
-            is_paused: AtomicBool::new(false),
-            is_blocked: AtomicBool::new(false),
-            unblocked: AtomicU8::new(NOT_UNBLOCKED),
-            unblock: tokio::sync::Notify::new(),
-            inbox: Inbox::default(),
-            invalidations: Arc::default(),
-            subscribed: Default::default(),
-            described: Mutex::default(),
-            user: Mutex::default(),
-            receives_unasked: AtomicBool::new(false),
+            ..Client::default()
         });
         self.connected.lock().insert(id, client.clone());
         self.accepted.fetch_add(1, Ordering::Relaxed);
@@ -389,7 +353,7 @@ mod tests {
 
     #[test]
     fn every_start_has_an_id_of_its_own() {
-        let (one, other) = (Clients::default().run_id, Clients::default().run_id);
+        let (one, other) = (Clients::new(false).run_id, Clients::new(false).run_id);
         assert!(one.len() == 40 && one != other, "{one} {other}");
     }
 }

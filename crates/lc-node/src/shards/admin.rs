@@ -70,7 +70,7 @@ impl Node {
             self.reaches_level(Level::CONSENSUS).await;
             if let Some(report) = self.aggregate_reports().reports.first() {
                 let text = format!("aggregate reports cannot span shards; drop report {:?} first", report.name);
-                return Err(Refusal::new(RefusalKind::Conflict, text));
+                return Err(Refusal::conflict(text));
             }
             self.propose(Change::Shard(ShardChange::Enable(Shard::WHOLE))).await?;
         }
@@ -152,10 +152,7 @@ impl Node {
     ) -> Result<AdminResponse, Refusal> {
         let numbers = self.shard_numbers();
         if !numbers.contains(&shard) {
-            return Err(Refusal::new(
-                RefusalKind::NotFound,
-                format!("there is no shard {shard}; the shards are {numbers:?}"),
-            ));
+            return Err(Refusal::not_found(format!("there is no shard {shard}; the shards are {numbers:?}")));
         }
         let addresses = self.shards.map.read().addresses(shard, any_region);
         let mut refusal = Refusal::new(RefusalKind::Unreachable, format!("it has no node in {}", self.config.region));

@@ -90,7 +90,7 @@ pub fn greeting(protocol: u8, id: u64, is_cluster: bool) -> Reply {
         ("role", Reply::bulk("master")),
         ("modules", Reply::Array(Vec::new())),
     ];
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
+    Reply::fields(fields)
 }
 
 /// redis-py enables its client-side cache only if `HELLO` reports 7.4 or later. `INFO` reports 7.0.15, the version

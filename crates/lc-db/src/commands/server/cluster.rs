@@ -111,7 +111,7 @@ fn slots(owner: &SlotOwner) -> Reply {
 }
 
 fn shard(owner: &SlotOwner) -> Reply {
-    let node = map([
+    let node = Reply::fields([
         ("id", Reply::bulk(&owner.id)),
         ("port", int(owner.port)),
         ("ip", Reply::bulk(&owner.host)),
@@ -121,7 +121,7 @@ fn shard(owner: &SlotOwner) -> Reply {
         ("health", Reply::bulk(if owner.is_up { "online" } else { "failed" })),
     ]);
     let slots = Reply::Array(vec![int(owner.slots.first()), int(owner.slots.last())]);
-    map([("slots", slots), ("nodes", Reply::Array(vec![node]))])
+    Reply::fields([("slots", slots), ("nodes", Reply::Array(vec![node]))])
 }
 
 /// A node's line in the format of Redis. The port after `@` is that of Redis' own links between nodes, which do not
@@ -157,10 +157,6 @@ fn info(own: Option<SlotRange>, others: &[SlotOwner]) -> Reply {
 
 fn int(number: u16) -> Reply {
     Reply::Int(i64::from(number))
-}
-
-fn map<const COUNT: usize>(fields: [(&str, Reply); COUNT]) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
 const HELP: &[&str] = &[

@@ -57,10 +57,6 @@ fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     }
 }
 
-fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
-}
-
 fn stream(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
     let edge = |is_back| {
         let mut found = None;
@@ -74,7 +70,7 @@ fn stream(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
     let length = view.length(key, Kind::Stream)? as i64;
     let first_id = first.as_ref().map_or(Id::default(), |(id, _)| *id);
     let shown = |found: Option<(Id, Bytes)>| found.map_or(Reply::Nil, |(id, value)| entry(view, id, value));
-    Ok(map([
+    Ok(Reply::fields([
         ("length", Reply::Int(length)),
         ("radix-tree-keys", Reply::Int(1)),
         ("radix-tree-nodes", Reply::Int(2)),
@@ -139,7 +135,7 @@ fn whole_group(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8], count: u
     let consumers = known.into_iter().map(|(name, (seen_ms, pending))| {
         let given = Reply::Array(of_consumer.remove(&name).unwrap_or_default());
         let (seen, all) = (Reply::Int(seen_ms as i64), Reply::Int(pending));
-        map([
+        Reply::fields([
             ("name", Reply::Bulk(name)),
             ("seen-time", seen.clone()),
             ("active-time", seen),
@@ -190,7 +186,7 @@ fn about(view: &View<'_>, key: &[u8], group: Bytes, began: &[u8]) -> Result<Repl
     // A group that stands before all entries lags by all of them, whatever count it was told.
     let is_first = behind.unsigned_abs() == view.length(key, Kind::Stream)?;
     let lag = behind.saturating_sub(beyond.filter(|_| !is_first).unwrap_or(0));
-    Ok(map([
+    Ok(Reply::fields([
         ("name", Reply::Bulk(group)),
         ("consumers", Reply::Int(consumers as i64)),
         ("pending", Reply::Int(pending as i64)),
@@ -207,7 +203,7 @@ fn consumers(view: &View<'_>, key: &[u8], group: &[u8]) -> Result<Reply, Error> 
     }
     let about = |(name, (seen_ms, pending)): (Bytes, (u64, i64))| {
         let idle = Reply::Int(view.now_ms().saturating_sub(seen_ms) as i64);
-        map([("name", Reply::Bulk(name)), ("pending", Reply::Int(pending)), ("idle", idle)])
+        Reply::fields([("name", Reply::Bulk(name)), ("pending", Reply::Int(pending)), ("idle", idle)])
     };
     Ok(Reply::Array(consumers_of(view, key, &names)?.into_iter().map(about).collect()))
 }

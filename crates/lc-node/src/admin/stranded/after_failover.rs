@@ -14,7 +14,7 @@ use lc_policy::{Ack, KeyClass, Read, stranded_key};
 use serde_json::{Value, json};
 
 use super::removed_region::line;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::Refusal;
 use crate::{Asked, ClientInfo, Connection, Node};
 
 impl Node {
@@ -82,7 +82,7 @@ impl Node {
             Reply::Error(error) => return Err(Refusal::unavailable(format!("{}: {error}", error.code()))),
             Reply::Array(replies) => {
                 if let Some(Reply::Error(error)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
-                    return Err(Refusal::new(RefusalKind::Conflict, format!("{}: {error}", error.code())));
+                    return Err(Refusal::conflict(format!("{}: {error}", error.code())));
                 }
             }
             _ => {}
@@ -138,10 +138,9 @@ impl Node {
 }
 
 fn no_such_write(table: &str, id: &str) -> Refusal {
-    Refusal::new(
-        RefusalKind::NotFound,
-        format!("table {table:?} has no stranded write {id}: it may have been replayed or dropped already"),
-    )
+    Refusal::not_found(format!(
+        "table {table:?} has no stranded write {id}: it may have been replayed or dropped already"
+    ))
 }
 
 /// One `EVAL` that runs these commands; the second word of each is its key. An id is stored beside `first_key`.

@@ -167,7 +167,7 @@ pub(super) fn info(session: &Session, host: &dyn Host) -> Reply {
         ("redirect", redirect(session)),
         ("prefixes", Reply::Array(prefixes.into_iter().map(Reply::Bulk).collect())),
     ];
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
+    Reply::fields(fields)
 }
 
 const NO_TARGET: &str = "The client ID you want redirect to does not exist";

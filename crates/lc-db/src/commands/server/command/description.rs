@@ -29,13 +29,13 @@ pub(super) fn docs(command: &Command) -> Reply {
         // The whole syntax as one argument: shells show it after the name while the user types.
         fields.push((
             "arguments",
-            Reply::Array(vec![map([("name", Reply::bulk(command.syntax)), ("type", Reply::bulk("string"))])]),
+            Reply::Array(vec![Reply::fields([("name", Reply::bulk(command.syntax)), ("type", Reply::bulk("string"))])]),
         ));
     }
     if !command.concurrent.is_empty() {
         fields.push(("concurrent", Reply::bulk(command.concurrent)));
     }
-    map(fields)
+    Reply::fields(fields)
 }
 
 /// The ACL categories, with their `@`.
@@ -106,18 +106,20 @@ fn key_specifications(command: &Command) -> Vec<Reply> {
 
 fn key_specification(command: &Command, index: i64, kind: &str, found: [(&'static str, i64); 3]) -> Reply {
     let flags: &[&'static str] = if command.run.writes() { &["RW", "update"] } else { &["RO", "access"] };
-    map([
+    Reply::fields([
         ("flags", words(flags)),
-        ("begin_search", map([("type", Reply::bulk("index")), ("spec", map([("index", Reply::Int(index))]))])),
+        (
+            "begin_search",
+            Reply::fields([("type", Reply::bulk("index")), ("spec", Reply::fields([("index", Reply::Int(index))]))]),
+        ),
         (
             "find_keys",
-            map([("type", Reply::bulk(kind)), ("spec", map(found.map(|(name, value)| (name, Reply::Int(value)))))]),
+            Reply::fields([
+                ("type", Reply::bulk(kind)),
+                ("spec", Reply::fields(found.map(|(name, value)| (name, Reply::Int(value))))),
+            ]),
         ),
     ])
-}
-
-fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }
 
 pub(super) fn words(words: &[&'static str]) -> Reply {

@@ -84,6 +84,7 @@ impl Rows for MapRows {
 }
 
 /// One replica and a client of it. Its clock stands still until a test advances it.
+#[derive(Default)]
 pub struct Replica {
     /// Its rows.
     pub rows: MapRows,
@@ -113,7 +114,7 @@ pub struct Replica {
     pub forwarded: Vec<Result<Option<Reply>, Error>>,
     /// The nodes that can hold shares of quotas, and the quotas to rebalance.
     pub quotas: Arc<crate::quotas::QuotaContext>,
-    id: ReplicaId,
+    id: u16,
     clock: HlcClock,
     session: Option<Session>,
     password: Option<String>,
@@ -130,29 +131,13 @@ impl Replica {
     /// A replica with this id, whose clock shows one million.
     pub fn new(id: u16) -> Replica {
         Replica {
-            rows: MapRows::default(),
-            vector: VersionVector::new(),
-            journal: Vec::new(),
+            id,
             now_ms: 1_000_000,
             tables: Arc::new(Tables::default().at_level(Level::NEWEST)),
             regions: 1,
-            promised: None,
-            refused: 0,
-            bounds: Bounds::default(),
-            ahead: None,
-            crowded: 0,
-            without_lease: 0,
-            forwarded: Vec::new(),
-            quotas: Arc::default(),
-            id: ReplicaId(id),
-            clock: HlcClock::default(),
             session: Some(Session::new(1)),
-            password: None,
-            in_cluster_mode: false,
-            region: "",
-            published: RefCell::default(),
-            subscriptions: RefCell::default(),
             timeout: RefCell::new("0".to_owned()),
+            ..Replica::default()
         }
     }
 
@@ -396,8 +381,9 @@ impl RecordAccess for Replica {
         let before = self.rows.clone();
         let mut part = None;
         loop {
-            let seq = self.vector.get(self.id) + 1;
-            let (dot, hlc, deps) = (Dot::new(self.id, seq), self.clock.next(self.now_ms), self.vector.clone());
+            let seq = self.vector.get(ReplicaId(self.id)) + 1;
+            let (dot, hlc, deps) =
+                (Dot::new(ReplicaId(self.id), seq), self.clock.next(self.now_ms), self.vector.clone());
             let stamp = Stamp { dot, hlc, deps: &deps };
             let mut txn = Txn::new(&mut self.rows, stamp, self.now_ms, seq)
                 .under(&self.tables)
@@ -413,7 +399,7 @@ impl RecordAccess for Replica {
             }
             if !ops.is_empty() {
                 assert_peers_accept(&self.rows, &ops);
-                self.vector.raise(self.id, seq);
+                self.vector.raise(ReplicaId(self.id), seq);
                 self.journal.push(Entry { dot, prev_seq: seq - 1, hlc, deps, ops });
             }
             if part.is_none() {
@@ -485,7 +471,7 @@ impl RecordAccess for Replica {
 
     fn open_token(&mut self, token: &[u8]) -> Result<VersionVector, Error> {
         let vector = Token::open(token, &[session_key()])?;
-        let (named, own) = (vector.get(self.id), self.vector.get(self.id));
+        let (named, own) = (vector.get(ReplicaId(self.id)), self.vector.get(ReplicaId(self.id)));
         if named > own {
             return Err(Error::Token(format!("it names write {named} of this replica, which has made {own}")));
         }
@@ -531,7 +517,7 @@ impl Host for Replica {
     }
     fn info(&self, section: Option<&str>) -> String {
         let is_wanted = matches!(section, None | Some("default" | "replica"));
-        if is_wanted { format!("# Replica\r\nid:{}\r\n", self.id) } else { String::new() }
+        if is_wanted { format!("# Replica\r\nid:{}\r\n", ReplicaId(self.id)) } else { String::new() }
     }
     fn config(&self) -> Vec<(String, String)> {
         vec![("maxclients".to_owned(), "100".to_owned()), ("timeout".to_owned(), self.timeout.borrow().clone())]
@@ -563,7 +549,7 @@ impl Host for Replica {
         self.tables.shard().map_or(crate::Ownership::Unsharded, crate::Ownership::Shard)
     }
     fn cluster_node_id(&self) -> Option<String> {
-        self.in_cluster_mode.then(|| format!("{:040x}", self.id.0))
+        self.in_cluster_mode.then(|| format!("{:040x}", self.id))
     }
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
         self.subscriptions.borrow_mut().enter(topic, name, client, database);

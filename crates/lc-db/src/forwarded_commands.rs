@@ -105,15 +105,20 @@ mod tests {
     use bytes::Bytes;
 
     use super::ForwardedCommands;
+    use crate::testing::Replica;
+    use crate::{Reply, View};
 
     #[test]
     fn large_commands_have_the_keys_of_small_ones() {
-        for members in [1, 1000] {
+        for members in [1, 1000, 30_000] {
             let words = |line: String| line.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
             let lines = [format!("SADD set{}", " member".repeat(members)), "MSET  1 b 2".to_owned()];
             let commands = ForwardedCommands::from(lines.map(words).to_vec());
             assert_eq!(commands.keys(), ["set", "", "b"].map(str::as_bytes));
             assert_eq!(commands.shared_keys().is_some(), members > 1);
+            let charge = &mut |view: &View<'_>| Ok(commands.charge(view).map(|()| Reply::OK)?);
+            let is_brief = View::new(&Replica::new(1).rows, 0, 0).read_briefly(charge).is_some();
+            assert_eq!(is_brief, members <= 1000, "parsing counts against the budget");
         }
     }
 }

@@ -508,7 +508,7 @@ impl Session {
                 let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
                 let pattern = sought(command, args).filter(|it| !engine.tables().spans_partitions(literal_prefix(it)));
                 engine.list_only(pattern);
-                let run = &mut |view: &View<'_>| counted(view, &mut self.lookups, run);
+                let run = &mut counted(&mut self.lookups, run);
                 let outcome = self.caller.read_by_dials(engine, (keys, dials), &complete, run);
                 engine.list_only(None);
                 outcome
@@ -545,23 +545,26 @@ fn read_applied(
     lookups: &mut Lookups,
     run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
 ) -> Option<Result<Reply, Error>> {
-    let mut ahead = false;
+    let (mut ahead, mut run) = (false, counted(lookups, run));
     let outcome = engine.read(keys, &mut |view| {
         ahead = view.beyond().is_some();
-        if ahead { Err(Error::Later) } else { counted(view, lookups, run) }
+        if ahead { Err(Error::Later) } else { run(view) }
     });
     (!ahead).then_some(outcome)
 }
 
-/// Runs a read, and counts how many of its keys existed.
+/// A read that counts how many of its keys existed. If it is repeated on a snapshot, only the last run counts.
 fn counted(
-    view: &View<'_>,
     lookups: &mut Lookups,
-    run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
-) -> Result<Reply, Error> {
-    let outcome = run(view);
-    lookups.add(view.lookups());
-    outcome
+    mut run: impl FnMut(&View<'_>) -> Result<Reply, Error>,
+) -> impl FnMut(&View<'_>) -> Result<Reply, Error> {
+    let before = *lookups;
+    move |view| {
+        let outcome = run(view);
+        *lookups = before;
+        lookups.add(view.lookups());
+        outcome
+    }
 }
 
 /// Publishes what a write has left to be published. How many get it interests nobody.

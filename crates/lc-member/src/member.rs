@@ -259,12 +259,6 @@ impl Member {
         self.roll_back_discarded();
     }
 
-    /// A number that stands for the state of a key, see [`lc_db::key_state`].
-    pub fn key_state(&self, wall_ms: u64, key: &[u8]) -> Result<u128, lc_db::Error> {
-        self.check_read(&[key]).and_then(|()| self.readable())?;
-        lc_db::key_state(&self.records, key, self.clocks.right(wall_ms))
-    }
-
     /// Sets the other nodes of the cluster, and the nodes that left it. Entries of any other node are refused.
     pub fn set_peers(&mut self, peers: Vec<Peer>, left: Vec<NodeId>) {
         for gone in self.settings.peers.iter().filter(|peer| !peers.iter().any(|other| other.node == peer.node)) {

@@ -82,8 +82,8 @@ impl Session {
                 Ok(reply.unwrap_or(Reply::Nil))
             })
         };
-        let run = &mut |view: &View<'_>| counted(view, &mut self.lookups, run);
-        let outcome = self.caller.read_together(engine, &[&copy], dials.read != Read::Eventual, run);
+        let promises = dials.read != Read::Eventual;
+        let outcome = self.caller.read_together(engine, &[&copy], promises, &mut counted(&mut self.lookups, run));
         outcome.filter(|_| is_complete).transpose()
     }
 

@@ -66,7 +66,7 @@ pub(crate) fn run_one(
             txn.note_key_uses(command, args, false);
             let (bounds, view) = (*txn.bounds(), txn.view());
             let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
-            reply_of(counted(&view, lookups, run))
+            reply_of(counted(lookups, run)(&view))
         }
         Run::Write(run) => {
             let before = txn.op_count();

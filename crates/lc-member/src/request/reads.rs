@@ -66,12 +66,17 @@ impl<T> Request<T> {
     pub fn key_state(&mut self, runtime: &mut impl Runtime<Ticket = T>, key: &[u8]) -> Result<u128, Error> {
         self.wait_for_rows(|| runtime.member().fetch_quorum_rows(&[Bytes::copy_from_slice(key)]))?;
         let ((wall_ms, _), is_large) = (runtime.moment(), runtime.member().has_many_elements(&[key]));
-        let snapshot = || runtime.exclusive(|member, _, _| (member.snapshot_for_key_state(wall_ms, key), None)).0;
-        let state = match is_large.then(snapshot).flatten() {
-            Some(snapshot) => runtime.blocking(|_| snapshot.key_state(key)),
-            None => runtime.member().key_state(wall_ms, key),
+        let mut state = 0;
+        let run = &mut |view: &View<'_>| view.key_state(key).map(|found| state = found).map(|()| Reply::Nil);
+        let snapshot = |member: &mut Member| {
+            member.read(wall_ms, 0, &[key], &mut |_| Ok(Reply::Nil)).0.ok()?;
+            member.long_read((wall_ms, 0), &[key])
         };
-        self.wait_if_locked(state)
+        let outcome = match is_large.then(|| runtime.exclusive(|member, _, _| (snapshot(member), None)).0).flatten() {
+            Some(snapshot) => runtime.blocking(|_| snapshot.run(run)),
+            None => runtime.member().read(wall_ms, 0, &[key], run).0,
+        };
+        self.wait_if_locked(outcome.map(|_| state))
     }
 
     /// Answers [`lc_db::RecordAccess::list_only`].

@@ -9,7 +9,7 @@ use lc_member::{Settled, Ticket};
 use lc_policy::{Ack, Copies, DiscardedRange, Homes, Policy, Preparing, Table, Tables};
 
 use crate::cluster::Cluster;
-use crate::fixtures::region_nodes;
+use crate::fixtures::{read_key, region_nodes};
 
 pub const HOME: usize = 0;
 pub const AFAR: usize = 1;
@@ -242,7 +242,9 @@ fn a_watched_key_that_has_changed_at_home_stops_the_transaction() {
     cluster.set(HOME, "orders:1", "5").unwrap();
     cluster.pass(100);
     let key = Bytes::from_static(b"orders:1");
-    let seen = cluster.members[AFAR].key_state(cluster.true_ms(), &key).unwrap();
+    let seen = read_key(&cluster.members[AFAR], cluster.true_ms(), str::from_utf8(&key).unwrap(), |view, key| {
+        view.key_state(key)
+    });
     let write = ForwardedWrite { is_transaction: true, watched: vec![(key, seen)], ..forwarded("INCR orders:1") };
     let counted = Reply::Array(vec![Reply::Int(6)]);
     assert_eq!(reply(&mut cluster, AFAR, write.clone(), 200), Ok((counted, 1)));

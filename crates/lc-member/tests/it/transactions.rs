@@ -10,7 +10,7 @@ use lc_member::{Settled, Ticket};
 use lc_policy::{DiscardedRange, Homes, KeyClass, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
-use crate::fixtures::{flush_rows, region_nodes, table_with};
+use crate::fixtures::{flush_rows, read_key, region_nodes, table_with};
 use crate::homes::{ask, forwarded, reply};
 
 pub const ANN: &str = "bank:region-0:ann";
@@ -387,7 +387,7 @@ fn a_lock_request_that_arrives_after_its_attempt_leaves_no_lock() {
 fn a_watched_key_of_another_primary_aborts_the_transaction_if_it_changed() {
     let mut cluster = three_regions();
     let key = Bytes::from_static(BOB.as_bytes());
-    let watched = vec![(key, cluster.members[0].key_state(0, BOB.as_bytes()).unwrap())];
+    let watched = vec![(key, read_key(&cluster.members[0], 0, BOB, |view, key| view.key_state(key)))];
     let write = ForwardedWrite { watched, ..transaction(&[&format!("INCR {ANN}")]) };
     assert_eq!(reply(&mut cluster, 0, write.clone(), 400).map(|it| it.0), Ok(ints(&[1])));
     cluster.pass(100);

@@ -27,11 +27,6 @@ impl LongRead {
     pub fn run(self, run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>) -> Result<Reply, lc_db::Error> {
         run(&View::new(&self.rows, self.now_ms, self.seed).under(&self.tables).ahead(self.beyond))
     }
-
-    /// Like [`Member::key_state`].
-    pub fn key_state(self, key: &[u8]) -> Result<u128, lc_db::Error> {
-        lc_db::key_state(&self.rows, key, self.now_ms)
-    }
 }
 
 impl Member {
@@ -42,12 +37,6 @@ impl Member {
         let elements = heads.map(|head| head.lengths.iter().sum::<u64>());
         let is_above = |max: u64| keys.len() as u64 > max || elements.sum::<u64>() > max;
         self.settings.slices.is_some_and(|slices| is_above(slices.entry_rows_max))
-    }
-
-    /// A snapshot for [`LongRead::key_state`]. `None`: use [`Member::key_state`], which also reports any error.
-    pub fn snapshot_for_key_state(&mut self, wall_ms: u64, key: &[u8]) -> Option<LongRead> {
-        self.check_read(&[key]).and_then(|()| self.readable()).ok()?;
-        self.long_read((wall_ms, 0), &[key])
     }
 
     /// Takes a snapshot for a read of these keys. `None`: too many snapshots wait for a flush.

@@ -31,6 +31,8 @@ pub struct Settings {
     /// `None`: every write and every entry is applied in one step. Otherwise the caller has to wait for locked keys,
     /// apply slices and run jobs, as `lc-node` does.
     pub slices: Option<crate::SliceSettings>,
+    /// Runs a long command for which the store has no snapshot. A node first moves its other tasks off the thread.
+    pub run_blocking: fn(&mut dyn FnMut()),
     /// The row table's own settings.
     pub table: lc_store::TableOptions,
     /// How much of the disk is left alone, and how much the journal may have.
@@ -56,6 +58,7 @@ impl Settings {
             dirty_bytes_max: 256 << 20,
             bulk_removal_rows_min: BULK_REMOVAL_ROWS_MIN,
             slices: None,
+            run_blocking: |run| run(),
             table: lc_store::TableOptions::default(),
             disk: DiskBounds::default(),
             journal: lc_journal::Options::default(),

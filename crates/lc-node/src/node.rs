@@ -450,6 +450,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
         dirty_bytes_max: config.dirty_bytes_max,
         bulk_removal_rows_min: lc_member::BULK_REMOVAL_ROWS_MIN,
         slices: Some(lc_member::SliceSettings::default()),
+        run_blocking: |run| crate::run_blocking(run),
         disk: lc_member::DiskBounds {
             reserve_bytes: config.disk_reserve_bytes,
             journal_truncate: config.journal_truncate,

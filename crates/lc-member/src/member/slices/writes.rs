@@ -105,8 +105,14 @@ impl Member {
                     && let Deferral::SnapshotOrWait(attempts) = &mut write.deferral =>
             {
                 attempts.expect_long();
-                let begun = self.begin_long_write((write.wall_ms, write.seed), attempts, write.takes_locks);
-                begun.unwrap_or_else(|| self.run_write(Write { deferral: Deferral::Never, ..write }, run))
+                let mut begun = self.begin_long_write((write.wall_ms, write.seed), attempts, write.takes_locks);
+                if begun.is_none() {
+                    let run_blocking = self.settings.run_blocking;
+                    run_blocking(&mut || {
+                        begun = Some(self.run_write(Write { deferral: Deferral::Never, ..write }, run))
+                    });
+                }
+                begun.expect("run_blocking calls its argument")
             }
             Err(error) if error.is_locked() && fetches.is_empty() => Written::Wait(Wait::LockedKey),
             Err(error) if error.is_locked() => Written::Wait(Wait::BucketRows(fetches)),

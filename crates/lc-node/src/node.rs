@@ -104,6 +104,8 @@ impl Node {
         let disk = open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?;
         let disk = crate::encryption::with_keys(disk, config.keys.as_ref());
         let (store, is_clone) = open_store(&config, &disk)?;
+        #[cfg(test)]
+        let store = crate::request::connection::tests::store_of(&config).unwrap_or(store);
         // Opened first, because the tables' rules determine which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         control_plane.catalogue().numbering().adopt();

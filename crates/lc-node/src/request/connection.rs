@@ -17,7 +17,7 @@ mod engine;
 mod runtime;
 mod serving;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use driver::Unreleased;
 use runtime::NodeRuntime;
@@ -41,7 +41,7 @@ impl Connection {
     pub(crate) fn new(node: Arc<Node>, client: ClientInfo) -> Connection {
         let client = node.clients.enter(client, node.wall_ms());
         Connection {
-            request: Request::new(node.config.queues.journal_wait, node.config.bucket.is_some()),
+            request: Request::new(node.config.queues.journal_wait, node.store.remote_stats().is_some()),
             runtime: NodeRuntime::new(node.clone(), client.id),
             driver: driver::Driver::default(),
             serving: serving::Serving::default(),

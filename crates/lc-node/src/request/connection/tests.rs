@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use lc_core::Level;
 use lc_db::{Caller, Error, Expiry, Host, Operation, RecordAccess, RemoteFetch, Reply, Session, ShardRoute, Txn};
 use lc_member::Wait;
 use lc_net::{Address, Authority, NodeName};
+use lc_store::{DelayedBackend, Frozen, MemoryStore, RemoteStats, RemoteStore, RowChange, RowIter, Store};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -31,10 +32,52 @@ pub(super) fn record<T>(node: &Node, wait: &Wait<T>) {
         Wait::Shard => "shard",
         Wait::Pause { .. } => "pause",
         Wait::Replicas { .. } => "replicas",
-        // These need a bucket, or end by the clock.
-        Wait::BucketRows(_) | Wait::WokenClients => return,
+        Wait::BucketRows(_) => "bucket",
+        Wait::WokenClients => "woken",
     };
     WAITS.lock().insert((node.config.link.listen, name));
+}
+
+static BUCKET: LazyLock<DelayedBackend> = LazyLock::new(|| DelayedBackend::new(MemoryStore::new()));
+
+/// The store of the one node whose records are in [`BUCKET`].
+pub(crate) fn store_of(config: &Config) -> Option<Arc<dyn Store>> {
+    let store = || Arc::new(ColdKeys(RemoteStore::new(BUCKET.clone(), 1 << 20))) as Arc<dyn Store>;
+    config.data_dir.ends_with("in-bucket/oslo-data").then(store)
+}
+
+/// Fetches only the keys `bucket-*`. Scans bypass the cache, so background passes cannot load these keys early.
+struct ColdKeys(RemoteStore<DelayedBackend>);
+
+impl Store for ColdKeys {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, lc_store::Error> {
+        let is_cold = row.windows(7).any(|part| part == b"bucket-");
+        if is_cold { self.0.get(row) } else { BUCKET.get(row) }
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
+        BUCKET.scan(from, to)
+    }
+
+    fn scan_back(&self, from: &[u8], to: Option<&[u8]>) -> RowIter<'_> {
+        BUCKET.scan_back(from, to)
+    }
+
+    fn commit(&self, rows: &mut dyn Iterator<Item = &RowChange>) -> Result<(), lc_store::Error> {
+        self.0.commit(rows)
+    }
+
+    fn approximate_bytes(&self) -> u64 {
+        BUCKET.approximate_bytes()
+    }
+
+    fn freeze(&self) -> Result<Arc<dyn Frozen>, lc_store::Error> {
+        BUCKET.freeze()
+    }
+
+    fn remote_stats(&self) -> Option<RemoteStats> {
+        self.0.remote_stats()
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +96,11 @@ async fn send(entry: Entry, [oslo, kyiv]: [Arc<Node>; 2], line: String) -> Value
     let descriptor = matches!(entry, Entry::Redis).then_some(0);
     let mut connection = oslo.connect(ClientInfo { descriptor, ..ClientInfo::default() });
     let mut session = Session::new(connection.id());
+    if line.starts_with("LLEN woken") {
+        drop(connection.serve(&mut session, &[b"LPUSH", borrowed[1], b"job"], false));
+        // The wait must end because the woken client is served, not by the clock.
+        *connection.runtime.woke_clients_at.as_mut().unwrap() += Duration::from_secs(600);
+    }
     let reply = match entry {
         Entry::Redis => loop {
             match connection.serve(&mut session, &borrowed, false) {
@@ -106,7 +154,8 @@ async fn lock(node: &Arc<Node>, key: String) -> std::sync::mpsc::SyncSender<()> 
 async fn every_entry_point_resumes_after_each_of_its_waits() {
     use Entry::{Http, OtherRegion, OtherShard, Redis, Relayed};
     let directory = tempfile::tempdir().unwrap();
-    let nodes = start(directory.path()).await;
+    std::fs::create_dir(directory.path().join("in-bucket")).unwrap();
+    let nodes = start(&directory.path().join("in-bucket")).await;
     let (oslo, send) = (&nodes[0], |entry, line| send(entry, nodes.clone(), line));
     oslo.create_table(&json!({ "name": "far", "writers": "home(kyiv)", "ack_timeout_ms": 30_000 }), false)
         .await
@@ -122,6 +171,8 @@ async fn every_entry_point_resumes_after_each_of_its_waits() {
         ("key", all, "INCR KEY", json!(1)),
         ("snapshot", all, long.as_str(), json!(40_000)),
         ("element", all, "BRPOPLPUSH KEY KEY 0", json!("job")),
+        ("bucket", all, "INCR KEY", json!(1)),
+        ("woken", &[Redis], "LLEN KEY", json!(0)),
         ("shard", &[OtherShard], "INCR KEY", json!(1)),
         ("pause", &[Redis], "INCR KEY", json!(1)),
         ("replicas", &[Redis, Http, Relayed], "WAIT 2 10", json!(1)),
@@ -131,14 +182,27 @@ async fn every_entry_point_resumes_after_each_of_its_waits() {
             let earlier_writer = (wait == "journal").then(|| oslo.write_queue.enter());
             let lock = if matches!(wait, "key" | "snapshot") { Some(lock(oslo, key.clone()).await) } else { None };
             oslo.pause_clients((wait == "pause").then_some((600_000, true))).unwrap();
+            let (mut blocked, pop) = (oslo.connect(ClientInfo::default()), [b"BLPOP".as_slice(), key.as_bytes(), b"0"]);
+            let mut session = Session::new(blocked.id());
+            assert!(wait != "woken" || blocked.serve(&mut session, &pop, false).is_none());
             WAITS.lock().remove(&recorded);
             let reply = tokio::spawn(send(entry, line.replace("KEY", &key)));
             until(&key, async || WAITS.lock().contains(&recorded)).await;
             drop((earlier_writer, lock));
             oslo.pause_clients(None).unwrap();
-            if wait == "element" {
-                send(Redis, format!("LPUSH {key} job")).await;
+            match wait {
+                "element" => drop(send(Redis, format!("LPUSH {key} job")).await),
+                "woken" => {
+                    blocked.wait().await;
+                    assert!(blocked.serve(&mut session, &pop, false).is_some());
+                }
+                _ => {}
             }
+            until(&key, async || {
+                BUCKET.finish_loads();
+                reply.is_finished()
+            })
+            .await;
             assert_eq!(reply.await.unwrap(), expected, "{key}");
         }
     }

@@ -201,8 +201,7 @@ impl Node {
                 None => Err(Refusal::new(RefusalKind::Unreachable, "it is unreachable, or has no leader")),
             };
             match outcome {
-                Err(it)
-                    if (it.kind == RefusalKind::Unreachable || it.text == NOT_THE_LEADER) && self.now() < deadline => {}
+                Err(it) if it.kind == RefusalKind::Unreachable && self.now() < deadline => {}
                 outcome => break outcome?,
             }
             self.shards.poll_now.notify_one();
@@ -217,7 +216,8 @@ impl Node {
     }
 }
 
-const NOT_THE_LEADER: &str = "its leader has changed";
+/// Part of the protocol between shards, whose refusals have no kind.
+pub(super) const NOT_THE_LEADER: &str = "its leader has changed";
 const NOT_ADOPTED: &str = "keeps its definitions until the new shard 0 has adopted those of all shards";
 const INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::admin::AdminRequest;
-use super::definitions::Definitions;
+use super::definitions::{Definitions, NOT_THE_LEADER};
 use super::link::{FRAME_BYTES_MAX, Link, REQUEST};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
@@ -63,7 +63,10 @@ impl Node {
         };
         let response = tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
         let (head, body) = response.map_err(|error| failed(RefusalKind::Unknown, error))?;
-        let head = head.map_err(Refusal::unavailable)?;
+        let head = head.map_err(|text| match text.as_str() {
+            NOT_THE_LEADER => Refusal::new(RefusalKind::Unreachable, text),
+            _ => Refusal::unavailable(text),
+        })?;
         self.shards.pool.put(address, link);
         Ok((head, body))
     }

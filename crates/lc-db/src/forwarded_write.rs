@@ -23,7 +23,7 @@ pub struct ForwardedWrite {
     pub commands: ForwardedCommands,
     /// Whether the commands are a transaction, so that the reply is a list.
     pub is_transaction: bool,
-    /// Keys that must be as they were when they were watched, with their [`crate::key_state`] at that time.
+    /// Keys that must be as they were when they were watched, with their [`View::key_state`] at that time.
     pub watched: Vec<(Bytes, u128)>,
     /// A vector that covers no write of a watched key after its `WATCH`; empty without watched keys.
     pub seen: VersionVector,

@@ -114,4 +114,4 @@ pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};
 pub use txn::{CopyMarker, Expiry, KeyUses, Part, Removable, Txn};
 pub use view::unmerged::UnmergedString;
-pub use view::{Beyond, Lookups, ScoreSpan, View, key_state};
+pub use view::{Beyond, Lookups, ScoreSpan, View};

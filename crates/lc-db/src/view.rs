@@ -280,9 +280,24 @@ impl<'a> View<'a> {
         Ok(is_live)
     }
 
-    /// The [`key_state`] of a key. It reads all the key's elements.
+    /// A number that stands for the state of a key: equal wherever the key has the same rows. 0: the key does not exist or has ended.
+    /// It reads all the key's elements.
     pub fn key_state(&self, key: &[u8]) -> Result<u128, Error> {
-        key_state(self.rows, key, self.now_ms)
+        let head = View::new(self.rows, self.now_ms, 0).head(key)?;
+        if head.is_none() {
+            return Ok(0);
+        }
+        let rows = KeyRows::read(self.rows, key, ENTRY_BYTES_MAX).map_err(|error| match error {
+            lc_crdt::ReadError::Rows(error) => Error::Rows(error),
+            lc_crdt::ReadError::TooLarge { bytes_max } => {
+                Error::caller(format!("a key with a home cannot be watched if it is larger than {bytes_max} bytes"))
+            }
+        })?;
+        let mut bytes = Vec::new();
+        rows.encode(&mut bytes);
+        let mut digest = Digest::default();
+        digest.replace(key, None, Some(&bytes));
+        Ok(digest.0.max(1))
     }
 
     /// The head as stored, expired or not.
@@ -394,13 +409,8 @@ impl<'a> View<'a> {
                     return true;
                 }
             }
-            match Cell::decode(bytes.clone()) {
-                Ok(cell) => expired.contains(field) || visit(place, field, cell),
-                Err(malformed) => {
-                    bad = Some(malformed);
-                    false
-                }
-            }
+            let cell = Cell::decode(bytes.clone()).map_err(|malformed| bad = Some(malformed));
+            cell.is_ok_and(|cell| expired.contains(field) || visit(place, field, cell))
         })?;
         bad.map_or(Ok(()), |malformed| Err(Error::Rows(malformed.into())))
     }
@@ -420,16 +430,11 @@ impl<'a> View<'a> {
                 return true;
             }
             match Cell::decode(bytes.clone()) {
-                Ok(cell) if cell.counts.is_empty() => true,
-                Ok(cell) => {
-                    visit(element_of(row, prefix.len()).1, &cell);
-                    true
-                }
-                Err(malformed) => {
-                    bad = Some(malformed);
-                    false
-                }
+                Ok(cell) if cell.counts.is_empty() => {}
+                Ok(cell) => visit(element_of(row, prefix.len()).1, &cell),
+                Err(malformed) => bad = Some(malformed),
             }
+            bad.is_none()
         })?;
         bad.map_or(Ok(()), |malformed| Err(Error::Rows(malformed.into())))
     }
@@ -593,25 +598,6 @@ fn each_score_row(key: &[u8], visit: &mut dyn FnMut(f64, &[u8]) -> bool) -> impl
         let (score, member) = score_of(row, prefix);
         visit(score, member)
     }
-}
-
-/// A number that stands for the state of a key: equal wherever the key has the same rows. 0: the key does not exist or has ended.
-pub fn key_state(rows: &dyn Rows, key: &[u8], now_ms: u64) -> Result<u128, Error> {
-    let head = View::new(rows, now_ms, 0).head(key)?;
-    if head.is_none() {
-        return Ok(0);
-    }
-    let rows = KeyRows::read(rows, key, ENTRY_BYTES_MAX).map_err(|error| match error {
-        lc_crdt::ReadError::Rows(error) => Error::Rows(error),
-        lc_crdt::ReadError::TooLarge { bytes_max } => {
-            Error::caller(format!("a key with a home cannot be watched if it is larger than {bytes_max} bytes"))
-        }
-    })?;
-    let mut bytes = Vec::new();
-    rows.encode(&mut bytes);
-    let mut digest = Digest::default();
-    digest.replace(key, None, Some(&bytes));
-    Ok(digest.0.max(1))
 }
 
 /// The text of a visible value, as a client reads it.

@@ -45,13 +45,8 @@ impl View<'_> {
                 skip -= 1;
                 return true;
             }
-            match Cell::decode(bytes.clone()) {
-                Ok(cell) => visit(element_of(row, prefix.len()).1, cell),
-                Err(malformed) => {
-                    bad = Some(malformed);
-                    false
-                }
-            }
+            let cell = Cell::decode(bytes.clone()).map_err(|malformed| bad = Some(malformed));
+            cell.is_ok_and(|cell| visit(element_of(row, prefix.len()).1, cell))
         };
         match is_back {
             false => self.rows.scan(&from, &to, &mut each)?,

@@ -104,8 +104,6 @@ impl Node {
         let disk = open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?;
         let disk = crate::encryption::with_keys(disk, config.keys.as_ref());
         let (store, is_clone) = open_store(&config, &disk)?;
-        #[cfg(test)]
-        let store = crate::request::connection::tests::store_of(&config).unwrap_or(store);
         // Opened first, because the tables' rules determine which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
         control_plane.catalogue().numbering().adopt();
@@ -388,6 +386,10 @@ pub fn check_data_owner(config: &Config) -> Result<(), Error> {
 
 /// Opens the record store. Returns whether it was cloned just now.
 fn open_store(config: &Config, disk: &Arc<dyn lc_env::Disk>) -> Result<(Arc<dyn Store>, bool), Error> {
+    #[cfg(test)]
+    if let Some(store) = crate::request::connection::tests::store_of(config) {
+        return Ok((store, false));
+    }
     crate::storage::bucket::check_configured(config)?;
     match &config.bucket {
         Some(bucket) => crate::storage::bucket::open_store(config, bucket, disk),

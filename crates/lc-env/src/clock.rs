@@ -10,6 +10,11 @@ pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since 1970, by the machine's clock; may jump either way.
     fn wall_ms(&self) -> u64;
 
+    /// The same in microseconds.
+    fn wall_micros(&self) -> u64 {
+        self.wall_ms().saturating_mul(1000)
+    }
+
     /// Time since some fixed moment before this clock was made; never goes back, and goes on while the machine sleeps.
     fn monotonic(&self) -> Duration;
 }
@@ -47,11 +52,15 @@ impl Default for RealClock {
 }
 
 impl Clock for RealClock {
-    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
     fn wall_ms(&self) -> u64 {
+        self.wall_micros() / 1000
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "this is the seam")]
+    fn wall_micros(&self) -> u64 {
         // A machine set before 1970 reads as 1970; the clock checks of a node then refuse it like any other wrong clock.
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        u64::try_from(since.as_millis()).expect("milliseconds since 1970 fit 64 bits")
+        u64::try_from(since.as_micros()).expect("microseconds since 1970 fit 64 bits")
     }
 
     fn monotonic(&self) -> Duration {

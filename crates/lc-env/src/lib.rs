@@ -31,4 +31,4 @@ pub use open_files::raise_open_files_max;
 pub use random::{Random, RealRandom, SeededRandom};
 pub use real_disk::RealDisk;
 pub use text_file::{about_path, list_lines, look_alike, read_first_line, read_text, text_of, unseen_character};
-pub use thread::{lower_thread_priority, pause, run_in_background, spawn_thread, thread_time};
+pub use thread::{lower_thread_priority, pause, run_in_background, spawn_thread, spawn_thread_with_stack, thread_time};

@@ -11,6 +11,16 @@ pub fn spawn_thread<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Sen
     thread.spawn(run).expect("the system can start a thread")
 }
 
+/// Starts a thread for a client, which is refused if the system has no more threads.
+#[allow(clippy::disallowed_methods, reason = "this is the seam")]
+pub fn spawn_thread_with_stack<T: Send + 'static>(
+    name: &str,
+    stack_bytes: usize,
+    run: impl FnOnce() -> T + Send + 'static,
+) -> std::io::Result<JoinHandle<T>> {
+    std::thread::Builder::new().name(name.to_owned()).stack_size(stack_bytes).spawn(run)
+}
+
 /// Makes the calling thread, and the threads that it starts, give way to those that serve clients. It cannot be undone.
 pub fn lower_thread_priority() {
     // Elsewhere the priority belongs to the whole process. The call fails if the priority is lower already.

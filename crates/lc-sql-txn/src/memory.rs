@@ -1,0 +1,145 @@
+//! A database in memory, for tests and fuzzing. Each key has a list of its versions.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+
+use crate::{At, Change, Direction, Fault, Freshness, KeyRange, Page, Storage, StorageId, Term, Version, Write};
+
+/// A [`Storage`] whose node is always the primary. Its clones share their rows.
+#[derive(Clone, Default)]
+pub struct MemoryStorage(Arc<RwLock<Maps>>);
+
+/// A key's values, each with the number of its write, in order.
+type Values = Vec<(u64, Option<Bytes>)>;
+
+#[derive(Default)]
+struct Maps {
+    maps: BTreeMap<StorageId, BTreeMap<Vec<u8>, Values>>,
+    term: u64,
+    number: u64,
+    schema: u64,
+    pin: Arc<()>,
+    /// The earlier versions that may be in use.
+    pins: VecDeque<(u64, Weak<()>)>,
+    /// The writes that have left something to delete once no earlier version is in use.
+    overwritten: VecDeque<(u64, StorageId, Vec<u8>)>,
+}
+
+impl MemoryStorage {
+    /// An empty database.
+    pub fn new() -> MemoryStorage {
+        MemoryStorage::default()
+    }
+
+    /// Begins a new term, as a failover does.
+    pub fn fail_over(&self) {
+        self.0.write().term += 1;
+    }
+}
+
+impl Maps {
+    fn oldest(&mut self) -> u64 {
+        while self.pins.front().is_some_and(|(_, pin)| pin.strong_count() == 0) {
+            self.pins.pop_front();
+        }
+        self.pins.front().map_or(self.number, |&(number, _)| number)
+    }
+
+    fn apply(&mut self, changes: &[Change<'_>]) {
+        self.pins.push_back((self.number, Arc::downgrade(&std::mem::take(&mut self.pin))));
+        self.number += 1;
+        for &Change { storage, key, value } in changes {
+            let values = self.maps.entry(storage).or_default().entry(key.to_vec()).or_default();
+            values.push((self.number, value.map(Bytes::copy_from_slice)));
+            if values.len() > 1 || value.is_none() {
+                self.overwritten.push_back((self.number, storage, key.to_vec()));
+            }
+            self.schema += u64::from(storage == StorageId::SCHEMA);
+        }
+        let oldest = self.oldest();
+        let unused = self.overwritten.partition_point(|&(number, ..)| number <= oldest);
+        for (number, storage, key) in self.overwritten.drain(..unused) {
+            let Some(map) = self.maps.get_mut(&storage) else { continue };
+            let Some(values) = map.get_mut(&key) else { continue };
+            values.retain(|(written, value)| *written > number || *written == number && value.is_some());
+            if values.is_empty() {
+                map.remove(&key);
+            }
+        }
+    }
+
+    fn range(&self, storage: StorageId, range: &KeyRange) -> impl DoubleEndedIterator<Item = (&Vec<u8>, &Values)> {
+        self.maps.get(&storage).map(|map| map.range::<[u8], _>(range.bounds())).unwrap_or_default()
+    }
+}
+
+fn visible(values: &Values, at: At) -> Option<&Bytes> {
+    let limit = if let At::Version(number) = at { number } else { u64::MAX };
+    values.iter().rfind(|(written, _)| *written <= limit)?.1.as_ref()
+}
+
+impl Storage for MemoryStorage {
+    fn term(&mut self) -> Result<Term, Fault> {
+        Ok(Term(self.0.read().term))
+    }
+
+    fn settle(&mut self) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    fn version(&mut self, _: Freshness) -> Result<Version, Fault> {
+        let maps = self.0.read();
+        Ok(Version { number: maps.number, schema: maps.schema, pin: maps.pin.clone() })
+    }
+
+    fn oldest_version(&mut self) -> Result<u64, Fault> {
+        Ok(self.0.write().oldest())
+    }
+
+    fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        Ok(self.0.read().maps.get(&storage).and_then(|map| visible(map.get(key)?, at).cloned()))
+    }
+
+    fn scan(
+        &mut self,
+        at: At,
+        storage: StorageId,
+        range: &KeyRange,
+        direction: Direction,
+        page: &mut Page,
+    ) -> Result<(), Fault> {
+        for (key, values) in direction.order(self.0.read().range(storage, range)) {
+            if visible(values, at).is_some_and(|value| !page.push(key, value)) {
+                page.stop_after(key, direction);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, storage: StorageId) -> Result<u64, Fault> {
+        Ok(self.0.read().maps.get(&storage).map_or(0, |map| map.len() as u64))
+    }
+
+    fn has_changed(&mut self, since: u64, storage: StorageId, range: &KeyRange) -> Result<bool, Fault> {
+        Ok(self.0.read().range(storage, range).any(|(_, values)| values.last().is_some_and(|last| last.0 > since)))
+    }
+
+    fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
+        let mut maps = self.0.write();
+        match write {
+            _ if term.0 != maps.term => return Err(Fault::lost()),
+            Write::Commit(changes) | Write::Note(changes) | Write::Fill(changes) => maps.apply(changes),
+            Write::Clear(storage) => _ = maps.maps.remove(&storage),
+        }
+        Ok(())
+    }
+
+    /// It has no clock, so each write counts as a millisecond.
+    fn wall_ms(&self) -> u64 {
+        self.0.read().number
+    }
+}

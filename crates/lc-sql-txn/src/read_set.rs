@@ -1,0 +1,50 @@
+//! What a serializable transaction has read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::buffer::Buffer;
+use crate::{KeyRange, StorageId};
+
+#[derive(Default)]
+pub(crate) struct ReadSet {
+    ranges: BTreeMap<StorageId, BTreeSet<KeyRange>>,
+    bytes: usize,
+}
+
+impl ReadSet {
+    pub(crate) fn add(&mut self, storage: StorageId, range: KeyRange) {
+        let (ranges, bytes) = (self.ranges.entry(storage).or_default(), bytes_of(&range));
+        if !ranges.contains(&KeyRange::all()) && ranges.insert(range) {
+            self.bytes += bytes;
+            if self.bytes > BYTES_MAX {
+                self.bytes -= ranges.iter().map(bytes_of).sum::<usize>();
+                *ranges = BTreeSet::from([KeyRange::all()]);
+            }
+        }
+    }
+
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = (StorageId, &KeyRange)> {
+        self.ranges.iter().flat_map(|(&storage, ranges)| ranges.iter().map(move |range| (storage, range)))
+    }
+}
+
+/// The reads and writes of a transaction that is committing.
+pub(crate) struct Footprint {
+    pub reads: ReadSet,
+    pub writes: Buffer,
+}
+
+impl Footprint {
+    pub(crate) fn reads_writes_of(&self, other: &Footprint) -> bool {
+        self.reads.ranges().any(|(storage, range)| {
+            other.writes.map(storage).is_some_and(|map| map.range(range, u64::MAX).next().is_some())
+        })
+    }
+}
+
+fn bytes_of(range: &KeyRange) -> usize {
+    size_of::<KeyRange>() + range.start.len() + range.end.as_ref().map_or(0, Vec::len)
+}
+
+/// Beyond this, a further read counts as reading its whole map.
+const BYTES_MAX: usize = 512 << 10;

@@ -1,0 +1,73 @@
+//! Isolation, failovers and sequences.
+
+use lc_sql_txn::{CommitId, Isolation, PrimaryFault, Sequence, SequenceState};
+
+use crate::{World, code, row_count, snapshot};
+
+#[test]
+fn each_level_refuses_its_anomalies() {
+    let levels = [
+        (Isolation::ReadCommitted, 1, "ok", "ok"),
+        (Isolation::RepeatableRead, 0, "40001", "ok"),
+        (Isolation::Serializable, 0, "40001", "40001"),
+    ];
+    for (level, rows_seen, on_same_row, on_phantom) in levels {
+        let world = World::new();
+        let (session, other) = (world.session(1), world.session(2));
+        session.set_isolation(level);
+        let first = snapshot(&session);
+        other.put(world.map, b"a", b"1").and_then(|()| other.commit(None)).unwrap();
+        assert_eq!(row_count(&session, &snapshot(&session), world.map), rows_seen);
+        assert_eq!(code(session.has_changed(&first, world.map, b"a").map(|it| assert!(it))), on_same_row);
+        assert_eq!(session.has_changed(&first, world.map, b"b"), Ok(false));
+        session.put(world.map, b"b", b"1").unwrap();
+        assert_eq!(code(session.commit(None)), on_phantom);
+    }
+}
+
+#[test]
+fn no_transaction_outlives_its_term() {
+    let world = World::new();
+    let session = world.session(1);
+    session.put(world.map, b"a", b"1").unwrap();
+    world.storage.fail_over();
+    assert_eq!((code(session.commit(None)), session.take_primary_fault()), ("40001", Some(PrimaryFault::Lost)));
+    session.put(world.map, b"b", b"1").and_then(|()| session.commit(None)).unwrap();
+    assert_eq!(row_count(&session, &snapshot(&session), world.map), 1);
+}
+
+#[test]
+fn the_reported_outcome_of_a_commit_is_final() {
+    let (world, id) = (World::new(), |number| CommitId { session: 7, number });
+    let session = world.session(1);
+    let commit = |number| session.put(world.map, b"a", b"1").and_then(|()| session.commit(Some((id(number), b"done"))));
+    commit(1).unwrap();
+    world.storage.fail_over();
+    assert_eq!(world.session(2).outcome(id(2)), Ok(Some((1, "done".into()))));
+    world.storage.fail_over();
+    assert_eq!([code(commit(2)), code(commit(3))], ["40001", "ok"]);
+}
+
+#[test]
+fn no_value_or_id_is_given_twice() {
+    let (world, sequence) = (World::new(), Sequence { start: 1, increment: 3, min: 1, max: i64::MAX, cycles: false });
+    let next = || {
+        let session = world.session(1);
+        (session.next_value(world.map, &sequence).unwrap().unwrap(), session.next_row_id().unwrap())
+    };
+    assert!((0..1000).all(|at| next() == (1 + 3 * at, 1 + at as u64)));
+    world.storage.fail_over();
+    assert!(matches!(next(), (3001..3500, 1001..)));
+}
+
+#[test]
+fn a_sequence_ends_or_cycles_at_its_bound() {
+    let world = World::new();
+    let session = world.session(1);
+    for (cycles, third) in [(false, None), (true, Some(5))] {
+        let sequence = Sequence { start: 0, increment: -2, min: i64::MIN, max: 5, cycles };
+        session.set_sequence(world.map, SequenceState { value: i64::MIN + 3, is_called: false }).unwrap();
+        let values = [(); 3].map(|()| session.next_value(world.map, &sequence).unwrap());
+        assert_eq!(values, [Some(i64::MIN + 3), Some(i64::MIN + 1), third]);
+    }
+}

@@ -1,1 +1,80 @@
-//! SQL.
+//! The SQL parser, for the grammar of PostgreSQL 15.
+//!
+//! In:    the text of statements.
+//! Out:   a syntax tree with positions, of bounded size and height; text that parses to the same tree.
+//! Never: the meaning of a name or the type of an expression (lc-sql); backtracking.
+//! Proof: tests/sql_syntax; tests/sql/cases/syntax.sql compares errors and their positions with PostgreSQL.
+//! Start: [`ast::Statement`], then [`parse_script`] and parser/statement.rs.
+
+pub mod ast;
+mod keyword;
+mod lexer;
+mod parser;
+mod print;
+pub mod visit;
+
+use std::ops::Range;
+
+use lc_sql_types::{Error, Result, SqlState};
+
+use crate::ast::{Expr, Name, Pos, Query, Statement, TypeName};
+pub use crate::keyword::quote_ident;
+use crate::parser::Parser;
+
+/// The levels that a statement may have. Each operator of `a + b + c` is a level, and so is each join or `UNION`;
+/// a chain of `AND` or of `OR` is a single one.
+pub const DEPTH_MAX: usize = 1000;
+/// The printer adds parentheses, and whatever was accepted must still parse once it has been printed and stored.
+const PRINTED_DEPTH_MAX: usize = 4 * DEPTH_MAX;
+
+/// The statements of one text.
+#[derive(Debug)]
+pub struct Script {
+    /// Each statement, with its bytes in the text.
+    pub statements: Vec<(Statement, Range<usize>)>,
+    /// Each identifier that was too long, and what remains of it.
+    pub truncated: Vec<(String, String)>,
+}
+
+/// Parses statements that are separated by semicolons.
+pub fn parse_script(text: &str) -> Result<Script> {
+    Parser::run(text, DEPTH_MAX, |parser| parser.script())
+}
+
+/// Like [`parse_script`], with only the statements as the result.
+pub fn parse(text: &str) -> Result<Vec<Statement>> {
+    Ok(parse_script(text)?.statements.into_iter().map(|(statement, _)| statement).collect())
+}
+
+/// Parses a stored expression.
+pub fn parse_expr(text: &str) -> Result<Expr> {
+    Parser::run(text, PRINTED_DEPTH_MAX, |parser| parser.expr())
+}
+
+/// Parses a stored query.
+pub fn parse_query(text: &str) -> Result<Query> {
+    Parser::run(text, PRINTED_DEPTH_MAX, |parser| parser.query()).map(|query| *query)
+}
+
+/// Parses the name of a type.
+pub fn parse_type(text: &str) -> Result<TypeName> {
+    Parser::run(text, DEPTH_MAX, |parser| parser.type_name())
+}
+
+/// Parses a name inside a string, as in `'public.order'::regclass`. Only dots, spaces and capitals need quotes there.
+pub fn parse_name(text: &str) -> Result<Name> {
+    let parts = lexer::split_name(text).ok_or_else(|| Error::new(SqlState::INVALID_NAME, "invalid name syntax"))?;
+    parser::name_from(parts, Pos(0))
+}
+
+fn error_at(state: SqlState, message: impl Into<String>, pos: Pos) -> Error {
+    Error::new(state, message).at(pos.0)
+}
+
+fn syntax_error(message: impl Into<String>, pos: Pos) -> Error {
+    error_at(SqlState::SYNTAX_ERROR, message, pos)
+}
+
+fn unsupported(feature: &str, pos: Pos) -> Error {
+    Error::unsupported(feature).at(pos.0)
+}

@@ -1,0 +1,221 @@
+//! `CREATE` for everything but tables; `DROP`, `TRUNCATE` and `COMMENT`.
+
+use std::mem::discriminant;
+
+use lc_sql_types::{Error, Result, SqlState};
+
+use super::{Parser, name_from};
+use crate::ast::{
+    CreateIndex, CreateView, Ddl, Expr, ExprKind, IndexElement, Name, NamedOption, ObjectKind, Pos, SequenceOption,
+};
+use crate::{syntax_error, unsupported};
+
+#[rustfmt::skip]
+const UNSUPPORTED_OBJECTS: &[&str] = &[
+    "access method", "aggregate", "cast", "collation", "constraint trigger", "conversion", "database",
+    "default conversion", "default privileges", "domain", "event trigger", "extension", "foreign data wrapper",
+    "foreign table", "function", "group", "language", "large object", "materialized view", "operator", "owned",
+    "policy", "procedural language", "procedure", "publication", "recursive view", "role", "routine", "rule", "server",
+    "statistics", "subscription", "system", "tablespace", "text search", "transform", "trigger", "trusted", "unlogged",
+    "user",
+];
+
+impl Parser<'_> {
+    pub(super) fn object_kind(&mut self, verb: &str) -> Result<ObjectKind> {
+        self.refuse(verb, UNSUPPORTED_OBJECTS)?;
+        self.one_of(&[
+            ("table", ObjectKind::Table),
+            ("index", ObjectKind::Index),
+            ("sequence", ObjectKind::Sequence),
+            ("view", ObjectKind::View),
+            ("type", ObjectKind::Type),
+            ("schema", ObjectKind::Schema),
+        ])
+    }
+
+    pub(super) fn object_name(&mut self, kind: ObjectKind) -> Result<Name> {
+        match kind {
+            ObjectKind::Schema => Ok(Name { pos: self.pos(), name: self.identifier()?, ..Name::default() }),
+            _ => self.name(),
+        }
+    }
+
+    pub(super) fn create(&mut self) -> Result<Ddl> {
+        let or_replace = self.eat("or replace");
+        let temporary =
+            self.eat_any(&["temp", "temporary", "local temp", "local temporary", "global temp", "global temporary"]);
+        self.refuse("CREATE", UNSUPPORTED_OBJECTS)?;
+        match self.text() {
+            "view" => {
+                let (name, columns) = (self.skip().name()?, self.optional_tuple(Self::identifier)?);
+                self.refuse("CREATE VIEW ...", &["with"])?;
+                let query = self.expect("as")?.query()?;
+                self.refuse("", &["with check option", "with local check option", "with cascaded check option"])?;
+                Ok(Ddl::CreateView(CreateView { name, or_replace, temporary, columns, query }))
+            }
+            _ if or_replace => Err(self.unexpected()),
+            "table" => self.skip().create_table(temporary),
+            "sequence" => {
+                let (if_not_exists, name) = (self.skip().eat("if not exists"), self.name()?);
+                Ok(Ddl::CreateSequence { name, if_not_exists, temporary, options: self.sequence_options()? })
+            }
+            _ if temporary => Err(self.unexpected()),
+            "schema" => self.skip().create_schema(),
+            "type" => {
+                let name = self.skip().name()?;
+                if !self.eat("as enum") {
+                    return Err(unsupported("CREATE TYPE without AS ENUM", self.pos()));
+                }
+                Ok(Ddl::CreateEnum { name, labels: self.unless("( )", |p| p.tuple(Self::string))?.unwrap_or_default() })
+            }
+            _ => self.create_index().map(Ddl::CreateIndex),
+        }
+    }
+
+    fn create_schema(&mut self) -> Result<Ddl> {
+        let if_not_exists = self.eat("if not exists");
+        let name = (!self.sees("authorization")).then(|| self.identifier()).transpose()?;
+        let owner = self.after("authorization", Self::role)?.flatten();
+        self.refuse("CREATE SCHEMA ...", &["create", "grant"])?;
+        let name = name.or_else(|| owner.clone()).ok_or_else(|| unsupported("CREATE SCHEMA without a name", Pos(0)))?;
+        Ok(Ddl::CreateSchema { name, if_not_exists, owner })
+    }
+
+    /// `None` is the current user.
+    pub(super) fn role(&mut self) -> Result<Option<String>> {
+        (!self.eat_any(&["current_user", "current_role", "session_user"])).then(|| self.identifier()).transpose()
+    }
+
+    fn create_index(&mut self) -> Result<CreateIndex> {
+        let unique = self.eat("unique");
+        let concurrently = self.expect("index")?.eat("concurrently");
+        let if_not_exists = self.eat("if not exists");
+        Ok(CreateIndex {
+            unique,
+            concurrently,
+            if_not_exists,
+            name: (if_not_exists || !self.sees("on")).then(|| self.identifier()).transpose()?,
+            table: self.expect("on")?.relation()?,
+            method: self.after("using", Self::identifier)?,
+            elements: self.tuple(Self::index_element)?,
+            include: self.include()?,
+            nulls_not_distinct: self.nulls_not_distinct(),
+            options: self.storage_options()?,
+            predicate: self.after("where", Self::expr)?,
+        })
+    }
+
+    pub(super) fn include(&mut self) -> Result<Vec<String>> {
+        Ok(self.after("include", |p| p.tuple(Self::identifier))?.unwrap_or_default())
+    }
+
+    pub(super) fn nulls_not_distinct(&mut self) -> bool {
+        !self.eat("nulls distinct") && self.eat("nulls not distinct")
+    }
+
+    pub(super) fn index_element(&mut self) -> Result<IndexElement> {
+        let expr = match self.text() {
+            "(" => self.parens(Self::expr)?,
+            _ if self.sees_function() => self.function()?,
+            _ => Expr { pos: self.pos(), kind: ExprKind::Column(vec![self.identifier()?]) },
+        };
+        let collation = self.after("collate", Self::name)?;
+        let operator_class = (self.sees_identifier() && !self.sees("nulls")).then(|| self.name()).transpose()?;
+        let (descending, nulls_first) = self.direction(&[]);
+        Ok(IndexElement { expr, collation, operator_class, descending, nulls_first })
+    }
+
+    /// An optional `WITH (...)`, and the tablespace, which must be the only one.
+    pub(super) fn storage_options(&mut self) -> Result<Vec<NamedOption>> {
+        let options = self.after("with", |p| p.tuple(Self::storage_option))?;
+        let pos = self.pos();
+        if self.eat_any(&["tablespace", "using index tablespace"]) && self.identifier()? != "pg_default" {
+            return Err(unsupported("TABLESPACE", pos));
+        }
+        Ok(options.unwrap_or_default())
+    }
+
+    pub(super) fn storage_option(&mut self) -> Result<NamedOption> {
+        let (pos, name) = (self.pos(), self.dotted(Self::label)?.join("."));
+        Ok(NamedOption { name, value: self.after("=", Self::option_value)?, columns: Vec::new(), pos })
+    }
+
+    pub(super) fn sequence_options(&mut self) -> Result<Vec<SequenceOption>> {
+        let mut options = Vec::new();
+        while !self.at_end() && !self.sees(")") {
+            self.add_sequence_option(&mut options)?;
+        }
+        Ok(options)
+    }
+
+    pub(super) fn add_sequence_option(&mut self, options: &mut Vec<SequenceOption>) -> Result<()> {
+        let pos = self.pos();
+        let option = match self.text() {
+            "as" => SequenceOption::As(self.skip().type_name()?),
+            "cache" => SequenceOption::Cache(self.skip().bigint()?),
+            "minvalue" => SequenceOption::MinValue(Some(self.skip().bigint()?)),
+            "maxvalue" => SequenceOption::MaxValue(Some(self.skip().bigint()?)),
+            "sequence" => SequenceOption::Name(self.expect("sequence name")?.name()?),
+            "owned" => SequenceOption::OwnedBy(self.expect("owned by")?.unless("none", Self::table_and_column)?),
+            "restart" => {
+                let given = self.skip().eat("with") || self.sees_number();
+                SequenceOption::Restart(given.then(|| self.bigint()).transpose()?)
+            }
+            _ if self.eat_any(&["increment by", "increment"]) => SequenceOption::Increment(self.bigint()?),
+            _ if self.eat_any(&["start with", "start"]) => SequenceOption::Start(self.bigint()?),
+            _ if self.eat("no minvalue") => SequenceOption::MinValue(None),
+            _ if self.eat("no maxvalue") => SequenceOption::MaxValue(None),
+            _ => SequenceOption::Cycle(self.one_of(&[("cycle", true), ("no cycle", false)])?),
+        };
+        if options.iter().any(|earlier| discriminant(earlier) == discriminant(&option)) {
+            return Err(syntax_error("conflicting or redundant options", pos));
+        }
+        options.push(option);
+        Ok(())
+    }
+
+    fn bigint(&mut self) -> Result<i64> {
+        let text = self.signed_number()?;
+        let whole = !text.contains(['.', 'e']);
+        let state = if whole { SqlState::NUMERIC_VALUE_OUT_OF_RANGE } else { SqlState::INVALID_TEXT_REPRESENTATION };
+        text.parse().map_err(|_| Error::new(state, format!("value \"{text}\" does not fit type bigint")))
+    }
+
+    fn table_and_column(&mut self) -> Result<(Name, String)> {
+        let (pos, mut parts) = (self.pos(), self.dotted(Self::identifier)?);
+        match parts.pop() {
+            Some(column) if !parts.is_empty() => Ok((name_from(parts, pos)?, column)),
+            _ => Err(syntax_error("column name must be qualified", Pos(0))),
+        }
+    }
+
+    pub(super) fn cascade(&mut self) -> bool {
+        !self.eat("restrict") && self.eat("cascade")
+    }
+
+    pub(super) fn drop_objects(&mut self) -> Result<Ddl> {
+        let kind = self.object_kind("DROP")?;
+        let concurrently = kind == ObjectKind::Index && self.eat("concurrently");
+        let (if_exists, names) = (self.eat("if exists"), self.list(|p| p.object_name(kind))?);
+        Ok(Ddl::Drop { kind, names, if_exists, cascade: self.cascade(), concurrently })
+    }
+
+    pub(super) fn truncate(&mut self) -> Result<Ddl> {
+        self.eat("table");
+        let tables = self.list(Self::relation)?;
+        let restart_identity = !self.eat("continue identity") && self.eat("restart identity");
+        Ok(Ddl::Truncate { tables, restart_identity, cascade: self.cascade() })
+    }
+
+    pub(super) fn comment(&mut self) -> Result<Ddl> {
+        let (kind, name, member) = if let Some((table, column)) = self.after("column", Self::table_and_column)? {
+            (ObjectKind::Column, table, Some(column))
+        } else if let Some(constraint) = self.after("constraint", Self::identifier)? {
+            (ObjectKind::Constraint, self.expect("on")?.name()?, Some(constraint))
+        } else {
+            let kind = self.object_kind("COMMENT ON")?;
+            (kind, self.object_name(kind)?, None)
+        };
+        Ok(Ddl::Comment { kind, name, member, text: self.expect("is")?.unless("null", Self::string)? })
+    }
+}

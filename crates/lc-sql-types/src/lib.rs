@@ -1,1 +1,54 @@
-//! SQL.
+//! SQL's types as PostgreSQL 15 has them: values, their text, binary and stored forms, casts, operators and functions.
+//!
+//! In:    values and types; the session's settings, clock and names through [`Environment`].
+//! Out:   values, bytes, the overload that a call means, or an [`Error`] with a SQLSTATE.
+//! Never: statements, tables or transactions; a clock or randomness of its own.
+//! Proof: tests/sql_types (properties of the encodings); tests/sql/cases at the root compares with PostgreSQL.
+//! Start: [`Value`] in value.rs, [`Type`] in types.rs, then [`Function`] in functions.rs.
+
+#[macro_use]
+mod error;
+
+mod array;
+mod binary;
+mod cast;
+mod environment;
+mod functions;
+mod inet;
+mod json;
+mod key;
+mod numeric;
+mod pattern;
+mod resolve;
+mod row;
+mod scanner;
+mod text;
+mod time;
+mod types;
+mod typmod;
+mod value;
+
+pub use cast::{Cast, Coercion, can_cast};
+pub use environment::{EnumLabel, Environment, Moment, Style};
+pub use error::{Error, ErrorFields, Result, SqlState};
+pub use functions::comparisons::Comparison;
+pub use functions::{Accumulator, Body, Call, Function, Rows, Volatility};
+pub use functions::{functions, functions_named, operators, parameter_names};
+pub use inet::Inet;
+pub use json::Json;
+pub use json::convert::json_to_fields;
+pub use json::document::jsonb_subscript;
+pub use json::edit::jsonb_assign;
+pub use key::{KeyOrder, encode_key};
+pub use numeric::Numeric;
+pub use pattern::{like_prefix, regex_prefix};
+pub use resolve::{Resolved, Signature, common_type, resolve_function, resolve_operator};
+pub use row::{decode_row, decode_value, encode_row, encode_value};
+pub use text::quoting::{quote_ident, quote_literal};
+pub use text::{parse_bool, truncate_name, utf8};
+pub use time::TimeTz;
+pub use time::interval::Interval;
+pub use time::zone::Zone;
+pub use types::{FIRST_USER_OID, Type};
+pub use typmod::interval_typmod;
+pub use value::{Array, Record, VALUE_BYTES_MAX, Value};

@@ -1,0 +1,135 @@
+//! Functions of `bytea`, encodings, hashes and UUIDs.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use md5::Md5;
+use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
+
+use super::strings::{join, overlay_range, substring_range};
+use super::{Call, Definition, count, ok, scalar};
+use crate::text::{bytea, is_space};
+use crate::value::check_size;
+use crate::{Error, Result, Value, utf8};
+
+pub(super) const TABLE: &[Definition] = &[
+    scalar("||", "(bytea, bytea) bytea", |_, a| concatenate(&[a[0].as_bytes()?, a[1].as_bytes()?])),
+    scalar("length octet_length", "(bytea) int4", |_, a| count(a[0].as_bytes()?.len())),
+    scalar("bit_length", "(bytea) int4", |_, a| count(8 * a[0].as_bytes()?.len())),
+    scalar("bit_count", "(bytea) int8", |_, a| ok(a[0].as_bytes()?.iter().map(|byte| byte.count_ones()).sum::<u32>())),
+    scalar("substring substr", "(bytea, int4, int4?) bytea", |_, a| {
+        let (skipped, length) = substring_range(a)?;
+        ok(split(split(a[0].as_bytes()?, skipped).1, length).0)
+    }),
+    scalar("overlay", "(bytea, bytea, int4, int4?) bytea", |_, a| {
+        let (bytes, new) = (a[0].as_bytes()?, a[1].as_bytes()?);
+        overlay_range(a, new.len())
+            .and_then(|(start, end)| concatenate(&[split(bytes, start).0, new, split(bytes, end).1]))
+    }),
+    // Strings have a search in linear time, and slices do not.
+    scalar("position", "(bytea, bytea) int4", |_, a| {
+        count(latin1(&a[0])?.split_once(&latin1(&a[1])?).map_or(0, |(before, _)| before.chars().count() + 1))
+    }),
+    scalar("get_byte", "(bytea, int4) int4", |_, a| count(a[0].as_bytes()?[index(a, 1)?].into())),
+    scalar("get_bit", "(bytea, int8) int4", |_, a| {
+        count((a[0].as_bytes()?[index(a, 8)?] >> (a[1].as_int()? % 8) & 1).into())
+    }),
+    scalar("set_byte", "(bytea, int4, int4) bytea", |_, a| {
+        let (before, after) = a[0].as_bytes()?.split_at(index(a, 1)?);
+        concatenate(&[before, &[a[2].as_int()? as u8], &after[1..]])
+    }),
+    scalar("encode", "(bytea, text) text", encode),
+    scalar("decode", "(text, text) bytea", decode),
+    scalar("convert_from", "(bytea, name) text", |_, a| {
+        if is_latin1(&a[1])? { ok(utf8(latin1(&a[0])?.as_bytes())?) } else { ok(utf8(a[0].as_bytes()?)?) }
+    })
+    .stable(),
+    scalar("convert_to", "(text, name) bytea", convert_to).stable(),
+    scalar("md5", "(text) text; (bytea) text", |_, a| ok(bytea::to_hex(&Md5::digest(content(&a[0])?))?)),
+    scalar("sha224", "(bytea) bytea", |_, a| ok(&Sha224::digest(a[0].as_bytes()?)[..])),
+    scalar("sha256", "(bytea) bytea", |_, a| ok(&Sha256::digest(a[0].as_bytes()?)[..])),
+    scalar("sha384", "(bytea) bytea", |_, a| ok(&Sha384::digest(a[0].as_bytes()?)[..])),
+    scalar("sha512", "(bytea) bytea", |_, a| ok(&Sha512::digest(a[0].as_bytes()?)[..])),
+    scalar("hashtext", "(text) int4", |_, a| ok(hash(a[0].as_str()?, 0) as i32)),
+    scalar("hashtextextended", "(text, int8) int8", |_, a| ok(hash(a[0].as_str()?, a[1].as_int()?))),
+    scalar("gen_random_uuid", "() uuid", |c, _| {
+        let (versioned, with_variant) = (c.env.random() & !0xf000 | 0x4000, c.env.random() >> 2 | 1 << 63);
+        Ok(Value::Uuid((u128::from(versioned) << 64 | u128::from(with_variant)).to_be_bytes()))
+    })
+    .volatile(),
+];
+
+/// The bytes of a string or a `bytea`.
+pub(super) fn content(value: &Value) -> Result<&[u8]> {
+    if let Value::Text(text) = value { Ok(text.as_bytes()) } else { value.as_bytes() }
+}
+
+fn concatenate(parts: &[&[u8]]) -> Result<Value> {
+    check_size(parts.iter().map(|part| part.len()).sum()).map(|()| parts.concat().into())
+}
+
+fn split(bytes: &[u8], at: i64) -> (&[u8], &[u8]) {
+    bytes.split_at(bytes.len().min(at as usize))
+}
+
+/// The byte that the second argument points into.
+fn index(args: &[Value], per_byte: i64) -> Result<usize> {
+    let (end, index) = (args[0].as_bytes()?.len() as i64 * per_byte, args[1].as_int()?);
+    if !(0..end).contains(&index) {
+        bail!(ARRAY_SUBSCRIPT_ERROR, "index {index} out of valid range, 0..{}", end - 1);
+    }
+    Ok((index / per_byte) as usize)
+}
+
+/// Applications use this to name advisory locks. The numbers are not PostgreSQL's, which it does not document.
+fn hash(text: &str, seed: i64) -> i64 {
+    u128::from_le_bytes(Md5::new_with_prefix(seed.to_le_bytes()).chain_update(text).finalize().into()) as i64
+}
+
+fn encode(_: &Call, args: &[Value]) -> Result<Value> {
+    const LINE_BYTES: usize = 57;
+    let bytes = args[0].as_bytes()?;
+    match args[1].as_str()?.to_ascii_lowercase().as_str() {
+        "hex" => ok(bytea::to_hex(bytes)?),
+        "escape" => ok(bytea::escape(bytes, 1..128)?),
+        "base64" => {
+            let lines = bytes.chunks_exact(LINE_BYTES);
+            join(lines.clone().chain([lines.remainder()]).map(|line| Ok(STANDARD.encode(line))), "\n")
+        }
+        other => bail!(INVALID_PARAMETER_VALUE, "unrecognized encoding: \"{other}\""),
+    }
+}
+
+fn decode(_: &Call, args: &[Value]) -> Result<Value> {
+    let text = args[0].as_str()?;
+    ok(match args[1].as_str()?.to_ascii_lowercase().as_str() {
+        "hex" => bytea::from_hex(text)?,
+        "escape" => bytea::unescape(text)?,
+        "base64" => STANDARD
+            .decode(text.replace(is_space, ""))
+            .map_err(|_| error!(INVALID_PARAMETER_VALUE, "invalid base64 sequence"))?,
+        other => bail!(INVALID_PARAMETER_VALUE, "unrecognized encoding: \"{other}\""),
+    })
+}
+
+fn latin1(bytes: &Value) -> Result<String> {
+    Ok(bytes.as_bytes()?.iter().copied().map(char::from).collect())
+}
+
+fn is_latin1(encoding: &Value) -> Result<bool> {
+    match encoding.as_str()?.to_ascii_uppercase().replace(['-', '_'], "").as_str() {
+        "UTF8" | "UNICODE" | "SQLASCII" => Ok(false),
+        "LATIN1" | "ISO88591" => Ok(true),
+        other => Err(Error::unsupported(format_args!("the encoding {other}"))),
+    }
+}
+
+fn convert_to(_: &Call, args: &[Value]) -> Result<Value> {
+    let narrow = |next: char| {
+        u8::try_from(next).map_err(|_| error!(UNTRANSLATABLE_CHARACTER, "\"{next}\" has no equivalent in LATIN1"))
+    };
+    if is_latin1(&args[1])? {
+        ok(args[0].as_str()?.chars().map(narrow).collect::<Result<Vec<u8>>>()?)
+    } else {
+        ok(content(&args[0])?)
+    }
+}

@@ -1,0 +1,47 @@
+//! Functions about values and types: NULLs, sizes and the labels of enums.
+
+use super::{Call, Definition, count, math, ok, scalar, set};
+use crate::numeric::Rounding;
+use crate::{Numeric, Result, Value, encode_value};
+
+pub(super) const TABLE: &[Definition] = &[
+    scalar("pg_typeof", "(any) regtype", |c, _| ok(c.types[0].oid())).takes_nulls().stable(),
+    scalar("num_nulls", "(any...) int4", |_, a| count(a.iter().filter(|arg| arg.is_null()).count())).takes_nulls(),
+    scalar("num_nonnulls", "(any...) int4", |_, a| count(a.iter().filter_map(Value::non_null).count())).takes_nulls(),
+    scalar("pg_column_size", "(any) int4", column_size).stable(),
+    scalar("pg_size_pretty", "(int8) text; (numeric) text", size_pretty),
+    scalar("enum_first", "(anyenum) anyenum", |c, _| ok(labels(c)?.into_iter().next())).takes_nulls().stable(),
+    scalar("enum_last", "(anyenum) anyenum", |c, _| ok(labels(c)?.pop())).takes_nulls().stable(),
+    scalar("enum_range", "(anyenum, anyenum?) anyarray", enum_range).takes_nulls().stable(),
+    // No table is a partition.
+    set("pg_partition_ancestors", "(regclass) (relid regclass)", |_, _| Ok(Box::new(std::iter::empty()))).stable(),
+];
+
+fn column_size(call: &Call, args: &[Value]) -> Result<Value> {
+    let mut stored = Vec::new();
+    encode_value(&args[0], &mut stored);
+    count(call.types[0].length().try_into().unwrap_or(stored.len()))
+}
+
+fn size_pretty(call: &Call, args: &[Value]) -> Result<Value> {
+    let bytes = math::numeric(call, args, 0)?;
+    let (mut amount, mut unit) = (bytes.clone(), "bytes");
+    for (larger, power) in ["kB", "MB", "GB", "TB", "PB"].into_iter().zip(1..) {
+        if amount.abs() >= Numeric::from(10 * 1024) {
+            (amount, unit) = (bytes.divide_to(&1024i64.pow(power).into(), 0, Rounding::HalfAway)?, larger);
+        }
+    }
+    ok(format!("{amount} {unit}"))
+}
+
+fn labels(call: &Call) -> Result<Vec<Value>> {
+    Ok(call.env.enum_labels(call.types[0].oid())?.iter().map(|label| label.rank.into()).collect())
+}
+
+fn enum_range(call: &Call, args: &[Value]) -> Result<Value> {
+    let mut labels = labels(call)?;
+    if let [first, last] = args {
+        labels.retain(|label| (first.is_null() || label >= first) && label <= last);
+    }
+    Ok(Value::array(labels))
+}

@@ -65,6 +65,30 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
     }
 }
 
+/// Applies puts and removals of one map's elements like [`apply_op`], but changes the head only once.
+pub fn apply_to_map(rows: &mut dyn Rows, stamp: &Stamp<'_>, key: &[u8], ops: &[Op]) -> Result<(), RowError> {
+    rows.touched(Some(key));
+    let stored = StoredHead::read(rows, key)?;
+    let mut counted = stored.head.clone();
+    for op in ops {
+        let (Op::Put { at, resets, .. } | Op::Remove { at, resets }) = op else { unreachable!("no op on an element") };
+        let row = element_row(key, Kind::Map, &at.field);
+        let old = rows.get(&row)?;
+        let (before, after) = change_cell(rows, at, row, old, |cell| match op {
+            Op::Put { value, .. } => cell.put(stamp, value.clone(), None, resets),
+            _ => cell.remove(stamp, resets),
+        })?;
+        counted.count(Kind::Map, before, after);
+    }
+    if counted.lengths != stored.head.lengths {
+        stored.change(rows, key, |head| {
+            *head = counted;
+            Vec::new()
+        });
+    }
+    Ok(())
+}
+
 /// A key's head row, read once to execute a write and apply it.
 #[derive(Clone, Debug)]
 pub struct StoredHead {

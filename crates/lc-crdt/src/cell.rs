@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, limits};
 
-use crate::{Added, Count, Merge, Number, Reset, Stamp, counter};
+use crate::{Added, Count, Merge, Number, Reset, RowError, Stamp, counter};
 
 /// A value and the write it came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -197,6 +197,15 @@ impl Cell {
     /// Whether an encoded cell holds one plain value, without increments.
     pub fn is_plain_row(row: &[u8]) -> bool {
         row.first() == Some(&PLAIN)
+    }
+
+    /// Lends the winning value of an encoded cell, as a slice of the row.
+    #[inline]
+    pub fn with_value<T>(row: &Bytes, read: impl FnOnce(&[u8]) -> T) -> Result<T, RowError> {
+        Ok(match plain_at(row)? {
+            Some((_, value_at)) => read(&row[value_at..]),
+            None => read(&Cell::decode(row.clone())?.winner().ok_or(Malformed::Truncated("value"))?.value),
+        })
     }
 
     /// Reads the output of [`Cell::encode`].

@@ -76,6 +76,7 @@ impl Head {
         !self.string.is_empty()
             || self.lengths[..Kind::FieldExpiry as usize - 1].iter().any(|&length| length > 0)
             || self.length(Kind::Quota) > 0
+            || self.length(Kind::Map) > 0
     }
 
     /// Whether bit or HyperLogLog commands have changed the string since it was last set.

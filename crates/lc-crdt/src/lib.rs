@@ -41,7 +41,7 @@ mod span_rows;
 mod tail;
 mod usage;
 
-pub use apply::{StoredHead, apply, apply_op};
+pub use apply::{StoredHead, apply, apply_op, apply_to_map};
 pub use bulk::{BulkRows, RowRange, UNSEEN_ROWS_MAX, count_rows};
 pub use cell::{Cell, Sibling, Visible, score_of_value};
 pub use contexts::Contexts;

@@ -31,11 +31,13 @@ pub enum Kind {
     FieldExpiry = 9,
     /// The definition of a bounded counter, or one replica's account of a quota. From [`lc_core::Level::CONSENSUS`] on.
     Quota = 10,
+    /// A row or an index entry of a SQL database. From [`lc_core::Level::LIFECYCLE`] on.
+    Map = 11,
 }
 
 impl Kind {
     /// The kinds whose elements have a row each.
-    pub const COLLECTIONS: [Kind; 10] = [
+    pub const COLLECTIONS: [Kind; 11] = [
         Kind::Hash,
         Kind::Set,
         Kind::Sorted,
@@ -46,6 +48,7 @@ impl Kind {
         Kind::Registers,
         Kind::FieldExpiry,
         Kind::Quota,
+        Kind::Map,
     ];
 
     /// Whether the rows of its elements are in the order of their names, and not of the hashes of these.
@@ -83,6 +86,7 @@ impl Kind {
             8 => Ok(Kind::Registers),
             9 => Ok(Kind::FieldExpiry),
             10 => Ok(Kind::Quota),
+            11 => Ok(Kind::Map),
             _ => Err(Malformed::Unknown("kind")),
         }
     }
@@ -97,6 +101,7 @@ impl Kind {
             Kind::List => "list",
             Kind::Stream | Kind::Group => "stream",
             Kind::Quota => "quota",
+            Kind::Map => "map",
         }
     }
 }

@@ -62,6 +62,7 @@ pub mod testing;
 mod token;
 mod tracking;
 mod txn;
+mod versioned_maps;
 mod view;
 
 pub use access_notes::{AccessNotes, SCRIPT_ACCESS, ScriptAccess, TableAccess};
@@ -113,5 +114,6 @@ pub use streams::{is_total as is_stream_total, readable as readable_stream_op, u
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};
 pub use txn::{CopyMarker, Expiry, KeyUses, Part, Removable, Txn};
+pub use versioned_maps::{MapAt, MapError, Names, VersionedMaps, Versions};
 pub use view::unmerged::UnmergedString;
 pub use view::{Beyond, Lookups, ScoreSpan, View};

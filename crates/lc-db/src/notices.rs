@@ -189,7 +189,7 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Bits => (b'$', "setbit"),
             Kind::Registers => (b'$', "pfadd"),
             Kind::FieldExpiry => (b'h', "hexpire"),
-            Kind::Group | Kind::Quota => return None,
+            Kind::Group | Kind::Quota | Kind::Map => return None,
         },
         Op::Add { at, .. } => match at.kind {
             Kind::Hash => (b'h', "hincrby"),
@@ -202,7 +202,8 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Sorted => (b'z', "zrem"),
             Kind::List => (b'l', "lrem"),
             Kind::Stream => (b't', "xdel"),
-            Kind::String | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => return None,
+            Kind::String | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => return None,
+            Kind::Quota | Kind::Map => return None,
         },
         Op::RemoveSpan { kind: Kind::List, .. } => (b'l', "ltrim"),
         Op::RemoveSpan { kind: Kind::Stream, .. } => (b't', "xtrim"),

@@ -26,6 +26,7 @@ mod field_expiry;
 mod global_copies;
 mod key_uses;
 mod lists;
+mod maps;
 mod parts;
 mod patches;
 mod rewriting;

@@ -14,7 +14,7 @@ use lc_policy::{KeyClass, Tables, client_key};
 
 use crate::coordination::Isolation;
 use crate::quotas::QuotaContext;
-use crate::{AttemptId, Capacity, Error};
+use crate::{AttemptId, Capacity, Error, VersionedMaps};
 
 mod budget;
 mod field_expiry;
@@ -56,6 +56,7 @@ pub struct View<'a> {
     attempt: Option<&'a AttemptId>,
     isolation: Isolation,
     quotas: Option<&'a QuotaContext>,
+    maps: Option<&'a dyn VersionedMaps>,
     lookups: StdCell<Lookups>,
     /// The addresses of the last keys that were looked up, so that a command that reads a key twice counts it once.
     looked_up: StdCell<[usize; KEYS_REMEMBERED]>,
@@ -100,6 +101,7 @@ impl<'a> View<'a> {
             attempt: None,
             isolation: Isolation::Weak,
             quotas: None,
+            maps: None,
             lookups: StdCell::default(),
             looked_up: StdCell::default(),
         }
@@ -116,6 +118,17 @@ impl<'a> View<'a> {
         self.beyond.as_deref()
     }
 
+    /// Offers the versions of SQL databases.
+    #[inline]
+    pub fn with_maps(self, maps: &'a dyn VersionedMaps) -> View<'a> {
+        View { maps: Some(maps), ..self }
+    }
+
+    /// The versions of SQL databases. Only a read that holds the node's lock has them.
+    pub fn maps(&self) -> Option<&'a dyn VersionedMaps> {
+        self.maps
+    }
+
     /// Applies the merge rules of these tables.
     #[inline]
     pub fn under(self, tables: &'a Tables) -> View<'a> {
@@ -130,8 +143,9 @@ impl<'a> View<'a> {
     /// The same view, whose key listings leave out the tables with these names.
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        let View { tables, capacity, attempt, isolation, quotas, .. } = *self;
-        View { random, tables, unlisted, capacity, attempt, isolation, quotas, ..View::new(self.rows, self.now_ms, 0) }
+        let View { tables, capacity, attempt, isolation, quotas, maps, .. } = *self;
+        let new = View::new(self.rows, self.now_ms, 0);
+        View { random, tables, unlisted, capacity, attempt, isolation, quotas, maps, ..new }
     }
 
     /// Sets how current the values must be.

@@ -61,6 +61,7 @@ mod status;
 pub(crate) mod storage;
 mod traced;
 mod traffic;
+pub(crate) mod versions;
 mod write_path;
 
 pub use backup::{BackupMoment, frozen_rows};
@@ -189,7 +190,7 @@ impl Member {
             return (Err(error), None);
         }
         let view = View::new(rows, self.clocks.right(wall_ms), seed).under(&self.tables);
-        let view = view.with_quotas(Some(self.passes.quotas.context()));
+        let view = view.with_quotas(Some(self.passes.quotas.context())).with_maps(self);
         (run(&view.ahead(self.beyond(keys))), self.write_path.unsynced.wait_for(keys))
     }
 
@@ -257,6 +258,7 @@ impl Member {
         self.fail_discarded();
         self.skip_discarded_seqs();
         self.roll_back_discarded();
+        versions::advance(self);
     }
 
     /// Sets the other nodes of the cluster, and the nodes that left it. Entries of any other node are refused.
@@ -677,8 +679,10 @@ impl Member {
         let (entry, bytes, samples) = (&kept.entry, &kept.bytes, kept.samples());
         // A long write of this node may have locked a key. The entry is concurrent with that write, and does not wait.
         self.records.ignores_locks = true;
+        versions::begin_arrival(self, entry, samples);
         // Replication counts it as applied from here on, so a failure must stop this member for good.
         let applied = self.apply_at_once(now, entry).map_err(|error| error.to_string());
+        self.records.histories.set_writer(None);
         if self.tables.has_primaries() {
             self.overtake_long_writes(samples);
             let keys = first_of_each_key(samples).filter_map(lc_crdt::Op::key);

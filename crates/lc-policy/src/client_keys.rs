@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 
+use crate::SqlKey;
 use crate::global_copies::{GLOBAL, STATUS};
 use crate::tables::{LOCKS, MARK, STRANDED};
 
@@ -14,7 +15,8 @@ use crate::tables::{LOCKS, MARK, STRANDED};
 pub fn stored_key(key: &[u8]) -> Cow<'_, [u8]> {
     let ends_internal_word = |at: &usize| {
         let (start, is_last) = (&key[..=*at], *at + 1 == key.len());
-        start.ends_with(MARK) || is_last && [LOCKS, STRANDED, GLOBAL, STATUS].iter().any(|word| start.ends_with(word))
+        let has_suffix = || [LOCKS, STRANDED, GLOBAL, STATUS].iter().any(|word| start.ends_with(word));
+        start.ends_with(MARK) || is_last && (has_suffix() || SqlKey::parse(key).is_some())
     };
     if !key.contains(&0) {
         return Cow::Borrowed(key);

@@ -4,13 +4,13 @@
 //! compile until it has an answer for each.
 
 use self::KeyClass::{
-    CopyStatus, ErasureList, ForwardedReply, Functions, GlobalCopy, GlobalErasureList, Locks, Record, RequestId,
+    CopyStatus, ErasureList, ForwardedReply, Functions, GlobalCopy, GlobalErasureList, Locks, Record, RequestId, Sql,
     StrandedWrites,
 };
 use crate::erasures::ERASED;
 use crate::global_copies::{STATUS, is_global_copy, owner_key};
 use crate::tables::{LOCKS, STRANDED, without_mark};
-use crate::{FUNCTIONS_KEY, id_of_mark};
+use crate::{FUNCTIONS_KEY, SqlKey, id_of_mark};
 
 /// What a stored key holds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,6 +35,8 @@ pub enum KeyClass {
     CopyStatus,
     /// The list [`crate::GLOBAL_ERASURE_LIST`], or [`crate::ERASURE_INDEX_KEY`].
     GlobalErasureList,
+    /// A part of a SQL database: [`SqlKey`].
+    Sql,
 }
 
 /// The form in which a key's value may quote other records. An erasure of those records must redact it.
@@ -62,6 +64,9 @@ impl KeyClass {
     }
 
     fn of_binary(key: &[u8]) -> KeyClass {
+        if SqlKey::parse(key).is_some() {
+            return Sql;
+        }
         if is_global_copy(key) {
             return match owner_key(key) {
                 owner if owner.ends_with(STATUS) => CopyStatus,
@@ -98,6 +103,16 @@ impl KeyClass {
         match self {
             Record | Functions => true,
             RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
+        }
+    }
+
+    /// Whether the key holds what a client has written, by any protocol.
+    #[inline]
+    pub fn is_user_data(self) -> bool {
+        match self {
+            Record | Functions | Sql => true,
+            RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
             GlobalCopy | CopyStatus | GlobalErasureList => false,
         }
     }
@@ -108,7 +123,7 @@ impl KeyClass {
         match self {
             Record | Functions => true,
             RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
-            GlobalCopy | CopyStatus | GlobalErasureList => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
         }
     }
 
@@ -119,7 +134,7 @@ impl KeyClass {
         match self {
             Record | Functions | RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => true,
             // A global copy is a part of its record.
-            GlobalCopy | CopyStatus | GlobalErasureList => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
         }
     }
 
@@ -129,7 +144,7 @@ impl KeyClass {
         match self {
             Record | RequestId => true,
             Functions | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
-            GlobalCopy | CopyStatus | GlobalErasureList => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
         }
     }
 
@@ -139,7 +154,7 @@ impl KeyClass {
         match self {
             Record => true,
             Functions | RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
-            GlobalCopy | CopyStatus | GlobalErasureList => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
         }
     }
 
@@ -149,7 +164,7 @@ impl KeyClass {
         match self {
             Record => true,
             Functions | RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
-            GlobalCopy | CopyStatus | GlobalErasureList => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
         }
     }
 
@@ -159,7 +174,7 @@ impl KeyClass {
         match self {
             Record => true,
             Functions | RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
-            GlobalCopy | CopyStatus | GlobalErasureList => false,
+            GlobalCopy | CopyStatus | GlobalErasureList | Sql => false,
         }
     }
 
@@ -169,7 +184,9 @@ impl KeyClass {
         match self {
             RequestId | ForwardedReply => Quotes::Reply,
             StrandedWrites => Quotes::Entries,
-            Record | Functions | ErasureList | Locks | GlobalCopy | CopyStatus | GlobalErasureList => Quotes::Nothing,
+            Record | Functions | ErasureList | Locks | GlobalCopy | CopyStatus | GlobalErasureList | Sql => {
+                Quotes::Nothing
+            }
         }
     }
 
@@ -177,7 +194,7 @@ impl KeyClass {
     #[inline]
     pub fn has_slot(self) -> bool {
         match self {
-            Record | RequestId | ForwardedReply | GlobalCopy => true,
+            Record | RequestId | ForwardedReply | GlobalCopy | Sql => true,
             Functions | StrandedWrites | ErasureList | Locks | CopyStatus | GlobalErasureList => false,
         }
     }
@@ -187,7 +204,7 @@ impl KeyClass {
     pub fn is_global(self) -> bool {
         match self {
             GlobalCopy | CopyStatus | GlobalErasureList => true,
-            Record | Functions | RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks => false,
+            Record | Functions | RequestId | ForwardedReply | StrandedWrites | ErasureList | Locks | Sql => false,
         }
     }
 
@@ -196,7 +213,7 @@ impl KeyClass {
     pub fn is_table_state(self) -> bool {
         match self {
             StrandedWrites | ErasureList | Locks | GlobalErasureList => true,
-            Record | Functions | RequestId | ForwardedReply | GlobalCopy | CopyStatus => false,
+            Record | Functions | RequestId | ForwardedReply | GlobalCopy | CopyStatus | Sql => false,
         }
     }
 
@@ -205,7 +222,7 @@ impl KeyClass {
     pub fn follows_merge_dial(self) -> bool {
         match self {
             Record | Functions | RequestId | ForwardedReply | GlobalCopy | CopyStatus => true,
-            StrandedWrites | ErasureList | Locks | GlobalErasureList => false,
+            StrandedWrites | ErasureList | Locks | GlobalErasureList | Sql => false,
         }
     }
 
@@ -214,7 +231,7 @@ impl KeyClass {
     pub fn survives_failover(self) -> bool {
         match self {
             StrandedWrites | ErasureList | GlobalErasureList => true,
-            Record | Functions | RequestId | ForwardedReply | Locks | GlobalCopy | CopyStatus => false,
+            Record | Functions | RequestId | ForwardedReply | Locks | GlobalCopy | CopyStatus | Sql => false,
         }
     }
 
@@ -223,7 +240,7 @@ impl KeyClass {
     pub fn may_accompany_deletion(self) -> bool {
         match self {
             RequestId | ForwardedReply | Locks | GlobalCopy | CopyStatus | GlobalErasureList => true,
-            Record | Functions | StrandedWrites | ErasureList => false,
+            Record | Functions | StrandedWrites | ErasureList | Sql => false,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use lc_core::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::{KeyClass, client_key, record_key};
+use crate::{KeyClass, SqlKey, client_key, record_key};
 
 /// The hidden key of the function libraries. Every shard has its own copy.
 pub const FUNCTIONS_KEY: &[u8] = b"lightcone:functions";
@@ -47,7 +47,7 @@ pub fn slot_of(key: &[u8]) -> Option<u16> {
     if !key.contains(&0) {
         return KeyClass::of_text(key).has_slot().then(|| Slot::of(key).number());
     }
-    let record = record_key(key);
+    let record = SqlKey::parse(key).map_or_else(|| record_key(key), |(table, _)| table);
     (KeyClass::of(key).has_slot() && record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
 }
 

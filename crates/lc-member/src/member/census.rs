@@ -21,7 +21,7 @@ impl Member {
     ) -> Result<Option<Vec<u8>>, Error> {
         let now_ms = self.right_ms(wall_ms);
         let is_record = |key: &[u8], value: &Bytes| {
-            KeyClass::of(key).is_client_data()
+            KeyClass::of(key).is_user_data()
                 && Head::decode(value.clone()).is_ok_and(|head| head.exists() && !head.expired(now_ms))
         };
         let first: &[u8] = if with_elements { b"e" } else { b"h" };

@@ -31,7 +31,7 @@ use lc_db::{LockMode, View};
 use lc_policy::{Ack, Copies, Homes, KeyClass, Placement, Table, Tables, Writers};
 use lc_repl::Time;
 
-use super::{Member, Outgoing};
+use super::{Member, Outgoing, versions};
 use crate::unsynced::key_hash;
 use crate::wire::CommitRule;
 use points::Points;
@@ -203,7 +203,7 @@ impl Member {
     }
 
     /// For each present or earlier primary of a table, its last entry that the rows here may include.
-    fn last_writes_to(&self, name: &str) -> Vec<Dot> {
+    pub(super) fn last_writes_to(&self, name: &str) -> Vec<Dot> {
         let Some(table) = self.tables.named(name).filter(|table| table.is_held_in(&self.settings.region)) else {
             return Vec::new();
         };
@@ -246,7 +246,7 @@ impl Member {
     /// Advances the commit points, and releases whatever has waited for them. Runs after every message, sync and tick.
     pub(super) fn advance_commits(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         if self.commits.is_idle() {
-            return;
+            return versions::advance(self);
         }
         // The previous primary of an unfinished move may still grant read leases.
         if self.tables.homes().moving.keys().any(|table| self.commits.has_leases(table)) {
@@ -271,6 +271,7 @@ impl Member {
             );
         }
         (self.commits.uncommitted, self.commits.unguarded.writes) = (uncommitted, unguarded);
+        versions::advance(self);
         // The report goes first, so that the receiver of a forwarded reply can read its key without waiting.
         self.send_commit_reports(now, has_own_leased || has_own && !self.can_count_for_others(), out);
         self.release_waiting(now);

@@ -29,7 +29,7 @@ impl Member {
         let Some(shard) = self.tables.shard() else { return Ok(()) };
         // The prefix of a database stands for all its keys, and a flush stores its reply beside a key that stands for a table.
         let is_exempt = |key: &[u8]| {
-            !KeyClass::of(lc_policy::owner_key(key)).is_client_data()
+            !KeyClass::of(lc_policy::owner_key(key)).is_user_data()
                 || (1..16).any(|it| lc_db::database_prefix(it) == Some(key))
         };
         let foreign = keys.filter(|key| !shard.owns(key) && !is_exempt(key)).find_map(lc_policy::slot_of);

@@ -133,7 +133,7 @@ impl Member {
             return;
         }
         let is_mine = |key: &&Bytes| {
-            KeyClass::of(key).is_client_data()
+            KeyClass::of(key).is_user_data()
                 && matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node)
         };
         let keys = key_set::first_of_each_key(ops).filter_map(Op::key);

@@ -120,7 +120,9 @@ fn winner_of(row: &[u8], bytes: &Bytes) -> Result<Option<AheadStamp>, Error> {
             (Address::string(Bytes::copy_from_slice(head_of(row))), head.string)
         }
         RowKind::Element => {
-            let Some(at) = element_at(row).filter(|at| !at.kind.combines_values()) else { return Ok(None) };
+            let Some(at) = element_at(row).filter(|at| !at.kind.combines_values() && at.kind != Kind::Map) else {
+                return Ok(None);
+            };
             (at, Cell::decode(bytes.clone()).map_err(malformed("element row"))?)
         }
         RowKind::Index | RowKind::Other => return Ok(None),

@@ -9,7 +9,7 @@ use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
 use super::slices::key_set::Keys;
-use super::{Member, Outgoing};
+use super::{Member, Outgoing, versions};
 use crate::Error;
 use crate::unsynced::Unsynced;
 
@@ -122,6 +122,7 @@ impl Member {
         }
         let end = self.write_path.journal.appended();
         self.write_path.unsynced.appended(end, entry.dot);
+        self.records.add_own_version(entry, samples);
         let changed = self.records.keep();
         self.write_path.unsynced.changed(end, changed);
         for key in changed {
@@ -193,7 +194,9 @@ impl Member {
                 self.report_placement();
                 self.replicate(now, Input::Durable { durable: vector }, out);
                 self.release_answers(durable, out);
-                if !self.commits.is_idle() {
+                if self.commits.is_idle() {
+                    versions::advance(self);
+                } else {
                     self.advance_all(now, out);
                 }
                 self.advance_transactions(now, out);

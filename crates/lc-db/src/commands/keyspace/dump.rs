@@ -83,6 +83,7 @@ fn read(view: &View<'_>, (key, kind): (&[u8], Kind), from: &[u8], bytes_max: usi
             let stream = if next.is_empty() { with_groups(view, key, entries)? } else { Stream::of_entries(entries) };
             (Value::Stream(stream), next)
         }
+        Kind::Map => return Err(Error::WrongType),
         Kind::Quota => return Err(crate::quotas::not_copyable()),
         _ => (Value::String(view.string(key)?.unwrap_or_default().into()), Vec::new()),
     })

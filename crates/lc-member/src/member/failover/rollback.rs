@@ -285,7 +285,7 @@ impl Member {
 pub(crate) fn is_listed(entry: &Entry, ops: &[Op]) -> bool {
     // An entry that only stores a reply again is not a write of its own.
     let is_write =
-        ops.iter().any(|op| op.key().map_or(matches!(op, Op::Clear { .. }), |key| KeyClass::of(key).is_client_data()));
+        ops.iter().any(|op| op.key().map_or(matches!(op, Op::Clear { .. }), |key| KeyClass::of(key).is_user_data()));
     // A copy of several entries is listed once, in the table of its destination, if it was completed.
     let marker_in = |ops: &[Op]| ops.iter().find_map(CopyMarker::of);
     let is_part = marker_in(&entry.ops).is_some() && marker_in(ops) != Some(CopyMarker::Last);

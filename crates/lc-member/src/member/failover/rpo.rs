@@ -100,7 +100,7 @@ fn count_entry(entry: &Entry, tables: &Tables, searches: &mut [Search]) {
         }
         search.unreplicated.writes = search.unreplicated.writes.map(|writes| writes + 1);
         search.unreplicated.oldest.get_or_insert(entry.hlc);
-        let of_clients = keys.into_iter().flatten().filter(|key| KeyClass::of(key).is_client_data());
+        let of_clients = keys.into_iter().flatten().filter(|key| KeyClass::of(key).is_user_data());
         search.keys.extend(of_clients.take(KEYS_COUNTED.saturating_sub(search.keys.len())).map(|key| (*key).clone()));
     }
 }

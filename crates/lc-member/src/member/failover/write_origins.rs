@@ -41,7 +41,7 @@ impl Member {
 
     fn count_write<'a>(&mut self, origin: Option<NodeId>, keys: impl Iterator<Item = &'a [u8]>) {
         let mut tables: Vec<&Table> = Vec::new();
-        for table in keys.filter(|key| KeyClass::of(key).is_client_data()).map(|key| self.tables.of_key(key)) {
+        for table in keys.filter(|key| KeyClass::of(key).is_user_data()).map(|key| self.tables.of_key(key)) {
             if table.policy.writers != Writers::Any && tables.iter().all(|other| other.name != table.name) {
                 tables.push(table);
             }

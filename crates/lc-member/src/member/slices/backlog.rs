@@ -19,10 +19,10 @@ use super::batches::Received;
 use super::clearing::Clearing;
 use super::key_set::{EntryKeys, Keys, first_of_each_key};
 use super::schedule::Schedule;
-use crate::member::Member;
 use crate::member::storage::disk_repair::{apply_ops_readable, change_readable, is_applied_to_missing};
 use crate::member::storage::records::locked_keys::EntryLock;
 use crate::member::storage::remote_rows::PREFETCHED_MAX;
+use crate::member::{Member, versions};
 
 #[derive(Default)]
 pub(super) struct Backlog {
@@ -233,6 +233,7 @@ impl Member {
         Applied { ops: next, expired, .. }: Applied,
     ) -> u64 {
         let entry = Arc::new(entry);
+        self.records.histories.set_in_backlog(entry.dot, true);
         self.state_transfer.ranges.applied(&entry, bytes);
         let overtakes_clears = self.overtake_clears(&entry, &keys);
         let earlier = self.records.locked.entries_before(&keys, overtakes_clears);
@@ -316,6 +317,8 @@ impl Member {
         backlog.with_clears.retain(|number| *number != lock.number);
         backlog.bytes -= bytes;
         self.records.locked.entry_applied(lock);
+        self.records.histories.set_in_backlog(entry.dot, false);
+        versions::advance(self);
         self.slices.unlocks += 1;
         entry
     }
@@ -330,6 +333,7 @@ impl Member {
         }
         let (first, mut outcome) = (pending.next, Ok(false));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
+        self.records.histories.set_writer(Some(pending.entry.dot));
         while *left > 0 && outcome == Ok(false) && pending.next < pending.part.end {
             let size_read = self.records.size_read();
             outcome = match must_not_wait && self.is_next_op_cold(pending, slice_rows) {
@@ -344,6 +348,7 @@ impl Member {
             };
         }
         self.records.set_writer(None);
+        self.records.histories.set_writer(None);
         if !is_own {
             self.count_popped_twice(&pending.entry);
             self.note_fresh(self.last_time(), &pending.entry.ops[first..pending.next]);

@@ -19,6 +19,7 @@ use super::scrub_pass::ScrubPass;
 use crate::member::commit::touched::Touched;
 use crate::member::failover::heartbeats::Progress;
 use crate::member::slices::key_set::Keys;
+use crate::member::versions::Histories;
 use crate::shares::Shares;
 use crate::unsynced::key_hash;
 use crate::watches::{Change, Watches};
@@ -33,6 +34,7 @@ pub(crate) mod locked_keys;
 mod plain_collections;
 mod recent_rows;
 mod tracking;
+mod versioned;
 
 use budget::Budget;
 use bulk_removal::BulkRemoval;
@@ -104,6 +106,8 @@ pub(crate) struct Records {
     /// Statistics of the keys that have an expiry.
     pub ends: Ends,
     pub watches: Watches,
+    /// The versions of SQL databases.
+    pub histories: Histories,
     tracking: Option<tracking::Tracking>,
     range_counts: RangeCounts,
     pub cache_index: Option<CacheIndex>,
@@ -231,6 +235,7 @@ impl Records {
             ended: Ended::default(),
             ends: Ends::default(),
             watches: Watches::default(),
+            histories: Histories::of(region, &tables),
             tracking: None,
             cache_index: CacheIndex::of(&tables, region, None),
             range_counts: RangeCounts::default(),
@@ -263,6 +268,7 @@ impl Records {
             self.shares = Shares::new(region, &tables);
         }
         self.invalidate_if_changed(&tables);
+        self.histories.set_tables(region, &tables);
         self.cache_index = CacheIndex::of(&tables, region, self.cache_index.take());
         self.tables = tables;
         self.may_have_locks = true;
@@ -573,6 +579,9 @@ impl Records {
                     self.plain_collections.element_written(row, value);
                 }
             }
+        }
+        if !self.histories.is_empty() && kind == RowKind::Element && !self.undoable {
+            self.histories.element_changed(row, old);
         }
         if kind == RowKind::Head {
             self.count_key(row, old, new);

@@ -27,6 +27,11 @@ impl Node {
             self.drop_stranded(table, id).await?;
             return Ok(json!({ "id": id, "table": table, "replayed": 0, "left_out": [], "retried": true }));
         }
+        if entry.ops.iter().filter_map(Op::key).any(|key| KeyClass::of(key) == KeyClass::Sql) {
+            let why = "a SQL transaction cannot be replayed, because that would bypass its indexes and constraints; \
+                run its statements again, and drop this write";
+            return Err(Refusal::new(RefusalKind::Conflict, why));
+        }
         let over = body["over"].as_bool().unwrap_or(false);
         let (mut commands, mut left_out, mut client_id) = (Vec::new(), Vec::new(), None);
         let ends_copy = entry.ops.iter().any(|op| CopyMarker::of(op).is_some());
@@ -187,7 +192,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
             },
             Kind::Stream => entry_command(at, value),
             // Entries that a group has given out are not given out again.
-            Kind::Group | Kind::Quota => None,
+            Kind::Group | Kind::Quota | Kind::Map => None,
             Kind::Bits | Kind::Registers | Kind::FieldExpiry => lc_db::command_of_patch(op),
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),
             Kind::Sorted => {
@@ -236,6 +241,7 @@ fn removal(at: &Address) -> Option<Vec<Bytes>> {
         Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => {
             return None;
         }
+        Kind::Map => return None,
         Kind::Hash => b"HDEL",
         Kind::Set => b"SREM",
         Kind::Sorted => b"ZREM",

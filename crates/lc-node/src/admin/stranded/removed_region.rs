@@ -138,7 +138,7 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
             line = of_cell(at, "set");
             line["value"] = match at.kind {
                 Kind::String | Kind::Hash | Kind::List | Kind::Stream | Kind::Group => text_or_base64(value),
-                Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => text_or_base64(value),
+                Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map => text_or_base64(value),
                 Kind::Set => Value::Null,
                 Kind::Sorted => {
                     json!(number(Number::Float(score_of_value(value))))

@@ -1,0 +1,146 @@
+//! Reads at a version: a row's first image after that version, and otherwise the row itself.
+
+use std::iter::Peekable;
+
+use bytes::Bytes;
+use lc_core::Dot;
+use lc_crdt::{Cell, Head, Kind, RowError, element_prefix, element_row, head_row, key_of_row, past};
+use lc_db::{MapAt, MapError, Names, VersionedMaps, Versions};
+use lc_policy::{SqlKey, Writers};
+
+use super::history::History;
+use super::images::RowImages;
+use crate::member::Member;
+use crate::member::forwarding::primary_lookup::Executor;
+
+impl VersionedMaps for Member {
+    fn versions(&self, table: &str) -> Result<Versions<'_>, MapError> {
+        history(self, table)?.versions()
+    }
+
+    fn is_pending(&self, table: &str, dot: Dot) -> Result<bool, MapError> {
+        history(self, table)?.is_pending(dot)
+    }
+
+    fn map_after(&self, table: &str, id: u64) -> Result<Option<u64>, MapError> {
+        let rows = |id| element_prefix(&SqlKey::Map(id).in_table(table), Kind::Map);
+        // Rows are ordered by the length of their key first, so each number of digits has its own range.
+        for digits in (id + 1).ilog10()..u64::MAX.ilog10() {
+            let (mut from, mut found) = (Some(Bytes::from(rows(10u64.pow(digits).max(id + 1)))), None);
+            let to = past(&rows(10u64.pow(digits + 1) - 1));
+            while let Some(start) = from {
+                from = self.records.scan_unlocked(&start..&to, false, &mut |row, _| {
+                    found = key_of_row(row).and_then(SqlKey::parse).map(|(_, key)| key);
+                    found.is_none()
+                })?;
+                if let Some(SqlKey::Map(next)) = found {
+                    return Ok(Some(next));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_sole_writer(&self, key: &[u8]) -> bool {
+        self.tables.of_key(key).policy.writers != Writers::Any && matches!(self.executor_of(&[key]), Ok(Executor::Here))
+    }
+
+    fn element(&self, map: MapAt<'_>, name: &[u8]) -> Result<Option<Bytes>, MapError> {
+        let (history, row) = (history(self, map.table)?, element_row(map.key, Kind::Map, name));
+        let version = history.resolve(map)?;
+        let cell = match history.images.get(&row).and_then(|images| images.at(version)) {
+            Some(image) => image.cloned(),
+            None => self.records.get_unlocked(&row)?,
+        };
+        Ok(cell.map(|cell| Cell::with_value(&cell, |value| cell.slice_ref(value))).transpose()?)
+    }
+
+    fn elements(
+        &self,
+        map: MapAt<'_>,
+        names: Names<'_>,
+        down: bool,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<Option<Vec<u8>>, MapError> {
+        let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
+        let (version, prefix) = (history.resolve(map)?, &from[..from.len() - names.0.len()]);
+        let mut images = history.images.range(&from..&to);
+        let images = std::iter::from_fn(|| if down { images.next_back() } else { images.next() }).peekable();
+        let mut merge = Merge { images, version, down, prefix: prefix.len(), visit, rows_left: ROWS_MAX, end: None };
+        let edge = self.records.scan_unlocked(&from..&to, down, &mut |row, cell| merge.stored(row, cell))?;
+        if merge.end.is_none() {
+            merge.images_while(|row| edge.as_deref().is_none_or(|edge| (row < edge) != down));
+        }
+        Ok(merge.end.transpose()?.or_else(|| edge?.strip_prefix(prefix).map(<[u8]>::to_vec)))
+    }
+
+    fn has_later_change(&self, map: MapAt<'_>, names: Names<'_>) -> Result<bool, MapError> {
+        let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
+        let version = history.resolve(map)?;
+        Ok(history.images.range(&from..&to).any(|(_, images)| images.at(version).is_some()))
+    }
+
+    fn element_count(&self, key: &[u8]) -> Result<u64, MapError> {
+        let head = self.records.get_unlocked(&head_row(key))?.map(Head::decode).transpose().map_err(RowError::from)?;
+        Ok(head.map_or(0, |head| head.length(Kind::Map)))
+    }
+}
+
+fn history<'a>(member: &'a Member, table: &str) -> Result<&'a History, MapError> {
+    member.records.histories.databases.get(table.as_bytes()).ok_or(MapError::NoDatabase)
+}
+
+fn rows_of(key: &[u8], (from, to): Names<'_>) -> [Vec<u8>; 2] {
+    let row = |name| element_row(key, Kind::Map, name);
+    [row(from), to.map_or_else(|| past(&element_prefix(key, Kind::Map)), |to| row(to.max(from)))]
+}
+
+/// A scan of stored rows and images at once. Its methods return whether it continues.
+struct Merge<'a, I: Iterator> {
+    images: Peekable<I>,
+    version: u64,
+    down: bool,
+    /// The length of a row without its element's name.
+    prefix: usize,
+    visit: &'a mut dyn FnMut(&[u8], &[u8]) -> bool,
+    rows_left: usize,
+    /// The edge at which the scan has stopped.
+    end: Option<Result<Vec<u8>, RowError>>,
+}
+
+impl<'i, I: Iterator<Item = (&'i [u8], &'i RowImages)>> Merge<'_, I> {
+    #[inline]
+    fn stored(&mut self, row: &[u8], cell: &Bytes) -> bool {
+        let down = self.down;
+        if !self.images_while(|other| if down { other > row } else { other < row }) {
+            return false;
+        }
+        let image = self.images.next_if(|(other, _)| *other == row).and_then(|(_, images)| images.at(self.version));
+        self.emit(row, image.unwrap_or(Some(cell)))
+    }
+
+    /// Visits rows that have been deleted.
+    #[inline]
+    fn images_while(&mut self, is_due: impl Fn(&[u8]) -> bool) -> bool {
+        while let Some((row, images)) = self.images.next_if(|(row, _)| is_due(row)) {
+            if !self.emit(row, images.at(self.version).flatten()) {
+                return false;
+            }
+        }
+        true
+    }
+
+    #[inline]
+    fn emit(&mut self, row: &[u8], cell: Option<&Bytes>) -> bool {
+        let name = &row[self.prefix..];
+        self.rows_left -= 1;
+        match cell.map_or(Ok(true), |cell| Cell::with_value(cell, |value| (self.visit)(name, value))) {
+            Ok(true) if self.rows_left > 0 => return true,
+            outcome => self.end = Some(outcome.map(|_| if self.down { name.to_vec() } else { [name, &[0]].concat() })),
+        }
+        false
+    }
+}
+
+/// Rows that a version does not show count too.
+const ROWS_MAX: usize = 2048;

@@ -1,1 +1,31 @@
-//! SQL.
+//! SQL with PostgreSQL's semantics: sessions, the planner and executor, DDL, constraints and `pg_catalog`.
+//!
+//! A session runs on a thread of its own, and blocks when it waits. It reaches the outside only through [`Host`],
+//! [`Thread`] and `lc_sql_txn::Storage`, so the simulator runs the same code.
+//!
+//! In:    statements and their parameters.
+//! Out:   rows, command tags and errors; reads, locks and commits of a transaction.
+//! Never: reads a socket or a clock, or knows how rows are replicated.
+//! Proof: tests/sql compares every outcome with that of a real PostgreSQL.
+//! Start: [`Session`], then `statement.rs`.
+
+mod bind;
+mod context;
+mod copy;
+mod ddl;
+mod exec;
+mod memory;
+mod plan;
+mod routine;
+mod schema;
+mod sequence;
+mod session;
+mod statement;
+mod system;
+mod table;
+
+pub use session::{
+    Database, DatabaseChange, DatabaseInfo, Engine, Formats, Host, Login, Outcome, Output, Parsed, Process,
+    STACK_BYTES, Session, Severity, Status, Thread, UserInfo,
+};
+pub use statement::ResultColumn;

@@ -66,6 +66,8 @@ pub fn first_in(path: &str, text: &str) -> Option<String> {
         let is_prose = (before.contains("// ") || before.trim_start().starts_with(['*', '/'])) && !before.contains('@');
         let passes = is_frozen(path, name, name == word && !is_quoted)
             || forms[0] == "room" && ROOM_PATHS.iter().any(|prefix| path.starts_with(prefix))
+            // It is also one of SQL's types.
+            || name.eq_ignore_ascii_case("void") && path.contains("sql")
             || name == "void" && !is_prose && SCRIPTS.iter().any(|extension| path.ends_with(extension));
         (!passes).then(|| format!("`{word}` is a retired word: write {instead}"))
     })

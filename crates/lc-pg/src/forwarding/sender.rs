@@ -1,0 +1,332 @@
+//! The loop of a client's connection: each message is handled here, or forwarded with the rest of its request.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_sql_txn::{CommitId, Waiter};
+use lc_sql_types::{Error, Result, error};
+
+use super::messages::{Done, Message};
+use super::{Channel, Disconnected, Router};
+use crate::backend::{Backend, Phase, Stop, resources_lost};
+use crate::client::{Input, Stream, first_message};
+
+/// How long a statement waits for a failover.
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(30);
+/// A request that loses its primary this often in a row may be the cause.
+const LOSSES_MAX: u32 = 3;
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+/// A request ends with the message that reaches this size. It is what a `COPY` sends in one round trip.
+const REQUEST_BYTES: usize = 2 << 20;
+/// The commit numbers of one request: more than fit into a message.
+const COMMITS_PER_REQUEST: u64 = 1 << 22;
+
+struct Connection<'a> {
+    backend: Backend<&'a mut dyn Stream>,
+    input: Input,
+    router: Box<dyn Router>,
+    remote: Option<Remote>,
+    /// The highest id that a commit of the requests so far can have.
+    last_commit: CommitId,
+    /// Since when the next message has waited for a primary.
+    waiting_since: Option<Duration>,
+    /// How often it was sent without a reply.
+    losses: u32,
+}
+
+/// The session's copy at the primary, as of its last reply.
+struct Remote {
+    channel: Box<dyn Channel>,
+    is_new: bool,
+    /// Whether the next message must be handled there.
+    is_active: bool,
+    has_transaction: bool,
+    has_resources: bool,
+}
+
+/// Serves an authenticated client until its connection ends.
+pub(crate) fn serve_session(backend: Backend<&mut dyn Stream>, input: Input, router: Box<dyn Router>) {
+    let random = || u128::from(backend.session.host().random());
+    let last_commit = CommitId { session: random() << 64 | random(), number: 0 };
+    let mut connection =
+        Connection { backend, input, router, remote: None, last_commit, waiting_since: None, losses: 0 };
+    let Err(stop) = connection.run();
+    let Backend { session, mut replies, .. } = connection.backend;
+    drop(connection.remote);
+    session.close();
+    if let Stop::Close(Some(error)) = stop {
+        replies.error("FATAL", &error);
+    }
+    replies.process = None;
+    let _ = replies.flush();
+}
+
+impl Connection<'_> {
+    fn run(&mut self) -> Result<Infallible, Stop> {
+        loop {
+            let length = self.next_message(0)?;
+            let message = &self.input.bytes()[..length];
+            let kind = message[0];
+            let is_remote = kind != b'X' && self.remote.as_ref().is_some_and(|remote| remote.is_active);
+            match if is_remote { Err(Stop::NeedsPrimary) } else { self.backend.handle(message) } {
+                Ok(()) => self.consume(length),
+                Err(Stop::NeedsPrimary) => self.forward()?,
+                Err(stop) => return Err(stop),
+            }
+            if ends_request(kind) {
+                self.backend.replies.flush()?;
+            }
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.backend.session.process().now()
+    }
+
+    fn consume(&mut self, length: usize) {
+        self.input.consume(length);
+        if length > 0 {
+            (self.waiting_since, self.losses) = (None, 0);
+        }
+    }
+
+    /// Waits for the message at `offset` in the input, and returns its length.
+    fn next_message(&mut self, offset: usize) -> Result<usize, Stop> {
+        loop {
+            if let Some(message) = first_message(&self.input.bytes()[offset..])? {
+                return Ok(message.len());
+            }
+            self.backend.replies.flush()?;
+            let since = self.now();
+            while !self.input.receive(self.backend.replies.sink)? {
+                let session = &self.backend.session;
+                session.check_idle(if self.backend.phase == Phase::Ready {
+                    self.now() - since
+                } else {
+                    Duration::ZERO
+                })?;
+                if session.has_resources() && !session.transaction().is_primary() {
+                    return Err(resources_lost().into());
+                } else if offset == 0 {
+                    self.check_remote()?;
+                    self.backend.replies.flush()?;
+                }
+            }
+        }
+    }
+
+    /// Between requests: returns false if the copy at the primary has just been lost.
+    fn check_remote(&mut self) -> Result<bool, Stop> {
+        match self.remote.as_mut().map(|remote| remote.channel.receive(Duration::ZERO)) {
+            None | Some(Ok(None)) => Ok(true),
+            Some(Ok(Some(message))) => Err(self.close(Message::decode(message))),
+            Some(Err(Disconnected)) => {
+                let remote = self.remote.take();
+                remote.map_or(Ok(()), |it| self.continue_without(it.has_transaction, it.has_resources)).map(|()| false)
+            }
+        }
+    }
+
+    /// Makes one attempt to have the primary handle the input. What is not consumed is tried again.
+    fn forward(&mut self) -> Result<(), Stop> {
+        let length = self.request_length()?;
+        if !self.check_remote()? {
+            return Ok(());
+        }
+        let mut remote = match self.remote.take().map_or_else(|| self.connect(), |remote| Ok(Some(remote))) {
+            Ok(Some(remote)) => remote,
+            Ok(None) => return self.await_primary(),
+            Err(error) => return self.refuse(&error),
+        };
+        let (id, phase, session) = (self.last_commit, self.backend.phase, &mut self.backend.session);
+        self.last_commit.number += COMMITS_PER_REQUEST;
+        if remote.is_active && phase == Phase::Ready {
+            session.begin_request();
+        }
+        let state = if remote.is_active { Bytes::new() } else { session.export(remote.is_new).into() };
+        let request =
+            Message::Request { id, phase, state, input: Bytes::copy_from_slice(&self.input.bytes()[..length]) };
+        let may_commit = session.host().check_writable().is_ok();
+        self.backend.replies.has_flushed = false;
+        match self.exchange(&mut *remote.channel, &request)? {
+            Some(Message::Done(done)) if done.consumed <= length => {
+                self.backend.session.import(&done.state)?;
+                self.accept(&done)?;
+                if done.consumed < length {
+                    return self.await_primary();
+                }
+                let Done { has_transaction, has_resources, phase, .. } = done;
+                let is_active = has_transaction || has_resources || phase != Phase::Ready;
+                self.remote = Some(Remote { is_new: false, is_active, has_transaction, has_resources, ..remote });
+                Ok(())
+            }
+            None => self.recover(remote, id, length, may_commit),
+            other => Err(self.close(other)),
+        }
+    }
+
+    /// Reads up to a message whose replies the client waits for.
+    fn request_length(&mut self) -> Result<usize, Stop> {
+        let mut length = 0;
+        loop {
+            let (next, kind) = (self.next_message(length)?, self.input.bytes()[length]);
+            if kind == b'X' {
+                return Ok(length);
+            }
+            length += next;
+            let has_more =
+                matches!(kind, b'H' | b'c' | b'f') && first_message(&self.input.bytes()[length..])?.is_some();
+            if ends_request(kind) && !has_more || length >= REQUEST_BYTES {
+                return Ok(length);
+            }
+        }
+    }
+
+    fn connect(&mut self) -> Result<Option<Remote>> {
+        let remote =
+            |channel| Remote { channel, is_new: true, is_active: false, has_transaction: false, has_resources: false };
+        Ok(self.router.open()?.map(remote))
+    }
+
+    /// Sends a message, passes pages on to the client, and returns the last reply; `None` after a disconnection.
+    fn exchange(&mut self, channel: &mut dyn Channel, message: &Message) -> Result<Option<Message>, Stop> {
+        let process = self.backend.session.process().clone();
+        // If this fails, so does `receive`, after any last message.
+        let _ = channel.send(message.encode(), false);
+        while let Ok(received) = channel.receive(RETRY_AFTER) {
+            match received.map(Message::decode) {
+                Some(Some(Message::Page(output))) => self.send(&output)?,
+                Some(last) => return Ok(last),
+                None => {}
+            }
+            // The primary enforces the statement's timeout.
+            match process.check_interrupt() {
+                Err(error) if process.is_terminated() => return Err(error.into()),
+                _ if process.is_cancelled() => channel.cancel(),
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn send(&mut self, output: &[u8]) -> Result<()> {
+        self.backend.replies.buffer.extend_from_slice(output);
+        self.backend.replies.flush()
+    }
+
+    fn accept(&mut self, done: &Done) -> Result<()> {
+        self.backend.phase = done.phase;
+        self.consume(done.consumed);
+        self.send(&done.output)
+    }
+
+    fn close(&mut self, last: Option<Message>) -> Stop {
+        match last {
+            Some(Message::Closed(output)) => Stop::Close(self.send(&output).err()),
+            _ => Error::internal("the primary sent an unexpected message").into(),
+        }
+    }
+
+    /// Pauses before the next attempt, or fails the statement.
+    fn await_primary(&mut self) -> Result<(), Stop> {
+        let (process, now) = (self.backend.session.process().clone(), self.now());
+        let waited = now - *self.waiting_since.get_or_insert(now);
+        process.park(RETRY_AFTER);
+        match process.check_interrupt() {
+            Err(error) => self.refuse(&error),
+            Ok(()) if self.backend.session.statement_timeout().is_some_and(|limit| waited >= limit) => {
+                self.refuse(&error!(QUERY_CANCELED, "canceling statement due to statement timeout"))
+            }
+            Ok(()) if waited >= PRIMARY_TIMEOUT => self.refuse(
+                &error!(CANNOT_CONNECT_NOW, "the database has no reachable primary; the statement was not executed")
+                    .with_hint("`lightcone alarms` shows the cause."),
+            ),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// Answers the next message with an error.
+    fn refuse(&mut self, error: &Error) -> Result<(), Stop> {
+        let length = self.next_message(0)?;
+        if self.backend.enter(self.input.bytes()[0])? {
+            self.backend.fail(error);
+        }
+        self.consume(length);
+        Ok(())
+    }
+
+    /// The primary's reply to a request of `length` bytes was lost. Finds out whether the request committed anything.
+    fn recover(&mut self, remote: Remote, before: CommitId, length: usize, may_commit: bool) -> Result<(), Stop> {
+        let Remote { channel, has_transaction, has_resources, .. } = remote;
+        drop(channel);
+        self.losses += 1;
+        let has_sent_rows = self.backend.replies.has_flushed;
+        let (number, receipt) = if may_commit { self.resolve()? } else { (0, Bytes::new()) };
+        match Message::decode(receipt) {
+            _ if number <= before.number && has_sent_rows => Err(self.backend.session.primary_lost().into()),
+            _ if number <= before.number && (has_transaction || has_resources) => {
+                self.continue_without(has_transaction, has_resources)
+            }
+            _ if number <= before.number && self.losses < LOSSES_MAX => self.await_primary(),
+            _ if number <= before.number => self.refuse(&self.backend.session.primary_lost()),
+            Some(Message::Done(done)) if !has_sent_rows && done.consumed <= length => {
+                self.backend.session.import_committed(&done.state)?;
+                self.accept(&done)?;
+                if done.phase == Phase::Ending {
+                    self.backend.ready();
+                }
+                self.continue_without(false, done.has_resources)
+            }
+            _ => Err(error!(
+                TRANSACTION_RESOLUTION_UNKNOWN,
+                "a transaction was committed, but its replies were lost with the primary"
+            )
+            .into()),
+        }
+    }
+
+    /// The number and the receipt of the session's last commit. No request so far can commit afterwards.
+    fn resolve(&mut self) -> Result<(u64, Bytes), Stop> {
+        let timeout = self.backend.session.statement_timeout().map_or(PRIMARY_TIMEOUT, |it| it.min(PRIMARY_TIMEOUT));
+        let (process, deadline) = (self.backend.session.process().clone(), self.now() + timeout);
+        while self.now() < deadline && !process.is_terminated() && !process.is_cancelled() {
+            if self.backend.session.transaction().is_primary() {
+                let outcome = self.backend.session.transaction().outcome(self.last_commit);
+                self.backend.session.take_primary_fault();
+                if let Ok(last) = outcome {
+                    return Ok(last.unwrap_or_default());
+                }
+            } else if let Ok(Some(mut channel)) = self.router.open()
+                && let Some(Message::Resolved(number, receipt)) =
+                    self.exchange(&mut *channel, &Message::Resolve(self.last_commit))?
+            {
+                return Ok((number, receipt));
+            }
+            process.park(RETRY_AFTER);
+        }
+        Err(error!(
+            TRANSACTION_RESOLUTION_UNKNOWN,
+            "the database's primary is unreachable; the transaction may have been committed"
+        )
+        .into())
+    }
+
+    /// Continues here after the loss of the session's copy at the primary, which had what the arguments say.
+    fn continue_without(&mut self, has_transaction: bool, has_resources: bool) -> Result<(), Stop> {
+        if has_resources {
+            return Err(resources_lost().into());
+        } else if has_transaction {
+            self.backend.session.lose_transaction();
+            if !matches!(self.backend.phase, Phase::Ready | Phase::Skipping) {
+                self.backend.fail(&self.backend.session.primary_lost());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a client may wait for replies after a message of this kind.
+fn ends_request(kind: u8) -> bool {
+    !matches!(kind, b'P' | b'B' | b'D' | b'E' | b'C' | b'd')
+}

@@ -1,0 +1,140 @@
+//! A server without a cluster, whose rows are in memory. Fuzz targets use it, and it builds in seconds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use lc_env::{Clock, Random};
+use lc_sql::{Database, DatabaseChange, DatabaseInfo, Engine, Host, Login, Session, Thread, UserInfo};
+use lc_sql_txn::MemoryStorage;
+use lc_sql_types::{Result, bail, error};
+use parking_lot::Mutex;
+
+use crate::{Channel, Credentials, Router, Server, Startup};
+
+const USER: &str = "default";
+
+/// Has the database `postgres`, and asks for no password. Clones share the databases.
+#[derive(Clone)]
+pub struct MemoryServer(Arc<Shared>);
+
+struct Shared {
+    engine: Arc<Engine>,
+    databases: Mutex<BTreeMap<String, Entry>>,
+    next_number: AtomicU32,
+    clock: Box<dyn Clock>,
+    random: Box<dyn Random>,
+}
+
+type Entry = (DatabaseInfo, Arc<Database>, MemoryStorage);
+
+struct SessionThread(MemoryServer, std::thread::Thread);
+
+impl MemoryServer {
+    /// A server whose statements share `memory_bytes`.
+    pub fn new(clock: impl Clock, random: impl Random, memory_bytes: usize) -> MemoryServer {
+        MemoryServer(Arc::new(Shared {
+            engine: Arc::new(Engine::new(memory_bytes)),
+            databases: Mutex::new([new_database("postgres", 5)].into()),
+            next_number: AtomicU32::new(lc_sql_types::FIRST_USER_OID),
+            clock: Box::new(clock),
+            random: Box::new(random),
+        }))
+    }
+
+    fn next_number(&self) -> u32 {
+        self.0.next_number.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+fn new_database(name: &str, oid: u32) -> (String, Entry) {
+    let info = DatabaseInfo { oid, name: name.to_owned(), owner: USER.to_owned(), settings: BTreeMap::new() };
+    (name.to_owned(), (info, Arc::new(Database::new(name, oid)), MemoryStorage::default()))
+}
+
+impl Server for MemoryServer {
+    fn now(&self) -> Duration {
+        self.0.clock.monotonic()
+    }
+
+    fn random(&self) -> u64 {
+        self.0.random.u64()
+    }
+
+    fn cancel(&mut self, pid: u32, secret: u32) {
+        self.0.engine.cancel(pid, secret);
+    }
+
+    fn credentials(&mut self, _: &Startup) -> Result<Credentials> {
+        Ok(Credentials::None)
+    }
+
+    fn open(&mut self, Startup { user, database, settings, .. }: Startup) -> Result<(Session, Box<dyn Router>)> {
+        let found = self.0.databases.lock().get(&database).cloned();
+        let (_, database, rows) =
+            found.ok_or_else(|| error!(INVALID_CATALOG_NAME, "database \"{database}\" does not exist"))?;
+        let login = Login { user, pid: self.next_number(), region: "local".to_owned(), settings };
+        let thread = Arc::new(SessionThread(self.clone(), std::thread::current()));
+        let session =
+            Session::new(self.0.engine.clone(), database, Box::new(rows), Box::new(self.clone()), thread, login)?;
+        Ok((session, Box::new(self.clone())))
+    }
+}
+
+impl Router for MemoryServer {
+    fn open(&mut self) -> Result<Option<Box<dyn Channel>>> {
+        Ok(None)
+    }
+}
+
+impl Host for MemoryServer {
+    fn wall_micros(&self) -> i64 {
+        self.0.clock.wall_micros() as i64
+    }
+
+    fn random(&self) -> u64 {
+        self.0.random.u64()
+    }
+
+    fn databases(&self) -> Vec<DatabaseInfo> {
+        self.0.databases.lock().values().map(|entry| entry.0.clone()).collect()
+    }
+
+    fn users(&self) -> Vec<UserInfo> {
+        vec![UserInfo { oid: 10, name: USER.to_owned(), is_superuser: true, can_login: true }]
+    }
+
+    fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()> {
+        let mut databases = self.0.databases.lock();
+        match (change, databases.get_mut(name)) {
+            (DatabaseChange::Create, None) => databases.extend([new_database(name, self.next_number())]),
+            (DatabaseChange::Create, Some(_)) => bail!(DUPLICATE_DATABASE, "database \"{name}\" already exists"),
+            (DatabaseChange::Settings(settings), Some(entry)) => entry.0.settings = settings,
+            (DatabaseChange::Drop { .. }, Some(_)) => {
+                self.0.engine.processes().iter().filter(|it| it.database() == name).for_each(|it| it.terminate());
+                databases.remove(name);
+            }
+            (_, None) => bail!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"),
+        }
+        Ok(())
+    }
+}
+
+impl Thread for SessionThread {
+    fn now(&self) -> Duration {
+        self.0.now()
+    }
+
+    fn park(&self, limit: Duration) {
+        std::thread::park_timeout(limit);
+    }
+
+    fn unpark(&self) {
+        self.1.unpark();
+    }
+
+    fn is_client_gone(&self) -> bool {
+        false
+    }
+}

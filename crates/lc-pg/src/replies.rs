@@ -1,0 +1,139 @@
+//! The messages to a client, collected until it waits for them or a page is full.
+
+use std::sync::Arc;
+
+use bytes::{BufMut, BytesMut};
+use lc_sql::{Formats, Output, Process, ResultColumn};
+use lc_sql_types::{Error, Result};
+use pgwire::messages::Message;
+use pgwire::messages::copy::{CopyDone, CopyInResponse, CopyOutResponse};
+use pgwire::messages::data::{FieldDescription, RowDescription};
+use pgwire::messages::response::{ErrorResponse, NoticeResponse};
+
+use crate::client::disconnected;
+
+const PAGE_BYTES: usize = 64 << 10;
+/// An error may quote a value of any length.
+const FIELD_LETTERS_MAX: usize = 2000;
+
+/// The client's stream, or the channel to its node.
+pub(crate) trait Sink {
+    /// Blocks while the receiver is behind, until `gives_up` returns true.
+    fn deliver(&mut self, bytes: &[u8], gives_up: &dyn Fn() -> bool) -> Result<()>;
+}
+
+pub(crate) struct Replies<S> {
+    pub buffer: BytesMut,
+    pub sink: S,
+    /// Set by every flush; the user resets it.
+    pub has_flushed: bool,
+    /// The session, once there is one. Ending it also ends a wait for the client.
+    pub process: Option<Arc<Process>>,
+    /// After a failed write, the stream may end inside a message.
+    pub is_broken: bool,
+}
+
+impl<S: Sink> Replies<S> {
+    pub fn new(sink: S) -> Replies<S> {
+        Replies { buffer: BytesMut::new(), sink, has_flushed: false, process: None, is_broken: false }
+    }
+
+    pub fn add(&mut self, message: impl Message) {
+        self.is_broken |= message.encode(&mut self.buffer).is_err();
+    }
+
+    /// `severity` is `ERROR`, or `FATAL` before the connection is closed.
+    pub fn error(&mut self, severity: &str, error: &Error) {
+        self.add(ErrorResponse::new(fields(severity, error)));
+    }
+
+    pub fn notice(&mut self, severity: &str, notice: &Error) {
+        self.add(NoticeResponse::new(fields(severity, notice)));
+    }
+
+    pub fn columns(&mut self, columns: &[ResultColumn], formats: &Formats) {
+        let field = |(position, it): (usize, &ResultColumn)| {
+            let format = formats.is_binary(position).into();
+            FieldDescription::new(
+                it.name.clone(),
+                it.table as i32,
+                it.attribute,
+                it.ty.oid(),
+                it.ty.length(),
+                it.typmod,
+                format,
+            )
+        };
+        self.add(RowDescription::new(columns.iter().enumerate().map(field).collect()));
+    }
+
+    pub fn flush(&mut self) -> Result<()> {
+        if !self.buffer.is_empty() && !self.is_broken {
+            let gives_up = || self.process.as_ref().is_none_or(|process| process.is_terminated());
+            (self.is_broken, self.has_flushed) = (self.sink.deliver(&self.buffer, &gives_up).is_err(), true);
+        }
+        self.buffer.clear();
+        if self.buffer.capacity() > 4 * PAGE_BYTES {
+            self.buffer = BytesMut::new();
+        }
+        if self.is_broken { Err(disconnected()) } else { Ok(()) }
+    }
+
+    pub fn flush_if_full(&mut self) -> Result<()> {
+        if self.buffer.len() < PAGE_BYTES { Ok(()) } else { self.flush() }
+    }
+
+    /// pgwire's rows own their bytes, which would cost an allocation each.
+    fn add_data(&mut self, kind: u8, head: &[u8], data: &[u8]) -> Result<()> {
+        self.buffer.put_u8(kind);
+        self.buffer.put_u32((4 + head.len() + data.len()) as u32);
+        self.buffer.put_slice(head);
+        self.buffer.put_slice(data);
+        self.flush_if_full()
+    }
+}
+
+impl<S: Sink> Output for Replies<S> {
+    fn row(&mut self, count: usize, values: &[u8]) -> Result<()> {
+        self.add_data(b'D', &(count as u16).to_be_bytes(), values)
+    }
+
+    fn begin_copy(&mut self, is_from_client: bool, is_binary: bool, column_count: usize) -> Result<()> {
+        let (format, count, formats) = (is_binary.into(), column_count as i16, vec![is_binary.into(); column_count]);
+        if is_from_client {
+            self.add(CopyInResponse::new(format, count, formats));
+        } else {
+            self.add(CopyOutResponse::new(format, count, formats));
+        }
+        Ok(())
+    }
+
+    fn copy_data(&mut self, data: Option<&[u8]>) -> Result<()> {
+        match data {
+            Some(data) => self.add_data(b'd', &[], data)?,
+            None => self.add(CopyDone::new()),
+        }
+        Ok(())
+    }
+}
+
+fn fields(severity: &str, error: &Error) -> Vec<(u8, String)> {
+    let position = error.position.map(|position| position.to_string());
+    let fields = [
+        (b'S', Some(severity)),
+        (b'V', Some(severity)),
+        (b'C', Some(error.state.code())),
+        (b'M', Some(error.message.as_str())),
+        (b'D', error.detail.as_deref()),
+        (b'H', error.hint.as_deref()),
+        (b'P', position.as_deref()),
+        (b'W', error.context.as_deref()),
+        (b's', error.schema.as_deref()),
+        (b't', error.table.as_deref()),
+        (b'c', error.column.as_deref()),
+        (b'n', error.constraint.as_deref()),
+        (b'R', error.routine),
+    ];
+    let shortened = |text: &str| text.chars().filter(|letter| *letter != '\0').take(FIELD_LETTERS_MAX).collect();
+    fields.into_iter().filter_map(|(code, text)| Some((code, shortened(text?)))).collect()
+}

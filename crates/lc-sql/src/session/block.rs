@@ -1,0 +1,297 @@
+//! Transaction blocks: `BEGIN`, `COMMIT`, savepoints, and what an error does to them.
+
+use lc_sql_syntax::ast::{Isolation, Statement, Transaction, TransactionModes};
+use lc_sql_txn::{CommitId, Freshness};
+use lc_sql_types::{Error, Result, bail, error};
+use serde::{Deserialize, Serialize};
+
+use super::Session;
+use super::settings::Layers;
+use crate::table::{self, Deferred, DeferredMark};
+
+const SAVEPOINTS_MAX: usize = 100_000;
+const MODES: [&str; 3] = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"];
+
+/// The state of a session's transaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    /// There is none.
+    #[default]
+    Idle,
+    /// It began without `BEGIN`, and commits at the end of the client's request.
+    Implicit,
+    /// It began with `BEGIN`.
+    Open,
+    /// A statement has failed, and only a rollback is accepted.
+    Failed,
+    /// It was lost with its primary. The client learns that from its next statement.
+    Lost,
+}
+
+#[derive(Default)]
+pub(super) struct Block {
+    pub status: Status,
+    /// Whether the transaction may have writes, locks or a snapshot on this node.
+    pub is_pinned: bool,
+    /// Whether an implicit transaction has more than one statement.
+    pub has_several: bool,
+    /// Whether the last statement was `COMMIT`.
+    is_ending: bool,
+    /// Whether it said `AND CHAIN`.
+    pub is_chained: bool,
+    was_lost: bool,
+    savepoints: Vec<Savepoint>,
+    /// The number of savepoints so far, also released ones. It dates portals.
+    pub savepoint_count: u64,
+}
+
+struct Savepoint {
+    name: String,
+    number: u64,
+    rows: lc_sql_txn::Savepoint,
+    deferred: DeferredMark,
+    settings: Layers,
+}
+
+impl Session {
+    /// The state of the transaction.
+    pub fn status(&self) -> Status {
+        self.block.status
+    }
+
+    /// Whether the caller must call [`Session::commit`] now: after `COMMIT`, or at the end of a request without `BEGIN`.
+    pub fn is_commit_due(&self, is_end_of_request: bool) -> bool {
+        self.block.is_ending || is_end_of_request && self.block.status == Status::Implicit
+    }
+
+    /// Ends the transaction, also if it fails. `receipt` is stored with its writes.
+    pub fn commit(&mut self, receipt: Option<(CommitId, &[u8])>) -> Result<()> {
+        let outcome = self.prepare_commit().and_then(|()| self.txn.commit(receipt));
+        self.block.is_chained &= outcome.is_ok();
+        if outcome.is_ok() {
+            self.end_transaction(true)
+        } else {
+            self.rollback()
+        }
+        outcome
+    }
+
+    fn prepare_commit(&mut self) -> Result<()> {
+        if !self.state.deferred.is_empty() {
+            table::check_deferred(&mut self.context()?)?;
+        }
+        self.store_held_cursors()
+    }
+
+    pub(super) fn rollback(&mut self) {
+        self.txn.rollback();
+        self.end_transaction(false);
+    }
+
+    pub(super) fn end_transaction(&mut self, is_committed: bool) {
+        let state = &mut self.state;
+        let chained = self.block.is_chained.then(|| MODES.map(|name| state.settings.get(name).ok().map(str::to_owned)));
+        self.portals.retain(|_, portal| portal.outlives_transaction(is_committed));
+        state.settings.end_transaction(is_committed);
+        (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
+        (self.copy, self.block) = (None, Block::default());
+        for (name, value) in MODES.into_iter().zip(chained.into_iter().flatten()) {
+            // The value was accepted before.
+            let _ = state.set(name, value.as_deref(), true);
+            (self.block.status, state.transaction_micros) = (Status::Open, state.statement_micros);
+        }
+    }
+
+    /// After an error: undoes the transaction back to its last savepoint, and releases those locks.
+    pub fn fail(&mut self) {
+        self.copy = None;
+        if matches!(self.block.status, Status::Idle | Status::Implicit) {
+            return self.rollback();
+        }
+        match self.block.savepoints.len().checked_sub(1) {
+            Some(last) => self.rollback_to(last),
+            None => self.discard_work(),
+        }
+        self.block.status = Status::Failed;
+    }
+
+    /// The transaction was lost with its primary, including its savepoints.
+    pub fn lose_transaction(&mut self) {
+        self.discard_work();
+        self.block.was_lost = true;
+        match self.block.status {
+            Status::Idle | Status::Implicit => self.rollback(),
+            Status::Open => self.block.status = Status::Lost,
+            Status::Failed | Status::Lost => {}
+        }
+    }
+
+    /// The error of a transaction that was lost with its primary.
+    pub fn primary_lost(&self) -> Error {
+        let name = &self.state.database.name;
+        error!(SERIALIZATION_FAILURE, "the primary of database \"{name}\" has changed or is unreachable")
+            .with_hint("The transaction was not committed. Run it again.")
+    }
+
+    fn discard_work(&mut self) {
+        self.portals.retain(|_, portal| portal.outlives_transaction(false));
+        self.txn.rollback();
+        self.block.savepoints.clear();
+        self.block.is_pinned = false;
+    }
+
+    /// Begins an implicit transaction if there is none, and refuses the statements that a failed one does not accept.
+    pub(super) fn admit(&mut self, statement: Option<&Statement>) -> Result<()> {
+        use Transaction::{Commit, Rollback, RollbackTo};
+        self.state.process.set_timeout(self.state.settings.statement_timeout);
+        self.state.search_temporary_first();
+        match (self.block.status, statement) {
+            (Status::Idle, _) => {
+                (self.block.status, self.state.transaction_micros) = (Status::Implicit, self.state.statement_micros);
+            }
+            (Status::Implicit | Status::Open, _)
+            | (_, None | Some(Statement::Transaction(Commit { .. } | Rollback { .. } | RollbackTo(_)))) => {}
+            (Status::Failed | Status::Lost, _) => return self.check_not_failed(),
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_not_failed(&self) -> Result<()> {
+        match self.block.status {
+            Status::Lost => Err(self.primary_lost()),
+            Status::Failed => bail!(
+                IN_FAILED_SQL_TRANSACTION,
+                "current transaction is aborted, commands ignored until end of transaction block"
+            ),
+            Status::Idle | Status::Implicit | Status::Open => Ok(()),
+        }
+    }
+
+    /// Ties the transaction to this node, which must be the primary unless the transaction is tied to it already.
+    pub(super) fn pin(&mut self) -> Result<()> {
+        if !self.block.is_pinned {
+            self.require_primary()?;
+            (self.block.is_pinned, self.state.freshness) = (true, Freshness::Strong);
+        }
+        Ok(())
+    }
+
+    /// Executes a transaction statement, and returns its tag.
+    pub(super) fn control(&mut self, statement: &Transaction) -> Result<&'static str> {
+        Ok(match statement {
+            Transaction::Begin { modes, start } => {
+                if std::mem::replace(&mut self.block.status, Status::Open) == Status::Open {
+                    self.state.warning(error!(ACTIVE_SQL_TRANSACTION, "there is already a transaction in progress"));
+                }
+                self.set_modes(*modes, "")?;
+                if *start { "START TRANSACTION" } else { "BEGIN" }
+            }
+            Transaction::Commit { chain } => self.end_block(true, *chain)?,
+            Transaction::Rollback { chain } => self.end_block(false, *chain)?,
+            Transaction::Savepoint(name) => self.add_savepoint(name).map(|()| "SAVEPOINT")?,
+            Transaction::Release(name) => {
+                let index = self.find_savepoint("RELEASE SAVEPOINT", name)?;
+                self.txn.release(self.block.savepoints[index].rows);
+                self.block.savepoints.truncate(index);
+                "RELEASE"
+            }
+            Transaction::RollbackTo(name) => {
+                self.rollback_to(self.find_savepoint("ROLLBACK TO SAVEPOINT", name)?);
+                self.block.status = Status::Open;
+                "ROLLBACK"
+            }
+        })
+    }
+
+    fn end_block(&mut self, commits: bool, is_chained: bool) -> Result<&'static str> {
+        match self.block.status {
+            Status::Lost if commits => {
+                self.rollback();
+                return Err(self.primary_lost());
+            }
+            Status::Implicit if is_chained => return Err(outside_block("AND CHAIN")),
+            Status::Implicit => {
+                self.state.warning(error!(NO_ACTIVE_SQL_TRANSACTION, "there is no transaction in progress"))
+            }
+            _ => {}
+        }
+        self.block.is_chained = is_chained;
+        self.block.is_ending = commits && self.block.status != Status::Failed;
+        if self.block.is_ending {
+            return Ok("COMMIT");
+        }
+        self.rollback();
+        Ok("ROLLBACK")
+    }
+
+    /// Sets the transaction's modes, or with the prefix `default_` the session's.
+    pub(super) fn set_modes(&mut self, modes: TransactionModes, prefix: &str) -> Result<()> {
+        let switch = |mode: Option<bool>| mode.map(|is_on| if is_on { "on" } else { "off" });
+        let isolation = modes.isolation.map(|level| match level {
+            Isolation::ReadUncommitted => "read uncommitted",
+            Isolation::ReadCommitted => "read committed",
+            Isolation::RepeatableRead => "repeatable read",
+            Isolation::Serializable => "serializable",
+        });
+        let values = MODES.into_iter().zip([isolation, switch(modes.read_only), switch(modes.deferrable)]);
+        values
+            .filter(|it| it.1.is_some())
+            .try_for_each(|(name, value)| self.state.set(&format!("{prefix}{name}"), value, false))
+    }
+
+    fn add_savepoint(&mut self, name: &str) -> Result<()> {
+        if self.block.status == Status::Implicit {
+            return Err(outside_block("SAVEPOINT"));
+        } else if self.block.savepoints.len() == SAVEPOINTS_MAX {
+            bail!(PROGRAM_LIMIT_EXCEEDED, "a transaction can have at most {SAVEPOINTS_MAX} open savepoints");
+        }
+        self.block.savepoint_count += 1;
+        self.block.savepoints.push(Savepoint {
+            name: name.to_owned(),
+            number: self.block.savepoint_count,
+            rows: self.txn.savepoint(),
+            deferred: self.state.deferred.mark(),
+            settings: self.state.settings.layers().clone(),
+        });
+        Ok(())
+    }
+
+    fn find_savepoint(&self, command: &str, name: &str) -> Result<usize> {
+        self.block.savepoints.iter().rposition(|it| it.name == name).ok_or_else(|| match self.block.status {
+            Status::Implicit => outside_block(command),
+            _ if self.block.was_lost => self.primary_lost(),
+            _ => error!(INVALID_SAVEPOINT_SPECIFICATION, "savepoint \"{name}\" does not exist"),
+        })
+    }
+
+    fn rollback_to(&mut self, index: usize) {
+        self.block.savepoints.truncate(index + 1);
+        let savepoint = &self.block.savepoints[index];
+        self.portals.retain(|_, portal| portal.savepoint_count < Some(savepoint.number));
+        self.txn.rollback_to(savepoint.rows);
+        self.state.deferred.rollback_to(&savepoint.deferred);
+        self.state.settings.restore(savepoint.settings.clone());
+    }
+
+    /// Fails if the statement is a transaction of its own, in which it would have no effect.
+    pub(super) fn require_block(&self, command: &str) -> Result<()> {
+        if self.is_in_block() { Ok(()) } else { Err(outside_block(command)) }
+    }
+
+    /// For statements that cannot be rolled back.
+    pub(super) fn refuse_block(&self, command: &str) -> Result<()> {
+        if self.is_in_block() {
+            bail!(ACTIVE_SQL_TRANSACTION, "{command} cannot run inside a transaction block");
+        }
+        Ok(())
+    }
+
+    fn is_in_block(&self) -> bool {
+        self.block.status != Status::Implicit || self.block.has_several
+    }
+}
+
+fn outside_block(command: &str) -> Error {
+    error!(NO_ACTIVE_SQL_TRANSACTION, "{command} can only be used in transaction blocks")
+}

@@ -1,0 +1,189 @@
+//! The statements that have no plan.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{self, Ddl, Discard, Statement};
+use lc_sql_types::{Error, Result, Type, Value};
+
+use super::cursor::{self, Cursor};
+use super::{Outcome, Output, Parsed, Scope, Session, settings};
+use crate::copy::{CopyIn, CopyOut};
+use crate::sequence::SequenceValues;
+use crate::statement::ResultColumn;
+use crate::{bind, ddl, table};
+
+impl Session {
+    /// Executes a statement that returns no rows, and returns its tag.
+    pub(super) fn command(&mut self, statement: &Statement) -> Result<String> {
+        let tag = match statement {
+            Statement::Ddl(ddl) => return self.change_schema(ddl),
+            Statement::Transaction(it) => self.control(it)?,
+            Statement::CreateDatabase { name, options } => self.create_database(name, options)?,
+            Statement::DropDatabase { name, if_exists, force } => self.drop_database(name, *if_exists, *force)?,
+            Statement::AlterDatabaseSet { name, set } => self.alter_database(name, set.as_ref())?,
+            Statement::SetConstraints { names, deferred } => {
+                self.warn_outside_block("SET CONSTRAINTS");
+                table::set_constraints(&mut self.context()?, names, *deferred)?;
+                "SET CONSTRAINTS"
+            }
+            Statement::Lock { tables, mode, nowait } => {
+                self.require_block("LOCK TABLE")?;
+                if *mode > ast::LockMode::AccessShare {
+                    self.state.host.check_writable()?;
+                }
+                // The transaction's own snapshot must be taken after the wait.
+                let snapshot = self.txn.current()?;
+                let scope = Scope { schema: self.state.schemas.load(&self.txn, &snapshot)?, snapshot };
+                self.txn.set_lock_timeout(self.state.settings.lock_timeout);
+                ddl::lock_tables(&mut scope.context(&self.txn, &mut self.state), tables, *mode, *nowait)?;
+                "LOCK TABLE"
+            }
+            Statement::Prepare { name, types, statement, text } => {
+                let cx = self.context()?;
+                let declared = types.iter().map(|ty| Ok(bind::resolve_type(&cx, ty)?.0)).collect::<Result<_>>()?;
+                let parsed = Parsed { text: text.as_str().into(), statement: Some((**statement).clone()) };
+                self.add_statement(name, Arc::new(parsed), declared, true)?;
+                "PREPARE"
+            }
+            Statement::Vacuum { analyze_only, options: _, tables } => {
+                let tag = if *analyze_only { "ANALYZE" } else { self.refuse_block("VACUUM").map(|()| "VACUUM")? };
+                ddl::vacuum(&mut self.context()?, tables).map(|()| tag)?
+            }
+            // Every commit is durable, and no session can listen.
+            Statement::Checkpoint => "CHECKPOINT",
+            Statement::Unlisten(_) => "UNLISTEN",
+            _ => self.change_session(statement)?,
+        };
+        Ok(tag.to_owned())
+    }
+
+    fn change_session(&mut self, statement: &Statement) -> Result<&'static str> {
+        Ok(match statement {
+            Statement::Set(set) => {
+                if set.local {
+                    self.warn_outside_block("SET LOCAL");
+                }
+                self.state.set(&set.name, settings::value_of(set)?.as_deref(), set.local).map(|()| "SET")?
+            }
+            Statement::SetTransaction { modes, session: true } => self.set_modes(*modes, "default_").map(|()| "SET")?,
+            Statement::SetTransaction { modes, session: false } => {
+                self.warn_outside_block("SET TRANSACTION");
+                self.set_modes(*modes, "").map(|()| "SET")?
+            }
+            Statement::Reset(Some(name)) => self.state.set(name, None, false).map(|()| "RESET")?,
+            Statement::Reset(None) => {
+                self.state.settings.reset_all();
+                "RESET"
+            }
+            Statement::Discard(what) => self.discard(*what)?,
+            Statement::Deallocate(Some(name)) => {
+                self.prepared(name)?;
+                self.close_statement(name);
+                "DEALLOCATE"
+            }
+            Statement::Deallocate(None) => {
+                self.close_named_statements();
+                "DEALLOCATE ALL"
+            }
+            Statement::Close(Some(name)) => {
+                self.portals.remove(name).map(|_| "CLOSE CURSOR").ok_or_else(|| cursor::missing(name))?
+            }
+            Statement::Close(None) => {
+                self.portals.clear();
+                "CLOSE CURSOR ALL"
+            }
+            _ => return Err(Error::internal("the statement needs a plan")),
+        })
+    }
+
+    fn change_schema(&mut self, ddl: &Ddl) -> Result<String> {
+        match ddl {
+            Ddl::CreateIndex(index) if index.concurrently => self.refuse_block("CREATE INDEX CONCURRENTLY")?,
+            Ddl::Drop { concurrently: true, .. } => self.refuse_block("DROP INDEX CONCURRENTLY")?,
+            _ => {}
+        }
+        self.state.check_writable("DDL")?;
+        ddl::execute(&mut self.context()?, ddl)
+    }
+
+    fn discard(&mut self, what: Discard) -> Result<&'static str> {
+        Ok(match what {
+            Discard::All => {
+                self.refuse_block("DISCARD ALL")?;
+                self.portals.clear();
+                self.close_named_statements();
+                self.state.settings.reset_all();
+                self.discard(Discard::Sequences)?;
+                self.discard(Discard::Temp)?;
+                self.txn.unlock_all_for_session();
+                "DISCARD ALL"
+            }
+            Discard::Plans => {
+                self.state.prepared.values_mut().for_each(|prepared| prepared.planned = None);
+                "DISCARD PLANS"
+            }
+            Discard::Sequences => {
+                self.state.sequences = SequenceValues::default();
+                "DISCARD SEQUENCES"
+            }
+            Discard::Temp => {
+                if self.state.temporary.is_some() {
+                    self.pin()?;
+                    ddl::drop_temporary(&mut self.context()?)?;
+                }
+                "DISCARD TEMP"
+            }
+        })
+    }
+
+    fn warn_outside_block(&mut self, command: &str) {
+        if let Err(warning) = self.require_block(command) {
+            self.state.warning(warning);
+        }
+    }
+
+    pub(super) fn show(&self, name: Option<&str>) -> Result<Box<Cursor>> {
+        let value = |name| self.state.settings.get(name).map(Value::text);
+        let row =
+            |it: settings::SettingInfo| Ok(vec![Value::text(it.name), value(it.name)?, Value::text(it.description)]);
+        Ok(Cursor::of_rows(match name {
+            Some(name) => vec![vec![value(name)?]],
+            None => self.state.settings.all().into_iter().map(row).collect::<Result<_>>()?,
+        }))
+    }
+
+    pub(super) fn start_copy(&mut self, statement: &ast::Copy, out: &mut dyn Output) -> Result<Outcome> {
+        let mut cx = self.context()?;
+        if statement.from_client {
+            cx.session.check_writable("COPY FROM")?;
+            let copy = CopyIn::start(&mut cx, statement)?;
+            out.begin_copy(true, copy.is_binary(), copy.column_count())?;
+            self.copy = Some((copy, Scope::of(cx)));
+            return Ok(Outcome::CopyIn);
+        }
+        let mut copy = CopyOut::start(&mut cx, statement)?;
+        out.begin_copy(false, copy.is_binary(), copy.column_count())?;
+        while let Some(data) = copy.next(&mut cx)? {
+            out.copy_data(Some(data))?;
+        }
+        out.copy_data(None)?;
+        Ok(Outcome::Complete(format!("COPY {}", copy.count())))
+    }
+
+    /// Continues a `COPY FROM` with any part of its data, or ends it with `None`.
+    pub fn copy_data(&mut self, data: Option<&[u8]>) -> Result<Outcome> {
+        let (mut copy, scope) = self.copy.take().ok_or_else(|| Error::internal("no COPY is in progress"))?;
+        let mut cx = scope.context(&self.txn, &mut self.state);
+        let Some(data) = data else { return Ok(Outcome::Complete(format!("COPY {}", copy.finish(&mut cx)?))) };
+        copy.feed(&mut cx, data)?;
+        self.copy = Some((copy, Scope::of(cx)));
+        Ok(Outcome::CopyIn)
+    }
+}
+
+/// The columns of `SHOW name`, or of `SHOW ALL`.
+pub(super) fn shown_columns(name: Option<&str>) -> Arc<[ResultColumn]> {
+    let column =
+        |name| ResultColumn { name: settings::spelling(name), ty: Type::TEXT, typmod: -1, table: 0, attribute: 0 };
+    name.map_or_else(|| ["name", "setting", "description"].map(column).into(), |name| [column(name)].into())
+}

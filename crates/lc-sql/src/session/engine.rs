@@ -1,0 +1,55 @@
+//! What the sessions of one node share.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::Process;
+use crate::memory::MemoryPool;
+use crate::schema::SchemaCache;
+
+/// The memory and the list of a node's sessions.
+pub struct Engine {
+    pub(crate) memory: Arc<MemoryPool>,
+    processes: Mutex<Vec<Arc<Process>>>,
+}
+
+impl Engine {
+    /// All statements together may use `memory_bytes` for sorting, hashing and stored rows.
+    pub fn new(memory_bytes: usize) -> Engine {
+        Engine { memory: Arc::new(MemoryPool::new(memory_bytes)), processes: Mutex::default() }
+    }
+
+    /// The sessions on this node, including those that other nodes forward to it.
+    pub fn processes(&self) -> Vec<Arc<Process>> {
+        self.processes.lock().clone()
+    }
+
+    /// Serves a client's cancel request. A wrong secret is ignored.
+    pub fn cancel(&self, pid: u32, secret: u32) {
+        self.processes().iter().filter(|it| (it.pid, it.secret) == (pid, secret)).for_each(|it| it.cancel());
+    }
+
+    pub(super) fn add(&self, process: &Arc<Process>) {
+        self.processes.lock().push(process.clone());
+    }
+
+    pub(super) fn remove(&self, process: &Arc<Process>) {
+        self.processes.lock().retain(|other| !Arc::ptr_eq(other, process));
+    }
+}
+
+/// One database on one node: its locks, counters and decoded schema.
+pub struct Database {
+    pub(crate) name: String,
+    pub(crate) oid: u32,
+    pub(crate) txn: Arc<lc_sql_txn::Database>,
+    pub(crate) schemas: Arc<SchemaCache>,
+}
+
+impl Database {
+    /// A database that was dropped and created again needs a new instance.
+    pub fn new(name: &str, oid: u32) -> Database {
+        Database { name: name.to_owned(), oid, txn: Arc::new(lc_sql_txn::Database::new()), schemas: Arc::default() }
+    }
+}

@@ -1,0 +1,92 @@
+//! What a session needs from the program that runs it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use lc_sql_types::Result;
+
+/// The stack of a session's thread. It holds the deepest statement that is accepted, also in an unoptimised build.
+pub const STACK_BYTES: usize = 64 << 20;
+
+/// The cluster, as one session's user sees it.
+pub trait Host {
+    /// Microseconds since 1970.
+    fn wall_micros(&self) -> i64;
+    /// 64 unpredictable bits.
+    fn random(&self) -> u64;
+    /// All databases.
+    fn databases(&self) -> Vec<DatabaseInfo>;
+    /// The users that the session's user may know of.
+    fn users(&self) -> Vec<UserInfo>;
+    /// Fails if the user may not write to the session's database. The storage enforces that too, but only at the commit.
+    fn check_writable(&self) -> Result<()> {
+        Ok(())
+    }
+    /// Makes a change if the user has the right to. It cannot be rolled back.
+    fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()>;
+}
+
+/// The thread of a session.
+pub trait Thread: Send + Sync {
+    /// Monotonic time.
+    fn now(&self) -> Duration;
+    /// Blocks until `limit` has passed, or until [`Thread::unpark`] is or was called.
+    fn park(&self, limit: Duration);
+    /// Wakes the thread. Any thread may call it.
+    fn unpark(&self);
+    /// Whether the client has disconnected. A running statement asks ten times a second.
+    fn is_client_gone(&self) -> bool;
+}
+
+/// A change of the cluster's list of databases.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DatabaseChange {
+    /// Fails with 42P04 if the database exists.
+    Create,
+    /// Fails with 55006 while the database has sessions, unless they are to be ended.
+    Drop {
+        /// `WITH (FORCE)`.
+        ends_sessions: bool,
+    },
+    /// Replaces [`DatabaseInfo::settings`].
+    Settings(BTreeMap<String, String>),
+}
+
+/// A row of `pg_database`.
+#[derive(Clone, Debug, Default)]
+pub struct DatabaseInfo {
+    /// The same on every node.
+    pub oid: u32,
+    /// The name that clients connect to.
+    pub name: String,
+    /// The user who created it.
+    pub owner: String,
+    /// The defaults of new sessions, from `ALTER DATABASE … SET`.
+    pub settings: BTreeMap<String, String>,
+}
+
+/// A row of `pg_roles`.
+#[derive(Clone, Debug)]
+pub struct UserInfo {
+    /// The same on every node.
+    pub oid: u32,
+    /// The name in the cluster's ACL.
+    pub name: String,
+    /// Whether the user may see and end other users' sessions.
+    pub is_superuser: bool,
+    /// Whether the user is enabled.
+    pub can_login: bool,
+}
+
+/// An authenticated client.
+#[derive(Clone, Debug)]
+pub struct Login {
+    /// The user's name.
+    pub user: String,
+    /// The session's number: unique in the cluster, and below 2^31. A forwarded session has that of its client.
+    pub pid: u32,
+    /// The region to which the client has connected.
+    pub region: String,
+    /// The settings in the client's first message.
+    pub settings: Vec<(String, String)>,
+}

@@ -1,0 +1,234 @@
+//! Prepared statements, and their cached plans.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{Statement, Transaction};
+use lc_sql_types::{Error, Result, Type, bail, error};
+
+use super::{Scope, Session, commands};
+use crate::context::Context;
+use crate::statement::{Plan, ResultColumn};
+
+/// The text of a session's named statements. A plan takes about a hundred times as much memory.
+const TEXT_BYTES_MAX: usize = 4 << 20;
+
+/// The columns of a statement's rows, if it returns any.
+pub(super) type Columns = Option<Arc<[ResultColumn]>>;
+
+/// A statement with its text.
+pub struct Parsed {
+    pub(super) text: Arc<str>,
+    /// `None` for an empty query.
+    pub(super) statement: Option<Statement>,
+}
+
+impl Parsed {
+    /// Whether the statement acts only on the session or the list of databases, so that any node can run it.
+    pub(super) fn runs_anywhere(&self) -> bool {
+        use Statement as S;
+        self.statement.as_ref().is_none_or(|statement| match statement {
+            S::Transaction(it) => !matches!(it, Transaction::Savepoint(_)),
+            S::CreateDatabase { .. } | S::DropDatabase { .. } | S::AlterDatabaseSet { .. } | S::Checkpoint => true,
+            S::Set(_) | S::SetTransaction { .. } | S::Reset(_) | S::Show(_) | S::Discard(_) | S::Unlisten(_) => true,
+            S::Deallocate(_) | S::Close(_) | S::Fetch { .. } => true,
+            S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::Execute { .. } => false,
+            S::Ddl(_) | S::Copy(_) | S::SetConstraints { .. } | S::Lock { .. } | S::Vacuum { .. } => false,
+            S::Prepare { .. } | S::DeclareCursor(_) => false,
+        })
+    }
+
+    pub(super) fn has_plan(&self) -> bool {
+        use Statement as S;
+        matches!(
+            self.statement,
+            Some(S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::DeclareCursor(_))
+        )
+    }
+
+    /// With `infers`, the statement may use more parameters than are declared.
+    pub(super) fn plan(&self, cx: &mut Context, declared: &[Type], infers: bool) -> Result<Planned> {
+        let (plan, returns_rows) = match &self.statement {
+            Some(Statement::DeclareCursor(it)) => {
+                (Plan::prepare(cx, &Statement::Query(it.query.clone()), declared, infers)?, false)
+            }
+            Some(statement) => (Plan::prepare(cx, statement, declared, infers)?, true),
+            None => return Err(Error::internal("an empty query has no plan")),
+        };
+        let columns = plan.columns.as_deref().filter(|_| returns_rows).map(Arc::from);
+        Ok(Planned { plan, columns, search_path: cx.session.settings.search_path.clone() })
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Planned {
+    pub plan: Arc<Plan>,
+    pub columns: Columns,
+    search_path: Arc<[String]>,
+}
+
+impl Planned {
+    fn result_oids(&self) -> Vec<u32> {
+        self.columns.iter().flat_map(|columns| columns.iter().map(|column| column.ty.oid())).collect()
+    }
+}
+
+/// A statement of a `Parse` message or of `PREPARE`. One from another node is parsed and planned at its first use.
+pub(crate) struct Prepared {
+    pub text: Arc<str>,
+    pub parameters: Vec<Type>,
+    pub from_sql: bool,
+    /// The client relies on these types, so a new plan must keep them.
+    pub(super) result_oids: Vec<u32>,
+    pub(super) parsed: Option<Arc<Parsed>>,
+    pub(super) planned: Option<Planned>,
+}
+
+impl Session {
+    /// Splits a text into its statements. An empty text gives one empty statement.
+    pub(super) fn parse(&mut self, text: &str) -> Result<Vec<Parsed>> {
+        let script = lc_sql_syntax::parse_script(text)?;
+        for (long, short) in script.truncated {
+            self.state.notice(error!(NAME_TOO_LONG, "identifier \"{long}\" will be truncated to \"{short}\""));
+        }
+        let text = Arc::<str>::from(text);
+        let empty = script.statements.is_empty().then_some(None);
+        let statements = script.statements.into_iter().map(|it| Some(it.0)).chain(empty);
+        Ok(statements.map(|statement| Parsed { text: text.clone(), statement }).collect())
+    }
+
+    fn parse_one(&mut self, text: &str) -> Result<Arc<Parsed>> {
+        let Ok([parsed]) = <[Parsed; 1]>::try_from(self.parse(text)?) else {
+            bail!(SYNTAX_ERROR, "cannot insert multiple commands into a prepared statement");
+        };
+        Ok(Arc::new(parsed))
+    }
+
+    /// Prepares a statement. The types of parameters with the oid 0, and of further ones, are inferred.
+    pub fn prepare(&mut self, name: &str, text: &str, oids: &[u32]) -> Result<()> {
+        if name.is_empty() {
+            self.close_statement(name);
+        }
+        let parsed = self.parse_one(text)?;
+        self.admit(parsed.statement.as_ref())?;
+        let mut type_of = |oid: u32| match Type::from_oid(oid) {
+            None if oid != 0 => user_type(&self.context()?, oid),
+            built_in => Ok(built_in.unwrap_or(Type::UNKNOWN)),
+        };
+        let declared = oids.iter().map(|oid| type_of(*oid)).collect::<Result<_>>()?;
+        self.add_statement(name, parsed, declared, false)
+    }
+
+    pub(super) fn add_statement(
+        &mut self,
+        name: &str,
+        parsed: Arc<Parsed>,
+        declared: Vec<Type>,
+        from_sql: bool,
+    ) -> Result<()> {
+        let planned = parsed.has_plan().then(|| parsed.plan(&mut self.context()?, &declared, true)).transpose()?;
+        if self.state.prepared.contains_key(name) {
+            bail!(DUPLICATE_PREPARED_STATEMENT, "prepared statement \"{name}\" already exists");
+        } else if self.state.prepared_bytes + counted_bytes(name, &parsed.text) > TEXT_BYTES_MAX {
+            bail!(
+                PROGRAM_LIMIT_EXCEEDED,
+                "the session's prepared statements would exceed {} MiB",
+                TEXT_BYTES_MAX >> 20
+            );
+        }
+        let parameters = planned.as_ref().map_or(declared, |it| it.plan.parameters.clone());
+        let (text, result_oids) = (parsed.text.clone(), planned.as_ref().map(Planned::result_oids).unwrap_or_default());
+        self.replace_statement(
+            name,
+            Some(Prepared { text, parameters, from_sql, result_oids, parsed: Some(parsed), planned }),
+        );
+        Ok(())
+    }
+
+    /// Forgets a prepared statement, if it exists.
+    pub fn close_statement(&mut self, name: &str) {
+        self.replace_statement(name, None);
+    }
+
+    pub(super) fn close_named_statements(&mut self) {
+        let names: Vec<_> = self.state.prepared.keys().filter(|name| !name.is_empty()).cloned().collect();
+        names.iter().for_each(|name| self.close_statement(name));
+    }
+
+    pub(super) fn replace_statement(&mut self, name: &str, new: Option<Prepared>) {
+        let bytes = |it: &Option<Prepared>| it.as_ref().map_or(0, |it| counted_bytes(name, &it.text));
+        self.state.prepared_bytes += bytes(&new);
+        self.state.prepared_bytes -= bytes(&self.state.prepared.remove(name));
+        self.state.prepared.extend(new.map(|it| (name.to_owned(), it)));
+        self.transferred.note_statement(name);
+    }
+
+    pub(super) fn prepared(&mut self, name: &str) -> Result<&mut Prepared> {
+        self.state.prepared.get_mut(name).ok_or_else(|| match name {
+            "" => error!(INVALID_SQL_STATEMENT_NAME, "unnamed prepared statement does not exist"),
+            _ => error!(INVALID_SQL_STATEMENT_NAME, "prepared statement \"{name}\" does not exist"),
+        })
+    }
+
+    pub(super) fn parsed(&mut self, name: &str) -> Result<Arc<Parsed>> {
+        let Prepared { parsed, text, .. } = self.prepared(name)?;
+        if let Some(parsed) = parsed {
+            return Ok(parsed.clone());
+        }
+        let text = text.clone();
+        let parsed = self.parse_one(&text)?;
+        Ok(self.prepared(name)?.parsed.insert(parsed).clone())
+    }
+
+    /// The plan of a prepared statement that has one, for the current schema.
+    pub(super) fn current_plan(&mut self, name: &str) -> Result<(Planned, Scope)> {
+        let (parsed, cached) = (self.parsed(name)?, self.prepared(name)?.planned.clone());
+        let mut cx = self.context()?;
+        if let Some(cached) = cached
+            && cached.search_path == cx.session.settings.search_path
+            && cached.plan.is_current(&mut cx)?
+        {
+            return Ok((cached, Scope::of(cx)));
+        }
+        let declared = cx.session.prepared[name].parameters.clone();
+        let (planned, scope) = (parsed.plan(&mut cx, &declared, false)?, Scope::of(cx));
+        let prepared = self.prepared(name)?;
+        if prepared.result_oids != planned.result_oids() {
+            let mut error = error!(FEATURE_NOT_SUPPORTED, "cached plan must not change result type");
+            // asyncpg and JDBC recognize this error by its routine, and prepare the statement again.
+            error.routine = Some("RevalidateCachedQuery");
+            return Err(error);
+        }
+        Ok((prepared.planned.insert(planned).clone(), scope))
+    }
+
+    /// The types of a prepared statement's parameters, and its columns if it returns rows.
+    pub fn describe_statement(&mut self, name: &str) -> Result<(Vec<Type>, Columns)> {
+        let parsed = self.parsed(name)?;
+        self.admit(parsed.statement.as_ref())?;
+        let columns = match &parsed.statement {
+            _ if parsed.has_plan() => self.current_plan(name)?.0.columns,
+            Some(Statement::Execute { name, .. }) => self.current_plan(name)?.0.columns,
+            _ => self.columns_without_plan(&parsed),
+        };
+        Ok((self.prepared(name)?.parameters.clone(), columns))
+    }
+
+    pub(super) fn columns_without_plan(&self, parsed: &Parsed) -> Columns {
+        match parsed.statement.as_ref()? {
+            Statement::Show(name) => Some(commands::shown_columns(name.as_deref())),
+            Statement::Fetch { cursor, is_move: false, .. } => self.portals.get(cursor)?.columns.clone(),
+            _ => None,
+        }
+    }
+}
+
+/// The unnamed statement is not counted: there is only one.
+fn counted_bytes(name: &str, text: &str) -> usize {
+    if name.is_empty() { 0 } else { name.len() + text.len() + 32 }
+}
+
+fn user_type(cx: &Context, oid: u32) -> Result<Type> {
+    let candidates = [Type::enumeration(oid), Type::enumeration(oid - 1).array()];
+    let found = candidates.into_iter().find(|ty| cx.schema.enum_type(ty.base().oid()).is_some());
+    found.ok_or_else(|| Error::unsupported(format_args!("the type with OID {oid}")))
+}

@@ -1,0 +1,144 @@
+//! The functions of sessions: settings, identities, signals and advisory locks.
+
+use std::time::Duration;
+
+use lc_sql_txn::LockMode::{self, Exclusive, Shared};
+use lc_sql_txn::LockWait::{self, NoWait, Wait};
+use lc_sql_txn::{LockName, Waiter};
+use lc_sql_types::{Result, Type, Value, bail, error};
+
+use super::Process;
+use crate::context::Context;
+use crate::routine::Routine;
+
+const VERSION: &str = concat!("PostgreSQL 15.0 on Lightcone ", env!("CARGO_PKG_VERSION"));
+
+/// Adds each function on an advisory lock twice: for one key, and for a pair.
+macro_rules! routines {
+    ($($routine:expr,)+ ; $($name:literal $result:ident $call:expr,)+) => {
+        pub(crate) static ROUTINES: &[Routine] = &[
+            $($routine,)+
+            $(Routine::new($name, &[Type::INT8], Type::$result, $call).volatile().at_primary(),)+
+            $(Routine::new($name, &[Type::INT4, Type::INT4], Type::$result, $call).volatile().at_primary(),)+
+        ];
+    };
+}
+
+routines! {
+    Routine::new("current_setting", &[Type::TEXT], Type::TEXT, current_setting),
+    Routine::new("current_setting", &[Type::TEXT, Type::BOOL], Type::TEXT, current_setting),
+    Routine::new("set_config", &[Type::TEXT, Type::TEXT, Type::BOOL], Type::TEXT, set_config).volatile().lax(),
+    Routine::new("version", &[], Type::TEXT, |_, _| Ok(Value::text(VERSION))),
+    Routine::new("current_user", &[], Type::NAME, user),
+    Routine::new("current_role", &[], Type::NAME, user),
+    Routine::new("session_user", &[], Type::NAME, user),
+    Routine::new("user", &[], Type::NAME, user),
+    Routine::new("current_database", &[], Type::NAME, database),
+    Routine::new("current_catalog", &[], Type::NAME, database),
+    Routine::new("gateway_region", &[], Type::TEXT, |cx, _| Ok(Value::text(cx.session.region.as_str()))),
+    Routine::new("pg_backend_pid", &[], Type::INT4, |cx, _| Ok(Value::Int(cx.session.pid.into()))),
+    // Every node accepts writes, so none is a standby.
+    Routine::new("pg_is_in_recovery", &[], Type::BOOL, |_, _| Ok(Value::Bool(false))),
+    Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
+    Routine::new("pg_sleep", &[Type::FLOAT8], Type::VOID, sleep).volatile(),
+    Routine::new("pg_cancel_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, Process::cancel))
+        .volatile(),
+    Routine::new("pg_terminate_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, Process::terminate))
+        .volatile(),
+    Routine::new("pg_advisory_unlock_all", &[], Type::VOID, unlock_all).volatile(),
+    ;
+    "pg_advisory_lock" VOID |cx, key| lock_for_session(cx, key, Exclusive, Wait),
+    "pg_advisory_lock_shared" VOID |cx, key| lock_for_session(cx, key, Shared, Wait),
+    "pg_try_advisory_lock" BOOL |cx, key| lock_for_session(cx, key, Exclusive, NoWait),
+    "pg_try_advisory_lock_shared" BOOL |cx, key| lock_for_session(cx, key, Shared, NoWait),
+    "pg_advisory_xact_lock" VOID |cx, key| lock(cx, key, Exclusive, Wait),
+    "pg_advisory_xact_lock_shared" VOID |cx, key| lock(cx, key, Shared, Wait),
+    "pg_try_advisory_xact_lock" BOOL |cx, key| lock(cx, key, Exclusive, NoWait),
+    "pg_try_advisory_xact_lock_shared" BOOL |cx, key| lock(cx, key, Shared, NoWait),
+    "pg_advisory_unlock" BOOL |cx, key| unlock(cx, key, Exclusive),
+    "pg_advisory_unlock_shared" BOOL |cx, key| unlock(cx, key, Shared),
+}
+
+fn current_setting(cx: &mut Context, arguments: &[Value]) -> Result<Value> {
+    match cx.session.settings.get(arguments[0].as_str()?) {
+        Err(_) if matches!(arguments, [_, Value::Bool(true)]) => Ok(Value::Null),
+        value => value.map(Value::text),
+    }
+}
+
+fn set_config(cx: &mut Context, arguments: &[Value]) -> Result<Value> {
+    let [Value::Text(name), value, is_local] = arguments else {
+        bail!(NULL_VALUE_NOT_ALLOWED, "SET requires parameter name")
+    };
+    cx.session.set(name, value.as_str().ok(), matches!(is_local, Value::Bool(true)))?;
+    cx.session.settings.get(name).map(Value::text)
+}
+
+fn user(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    Ok(Value::text(cx.session.user.as_str()))
+}
+
+fn database(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    Ok(Value::text(cx.session.database.name.as_str()))
+}
+
+fn transaction_id(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    let id = cx.session.transaction_id.map_or_else(|| cx.txn.next_row_id(), Ok)?;
+    Ok(Value::Int(*cx.session.transaction_id.insert(id) as i64))
+}
+
+fn sleep(cx: &mut Context, seconds: &[Value]) -> Result<Value> {
+    let duration = Duration::try_from_secs_f64(seconds[0].as_float()?.max(0.0)).unwrap_or(Duration::MAX);
+    let end = cx.session.now().saturating_add(duration);
+    while let Some(left) = end.checked_sub(cx.session.now()).filter(|left| !left.is_zero()) {
+        cx.session.process.park(left.min(Duration::from_millis(50)));
+        cx.check_interrupts()?;
+    }
+    Ok(Value::text(""))
+}
+
+fn signal(cx: &mut Context, pid: &[Value], send: fn(&Process)) -> Result<Value> {
+    let (pid, mut processes) = (pid[0].as_int()?, cx.session.engine.processes());
+    processes.retain(|process| i64::from(process.pid) == pid);
+    if processes.is_empty() {
+        cx.session.warning(error!(WARNING, "PID {pid} is not a session on this node"));
+    } else if processes.iter().any(|it| it.activity.lock().user != cx.session.user) && !cx.session.is_superuser() {
+        bail!(INSUFFICIENT_PRIVILEGE, "must be a superuser to signal another user's session");
+    }
+    processes.iter().for_each(|process| send(process));
+    cx.check_interrupts().map(|()| Value::Bool(!processes.is_empty()))
+}
+
+fn lock_name(key: &[Value]) -> Result<LockName> {
+    Ok(match key {
+        [high, low] => {
+            LockName::Advisory { key: high.as_int()? << 32 | i64::from(low.as_int()? as u32), is_pair: true }
+        }
+        _ => LockName::Advisory { key: key[0].as_int()?, is_pair: false },
+    })
+}
+
+fn lock(cx: &mut Context, key: &[Value], mode: LockMode, wait: LockWait) -> Result<Value> {
+    Ok(lock_result(cx.txn.lock(lock_name(key)?, mode, wait)?, wait))
+}
+
+fn lock_for_session(cx: &mut Context, key: &[Value], mode: LockMode, wait: LockWait) -> Result<Value> {
+    Ok(lock_result(cx.txn.lock_for_session(lock_name(key)?, mode, wait)?, wait))
+}
+
+fn lock_result(is_granted: bool, wait: LockWait) -> Value {
+    if matches!(wait, Wait) { Value::text("") } else { Value::Bool(is_granted) }
+}
+
+fn unlock(cx: &mut Context, key: &[Value], mode: LockMode) -> Result<Value> {
+    let was_held = cx.txn.unlock_for_session(&lock_name(key)?, mode);
+    if !was_held {
+        cx.session.warning(error!(WARNING, "the session does not hold this lock"));
+    }
+    Ok(Value::Bool(was_held))
+}
+
+fn unlock_all(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    cx.txn.unlock_all_for_session();
+    Ok(Value::text(""))
+}

@@ -1,0 +1,258 @@
+//! A session's settings. A rollback undoes `SET`, and the end of the transaction undoes `SET LOCAL`.
+
+mod definitions;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use definitions::{DEFINITIONS, Definition, Kind, names_in, timeout};
+use lc_sql_syntax::ast::{Set, SetValue};
+use lc_sql_txn::Isolation;
+use lc_sql_types::{Error, Result, Style, Zone, bail, error, quote_ident};
+use serde::{Deserialize, Serialize};
+
+/// Applications may invent settings, so their total size needs a limit.
+const BYTES_MAX: usize = 256 << 10;
+
+/// The settings whose changes the client is told of.
+const REPORTED: [&str; 13] = [
+    "application_name",
+    "client_encoding",
+    "DateStyle",
+    "default_transaction_read_only",
+    "in_hot_standby",
+    "integer_datetimes",
+    "IntervalStyle",
+    "is_superuser",
+    "server_encoding",
+    "server_version",
+    "session_authorization",
+    "standard_conforming_strings",
+    "TimeZone",
+];
+
+type Values = Arc<BTreeMap<String, String>>;
+
+/// The values that differ from the built-in defaults. Each layer is complete.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Layers {
+    /// After `RESET`.
+    initial: Values,
+    /// After a rollback.
+    committed: Values,
+    /// After a commit.
+    session: Values,
+    current: Values,
+    /// As the client knows them.
+    reported: Option<Values>,
+}
+
+/// The layers, and the current values in the form that statements use.
+pub(crate) struct Settings {
+    layers: Layers,
+    pub search_path: Arc<[String]>,
+    pub time_zone: Zone,
+    pub style: Style,
+    pub isolation: Isolation,
+    pub is_read_only: bool,
+    pub reads_locally: bool,
+    pub statement_timeout: Option<Duration>,
+    pub lock_timeout: Option<Duration>,
+}
+
+/// A row of `pg_settings`.
+pub(crate) struct SettingInfo {
+    pub name: &'static str,
+    pub value: String,
+    pub unit: Option<&'static str>,
+    pub kind: &'static str,
+    pub description: &'static str,
+    pub default: String,
+    pub is_fixed: bool,
+}
+
+impl Layers {
+    fn get(&self, name: &str) -> Option<&str> {
+        let Some(definition) = Definition::find(name) else {
+            return self.current.get(&name.to_ascii_lowercase()).map(String::as_str);
+        };
+        let name = definition.name;
+        let inherited = || is_transaction_mode(name).then(|| self.committed.get(&format!("default_{name}")))?;
+        Some(self.current.get(name).or_else(inherited).map_or(definition.default, String::as_str))
+    }
+}
+
+impl From<Layers> for Settings {
+    fn from(layers: Layers) -> Settings {
+        let get = |name| layers.get(name).unwrap_or_default();
+        let expand = |name: String| if name == "$user" { get("session_authorization").to_owned() } else { name };
+        Settings {
+            search_path: names_in(get("search_path")).into_iter().map(expand).collect(),
+            time_zone: Zone::parse(get("TimeZone")).unwrap_or_else(Zone::utc),
+            style: Style {
+                extra_float_digits: get("extra_float_digits").parse().unwrap_or(1),
+                day_first: get("DateStyle").ends_with("DMY"),
+                iso_intervals: get("IntervalStyle") == "iso_8601",
+                escape_bytea: get("bytea_output") == "escape",
+            },
+            isolation: match get("transaction_isolation") {
+                "serializable" => Isolation::Serializable,
+                "repeatable read" => Isolation::RepeatableRead,
+                _ => Isolation::ReadCommitted,
+            },
+            is_read_only: get("transaction_read_only") == "on",
+            reads_locally: get("lightcone.read") == "session",
+            statement_timeout: timeout(get("statement_timeout")),
+            lock_timeout: timeout(get("lock_timeout")),
+            layers,
+        }
+    }
+}
+
+impl Settings {
+    pub(super) fn new(
+        user: &str,
+        is_superuser: bool,
+        given: impl Iterator<Item = (String, String)>,
+    ) -> Result<Settings> {
+        let mut values = BTreeMap::new();
+        for (name, value) in given {
+            assign(&mut values, &name, Some(&value))?;
+        }
+        values.insert("session_authorization".to_owned(), user.to_owned());
+        values.insert("is_superuser".to_owned(), if is_superuser { "on" } else { "off" }.to_owned());
+        let current = Arc::new(values);
+        let (initial, committed, session) = (current.clone(), current.clone(), current.clone());
+        Ok(Layers { initial, committed, session, current, reported: None }.into())
+    }
+
+    pub fn get(&self, name: &str) -> Result<&str> {
+        self.layers.get(name).ok_or_else(|| unknown(name))
+    }
+
+    pub(super) fn timeout(&self, name: &str) -> Option<Duration> {
+        timeout(self.layers.get(name)?)
+    }
+
+    pub fn all(&self) -> Vec<SettingInfo> {
+        let info = |it: &Definition| {
+            let (kind, unit, value) = it.describe(self.get(it.name).unwrap_or_default());
+            let (default, is_fixed) = (it.describe(it.default).2, it.kind == Kind::Fixed);
+            SettingInfo { name: it.name, value, unit, kind, description: it.description, default, is_fixed }
+        };
+        DEFINITIONS.iter().map(info).collect()
+    }
+
+    /// The settings after `SET`, or after `RESET` if there is no value.
+    pub(super) fn with(&self, name: &str, value: Option<&str>, is_local: bool) -> Result<Settings> {
+        let (mut layers, name) = (self.layers.clone(), spelling(name));
+        if Definition::find(&name).is_none() {
+            // As in PostgreSQL, an invented setting is empty, not unknown, once it has been undone.
+            for values in [&mut layers.initial, &mut layers.committed, &mut layers.session] {
+                Arc::make_mut(values).entry(name.clone()).or_default();
+            }
+        }
+        let count = if is_local || is_transaction_mode(&name) { 1 } else { 2 };
+        for values in [&mut layers.current, &mut layers.session].into_iter().take(count).map(Arc::make_mut) {
+            assign(values, &name, value)?;
+            if let (None, Some(initial)) = (value, layers.initial.get(&name)) {
+                values.insert(name.clone(), initial.clone());
+            }
+        }
+        Ok(layers.into())
+    }
+
+    pub(super) fn reset_all(&mut self) {
+        let (session, mut current) = (self.layers.initial.clone(), self.layers.initial.clone());
+        for (name, value) in self.layers.current.iter().filter(|it| is_transaction_mode(it.0)) {
+            Arc::make_mut(&mut current).insert(name.clone(), value.clone());
+        }
+        self.restore(Layers { session, current, ..self.layers.clone() });
+    }
+
+    pub(super) fn end_transaction(&mut self, is_committed: bool) {
+        let Layers { committed, session, current, .. } = &self.layers;
+        if !Arc::ptr_eq(committed, current) || !Arc::ptr_eq(committed, session) {
+            let current = if is_committed { session } else { committed }.clone();
+            self.restore(Layers {
+                committed: current.clone(),
+                session: current.clone(),
+                current,
+                ..self.layers.clone()
+            });
+        }
+    }
+
+    pub(super) fn layers(&self) -> &Layers {
+        &self.layers
+    }
+
+    /// Returns to the layers of a savepoint.
+    pub(super) fn restore(&mut self, layers: Layers) {
+        *self = Layers { reported: self.layers.reported.take(), ..layers }.into();
+    }
+
+    /// The values that the client does not know yet.
+    pub(super) fn take_changes(&mut self) -> Vec<(&'static str, String)> {
+        let (known, current) = (self.layers.reported.replace(self.layers.current.clone()), &self.layers.current);
+        if known.as_ref() == Some(current) {
+            return Vec::new();
+        }
+        let changed =
+            REPORTED.into_iter().filter(|name| known.as_ref().is_none_or(|it| it.get(*name) != current.get(*name)));
+        changed.map(|name| (name, self.get(name).unwrap_or_default().to_owned())).collect()
+    }
+}
+
+/// Checks a setting, and stores or removes its value.
+pub(super) fn assign(values: &mut BTreeMap<String, String>, name: &str, value: Option<&str>) -> Result<()> {
+    let name = spelling(name);
+    let normal = match Definition::find(&name) {
+        Some(definition) => definition.normalize(value.unwrap_or(definition.default))?,
+        None if name.contains('.') && !name.starts_with("lightcone.") => value.unwrap_or_default().to_owned(),
+        None => return Err(unknown(&name)),
+    };
+    values.remove(&name);
+    if values.iter().chain([(&name, &normal)]).map(|it| it.0.len() + it.1.len() + 64).sum::<usize>() > BYTES_MAX {
+        bail!(PROGRAM_LIMIT_EXCEEDED, "the settings would exceed the limit of {} KiB", BYTES_MAX >> 10);
+    }
+    values.extend(value.map(|_| (name, normal)));
+    Ok(())
+}
+
+/// The value in a `SET` statement, or `None` for `DEFAULT`.
+pub(super) fn value_of(set: &Set) -> Result<Option<String>> {
+    let kind = Definition::find(&set.name).map(|it| it.kind);
+    if set.values.len() > 1 && !matches!(kind, Some(Kind::Path | Kind::DateStyle)) {
+        bail!(INVALID_PARAMETER_VALUE, "SET {} takes only one argument", set.name);
+    }
+    let text = |value: &SetValue| match value {
+        SetValue::Text(name) if kind == Some(Kind::Path) => Ok(quote_ident(name)),
+        SetValue::Text(text) | SetValue::Number(text) => Ok(text.clone()),
+        SetValue::Interval(text) => {
+            hours_of(text).ok_or_else(|| Error::unsupported("a time zone interval other than HH:MM"))
+        }
+    };
+    let values = set.values.iter().map(text).collect::<Result<Vec<_>>>()?;
+    Ok((!values.is_empty()).then(|| values.join(", ")))
+}
+
+fn hours_of(interval: &str) -> Option<String> {
+    let (hours, minutes) = interval.split_once(':')?;
+    let (hours, minutes) = (hours.parse::<f64>().ok()?, minutes.parse::<f64>().ok()?);
+    Some((hours + minutes.copysign(hours) / 60.0).to_string())
+}
+
+/// The name as `SHOW` prints it.
+pub(super) fn spelling(name: &str) -> String {
+    Definition::find(name).map_or_else(|| name.to_ascii_lowercase(), |it| it.name.to_owned())
+}
+
+fn is_transaction_mode(name: &str) -> bool {
+    name.starts_with("transaction_") && !name.contains('.')
+}
+
+fn unknown(name: &str) -> Error {
+    error!(UNDEFINED_OBJECT, "unrecognized configuration parameter \"{name}\"")
+}

@@ -1,0 +1,180 @@
+//! The known settings, and the values that each accepts.
+
+use std::time::Duration;
+
+use Kind::{Bool, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Text, TimeZone};
+use lc_sql_types::{Error, Result, Zone, bail, error, parse_bool, truncate_name};
+
+pub(super) struct Definition {
+    pub name: &'static str,
+    pub kind: Kind,
+    pub default: &'static str,
+    pub description: &'static str,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    Bool,
+    Choice(&'static [&'static str]),
+    DateStyle,
+    Fixed,
+    Integer(i32, i32),
+    Memory,
+    Millis,
+    /// Only the default is supported, also in these spellings.
+    Only(&'static [&'static str]),
+    Path,
+    Text,
+    TimeZone,
+}
+
+const ISOLATION: Kind = Choice(&["read committed", "read uncommitted", "repeatable read", "serializable"]);
+const LEVELS: &[&str] = &["debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error"];
+const NO_EFFECT: &str = "Accepted for compatibility; it has no effect.";
+const TIME_UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1)];
+const MEMORY_UNITS: [(&str, u64); 3] = [("GB", 1 << 20), ("MB", 1 << 10), ("kB", 1)];
+
+macro_rules! definitions {
+    ($($name:literal $kind:expr, $default:literal, $description:expr;)+) => {
+        pub(super) const DEFINITIONS: &[Definition] =
+            &[$(Definition { name: $name, kind: $kind, default: $default, description: $description }),+];
+    };
+}
+
+definitions! {
+    "application_name" Text, "", "The client's name in pg_stat_activity.";
+    "block_size" Fixed, "8192", "The unit of pg_class.relpages.";
+    "bytea_output" Choice(&["hex", "escape"]), "hex", "The text form of bytea.";
+    "check_function_bodies" Bool, "on", NO_EFFECT;
+    "client_encoding" Only(&["utf-8", "'utf-8'", "unicode", "sql_ascii"]), "UTF8", "The encoding of messages.";
+    "client_min_messages" Choice(LEVELS), "notice", "The least severe messages that the client receives.";
+    "DateStyle" DateStyle, "ISO, MDY", "The order of day and month in ambiguous input.";
+    "default_table_access_method" Only(&[]), "heap", NO_EFFECT;
+    "default_tablespace" Only(&["pg_default"]), "", NO_EFFECT;
+    "default_transaction_deferrable" Bool, "off", NO_EFFECT;
+    "default_transaction_isolation" ISOLATION, "read committed", "The isolation level of new transactions.";
+    "default_transaction_read_only" Bool, "off", "Whether new transactions refuse writes.";
+    "escape_string_warning" Bool, "on", NO_EFFECT;
+    "extra_float_digits" Integer(-15, 3), "1", "Above 0, floats are printed exactly.";
+    "idle_in_transaction_session_timeout" Millis, "0", "Closes a connection that is idle in a transaction.";
+    "idle_session_timeout" Millis, "0", "Closes a connection that is idle outside a transaction.";
+    "in_hot_standby" Fixed, "off", "Every node accepts writes.";
+    "integer_datetimes" Fixed, "on", "Binary times are integers.";
+    "IntervalStyle" Choice(&["postgres", "iso_8601"]), "postgres", "The text form of intervals.";
+    "is_superuser" Fixed, "off", "Whether the user administers the cluster.";
+    "jit" Bool, "off", NO_EFFECT;
+    "lc_collate" Fixed, "C", "Text is sorted by its bytes.";
+    "lc_ctype" Fixed, "C", "The locale of character classes.";
+    "lc_messages" Only(&["POSIX", "en_US.UTF-8"]), "C", "Messages are in English.";
+    "lightcone.read" Choice(&["strong", "session"]), "strong", "With session, the client's node serves reads.";
+    "lock_timeout" Millis, "0", "The longest wait for one lock.";
+    "maintenance_work_mem" Memory, "64MB", NO_EFFECT;
+    "max_identifier_length" Fixed, "63", "Longer names are truncated.";
+    "max_index_keys" Fixed, "32", "The most columns of an index.";
+    "max_prepared_transactions" Fixed, "0", "PREPARE TRANSACTION is not supported.";
+    "password_encryption" Only(&[]), "scram-sha-256", "How passwords are stored.";
+    "role" Only(&[]), "none", "A session keeps the rights of its user.";
+    "row_security" Bool, "on", NO_EFFECT;
+    "search_path" Path, "\"$user\", public", "The schemas in which unqualified names are looked up.";
+    "server_encoding" Fixed, "UTF8", "The encoding of stored text.";
+    "server_version" Fixed, "15.0", "The version of PostgreSQL whose behaviour is implemented.";
+    "server_version_num" Fixed, "150000", "server_version as a number.";
+    "session_authorization" Only(&[]), "", "The session's user.";
+    "session_replication_role" Only(&[]), "origin", "Foreign keys are always checked.";
+    "standard_conforming_strings" Only(&["true", "1"]), "on", "A backslash in a string is no escape.";
+    "statement_timeout" Millis, "0", "The longest time for one statement.";
+    "synchronize_seqscans" Bool, "on", NO_EFFECT;
+    "synchronous_commit" Choice(&["on", "off", "local", "remote_write"]), "on", NO_EFFECT;
+    "TimeZone" TimeZone, "UTC", "The zone in which times are read and printed.";
+    "transaction_deferrable" Bool, "off", NO_EFFECT;
+    "transaction_isolation" ISOLATION, "read committed", "The isolation level of this transaction.";
+    "transaction_read_only" Bool, "off", "Whether this transaction refuses writes.";
+    "work_mem" Memory, "4MB", NO_EFFECT;
+    "xmloption" Choice(&["content", "document"]), "content", NO_EFFECT;
+}
+
+impl Definition {
+    pub fn find(name: &str) -> Option<&'static Definition> {
+        DEFINITIONS.iter().find(|it| it.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Checks a value, and returns it as `SHOW` prints it.
+    pub fn normalize(&self, value: &str) -> Result<String> {
+        let is = |other: &&&str| other.eq_ignore_ascii_case(value);
+        let normal = match self.kind {
+            Bool => parse_bool(value).map(|on| if on { "on" } else { "off" }.to_owned()),
+            Choice(choices) => choices.iter().find(is).map(ToString::to_string),
+            DateStyle => date_style(value)?,
+            Fixed => bail!(CANT_CHANGE_RUNTIME_PARAM, "parameter \"{}\" cannot be changed", self.name),
+            Integer(min, max) => value.parse().ok().filter(|it| (min..=max).contains(it)).map(|it: i32| it.to_string()),
+            Memory => with_unit(value, &MEMORY_UNITS),
+            Millis => with_unit(value, &TIME_UNITS),
+            Only(others) if is(&&self.default) || others.iter().any(|it| is(&it)) => Some(self.default.to_owned()),
+            Only(_) => return Err(Error::unsupported(format_args!("{} = \"{value}\"", self.name))),
+            Path => Some(value.to_owned()),
+            Text => Some(truncate_name(value).to_owned()),
+            TimeZone => Zone::parse(value).map(|zone| zone.name().to_owned()),
+        };
+        normal.ok_or_else(|| {
+            error!(INVALID_PARAMETER_VALUE, "invalid value for parameter \"{}\": \"{value}\"", self.name)
+        })
+    }
+
+    /// `vartype`, `unit` and `setting` in `pg_settings`.
+    pub fn describe(&self, value: &str) -> (&'static str, Option<&'static str>, String) {
+        let number = |units| amount(value, units).unwrap_or(0).to_string();
+        match self.kind {
+            Millis => ("integer", Some("ms"), number(&TIME_UNITS[..])),
+            Memory => ("integer", Some("kB"), number(&MEMORY_UNITS[..])),
+            Choice(_) => ("enum", None, value.to_owned()),
+            _ if matches!(self.default, "on" | "off") => ("bool", None, value.to_owned()),
+            _ if self.default.parse::<i32>().is_ok() => ("integer", None, value.to_owned()),
+            _ => ("string", None, value.to_owned()),
+        }
+    }
+}
+
+/// `None` for 0, which turns a timeout off.
+pub(super) fn timeout(value: &str) -> Option<Duration> {
+    amount(value, &TIME_UNITS).filter(|ms| *ms > 0).map(Duration::from_millis)
+}
+
+fn amount(value: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let (number, unit) = value.split_at(value.find(char::is_alphabetic).unwrap_or(value.len()));
+    let factor = if unit.is_empty() { 1 } else { units.iter().find(|it| it.0 == unit.trim())?.1 };
+    let amount = (number.trim().parse::<f64>().ok()? * factor as f64).round();
+    (0.0..=f64::from(i32::MAX)).contains(&amount).then_some(amount as u64)
+}
+
+fn with_unit(value: &str, units: &[(&str, u64)]) -> Option<String> {
+    let amount = amount(value, units)?;
+    let (unit, factor) = units.iter().find(|it| amount.is_multiple_of(it.1))?;
+    Some(if amount == 0 { "0".to_owned() } else { format!("{}{unit}", amount / factor) })
+}
+
+fn date_style(value: &str) -> Result<Option<String>> {
+    let mut order = "MDY";
+    for word in value.to_ascii_lowercase().split(',').map(str::trim) {
+        match word {
+            "iso" | "mdy" | "us" => {}
+            "dmy" | "euro" | "european" => order = "DMY",
+            "ymd" | "sql" | "postgres" | "german" => return Err(Error::unsupported(format_args!("DateStyle {word}"))),
+            _ => return Ok(None),
+        }
+    }
+    Ok(Some(format!("ISO, {order}")))
+}
+
+/// The names in a `search_path`.
+pub(super) fn names_in(path: &str) -> Vec<String> {
+    let mut is_quoted = false;
+    let parts = path.split(|letter| {
+        is_quoted ^= letter == '"';
+        letter == ',' && !is_quoted
+    });
+    let name = |part: &str| match part.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+        Some(quoted) => quoted.replace("\"\"", "\""),
+        None => part.to_ascii_lowercase(),
+    };
+    parts.map(|part| name(part.trim())).filter(|name| !name.is_empty()).collect()
+}

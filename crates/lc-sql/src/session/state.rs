@@ -1,0 +1,199 @@
+//! The part of a session that a running statement can reach.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_sql_txn::{Freshness, Waiter};
+use lc_sql_types::{Error, Result, Style, Zone, bail};
+
+use super::prepared::Prepared;
+use super::process::Activity;
+use super::settings::Settings;
+use super::{Database, Engine, Host, Login, Process, Thread};
+use crate::memory::MemoryPool;
+use crate::schema::SchemaReader;
+use crate::sequence::SequenceValues;
+use crate::table::Deferred;
+
+/// Further notices of one statement are dropped.
+const NOTICES_MAX: usize = 1000;
+
+/// The kinds of messages that fail no statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Severity {
+    /// Useful to know.
+    Notice,
+    /// Probably a mistake.
+    Warning,
+}
+
+pub(crate) struct State {
+    pub settings: Settings,
+    pub host: Box<dyn Host>,
+    pub engine: Arc<Engine>,
+    pub database: Arc<Database>,
+    pub user: String,
+    pub pid: u32,
+    pub transaction_micros: i64,
+    pub statement_micros: i64,
+    pub schemas: SchemaReader,
+    pub deferred: Deferred,
+    pub sequences: SequenceValues,
+    /// The schema of the session's temporary tables, once it has one.
+    pub temporary: Option<String>,
+    /// The unnamed statement has the empty name.
+    pub prepared: BTreeMap<String, Prepared>,
+    pub(super) prepared_bytes: usize,
+    pub(super) region: String,
+    pub(super) process: Arc<Process>,
+    pub(super) notices: Vec<(Severity, Error)>,
+    pub(super) freshness: Freshness,
+    /// Whether the transaction has taken a snapshot, which fixes its modes.
+    pub(super) has_queried: bool,
+    /// The result of `txid_current()`, once it has been called.
+    pub(super) transaction_id: Option<u64>,
+}
+
+impl State {
+    pub(super) fn new(
+        engine: Arc<Engine>,
+        database: Arc<Database>,
+        host: Box<dyn Host>,
+        thread: Arc<dyn Thread>,
+        Login { user, pid, region, settings }: Login,
+    ) -> Result<State> {
+        let defaults = host.databases().into_iter().filter(|it| it.name == database.name).flat_map(|it| it.settings);
+        let settings = Settings::new(&user, is_superuser(&*host, &user), defaults.chain(settings))?;
+        let (now, name) = (host.wall_micros(), database.name.clone());
+        let activity = Activity { pid, database: name, user: user.clone(), backend_micros: now, ..Activity::default() };
+        let process = Arc::new(Process::new(activity, host.random() as u32, thread));
+        engine.add(&process);
+        Ok(State {
+            schemas: SchemaReader::new(database.schemas.clone()),
+            settings,
+            host,
+            engine,
+            database,
+            user,
+            pid,
+            region,
+            process,
+            transaction_micros: now,
+            statement_micros: now,
+            deferred: Deferred::default(),
+            sequences: SequenceValues::default(),
+            temporary: None,
+            prepared: BTreeMap::new(),
+            prepared_bytes: 0,
+            notices: Vec::new(),
+            freshness: Freshness::Strong,
+            has_queried: false,
+            transaction_id: None,
+        })
+    }
+
+    /// The schemas of `search_path`, with `$user` replaced. The temporary schema comes first.
+    pub fn search_path(&self) -> &[String] {
+        &self.settings.search_path
+    }
+
+    pub fn time_zone(&self) -> Zone {
+        self.settings.time_zone.clone()
+    }
+
+    pub fn style(&self) -> Style {
+        self.settings.style
+    }
+
+    pub fn memory(&self) -> &Arc<MemoryPool> {
+        &self.engine.memory
+    }
+
+    /// Monotonic time.
+    pub fn now(&self) -> Duration {
+        self.process.now()
+    }
+
+    /// Reads the clock, so a tight loop should call it only now and then.
+    pub fn check_interrupts(&self) -> Result<()> {
+        self.process.check_interrupt()
+    }
+
+    pub fn check_writable(&self, command: &str) -> Result<()> {
+        self.check_read_write(command).and_then(|()| self.host.check_writable())
+    }
+
+    pub(super) fn check_read_write(&self, command: &str) -> Result<()> {
+        if self.settings.is_read_only {
+            bail!(READ_ONLY_SQL_TRANSACTION, "cannot execute {command} in a read-only transaction");
+        }
+        Ok(())
+    }
+
+    pub fn notice(&mut self, notice: Error) {
+        self.report(Severity::Notice, notice);
+    }
+
+    pub fn warning(&mut self, warning: Error) {
+        self.report(Severity::Warning, warning);
+    }
+
+    fn report(&mut self, severity: Severity, message: Error) {
+        let level = self.settings.get("client_min_messages").unwrap_or_default();
+        if !matches!((level, severity), ("error", _) | ("warning", Severity::Notice))
+            && self.notices.len() < NOTICES_MAX
+        {
+            self.notices.push((severity, message));
+        }
+    }
+
+    /// The sessions on this node. Only a superuser sees the statements of other users.
+    pub fn activity(&self) -> Vec<Activity> {
+        let mut all: Vec<_> = self.engine.processes().iter().map(|it| it.activity.lock().clone()).collect();
+        if !self.is_superuser() {
+            all.iter_mut()
+                .filter(|it| it.user != self.user)
+                .for_each(|it| it.query = "<insufficient privilege>".into());
+        }
+        all
+    }
+
+    pub(super) fn is_superuser(&self) -> bool {
+        is_superuser(&*self.host, &self.user)
+    }
+
+    pub(super) fn application_name(&self) -> String {
+        self.settings.get("application_name").unwrap_or_default().to_owned()
+    }
+
+    /// `SET`, or `RESET` if there is no value.
+    pub(super) fn set(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
+        let changed = self.settings.with(name, value, is_local)?;
+        if self.has_queried && changed.isolation != self.settings.isolation {
+            bail!(ACTIVE_SQL_TRANSACTION, "SET TRANSACTION ISOLATION LEVEL must be called before any query");
+        } else if self.has_queried && self.settings.is_read_only && !changed.is_read_only {
+            bail!(ACTIVE_SQL_TRANSACTION, "transaction read-write mode must be set before any query");
+        }
+        self.settings = changed;
+        self.search_temporary_first();
+        Ok(())
+    }
+
+    /// Completes the search path after a change of the settings or of [`State::temporary`].
+    pub fn search_temporary_first(&mut self) {
+        if let Some(name) = self.temporary.as_ref().filter(|name| self.search_path().first() != Some(name)) {
+            self.settings.search_path = [name].into_iter().chain(self.search_path()).cloned().collect();
+        }
+    }
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        self.engine.remove(&self.process);
+    }
+}
+
+fn is_superuser(host: &dyn Host, user: &str) -> bool {
+    host.users().iter().any(|it| it.name == user && it.is_superuser)
+}

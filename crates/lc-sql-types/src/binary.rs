@@ -160,10 +160,7 @@ impl<'a> Reader<'a> {
                 infinity => Value::Date(infinity),
             },
             Type::TIME => Value::Time(self.time()?),
-            Type::TIMETZ => match (self.time()?, self.i32()?) {
-                (micros, west) if west.unsigned_abs() < 16 * 3600 => TimeTz { micros, offset: -west }.into(),
-                _ => bail!(INVALID_TIME_ZONE_DISPLACEMENT_VALUE, "time zone displacement out of range"),
-            },
+            Type::TIMETZ => TimeTz { micros: self.time()?, offset: self.i32()?.saturating_neg() }.checked()?,
             Type::TIMESTAMP | Type::TIMESTAMPTZ => time::checked(self.i64()?)?,
             Type::INTERVAL => Interval { micros: self.i64()?, days: self.i32()?, months: self.i32()? }.into(),
             Type::INET | Type::CIDR => {
@@ -177,7 +174,13 @@ impl<'a> Reader<'a> {
             Type::RECORD => return Err(Error::unsupported("input of anonymous composite types")),
             _ if ty.is_reg() || matches!(ty, Type::OID | Type::XID) => (self.i32()? as u32).into(),
             _ => match ty.element() {
-                Some(element) => self.array(element, env)?,
+                Some(element) if ty.is_array() => self.array(element, env)?,
+                Some(element) => match self.array(element, env)? {
+                    Value::Array(vector) if !vector.items.contains(&Value::Null) => {
+                        Value::array_from(0, vector.items.clone())
+                    }
+                    _ => return Err(invalid(ty)),
+                },
                 None => Value::from_text(utf8(self.rest())?, ty, env)?,
             },
         })

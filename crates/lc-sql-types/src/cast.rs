@@ -208,6 +208,7 @@ fn convert_time(value: Value, from: Type, to: Type, env: &dyn Environment) -> Re
     };
     let local = zone(from).to_local(instant);
     Ok(match to {
+        Type::DATE if time::is_finite(local) => Value::Date(time::date(time::split(local).0)?),
         Type::DATE => Value::Date(time::date_of(local)),
         Type::TIME | Type::TIMETZ if !time::is_finite(local) => Value::Null,
         Type::TIME => Value::Time(local.rem_euclid(DAY)),

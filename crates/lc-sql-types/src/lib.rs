@@ -50,5 +50,4 @@ pub use time::TimeTz;
 pub use time::interval::Interval;
 pub use time::zone::Zone;
 pub use types::{FIRST_USER_OID, Type};
-pub use typmod::interval_typmod;
 pub use value::{Array, Record, VALUE_BYTES_MAX, Value};

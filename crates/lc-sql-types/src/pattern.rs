@@ -12,6 +12,8 @@ use crate::{Environment, Error, Result};
 const PATTERN_BYTES_MAX: usize = 64 << 10;
 /// The limit of a compiled expression, and of its cache of states.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// A search keeps the position of each group for each state.
+const GROUPS_MAX: usize = 50;
 const CACHED_MAX: usize = 16;
 /// The most text length times pattern length. One search cannot be interrupted, and takes at worst that many steps.
 const STEPS_MAX: usize = 1 << 30;
@@ -122,6 +124,9 @@ pub(crate) fn regex(pattern: &str, flags: &str, text: &str) -> Result<Rc<Regex>>
             return Ok(regex.clone());
         }
         let regex = Rc::new(compile(pattern, flags)?);
+        if regex.captures_len() > GROUPS_MAX + 1 {
+            return Err(invalid("too many capturing groups"));
+        }
         cache.truncate(CACHED_MAX - 1);
         cache.push_front((pattern.to_owned(), flags.to_owned(), regex.clone()));
         Ok(regex)

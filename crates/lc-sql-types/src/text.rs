@@ -4,8 +4,10 @@ pub(crate) mod bytea;
 mod containers;
 pub(crate) mod quoting;
 
+use std::fmt::LowerExp;
 use std::io::Write;
 use std::num::IntErrorKind;
+use std::str::FromStr;
 
 use crate::json::parser;
 use crate::{Environment, Error, Inet, Interval, Numeric, Result, Type, Value, time};
@@ -195,8 +197,8 @@ fn float_text(float: f64, ty: Type, extra_digits: i32) -> String {
     let precision = (if ty == Type::FLOAT4 { 6 } else { 15 } + extra_digits.min(0)).max(1);
     let scientific = match ty {
         _ if extra_digits <= 0 => format!("{:.*e}", precision as usize - 1, float.abs()),
-        Type::FLOAT4 => format!("{:e}", float.abs() as f32),
-        _ => format!("{:e}", float.abs()),
+        Type::FLOAT4 => shortest(float.abs() as f32, f32::next_up),
+        _ => shortest(float.abs(), f64::next_up),
     };
     let Some((mantissa, exponent)) = scientific.split_once('e') else { return Numeric::special(float).to_string() };
     let (first, rest) = (&mantissa[..1], mantissa.get(2..).unwrap_or("").trim_end_matches('0'));
@@ -208,6 +210,23 @@ fn float_text(float: f64, ty: Type, extra_digits: i32) -> String {
         0.. if exponent < precision => format!("{sign}{first}{}.{}", &rest[..places], &rest[places..]),
         _ => format!("{sign}{first}{}{rest}e{exponent:+03}", if rest.is_empty() { "" } else { "." }),
     }
+}
+
+/// Rust's shortest digits, except at ties: PostgreSQL rounds to an even digit, and never prints the number that is
+/// halfway between two floats.
+fn shortest<F: LowerExp + FromStr + PartialEq + Into<f64> + Copy>(float: F, next_up: fn(F) -> F) -> String {
+    let (text, wide) = (format!("{float:e}"), float.into());
+    let (decimals, gap) = (text.find('e').unwrap_or(0).saturating_sub(2), next_up(float).into() - wide);
+    let can_tie = (decimals > 5 || gap > 1.0) && wide < 1e38 && (wide * f64::from(1 << 30)).fract() == 0.0;
+    if !can_tie {
+        return text;
+    }
+    let is_halfway = |text: &str| {
+        let halves = [-1, 1].map(|side| Ok(Numeric::new(wide as i128 + side * gap as i128 / 2, 0)));
+        gap > 1.0 && halves.contains(&Numeric::parse(text))
+    };
+    let mut candidates = (decimals..17).map(|decimals| format!("{float:.decimals$e}"));
+    candidates.find(|text| text.parse().ok() == Some(float) && !is_halfway(text)).unwrap_or(text)
 }
 
 /// Braces are allowed, and so is a hyphen after any four digits.

@@ -47,6 +47,13 @@ pub struct TimeTz {
 }
 
 impl TimeTz {
+    pub(crate) fn checked(self) -> Result<Value> {
+        if self.offset.unsigned_abs() >= 16 * 3600 {
+            bail!(INVALID_TIME_ZONE_DISPLACEMENT_VALUE, "time zone displacement out of range");
+        }
+        Ok(self.into())
+    }
+
     pub(crate) fn sort_key(self) -> (i64, i64) {
         (self.micros - i64::from(self.offset) * SECOND, -i64::from(self.offset))
     }

@@ -15,15 +15,10 @@ const ANY_PRECISION: i32 = 0xffff;
 const FIELD_BITS: [(&str, i32); 6] =
     [("year", 2), ("month", 1), ("day", 3), ("hour", 10), ("minute", 11), ("second", 12)];
 
-/// The modifier of `interval first to last(precision)`.
-pub fn interval_typmod(first: &str, last: &str, precision: Option<i32>) -> Result<i32> {
-    let place = |name: &str| FIELD_BITS.iter().position(|(field, _)| field.eq_ignore_ascii_case(name));
-    let Some((from, to)) = place(first).zip(place(last)).filter(|(from, to)| from <= to && (*from < 2) == (*to < 2))
-    else {
-        bail!(SYNTAX_ERROR, "invalid interval fields: {first} to {last}");
-    };
-    let fields: i32 = FIELD_BITS[from..=to].iter().map(|(_, bit)| 1 << bit).sum();
-    Ok(fields << 16 | precision.map_or(ANY_PRECISION, |digits| digits.clamp(0, 6)))
+/// True for all fields, and for a run such as `day to minute`.
+fn is_field_mask(mask: i32) -> bool {
+    let mut runs = (1..=4).flat_map(|length| FIELD_BITS[..2].windows(length).chain(FIELD_BITS[2..].windows(length)));
+    mask == ALL_FIELDS || runs.any(|run| run.iter().map(|(_, bit)| 1 << bit).sum::<i32>() == mask)
 }
 
 fn field_names(typmod: i32) -> Option<(&'static str, &'static str)> {
@@ -46,7 +41,7 @@ impl Type {
         matches!(self, Type::TIME | Type::TIMETZ | Type::TIMESTAMP | Type::TIMESTAMPTZ | Type::INTERVAL)
     }
 
-    /// Checks and packs the numbers after a type's name.
+    /// Checks and packs the numbers after a type's name. An interval's start with the mask of its fields.
     pub fn typmod(self, modifiers: &[i32]) -> Result<i32> {
         Ok(match (self.base(), modifiers) {
             (_, []) => -1,
@@ -59,14 +54,16 @@ impl Type {
             (Type::NUMERIC, _) => {
                 bail!(INVALID_PARAMETER_VALUE, "NUMERIC takes a precision of 1 to 1000 and a scale of -1000 to 1000")
             }
-            (Type::INTERVAL, [digits @ (0..)]) => ALL_FIELDS << 16 | digits.min(&6),
-            (ty, [digits @ (0..)]) if ty.has_seconds() => *digits.min(&6),
+            (Type::INTERVAL, [ALL_FIELDS]) => -1,
+            (Type::INTERVAL, [mask]) if is_field_mask(*mask) => mask << 16 | ANY_PRECISION,
+            (Type::INTERVAL, [mask, digits @ (0..)]) if is_field_mask(*mask) => mask << 16 | digits.min(&6),
+            (ty, [digits @ (0..)]) if ty.has_seconds() && ty != Type::INTERVAL => *digits.min(&6),
             (ty, _) if ty.has_seconds() => bail!(INVALID_PARAMETER_VALUE, "invalid type modifier"),
             _ => bail!(SYNTAX_ERROR, "type modifier is not allowed for type \"{}\"", self.name()),
         })
     }
 
-    /// The inverse of [`Type::typmod`].
+    /// The length, or the precision and scale, that a modifier holds.
     pub fn modifiers(self, typmod: i32) -> Vec<i32> {
         match self.base() {
             Type::VARCHAR | Type::BPCHAR if typmod > BIAS => vec![typmod - BIAS],

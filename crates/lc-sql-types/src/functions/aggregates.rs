@@ -25,7 +25,8 @@ pub(super) const TABLE: &[Definition] = &[
     aggregate("bit_and", "($) $", || Box::new(Bits(None, |x, y| x & y))).over(INTEGERS),
     aggregate("bit_or", "($) $", || Box::new(Bits(None, |x, y| x | y))).over(INTEGERS),
     aggregate("bit_xor", "($) $", || Box::new(Bits(None, |x, y| x ^ y))).over(INTEGERS),
-    aggregate("array_agg", "(anyelement) anyarray", || Box::<Elements>::default()).takes_nulls(),
+    aggregate("array_agg", "(anynonarray) anyarray", || Box::<Elements>::default()).takes_nulls(),
+    aggregate("array_agg", "(anyarray) anyarray", || Box::<Elements>::default()).takes_nulls(),
     aggregate("string_agg", "($, $) $", || Box::new(Joined(None))).over("text bytea").takes_nulls(),
     aggregate("json_agg", "(anyelement) json", || Box::<JsonText>::default()).takes_nulls(),
     aggregate("jsonb_agg", "(anyelement) jsonb", || Box::<JsonText>::default()).takes_nulls(),
@@ -139,7 +140,10 @@ struct Elements {
 }
 
 impl Accumulator for Elements {
-    fn add(&mut self, _: &Call, args: &[Value]) -> Result<()> {
+    fn add(&mut self, call: &Call, args: &[Value]) -> Result<()> {
+        if call.types[0].is_array() {
+            return Err(crate::array::multidimensional());
+        }
         self.items.push(args[0].clone());
         self.bytes += args[0].memory_bytes();
         check_size(self.bytes)

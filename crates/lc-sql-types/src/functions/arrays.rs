@@ -52,6 +52,9 @@ pub(super) const TABLE: &[Definition] = &[
         }
     }),
     scalar("width_bucket", "(anycompatible, $) int4", |_, a| {
+        if items(&a[1]).contains(&Value::Null) {
+            bail!(NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs");
+        }
         count(items(&a[1]).partition_point(|bound| *bound <= a[0]))
     })
     .over(ARRAY),

@@ -29,6 +29,9 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("position", "(bytea, bytea) int4", |_, a| {
         count(latin1(&a[0])?.split_once(&latin1(&a[1])?).map_or(0, |(before, _)| before.chars().count() + 1))
     }),
+    scalar("btrim", "(bytea, bytea) bytea", |_, a| trim(a, true, true)),
+    scalar("ltrim", "(bytea, bytea) bytea", |_, a| trim(a, true, false)),
+    scalar("rtrim", "(bytea, bytea) bytea", |_, a| trim(a, false, true)),
     scalar("get_byte", "(bytea, int4) int4", |_, a| count(a[0].as_bytes()?[index(a, 1)?].into())),
     scalar("get_bit", "(bytea, int8) int4", |_, a| {
         count((a[0].as_bytes()?[index(a, 8)?] >> (a[1].as_int()? % 8) & 1).into())
@@ -69,6 +72,13 @@ fn concatenate(parts: &[&[u8]]) -> Result<Value> {
 
 fn split(bytes: &[u8], at: i64) -> (&[u8], &[u8]) {
     bytes.split_at(bytes.len().min(at as usize))
+}
+
+fn trim(args: &[Value], start: bool, end: bool) -> Result<Value> {
+    let (bytes, mut removed) = (args[0].as_bytes()?, [false; 256]);
+    args[1].as_bytes()?.iter().for_each(|byte| removed[usize::from(*byte)] = true);
+    let bytes = &bytes[bytes.iter().take_while(|byte| start && removed[usize::from(**byte)]).count()..];
+    ok(&bytes[..bytes.len() - bytes.iter().rev().take_while(|byte| end && removed[usize::from(**byte)]).count()])
 }
 
 /// The byte that the second argument points into.

@@ -206,10 +206,8 @@ fn at_time_zone(call: &Call, args: &[Value]) -> Result<Value> {
         Type::TIMESTAMPTZ => zone.to_instant(args[1].as_micros()?).map(Value::Timestamp),
         _ => {
             let offset = zone.offset_at(time::now(call.env));
-            ok(TimeTz {
-                micros: Zone::fixed(offset).to_local(args[1].as_timetz()?.sort_key().0).rem_euclid(DAY),
-                offset,
-            })
+            let local = Zone::fixed(offset).to_local(args[1].as_timetz()?.sort_key().0);
+            TimeTz { micros: local.rem_euclid(DAY), offset }.checked()
         }
     }
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use regex::{Captures, Match, Regex};
 
-use super::strings::{lower, split_chars};
+use super::strings::lower;
 use super::{Call, Definition, checked_text, count, int_or, ok, scalar, set, text_or, unnest};
 use crate::array::collect;
 use crate::pattern::{self, like_escape, regex, similar_to_regex};
@@ -63,7 +63,10 @@ pub(super) const TABLE: &[Definition] = &[
         ok(nth_match(c, a, 4)?.map(|found| found.as_str()))
     }),
     scalar("regexp_instr", "(text, text, int4?, int4?, int4?, text?, int4?) int4", |c, a| {
-        let (text, after) = (a[0].as_str()?, at_least(a, 4, 0)? > 0);
+        let (text, after) = match at_least(a, 4, 0)? {
+            2.. => bail!(INVALID_PARAMETER_VALUE, "the end option must be 0 or 1"),
+            option => (a[0].as_str()?, option == 1),
+        };
         count(
             nth_match(c, a, 5)?
                 .map_or(0, |found| text[..if after { found.end() } else { found.start() }].chars().count() + 1),
@@ -115,7 +118,7 @@ impl<'a> Search<'a> {
 
     /// The matches from the character at `position` on. An empty one can directly follow another.
     fn matches(self, call: &Call, position: usize) -> impl Iterator<Item = Result<Captures<'a>>> {
-        let mut from = Some(split_chars(self.text, position as i64 - 1).0.len());
+        let mut from = self.text.char_indices().map(|(start, _)| start).chain([self.text.len()]).nth(position - 1);
         std::iter::from_fn(move || {
             let captures = self.regex.captures_at(self.text, from?)?;
             let whole = captures.get(0)?;

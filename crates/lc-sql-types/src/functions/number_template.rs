@@ -5,8 +5,8 @@ use crate::scanner::Scanner;
 use crate::{Numeric, Result};
 
 const TEMPLATE_BYTES_MAX: usize = 10_000;
-const PATTERNS: [&str; 17] =
-    ["9", "0", ".", "D", ",", "G", "FM", "PR", "SG", "S", "MI", "PL", "L", "RN", "TH", "V", "EEEE"];
+const PATTERNS: [&str; 19] =
+    ["9", "0", ".", "D", ",", "G", "FM", "PR", "SG", "S", "MI", "PL", "L", "RN", "TH", "V", "EEEE", "B", "C"];
 
 pub(crate) fn check_template(template: &str) -> Result<()> {
     if template.len() > TEMPLATE_BYTES_MAX {
@@ -82,7 +82,7 @@ impl<'a> Template<'a> {
         let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
         let fraction = if self.has("FM") { fraction.trim_end_matches('0') } else { fraction };
         let fraction = format!("{fraction:0<0$}", fraction_slots.trim_end_matches('9').len());
-        let whole = if whole == "0" && (!fraction.is_empty() || whole_slots.is_empty()) { "" } else { whole };
+        let whole = if whole == "0" && !fraction.is_empty() && !whole_slots.is_empty() { "" } else { whole };
         if whole.len() > whole_slots.len() || number.stand_in().is_infinite() {
             return slots.replace(['9', '0'], "#").chars().collect();
         }
@@ -169,7 +169,7 @@ pub(super) fn parse(text: &str, template: &str) -> Result<Option<Numeric>> {
             "FM" | "S" | "PR" => {}
             "MI" | "PL" | "SG" if scanner.sign().is_some() => {}
             _ if scanner.0.starts_with(|next: char| !next.is_ascii_digit() && !"+-.,".contains(next)) => {
-                drop(scanner.advance())
+                _ = scanner.advance()
             }
             _ => {}
         }

@@ -18,7 +18,7 @@ pub(super) const TABLE: &[Definition] = &[
     aggregate("stddev_samp stddev", FLOAT, || moments(|m| ratio(m.xx, m.n - 1.0).map(f64::sqrt))),
     aggregate("covar_pop", PAIR, || moments(|m| ratio(m.xy, m.n))),
     aggregate("covar_samp", PAIR, || moments(|m| ratio(m.xy, m.n - 1.0))),
-    aggregate("corr", PAIR, || moments(|m| ratio(m.xy, (m.xx * m.yy).sqrt()))),
+    aggregate("corr", PAIR, || moments(|m| (m.xx != 0.0 && m.yy != 0.0).then(|| m.xy / (m.xx * m.yy).sqrt()))),
     aggregate("regr_avgx", PAIR, || moments(|m| ratio(m.x, m.n))),
     aggregate("regr_avgy", PAIR, || moments(|m| ratio(m.y, m.n))),
     aggregate("regr_sxx", PAIR, || moments(|m| Some(m.xx))),
@@ -26,7 +26,9 @@ pub(super) const TABLE: &[Definition] = &[
     aggregate("regr_sxy", PAIR, || moments(|m| Some(m.xy))),
     aggregate("regr_slope", PAIR, || moments(|m| ratio(m.xy, m.xx))),
     aggregate("regr_intercept", PAIR, || moments(|m| ratio(m.y - ratio(m.x * m.xy, m.xx)?, m.n))),
-    aggregate("regr_r2", PAIR, || moments(|m| ratio(m.xy * m.xy, m.xx * m.yy).or(ratio(m.xx, m.xx)))),
+    aggregate("regr_r2", PAIR, || {
+        moments(|m| (m.xx != 0.0).then(|| if m.yy == 0.0 { 1.0 } else { m.xy * m.xy / (m.xx * m.yy) }))
+    }),
     define("percentile_cont", PERCENTILE, Body::OrderedSet(|_, a, sorted| percentile(&a[0], sorted, continuous)))
         .over("float8 interval"),
     define(

@@ -10,9 +10,9 @@ use crate::{Result, Type, Value, quote_ident, quote_literal};
 
 pub(super) const TABLE: &[Definition] = &[
     scalar("|| textcat", "(text, text) text", |_, a| checked_text([a[0].as_str()?, a[1].as_str()?].concat())),
-    scalar("||", "(text, $) text; ($, text) text", |c, a| checked_text(cast_text(c, a, 0)? + &cast_text(c, a, 1)?))
-        .over("anynonarray")
-        .stable(),
+    // No setting affects the text of these types, so indexes and generated columns can concatenate them.
+    scalar("||", "(text, $) text; ($, text) text", concatenate).over("int2 int4 int8 numeric uuid bool"),
+    scalar("||", "(text, $) text; ($, text) text", concatenate).over("anynonarray").stable(),
     scalar("concat", "(any...) text", |c, a| join(texts(c, a, 0), "")).takes_nulls().stable(),
     scalar("concat_ws", "(text, any...) text", |c, a| {
         a[0].non_null().map_or(Ok(Value::Null), |separator| join(texts(c, a, 1), separator.as_str()?))
@@ -117,6 +117,10 @@ fn cast_text(call: &Call, args: &[Value], index: usize) -> Result<String> {
         }
         other => other.to_text(call.types[index], call.env),
     }
+}
+
+fn concatenate(call: &Call, args: &[Value]) -> Result<Value> {
+    checked_text(cast_text(call, args, 0)? + &cast_text(call, args, 1)?)
 }
 
 fn quote_nullable(call: &Call, args: &[Value]) -> Result<Value> {

@@ -28,7 +28,9 @@ impl Edit {
         }
         check_depth(path.len())?;
         let mut json = target.clone();
-        self.descend(&mut json, path, new)?;
+        if !target.is_empty_array() || !matches!(self, Edit::Delete | Edit::Replace) {
+            self.descend(&mut json, path, new)?;
+        }
         json.checked()
     }
 

@@ -121,6 +121,9 @@ impl Numeric {
     }
 
     pub(crate) fn log(&self, base: &Numeric) -> Result<Numeric> {
+        if self.is_nan() || base.is_nan() {
+            return Ok(Numeric::NAN);
+        }
         check_logarithm(base.stand_in())?;
         check_logarithm(self.stand_in())?;
         if !self.is_finite() || !base.is_finite() {

@@ -203,7 +203,7 @@ pub(crate) fn truncate(name: &str, value: &Value, ty: Type, zone: &Zone) -> Resu
     let (Civil { year, month, .. }, months) = (Civil::from_days(days), i64::from(unit.months));
     let start = match field {
         _ if !super::is_finite(instant) => return Ok(value.clone()),
-        _ if field < Field::Day => return Ok(Value::Timestamp(instant - time % unit.micros)),
+        _ if field < Field::Day => return super::checked(instant - time % unit.micros),
         Field::Day => days,
         Field::Week => monday_of(days),
         Field::Month | Field::Quarter | Field::Year => {

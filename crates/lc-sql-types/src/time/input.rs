@@ -89,7 +89,10 @@ fn read(text: &str, ty: Type, env: &dyn Environment) -> Result<Value, Invalid> {
         Type::TIME => Value::Time(time),
         Type::TIMETZ => TimeTz { micros: time, offset: zone().offset_of_local(super::timestamp(days, time)?) }.into(),
         Type::TIMESTAMP => Value::Timestamp(super::timestamp(days, time)?),
-        _ => Value::Timestamp(zone().to_instant(super::timestamp(days, time)?)?),
+        _ => Value::Timestamp({
+            let offset = zone().offset_of_local(days.saturating_mul(DAY).saturating_add(time));
+            super::timestamp(days, time - i64::from(offset) * SECOND)?
+        }),
     })
 }
 
@@ -108,21 +111,21 @@ pub(super) fn fraction(scanner: &mut Scanner) -> Option<f64> {
     Some(scanner.since(start).parse().unwrap_or(0.0))
 }
 
-fn micros(hours: i64, minutes: i64, seconds: i64, fraction: Option<f64>) -> Result<i64, Invalid> {
+fn micros(sign: i64, hours: i64, minutes: i64, seconds: i64, fraction: Option<f64>) -> Result<i64, Invalid> {
     if minutes > 59 || seconds > 60 {
         return Err(Invalid::Field);
     }
     let rest = minutes * MINUTE + seconds * SECOND + (fraction.unwrap_or(0.0) * 1e6).round_ties_even() as i64;
-    hours.checked_mul(HOUR).and_then(|hours| hours.checked_add(rest)).ok_or(Invalid::Field)
+    hours.checked_mul(sign * HOUR).and_then(|hours| hours.checked_add(sign * rest)).ok_or(Invalid::Field)
 }
 
 /// Reads the rest of `H:M`, `H:M:S.F` or `M:S.F` after the first colon. With `minutes_first`, `A:B` is `M:S`.
-pub(super) fn clock(first: &str, scanner: &mut Scanner, minutes_first: bool) -> Result<i64, Invalid> {
+pub(super) fn clock(sign: i64, first: &str, scanner: &mut Scanner, minutes_first: bool) -> Result<i64, Invalid> {
     let (first, second) = (number(first)?, number(scanner.digits())?);
     match (scanner.eat(":").then(|| scanner.digits()), fraction(scanner)) {
-        (Some(third), fraction) => micros(first, second, number(third)?, fraction),
-        (None, None) if !minutes_first => micros(first, second, 0, None),
-        (None, fraction) => micros(0, first, second, fraction),
+        (Some(third), fraction) => micros(sign, first, second, number(third)?, fraction),
+        (None, None) if !minutes_first => micros(sign, first, second, 0, None),
+        (None, fraction) => micros(sign, 0, first, second, fraction),
     }
 }
 
@@ -175,14 +178,17 @@ impl<'a> Parts<'a> {
         let starts_date = scanner.0.starts_with(['-', '/']) && (digits.len() != 6 || !time_only);
         let first = self.numbers.is_empty() && self.month.is_none();
         if scanner.eat(":") {
-            return set(&mut self.time, clock(digits, scanner, false)?);
+            return set(&mut self.time, clock(1, digits, scanner, false)?);
         } else if self.has_date() || (time_only && first && !starts_date) {
             let packed = match digits.len() {
                 4 => number(digits)? * 100,
                 6 => number(digits)?,
                 _ => return Err(Invalid::Syntax),
             };
-            return set(&mut self.time, micros(packed / 10000, packed / 100 % 100, packed % 100, fraction(scanner))?);
+            return set(
+                &mut self.time,
+                micros(1, packed / 10000, packed / 100 % 100, packed % 100, fraction(scanner))?,
+            );
         } else if first && digits.len() >= 6 && !starts_date {
             let (year, rest) = digits.split_at(digits.len() - 4);
             self.days = Some(self.civil(year, number(&rest[..2])?, &rest[2..])?);

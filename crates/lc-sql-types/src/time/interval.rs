@@ -182,7 +182,7 @@ impl Sum {
             let sign = scanner.skip_spaces().sign().unwrap_or(1);
             let digits = scanner.skip_spaces().digits();
             if scanner.eat(":") {
-                self.add_clock(sign * clock(digits, &mut scanner, fields == (Field::Minute, Field::Second))?)?;
+                self.add_clock(clock(sign, digits, &mut scanner, fields == (Field::Minute, Field::Second))?)?;
             } else if scanner.eat("-") {
                 let months: i64 = scanner.digits().parse().map_err(|_| Invalid::Syntax)?;
                 self.add(Field::Year, amount(sign, digits, &mut Scanner(""))?)?;
@@ -209,7 +209,7 @@ impl Sum {
         while !scanner.is_done() {
             let (sign, digits) = (scanner.sign().unwrap_or(1), scanner.digits());
             if in_time && scanner.eat(":") {
-                self.add_clock(sign * clock(digits, &mut scanner, false)?)?;
+                self.add_clock(clock(sign, digits, &mut scanner, false)?)?;
                 continue;
             }
             let amount = amount(sign, digits, &mut scanner)?;

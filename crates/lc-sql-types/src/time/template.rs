@@ -288,7 +288,7 @@ fn assemble(found: &BTreeMap<&str, i64>, overflow: impl Fn() -> Error) -> Result
         0 if has(&["CC"]) => elapsed("CC") * 100 + 1,
         year => year,
     };
-    let year = if get("BC") == 1 { 1 - year } else { year };
+    let year = if get("BC") == 1 && year != 0 { 1 - year } else { year };
     let days = if has(&["J"]) {
         Some(get("J") - JULIAN_2000)
     } else if has(&["IYYY", "IW", "ID", "IDDD"]) && has(&["YYYY", "MM", "DD", "DDD", "WW", "W"]) {

@@ -1,0 +1,131 @@
+-- String functions and pattern matching.
+
+SELECT left('héllo', 0), left('héllo', 2), left('héllo', -2), left('héllo', 7), right('héllo', 0), right('héllo', 2);
+SELECT right('héllo', -2), right('héllo', 7), repeat('héllo', 0), repeat('héllo', 2), repeat('héllo', -2);
+SELECT repeat('héllo', 7), lpad('héllo', 0), lpad('héllo', 2), lpad('héllo', -2), lpad('héllo', 7), rpad('héllo', 0);
+SELECT rpad('héllo', 2), rpad('héllo', -2), rpad('héllo', 7), substr('héllo', 0), substr('héllo', 2);
+SELECT substr('héllo', -2), substr('héllo', 7), lpad('a', 6, 'xé'), lpad('a', 6, ''), rpad('a', 6, 'xé');
+SELECT rpad('a', 6, ''), substring('héllo' FROM -1 FOR 0), substring('héllo' FROM -1 FOR 3);
+SELECT substring('héllo' FROM 2 FOR 0), substring('héllo' FROM 2 FOR 3), substring('héllo' FROM 9 FOR 0);
+SELECT substring('héllo' FROM 9 FOR 3);
+SELECT substring('héllo' FROM -1 FOR -1);
+SELECT substring('héllo' FROM 2 FOR -1);
+SELECT substring('héllo' FROM 9 FOR -1);
+SELECT repeat('ab', 2000000000);
+SELECT lpad('ab', 2000000000);
+
+SELECT upper(''), upper(' aB_c 1d''e\ '), upper('user'), upper(NULL), lower(''), lower(' aB_c 1d''e\ '), lower('user');
+SELECT lower(NULL), initcap(''), initcap(' aB_c 1d''e\ '), initcap('user'), initcap(NULL), reverse('');
+SELECT reverse(' aB_c 1d''e\ '), reverse('user'), reverse(NULL), ascii(''), ascii(' aB_c 1d''e\ '), ascii('user');
+SELECT ascii(NULL), length(''), length(' aB_c 1d''e\ '), length('user'), length(NULL), bit_length('');
+SELECT bit_length(' aB_c 1d''e\ '), bit_length('user'), bit_length(NULL), md5(''), md5(' aB_c 1d''e\ '), md5('user');
+SELECT md5(NULL), btrim(''), btrim(' aB_c 1d''e\ '), btrim('user'), btrim(NULL), ltrim(''), ltrim(' aB_c 1d''e\ ');
+SELECT ltrim('user'), ltrim(NULL), rtrim(''), rtrim(' aB_c 1d''e\ '), rtrim('user'), rtrim(NULL), quote_ident('');
+SELECT quote_ident(' aB_c 1d''e\ '), quote_ident('user'), quote_ident(NULL), quote_literal('');
+SELECT quote_literal(' aB_c 1d''e\ '), quote_literal('user'), quote_literal(NULL), quote_nullable('');
+SELECT quote_nullable(' aB_c 1d''e\ '), quote_nullable('user'), quote_nullable(NULL);
+
+SELECT chr(65), chr(233), trim(BOTH 'xy' FROM 'xyaxy'), trim(LEADING 'xy' FROM 'xyaxy');
+SELECT trim(TRAILING 'xy' FROM 'xyaxy'), position('l' IN 'héllo'), position('' IN 'héllo'), position('z' IN 'héllo');
+SELECT overlay('héllo' PLACING 'XY' FROM 2), overlay('héllo' PLACING 'XY' FROM 2 FOR 0);
+SELECT overlay('héllo' PLACING 'XY' FROM 9), replace('abab', 'a', 'xx'), replace('abab', '', 'xx');
+SELECT replace('abab', 'ab', 'xx'), translate('abca', 'aab', 'xy');
+SELECT chr(0);
+SELECT chr(-1);
+SELECT chr(55296);
+SELECT overlay('héllo' PLACING 'XY' FROM 0);
+
+SELECT split_part('a,b,,c', ',', 1), split_part('a,b,,c', ',', 3), split_part('a,b,,c', ',', -1);
+SELECT split_part('a,b,,c', ',', 9), split_part('a,b,,c', '', 1), split_part('a,b,,c', '', 3);
+SELECT split_part('a,b,,c', '', -1), split_part('a,b,,c', '', 9), string_to_array('a,b,', ',');
+SELECT string_to_array('a,b,', ''), string_to_array('a,b,', NULL), string_to_array('a,b,', ',', 'b');
+SELECT string_to_array('', ','), string_to_array('', ''), string_to_array('', NULL), string_to_array('', ',', 'b');
+SELECT string_to_array(NULL, ','), string_to_array(NULL, ''), string_to_array(NULL, NULL);
+SELECT string_to_array(NULL, ',', 'b'), to_hex(255), to_hex(-1), to_hex(-1::int8), starts_with('ab', 'a'), 'a' || 1;
+SELECT 'a' || true, 'a' || NULL, 'a' || 1.50, 'a' || 'b', concat(1, NULL, true, 'x'), concat_ws(',', 1, NULL, '');
+SELECT concat_ws(NULL, 1, NULL, ''), num_nulls(1, NULL);
+SELECT split_part('a,b,,c', ',', 0);
+SELECT split_part('a,b,,c', '', 0);
+SELECT 1 || 2;
+SELECT length(1);
+
+SELECT format('%s %s %s', 'A b', 6, NULL), format('%I %L %L', 'A b', 6, NULL), format('%2$s %1$s %s', 'A b', 6, NULL);
+SELECT format('%5s|%-5s|', 'A b', 6, NULL), format('%1$*2$s', 'A b', 6, NULL), format('%%', 'A b', 6, NULL);
+SELECT format('%', 'A b', 6, NULL);
+SELECT format('%d', 'A b', 6, NULL);
+SELECT format('%4$s', 'A b', 6, NULL);
+SELECT format('%3$I', 'A b', 6, NULL);
+SELECT format('%0$s', 'A b', 6, NULL);
+
+SELECT encode('\x00ff5c41', 'hex'), encode('\x00ff5c41', 'base64'), encode('\x00ff5c41', 'escape');
+SELECT encode(repeat('a', 57)::bytea, 'base64'), encode(repeat('a', 60)::bytea, 'base64'), decode('YQ==', 'base64');
+SELECT sha224('a'::bytea), sha256('a'::bytea), sha384('a'::bytea), sha512('a'::bytea), md5('a'::bytea);
+SELECT length('a'::bytea), get_byte('ab'::bytea, 1), get_bit('ab'::bytea, 1), substr('ab'::bytea, 1);
+SELECT substr('ab'::bytea, 16), btrim('abca'::bytea, 'a'), ltrim('abca'::bytea, 'a'), rtrim('abca'::bytea, 'a');
+SELECT set_byte('ab', 1, 0), convert_to('é', 'utf8'), convert_to('é', 'latin1'), convert_from('\xe9', 'latin1');
+SELECT position('b'::bytea IN 'éb');
+SELECT encode('\x00ff5c41', 'x');
+SELECT decode('YQ', 'base64');
+SELECT decode('!', 'base64');
+SELECT get_byte('ab'::bytea, 16);
+SELECT get_bit('ab'::bytea, 16);
+SELECT convert_from('\xe9', 'utf8');
+
+SELECT 'aéc' LIKE '%', 'aéc' LIKE 'a_c', 'aéc' LIKE 'A%', 'aéc' LIKE '%c', 'aéc' LIKE 'a\%c', 'aéc' LIKE '_%_%_';
+SELECT 'aéc' NOT ILIKE '%', 'aéc' NOT ILIKE 'a_c', 'aéc' NOT ILIKE 'A%', 'aéc' NOT ILIKE '%c', 'aéc' NOT ILIKE 'a\%c';
+SELECT 'aéc' NOT ILIKE '_%_%_', 'a%c' LIKE '%', 'a%c' LIKE 'a_c', 'a%c' LIKE 'A%', 'a%c' LIKE '%c', 'a%c' LIKE 'a\%c';
+SELECT 'a%c' LIKE '_%_%_', 'a%c' NOT ILIKE '%', 'a%c' NOT ILIKE 'a_c', 'a%c' NOT ILIKE 'A%', 'a%c' NOT ILIKE '%c';
+SELECT 'a%c' NOT ILIKE 'a\%c', 'a%c' NOT ILIKE '_%_%_', '' LIKE '%', '' LIKE 'a_c', '' LIKE 'A%', '' LIKE '%c';
+SELECT '' LIKE 'a\%c', '' LIKE '_%_%_', '' LIKE 'a\', '' NOT ILIKE '%', '' NOT ILIKE 'a_c', '' NOT ILIKE 'A%';
+SELECT '' NOT ILIKE '%c', '' NOT ILIKE 'a\%c', '' NOT ILIKE '_%_%_', '' NOT ILIKE 'a\', 'a%' LIKE 'a#%' ESCAPE '#';
+SELECT 'a%' LIKE 'a#%' ESCAPE '', 'abc' SIMILAR TO 'abc', 'abc' SIMILAR TO 'a', 'abc' SIMILAR TO '%(b|d)%';
+SELECT 'abc' SIMILAR TO 'a.c', 'abc' SIMILAR TO '[a-c]+', 'abc' SIMILAR TO '_{3}';
+SELECT substring('foobar' FROM '%#"o_b#"%' FOR '#');
+SELECT 'aéc' LIKE 'a\';
+SELECT 'aéc' NOT ILIKE 'a\';
+SELECT 'a%c' LIKE 'a\';
+SELECT 'a%c' NOT ILIKE 'a\';
+SELECT 'a%' LIKE 'a#%' ESCAPE '##';
+
+SELECT substring('Foo bar-12 [x]' FROM 'o+'), substring('Foo bar-12 [x]' FROM '(b)(a)');
+SELECT substring('Foo bar-12 [x]' FROM '\d{2}'), substring('Foo bar-12 [x]' FROM '\mb\w*\M');
+SELECT substring('Foo bar-12 [x]' FROM '\ybar'), substring('Foo bar-12 [x]' FROM '[[:upper:]]');
+SELECT substring('Foo bar-12 [x]' FROM '[][]'), substring('Foo bar-12 [x]' FROM '[^a-z ]+$');
+SELECT substring('Foo bar-12 [x]' FROM '(?i)FOO'), substring('Foo bar-12 [x]' FROM 'a{');
+SELECT substring('Foo bar-12 [x]' FROM 'o*?'), substring('Foo bar-12 [x]' FROM '^.{1,255}');
+SELECT substring('Foo bar-12 [x]' FROM '[\w-]{4,}'), substring('Foo bar-12 [x]' FROM '(z)?F'), 'Ab' ~ '^a';
+SELECT 'Ab' ~* '^a', 'Ab' !~ '^a', 'Ab' !~* '^a';
+SELECT substring('Foo bar-12 [x]' FROM '(');
+SELECT substring('Foo bar-12 [x]' FROM '[');
+SELECT substring('Foo bar-12 [x]' FROM '*');
+SELECT substring('Foo bar-12 [x]' FROM '\q');
+
+SELECT regexp_replace('banana', 'a', '<\1\&\\>'), regexp_replace('banana', 'a', '<\1\&\\>', 'g');
+SELECT regexp_replace('banana', 'a', '<\1\&\\>', 3), regexp_replace('banana', 'a', '<\1\&\\>', 1, 2);
+SELECT regexp_replace('banana', '(a)(n)', '<\1\&\\>'), regexp_replace('banana', '(a)(n)', '<\1\&\\>', 'g');
+SELECT regexp_replace('banana', '(a)(n)', '<\1\&\\>', 3), regexp_replace('banana', '(a)(n)', '<\1\&\\>', 1, 2);
+SELECT regexp_replace('banana', 'x*', '<\1\&\\>'), regexp_replace('banana', 'x*', '<\1\&\\>', 'g');
+SELECT regexp_replace('banana', 'x*', '<\1\&\\>', 3), regexp_replace('banana', 'x*', '<\1\&\\>', 1, 2);
+SELECT regexp_replace('banana', 'a*', '<\1\&\\>'), regexp_replace('banana', 'a*', '<\1\&\\>', 'g');
+SELECT regexp_replace('banana', 'a*', '<\1\&\\>', 3), regexp_replace('banana', 'a*', '<\1\&\\>', 1, 2);
+SELECT regexp_replace('banana', '^', '<\1\&\\>'), regexp_replace('banana', '^', '<\1\&\\>', 'g');
+SELECT regexp_replace('banana', '^', '<\1\&\\>', 3), regexp_replace('banana', '^', '<\1\&\\>', 1, 2);
+SELECT regexp_match('a1 b22', '\d+'), regexp_match('a1 b22', '(x)?(b)'), regexp_match('a1 b22', '\s*');
+SELECT regexp_match('a1 b22', 'z'), regexp_split_to_array('a1 b22', '\d+'), regexp_split_to_array('a1 b22', '(x)?(b)');
+SELECT regexp_split_to_array('a1 b22', '\s*'), regexp_split_to_array('a1 b22', 'z'), regexp_count('a1 b22', '\d+');
+SELECT regexp_count('a1 b22', '(x)?(b)'), regexp_count('a1 b22', '\s*'), regexp_count('a1 b22', 'z');
+SELECT regexp_substr('a1 b22', '\d+'), regexp_substr('a1 b22', '(x)?(b)'), regexp_substr('a1 b22', '\s*');
+SELECT regexp_substr('a1 b22', 'z'), regexp_instr('a1 b22', '\d+'), regexp_instr('a1 b22', '(x)?(b)');
+SELECT regexp_instr('a1 b22', '\s*'), regexp_instr('a1 b22', 'z'), regexp_like('a1 b22', '\d+');
+SELECT regexp_like('a1 b22', '(x)?(b)'), regexp_like('a1 b22', '\s*'), regexp_like('a1 b22', 'z');
+SELECT regexp_match(E'a\nB', '^b', 'i'), regexp_match(E'a\nB', '^b', 'in'), regexp_match(E'a\nB', 'a.b', 'i');
+SELECT regexp_match(E'a\nB', 'a.b', 'in');
+SELECT regexp_match(E'a\nB', '^b', 'g');
+SELECT regexp_match(E'a\nB', '^b', 'z');
+SELECT regexp_match(E'a\nB', 'a.b', 'g');
+SELECT regexp_match(E'a\nB', 'a.b', 'z');
+SELECT regexp_matches('a1b2', '(.)(\d)', 'g'), regexp_split_to_table('a b c', ' '), string_to_table('a,b', ',');
+-- refused
+SELECT 'aa' ~ '(a)\1';
+-- refused
+SELECT 'ab' ~ 'a(?=b)';

@@ -1,0 +1,115 @@
+-- Input, output, casts and modifiers of booleans and numbers.
+
+SELECT 't'::bool, 'TRUE'::bool, ' ye '::bool, 'on'::bool, 'of'::bool, '0'::bool, 'no'::bool, true::int, true::text;
+SELECT true::char(2), 5::bool;
+SELECT 'o'::bool;
+SELECT '2'::bool;
+SELECT ''::bool;
+SELECT true::int8;
+
+SELECT '0'::int2, '0'::int4, '0'::int8, '0'::oid, ' -12 '::int2, ' -12 '::int4, ' -12 '::int8, ' -12 '::oid;
+SELECT '+7'::int2, '+7'::int4, '+7'::int8, '+7'::oid, '32768'::int4, '32768'::int8, '32768'::oid, '-2147483648'::int4;
+SELECT '-2147483648'::int8, '-2147483648'::oid;
+SELECT '32768'::int2;
+SELECT '-2147483648'::int2;
+SELECT '9223372036854775808'::int2;
+SELECT '9223372036854775808'::int4;
+SELECT '9223372036854775808'::int8;
+SELECT '9223372036854775808'::oid;
+SELECT '1.0'::int2;
+SELECT '1.0'::int4;
+SELECT '1.0'::int8;
+SELECT '1.0'::oid;
+SELECT ''::int2;
+SELECT ''::int4;
+SELECT ''::int8;
+SELECT ''::oid;
+SELECT '1 2'::int2;
+SELECT '1 2'::int4;
+SELECT '1 2'::int8;
+SELECT '1 2'::oid;
+
+SELECT '-0'::float4, '-0'::float8, '.1'::float4, '.1'::float8, '1e6'::float4, '1e6'::float8, '123456.7'::float4;
+SELECT '123456.7'::float8, '1e15'::float4, '1e15'::float8, '123456789012345'::float4, '123456789012345'::float8;
+SELECT '0.0001'::float4, '0.0001'::float8, '0.00001'::float4, '0.00001'::float8, '1e23'::float4, '1e23'::float8;
+SELECT '9e9'::float4, '9e9'::float8, '1048576.25'::float4, '1048576.25'::float8, '1e39'::float8, '1e-46'::float8;
+SELECT 'nan'::float4, 'nan'::float8, '-inf'::float4, '-inf'::float8;
+SELECT '1e39'::float4;
+SELECT '1e-46'::float4;
+SELECT '1e309'::float4;
+SELECT '1e309'::float8;
+SELECT '1e'::float4;
+SELECT '1e'::float8;
+SELECT 'x'::float4;
+SELECT 'x'::float8;
+
+SELECT '0.00'::numeric, '-0'::numeric, '.5'::numeric, '5.'::numeric, '1e3'::numeric, '1.50e1'::numeric;
+SELECT '1e-20'::numeric, ' NaN'::numeric, '-Infinity'::numeric, '123456789012345678901234.5'::numeric;
+SELECT '.'::numeric;
+SELECT '1e200000'::numeric;
+SELECT '1e-20000'::numeric;
+SELECT '1e'::numeric;
+SELECT '--1'::numeric;
+
+SELECT (0.5)::numeric::int2, (0.5)::numeric::int8, (0.5)::numeric::float4, (0.5)::numeric::numeric;
+SELECT (0.5)::float8::int2, (0.5)::float8::int8, (0.5)::float8::float4, (0.5)::float8::numeric, (1.5)::numeric::int2;
+SELECT (1.5)::numeric::int8, (1.5)::numeric::float4, (1.5)::numeric::numeric, (1.5)::float8::int2, (1.5)::float8::int8;
+SELECT (1.5)::float8::float4, (1.5)::float8::numeric, (-2.5)::numeric::int2, (-2.5)::numeric::int8;
+SELECT (-2.5)::numeric::float4, (-2.5)::numeric::numeric, (-2.5)::float8::int2, (-2.5)::float8::int8;
+SELECT (-2.5)::float8::float4, (-2.5)::float8::numeric, (32767.5)::numeric::int8, (32767.5)::numeric::float4;
+SELECT (32767.5)::numeric::numeric, (32767.5)::float8::int8, (32767.5)::float8::float4, (32767.5)::float8::numeric;
+SELECT ('NaN')::numeric::float4, ('NaN')::numeric::numeric, ('NaN')::float8::float4, ('NaN')::float8::numeric;
+SELECT (1e19)::numeric::float4, (1e19)::numeric::numeric, (1e19)::float8::float4, (1e19)::float8::numeric;
+SELECT (32767.5)::numeric::int2;
+SELECT (32767.5)::float8::int2;
+SELECT ('NaN')::numeric::int2;
+SELECT ('NaN')::numeric::int8;
+SELECT ('NaN')::float8::int2;
+SELECT ('NaN')::float8::int8;
+SELECT (1e19)::numeric::int2;
+SELECT (1e19)::numeric::int8;
+SELECT (1e19)::float8::int2;
+SELECT (1e19)::float8::int8;
+
+SELECT 0::numeric(3,2), 0::numeric(4), 0::numeric(2,-2), 0::numeric(2,4), 0.004::numeric(3,2), 0.004::numeric(4);
+SELECT 0.004::numeric(2,-2), 0.004::numeric(2,4), 9.995::numeric(4), 9.995::numeric(2,-2), 1234.5::numeric(4);
+SELECT 1234.5::numeric(2,-2), 0.1::float4::numeric, 0.1::float4::float8, (-1)::oid, 4294967295::oid::int4;
+SELECT 9.995::numeric(3,2);
+SELECT 9.995::numeric(2,4);
+SELECT 1234.5::numeric(3,2);
+SELECT 1234.5::numeric(2,4);
+SELECT 'inf'::numeric(3,2);
+SELECT 'inf'::numeric(4);
+SELECT 'inf'::numeric(2,-2);
+SELECT 'inf'::numeric(2,4);
+SELECT 1::numeric(0);
+SELECT 1::numeric(1001);
+
+SELECT 1::int2 + 2, 1::int2 + 2.5, 1::int2 + 2::float4, 1::int2 + '2', 1::int2 / 2, 1::int2 / 2.5, 1::int2 / 2::float4;
+SELECT 1::int2 / '2', 1::int2 % 2, 1::int2 % 2.5, 1::int2 % '2', 1::int2 = 2, 1::int2 = 2.5, 1::int2 = 2::float4;
+SELECT 1::int2 = '2', 1::int8 + 2, 1::int8 + 2.5, 1::int8 + 2::float4, 1::int8 + '2', 1::int8 / 2, 1::int8 / 2.5;
+SELECT 1::int8 / 2::float4, 1::int8 / '2', 1::int8 % 2, 1::int8 % 2.5, 1::int8 % '2', 1::int8 = 2, 1::int8 = 2.5;
+SELECT 1::int8 = 2::float4, 1::int8 = '2', 1::numeric + 2, 1::numeric + 2.5, 1::numeric + 2::float4, 1::numeric + '2';
+SELECT 1::numeric / 2, 1::numeric / 2.5, 1::numeric / 2::float4, 1::numeric / '2', 1::numeric % 2, 1::numeric % 2.5;
+SELECT 1::numeric % '2', 1::numeric = 2, 1::numeric = 2.5, 1::numeric = 2::float4, 1::numeric = '2', 1::float4 + 2;
+SELECT 1::float4 + 2.5, 1::float4 + 2::float4, 1::float4 + '2', 1::float4 / 2, 1::float4 / 2.5, 1::float4 / 2::float4;
+SELECT 1::float4 / '2', 1::float4 = 2, 1::float4 = 2.5, 1::float4 = 2::float4, 1::float4 = '2';
+SELECT 1::int2 % 2::float4;
+SELECT 1::int8 % 2::float4;
+SELECT 1::numeric % 2::float4;
+SELECT 1::float4 % 2;
+SELECT 1::float4 % 2.5;
+SELECT 1::float4 % 2::float4;
+SELECT 1::float4 % '2';
+
+SELECT coalesce(1, 2.5), coalesce(1, 2::int8), coalesce(1, 2::float4), 1.0 = 1.00, 'nan'::float8 > 'inf';
+SELECT 'nan'::numeric > 'inf';
+SELECT '1' + '2';
+SELECT -'1';
+SELECT 1 + true;
+SELECT 1 = 'a'::text;
+SELECT coalesce(1, true);
+SELECT coalesce(1, 'x');
+SET extra_float_digits = 0;
+
+SELECT 0.1::float8 + 0.2, pi()::float4, 1e20::float8 / 3;

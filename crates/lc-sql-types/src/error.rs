@@ -15,7 +15,9 @@ macro_rules! bail {
 /// Makes an error: `error!(UNDEFINED_TABLE, "relation \"{name}\" does not exist")`.
 #[macro_export]
 macro_rules! error {
-    ($state:ident, $($message:tt)+) => { $crate::Error::formatted($crate::SqlState::$state, format_args!($($message)+)) };
+    ($state:ident, $($message:tt)+) => {
+        $crate::Error::formatted($crate::SqlState::$state, format_args!($($message)+))
+    };
 }
 
 /// An error or a notice. It is boxed to keep results small, and dereferences to its [`ErrorFields`].

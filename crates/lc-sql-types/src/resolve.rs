@@ -1,4 +1,4 @@
-//! Chooses among overloads and finds common types, by the rules of the chapter "Type Conversion" in PostgreSQL's manual.
+//! Chooses among overloads and finds common types, by the rules of "Type Conversion" in PostgreSQL's manual.
 
 use crate::{Coercion, Environment, Function, Result, Type, can_cast};
 
@@ -134,7 +134,7 @@ fn implicit(from: Type, to: Type) -> bool {
     can_cast(from, to, Coercion::Implicit)
 }
 
-/// The type of a `UNION`, `CASE` or `ARRAY`. The error has the place of the type that does not fit, and the choice so far.
+/// The type of a `UNION`, `CASE` or `ARRAY`. The error has the place of the misfit, and the choice so far.
 pub fn common_type(types: &[Type]) -> Result<Type, (usize, Type)> {
     let mut known = types.iter().copied().enumerate().filter(|(_, ty)| *ty != Type::UNKNOWN);
     let first = known.next().map_or(Type::TEXT, |(_, ty)| ty);

@@ -1,0 +1,228 @@
+//! The binder: resolves the names and types of a statement, and builds its tree of operators in the order of the text.
+
+mod call;
+mod coerce;
+mod cte;
+mod expr;
+mod from;
+mod group;
+mod modify;
+mod operator;
+mod query;
+mod relation;
+mod row;
+mod scope;
+mod select;
+mod subquery;
+mod window;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lc_sql_syntax::ast;
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
+
+pub(crate) use coerce::resolve_type;
+pub(crate) use row::RowExpr;
+pub(crate) use scope::Clause;
+use scope::{Level, Lockable};
+
+use crate::context::Context;
+use crate::memory::Reservation;
+use crate::plan::node::{Node, Subplan};
+use crate::plan::{Expr, Fields, Slot};
+use crate::schema::{ColumnId, Oid, View};
+
+/// The deepest nesting, counted through views and CTEs. With `OPERATORS_MAX`, it limits the stack of later stages.
+const DEPTH_MAX: usize = 1200;
+
+/// The most `FROM` items, windows and levels of set-returning functions in a statement.
+const OPERATORS_MAX: usize = 2000;
+
+/// PostgreSQL's limit for a select list and for a record.
+const COLUMNS_MAX: usize = 1664;
+
+/// The objects that a text names itself, without those that its views name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Dependencies {
+    pub relations: BTreeSet<Oid>,
+    pub columns: BTreeSet<(Oid, ColumnId)>,
+    /// The tables whose primary key lets the query read columns that it does not group by.
+    pub primary_keys: BTreeSet<Oid>,
+    /// Enums.
+    pub types: BTreeSet<Oid>,
+    /// The string literals that became values of other types, with their positions.
+    pub literals: Vec<(u32, Type, Value)>,
+}
+
+/// What a statement touches, also through views.
+#[derive(Default)]
+pub(crate) struct Effects {
+    pub reads: BTreeSet<Oid>,
+    pub writes: BTreeSet<Oid>,
+    /// The tables of `FOR UPDATE` and `FOR SHARE`.
+    pub locks: BTreeSet<Oid>,
+    pub calls_primary: bool,
+}
+
+/// A named column of a relation.
+#[derive(Clone)]
+pub(crate) struct Output {
+    pub name: String,
+    pub expr: Expr,
+    /// The column of a table or view that this one repeats.
+    pub origin: Option<(Oid, ColumnId)>,
+}
+
+/// A bound query. Its columns are expressions over the slots of its node.
+pub(crate) struct Relation {
+    pub node: Node,
+    pub columns: Vec<Output>,
+    lockable: Lockable,
+}
+
+pub(crate) struct Binder<'a, 'c> {
+    cx: &'a mut Context<'c>,
+    /// The query that is being bound, and those around it, outermost first.
+    level: Level,
+    outer: Vec<Level>,
+    /// The views that are being expanded, outermost first.
+    views: Vec<Arc<View>>,
+    depth: usize,
+    deepest: usize,
+    operators: usize,
+    memory: Reservation,
+    /// The fields of slots that hold records, where they are known.
+    records: BTreeMap<Slot, Fields>,
+    accepts_more_parameters: bool,
+    /// The position and number of each mention of a parameter that has no type yet.
+    untyped: BTreeSet<(u32, usize)>,
+    pub parameters: Vec<Type>,
+    pub slots: usize,
+    pub subplans: Vec<Subplan>,
+    pub dependencies: Dependencies,
+    pub effects: Effects,
+}
+
+impl Output {
+    fn new(name: impl Into<String>, expr: Expr) -> Output {
+        Output { name: name.into(), expr, origin: None }
+    }
+}
+
+impl Relation {
+    fn new(node: Node, columns: Vec<Output>) -> Relation {
+        Relation { node, columns, lockable: Ok(vec![]) }
+    }
+}
+
+impl<'a, 'c> Binder<'a, 'c> {
+    /// The types of parameters that are `declared` as unknown are inferred.
+    pub fn new(cx: &'a mut Context<'c>, declared: &[Type], accepts_more_parameters: bool) -> Self {
+        Binder {
+            memory: cx.reserve(),
+            cx,
+            level: Level::default(),
+            outer: vec![],
+            views: vec![],
+            depth: 0,
+            deepest: 0,
+            operators: 0,
+            records: BTreeMap::new(),
+            accepts_more_parameters,
+            untyped: BTreeSet::new(),
+            parameters: declared.to_vec(),
+            slots: 0,
+            subplans: vec![],
+            dependencies: Dependencies::default(),
+            effects: Effects::default(),
+        }
+    }
+
+    pub fn statement(&mut self, statement: &ast::Statement) -> Result<Relation> {
+        match statement {
+            ast::Statement::Query(query) => self.query(query),
+            ast::Statement::Insert(insert) => self.in_level(&insert.with, |binder| binder.insert(insert)),
+            ast::Statement::Update(update) => self.in_level(&update.with, |binder| binder.update(update)),
+            ast::Statement::Delete(delete) => self.in_level(&delete.with, |binder| binder.delete(delete)),
+            _ => Err(Error::unsupported("a statement other than SELECT, INSERT, UPDATE or DELETE in this place")),
+        }
+    }
+
+    /// Fails if a parameter, or one mention of it, has remained without a type.
+    pub fn check_parameters(&self) -> Result<()> {
+        if let Some((pos, index)) = self.untyped.iter().find(|(_, index)| self.parameters[*index] != Type::UNKNOWN) {
+            return Err(
+                error!(AMBIGUOUS_PARAMETER, "could not determine data type of parameter ${}", index + 1).at(*pos)
+            );
+        }
+        if let Some(index) = self.parameters.iter().position(|ty| *ty == Type::UNKNOWN) {
+            bail!(INDETERMINATE_DATATYPE, "could not determine data type of parameter ${}", index + 1);
+        }
+        Ok(())
+    }
+
+    /// The first of `count` new slots.
+    fn allocate(&mut self, count: usize) -> Slot {
+        self.slots += count;
+        self.slots - count
+    }
+
+    /// A new slot for the value of `expr`, and an expression that reads it.
+    fn slot_for(&mut self, expr: &Expr) -> (Slot, Expr) {
+        let slot = self.allocate(1);
+        self.records.extend(self.fields_of(expr).map(|fields| (slot, fields)));
+        (slot, Expr::slot(slot, expr.ty).with_typmod(expr.typmod).at(expr.pos))
+    }
+
+    /// Replaces an expression by a new slot, and returns the slot's definition.
+    fn extract(&mut self, expr: &mut Expr) -> (Slot, Expr) {
+        let (slot, reader) = self.slot_for(expr);
+        (slot, std::mem::replace(expr, reader))
+    }
+
+    /// Accounts for expressions. Views, `*` and `BETWEEN` can make a tree exponentially larger than its text.
+    fn charge(&mut self, exprs: usize) -> Result<()> {
+        self.memory.grow(exprs * 2 * size_of::<Expr>())
+    }
+
+    fn copy(&mut self, expr: &Expr) -> Result<Expr> {
+        self.charge(expr.size())?;
+        Ok(expr.clone())
+    }
+
+    fn count_operator(&mut self) -> Result<()> {
+        self.operators += 1;
+        if self.operators > OPERATORS_MAX {
+            bail!(STATEMENT_TOO_COMPLEX, "a statement can have at most {OPERATORS_MAX} FROM items and windows");
+        }
+        self.cx.check_interrupts()
+    }
+
+    /// Notes that the tree extends `height` levels below the current one.
+    fn reach(&mut self, height: usize) -> Result<()> {
+        self.deepest = self.deepest.max(self.depth + height);
+        if self.deepest > DEPTH_MAX {
+            bail!(STATEMENT_TOO_COMPLEX, "the statement is nested more than {DEPTH_MAX} levels deep");
+        }
+        Ok(())
+    }
+
+    fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.reach(1)?;
+        self.charge(1)?;
+        self.depth += 1;
+        let bound = bind(self);
+        self.depth -= 1;
+        bound
+    }
+
+    /// The dependencies, unless the text that is being bound is that of a view.
+    fn own_dependencies(&mut self) -> Option<&mut Dependencies> {
+        self.views.is_empty().then_some(&mut self.dependencies)
+    }
+
+    fn type_name(&self, ty: Type) -> String {
+        ty.display(self.cx)
+    }
+}

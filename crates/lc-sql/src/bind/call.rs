@@ -1,0 +1,256 @@
+//! Calls of functions and aggregates.
+
+use lc_sql_syntax::ast;
+use lc_sql_types::{
+    Body, Cast, Function, KeyOrder, Resolved, Result, Type, bail, error, functions_named, parameter_names,
+    resolve_function,
+};
+
+use super::coerce::{check_qualifiers, is_built_in};
+use super::expr::refuse_sets;
+use super::window::WINDOW_FUNCTIONS;
+use super::{Binder, Clause};
+use crate::plan::node::{AggregateCall, SortKey, WindowFunction};
+use crate::plan::{Callee, Expr, Op, Slots};
+use crate::routine::Routine;
+
+const ARGUMENTS_MAX: usize = 100;
+
+#[derive(Clone, Copy)]
+enum Candidate {
+    Function(&'static Function),
+    Routine(&'static Routine),
+    Window(&'static WindowFunction),
+}
+
+pub(super) fn key_order(key: &ast::OrderBy) -> KeyOrder {
+    KeyOrder { descending: key.descending, nulls_first: key.nulls_first }
+}
+
+/// Puts named arguments into their positions, and fills the gaps with defaults.
+fn arrange(call: &ast::Call, mut args: Vec<Expr>) -> Result<Vec<Expr>> {
+    let mut named: Vec<_> = call.arg_names.iter().zip(args.split_off(args.len() - call.arg_names.len())).collect();
+    for (parameter, default) in parameter_names(&call.name.name).iter().skip(args.len()) {
+        match (named.iter().position(|(name, _)| name == parameter), default) {
+            (Some(index), _) => args.push(named.remove(index).1),
+            (None, Some(default)) => args.push(Expr::constant(*default, Type::UNKNOWN)),
+            (None, None) => break,
+        }
+    }
+    if let Some((name, _)) = named.first() {
+        bail!(UNDEFINED_FUNCTION, "function {} with an argument named \"{name}\" does not exist", call.name.name);
+    }
+    Ok(args)
+}
+
+fn refuse_aggregate_syntax(call: &ast::Call) -> Result<()> {
+    let clauses = [
+        (call.star, "*"),
+        (call.distinct, "DISTINCT"),
+        (!call.order_by.is_empty(), "ORDER BY"),
+        (call.filter.is_some(), "FILTER"),
+        (call.over.is_some(), "OVER"),
+    ];
+    match clauses.iter().find(|(is_present, _)| *is_present) {
+        Some((_, clause)) => {
+            bail!(WRONG_OBJECT_TYPE, "{clause} specified, but {} is not an aggregate function", call.name.name)
+        }
+        None => Ok(()),
+    }
+}
+
+impl Binder<'_, '_> {
+    pub(super) fn value_function(&mut self, name: &str, precision: Option<u32>) -> Result<Expr> {
+        let precision = precision.map(|digits| digits.min(6) as i32);
+        let args = precision.iter().map(|digits| Expr::constant(*digits, Type::INT4)).collect();
+        Ok(self.built_in(name, args)?.with_typmod(precision.unwrap_or(-1)))
+    }
+
+    pub(super) fn built_in(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        self.apply(&ast::Call { name: ast::Name::new(None, name), ..ast::Call::default() }, args)
+    }
+
+    pub(super) fn call(&mut self, call: &ast::Call, pos: u32) -> Result<Expr> {
+        let mut args = self.exprs(&call.args)?;
+        if !call.arg_names.is_empty() {
+            args = arrange(call, args).map_err(|error| error.at(pos))?;
+        }
+        for key in call.order_by.iter().filter(|_| call.within_group) {
+            args.push(self.expr(&key.expr)?);
+        }
+        check_qualifiers(self.cx, &call.name)?;
+        let bound = if call.name.name == "grouping" { self.grouping(call, args) } else { self.apply(call, args) };
+        bound.map_err(|error| error.at(pos))
+    }
+
+    fn resolve(&self, call: &ast::Call, args: &[Expr]) -> Result<Resolved<Candidate>> {
+        let name = &*call.name.name;
+        if args.len() > ARGUMENTS_MAX {
+            bail!(TOO_MANY_ARGUMENTS, "cannot pass more than {ARGUMENTS_MAX} arguments to a function");
+        }
+        let mut types: Vec<_> = args.iter().map(|arg| arg.ty).collect();
+        if let Some(last) = types.last_mut().filter(|last| call.variadic && **last != Type::UNKNOWN) {
+            *last = last.element().ok_or_else(|| error!(DATATYPE_MISMATCH, "VARIADIC argument must be an array"))?;
+        }
+        let is_visible = is_built_in(&call.name) || name.starts_with("_pg_");
+        let functions =
+            functions_named(name).iter().map(|function| (Candidate::Function(function), &function.signature));
+        let routines = Routine::named(name).iter().map(|(routine, signature)| (Candidate::Routine(routine), signature));
+        let windows = WINDOW_FUNCTIONS.iter().map(|(function, signature)| (Candidate::Window(function), signature));
+        let candidates = functions.chain(routines).chain(windows.filter(|(_, signature)| signature.name == name));
+        resolve_function(
+            name,
+            candidates.filter(|(_, signature)| is_visible && (signature.variadic || !call.variadic)),
+            &types,
+            self.cx,
+        )
+    }
+
+    fn apply(&mut self, call: &ast::Call, mut args: Vec<Expr>) -> Result<Expr> {
+        let name = &*call.name.name;
+        let Resolved { function: candidate, args: mut types, result } = match (self.resolve(call, &args), &args[..]) {
+            (Err(error), [arg]) if is_built_in(&call.name) => {
+                // A type's name can be called like a function.
+                let ty = Type::from_name(name).filter(|ty| Cast::find(arg.ty, *ty).is_some()).ok_or(error)?;
+                refuse_aggregate_syntax(call)?;
+                return self.cast(args.remove(0), (ty, -1), 0);
+            }
+            (resolved, _) => resolved?,
+        };
+        if let Some(last) = types.last_mut().filter(|_| call.variadic) {
+            *last = last.array();
+        }
+        let args = self.convert_all(args, &types)?;
+        let op = match candidate {
+            Candidate::Window(function) => return self.window_call(call, function.clone(), args, result),
+            Candidate::Routine(routine) => {
+                self.effects.calls_primary |= routine.needs_primary;
+                Op::Routine(routine)
+            }
+            Candidate::Function(function) => match (function.body, Callee { function, types }) {
+                (Body::Aggregate(_) | Body::OrderedSet(_), callee) => {
+                    return self.aggregate(call, callee, args, result);
+                }
+                (Body::Scalar(_), callee) if call.variadic => Op::Variadic(callee),
+                (_, callee) => Op::Call(callee),
+            },
+        };
+        refuse_aggregate_syntax(call)?;
+        let expr = Expr::new(op, args, result).at(0);
+        if expr.returns_set()
+            && !matches!(self.level.clause, Clause::Select | Clause::GroupBy | Clause::FromFunction | Clause::InsertRow)
+        {
+            refuse_sets(&expr, self.level.clause.name())?;
+        }
+        Ok(expr)
+    }
+
+    pub(super) fn sort_keys(&mut self, keys: &[ast::OrderBy]) -> Result<Vec<SortKey>> {
+        let bind = |key: &ast::OrderBy| {
+            let mut expr = self.expr(&key.expr)?;
+            self.comparable(&mut expr, "ordering")?;
+            Ok(SortKey { expr, order: key_order(key) })
+        };
+        keys.iter().map(bind).collect()
+    }
+
+    pub(super) fn call_filter(&mut self, call: &ast::Call) -> Result<Option<Expr>> {
+        let terms = self.condition(call.filter.as_ref(), Clause::Filter)?;
+        Ok((!terms.is_empty()).then(|| Expr::connect(Op::And, terms)))
+    }
+
+    fn aggregate(&mut self, call: &ast::Call, callee: Callee, mut args: Vec<Expr>, result: Type) -> Result<Expr> {
+        let name = &call.name.name;
+        match (matches!(callee.function.body, Body::OrderedSet(_)), call.within_group) {
+            (true, _) if call.order_by.len() != 1 || !call.within_group => {
+                bail!(WRONG_OBJECT_TYPE, "WITHIN GROUP with one key is required for ordered-set aggregate {name}")
+            }
+            (false, true) => {
+                bail!(WRONG_OBJECT_TYPE, "{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP")
+            }
+            _ if args.is_empty() && !call.star => {
+                bail!(WRONG_OBJECT_TYPE, "{name}(*) must be used to call a parameterless aggregate function")
+            }
+            _ if call.over.is_some() => return self.window_call(call, WindowFunction::Aggregate(callee), args, result),
+            _ => {}
+        }
+        let (direct, mut order) = if call.within_group {
+            let direct = args.drain(..args.len() - 1).collect();
+            self.comparable(&mut args[0], "ordering")?;
+            (direct, vec![SortKey { expr: args[0].clone(), order: key_order(&call.order_by[0]) }])
+        } else {
+            (vec![], self.sort_keys(&call.order_by)?)
+        };
+        if call.distinct {
+            let is_argument = |key: &Expr| {
+                args.iter()
+                    .any(|arg| arg == key || matches!(arg.op, Op::Cast { explicit: false, .. }) && arg.args[0] == *key)
+            };
+            if let Some(key) = order.iter().find(|key| !is_argument(&key.expr)) {
+                let error = error!(
+                    INVALID_COLUMN_REFERENCE,
+                    "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
+                );
+                return Err(error.at(key.expr.pos));
+            }
+            args.iter_mut().try_for_each(|arg| self.comparable(arg, "equality"))?;
+            // PostgreSQL removes duplicates by sorting, and applications rely on that order in lists.
+            if name.ends_with("_agg") {
+                order.extend(args.iter().map(SortKey::ascending));
+            }
+        }
+        let mut bound = AggregateCall {
+            callee,
+            result,
+            args,
+            direct,
+            distinct: call.distinct,
+            order,
+            filter: self.call_filter(call)?,
+        };
+        let direct = bound.direct.clone();
+        let distance = self.owner(bound.exprs().map(|expr| &*expr).chain(&direct).collect())?;
+        let is_volatile = bound.exprs().any(|expr| expr.is_volatile());
+        let (slot, reader) = self.slot_for(&Expr::new(Op::Call(bound.callee.clone()), bound.args.clone(), result));
+        let aggregates = &mut self.level_at(distance).aggregates;
+        if let Some((earlier, _)) = aggregates.iter().find(|(_, other)| !is_volatile && *other == bound) {
+            return Ok(Expr::slot(*earlier, result));
+        }
+        aggregates.push((slot, bound));
+        Ok(reader)
+    }
+
+    fn grouping(&mut self, call: &ast::Call, args: Vec<Expr>) -> Result<Expr> {
+        refuse_aggregate_syntax(call)?;
+        if args.len() > 31 {
+            bail!(TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments");
+        }
+        let (distance, slot) = (self.owner(args.iter().collect())?, self.allocate(1));
+        self.level_at(distance).groupings.push((slot, args));
+        Ok(Expr::slot(slot, Type::INT4))
+    }
+
+    /// The distance to the query that computes an aggregate: the innermost one whose columns its arguments read.
+    fn owner(&mut self, args: Vec<&Expr>) -> Result<usize> {
+        self.cx.check_interrupts()?;
+        let mut slots = Slots::new();
+        args.iter().for_each(|arg| arg.add_slots(&mut slots));
+        let distance =
+            slots.last().and_then(|last| self.levels().position(|level| level.first_slot <= *last)).unwrap_or(0);
+        let level = self.level_at(distance);
+        for arg in args {
+            if let Some(inner) = level.find_aggregate(arg) {
+                return Err(error!(GROUPING_ERROR, "aggregate function calls cannot be nested").at(inner.pos));
+            }
+            if let Some(inner) = level.find_window_call(arg) {
+                return Err(error!(GROUPING_ERROR, "aggregate function calls cannot contain window function calls")
+                    .at(inner.pos));
+            }
+            refuse_sets(arg, "aggregate function calls")?;
+        }
+        if !matches!(level.clause, Clause::Select | Clause::Having | Clause::Window) {
+            bail!(GROUPING_ERROR, "aggregate functions are not allowed in {}", level.clause.name());
+        }
+        Ok(distance)
+    }
+}

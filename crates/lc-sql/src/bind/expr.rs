@@ -1,0 +1,296 @@
+//! Scalar expressions, other than operators, calls and subqueries.
+
+use lc_sql_syntax::ast::{self, ExprKind, IsTest, Literal, Subscript};
+use lc_sql_types::{Error, Result, Type, Value, error};
+
+use super::coerce::is_built_in;
+use super::{Binder, COLUMNS_MAX, Clause, Output, resolve_type};
+use crate::plan::node::Usage;
+use crate::plan::{Expr, Fields, Op};
+
+fn literal(literal: &Literal) -> Result<Expr> {
+    Ok(match literal {
+        Literal::Null => Expr::default(),
+        Literal::Bool(value) => Expr::constant(*value, Type::BOOL),
+        Literal::Integer(value) => {
+            Expr::constant(*value, if i32::try_from(*value).is_ok() { Type::INT4 } else { Type::INT8 })
+        }
+        Literal::Numeric(text) => Value::number_literal(text).map(|(value, ty)| Expr::constant(value, ty))?,
+        Literal::String(text) => Expr::constant(text.as_str(), Type::UNKNOWN),
+    })
+}
+
+/// A record whose fields are called `f1`, `f2` and so on.
+pub(super) fn record(values: Vec<Expr>) -> Expr {
+    let fields = values.iter().zip(1..).map(|(value, number)| (format!("f{number}"), value.ty)).collect();
+    Expr::new(Op::Row(fields), values, Type::RECORD)
+}
+
+pub(super) fn array_of(element: Type) -> Result<Type> {
+    match element.array() {
+        _ if element.is_array() => Err(Error::unsupported("an array with more than one dimension")),
+        array if array.oid() == 0 => Err(error!(UNDEFINED_OBJECT, "could not find array type for data type {element}")),
+        array => Ok(array),
+    }
+}
+
+pub(super) fn refuse_sets(expr: &Expr, construct: &str) -> Result<()> {
+    let Some(call) = expr.find(&Expr::returns_set) else { return Ok(()) };
+    Err(error!(FEATURE_NOT_SUPPORTED, "set-returning functions are not allowed in {construct}").at(call.pos))
+}
+
+impl Binder<'_, '_> {
+    pub(super) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let bound = self.nested(|binder| binder.unplaced(&expr.kind, expr.pos.0))?;
+        let is_typed_literal = bound.pos > 0 && bound.as_constant().is_some();
+        Ok(if is_typed_literal { bound } else { bound.at(expr.start().0) })
+    }
+
+    pub(super) fn exprs(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|expr| self.expr(expr)).collect()
+    }
+
+    /// The terms of a `WHERE` or a similar clause.
+    pub(super) fn condition(&mut self, expr: Option<&ast::Expr>, clause: Clause) -> Result<Vec<Expr>> {
+        let Some(expr) = expr else { return Ok(vec![]) };
+        Ok(self.in_clause(clause, |binder| binder.typed(expr, Type::BOOL, clause.name()))?.conjuncts())
+    }
+
+    fn unplaced(&mut self, kind: &ExprKind, pos: u32) -> Result<Expr> {
+        match kind {
+            ExprKind::Literal(value) => literal(value).map_err(|error| error.at(pos)),
+            ExprKind::Parameter(number) => self.parameter(*number, pos),
+            ExprKind::Column(names) => self.column(names, pos).map(|column| column.expr),
+            ExprKind::Star(names) => self.whole_row(names, pos),
+            ExprKind::Default => Err(error!(SYNTAX_ERROR, "DEFAULT is not allowed in this context").at(pos)),
+            ExprKind::ValueFunction { name, precision } => self.value_function(name, *precision),
+            ExprKind::Unary { op, operand } => {
+                self.expr(operand).and_then(|operand| self.operator(op, vec![operand], pos))
+            }
+            ExprKind::Binary { op, left, right } => self.binary(op, left, right, pos),
+            ExprKind::And(terms) => self.logical(Op::And, terms, "AND"),
+            ExprKind::Or(terms) => self.logical(Op::Or, terms, "OR"),
+            ExprKind::Not(operand) => self.logical(Op::Not, std::slice::from_ref(operand), "NOT"),
+            ExprKind::Is { operand, test: IsTest::Null, negated } => Ok(self.expr(operand)?.null_test(*negated)),
+            &ExprKind::Is { ref operand, test, negated } => {
+                self.logical(Op::Is { test, negated }, std::slice::from_ref(operand), "IS")
+            }
+            ExprKind::IsDistinct { left, right, negated } => self.distinct_from(left, right, *negated, pos),
+            ExprKind::Between { operand, low, high, negated, symmetric } => {
+                self.between(operand, [low, high], *negated, *symmetric, pos)
+            }
+            ExprKind::InList { operand, list, negated } => self.in_list(operand, list, *negated, pos),
+            ExprKind::Quantified { op, quantifier, left, array } => {
+                let operands = [self.expr(left)?, self.expr(array)?];
+                self.quantified(op, *quantifier, operands, pos)
+            }
+            ExprKind::QuantifiedQuery { op, quantifier, left, query } => {
+                self.quantified_query(op, *quantifier, left, query, pos)
+            }
+            ExprKind::Exists(query) => self.subquery(query, Usage::Exists, pos),
+            ExprKind::Subquery(query) => self.subquery(query, Usage::Scalar, pos),
+            ExprKind::ArrayQuery(query) => self.subquery(query, Usage::Array, pos),
+            ExprKind::Array(items) if items.is_empty() => {
+                Err(error!(INDETERMINATE_DATATYPE, "cannot determine type of empty array").at(pos))
+            }
+            ExprKind::Array(items) => self.alternatives(Op::Array, items, "ARRAY"),
+            ExprKind::Row(items) => self.expanded(items).map(record),
+            ExprKind::Case { operand, branches, otherwise } => {
+                self.case(operand.as_deref(), branches, otherwise.as_deref())
+            }
+            ExprKind::Coalesce(items) => self.alternatives(Op::Coalesce, items, "COALESCE"),
+            ExprKind::Greatest(items) => self.alternatives(Op::Greatest, items, "GREATEST"),
+            ExprKind::Least(items) => self.alternatives(Op::Least, items, "LEAST"),
+            ExprKind::NullIf(left, right) => self.null_if(left, right, pos),
+            ExprKind::Cast { operand, ty } => self.written_cast(operand, ty, pos),
+            ExprKind::Collate { operand, collation } => self.collate(operand, collation, pos),
+            ExprKind::Call(call) => self.call(call, pos),
+            ExprKind::Subscript { operand, subscripts } => {
+                self.expr(operand).and_then(|operand| self.subscript(operand, subscripts))
+            }
+            ExprKind::Field { operand, field: Some(name) } => self.field(operand, name),
+            ExprKind::Field { field: None, .. } => {
+                Err(Error::unsupported("row expansion with \"*\" in this place").at(pos))
+            }
+        }
+    }
+
+    fn logical(&mut self, op: Op, terms: &[ast::Expr], construct: &str) -> Result<Expr> {
+        Ok(Expr::boolean(op, terms.iter().map(|term| self.typed(term, Type::BOOL, construct)).collect::<Result<_>>()?))
+    }
+
+    fn alternatives(&mut self, op: Op, items: &[ast::Expr], construct: &str) -> Result<Expr> {
+        let mut items = self.exprs(items)?;
+        let (ty, typmod) = self.unify(items.iter_mut().collect(), construct)?;
+        let mut expr = Expr::new(op, items, ty).with_typmod(typmod).at(0);
+        match expr.op {
+            Op::Array => expr.ty = array_of(ty)?,
+            Op::Coalesce => refuse_sets(&expr, construct)?,
+            _ => self.comparable(&mut expr, "ordering")?,
+        }
+        Ok(expr)
+    }
+
+    fn case(
+        &mut self,
+        operand: Option<&ast::Expr>,
+        branches: &[(ast::Expr, ast::Expr)],
+        otherwise: Option<&ast::Expr>,
+    ) -> Result<Expr> {
+        let mut operand = operand.map(|operand| self.expr(operand)).transpose()?;
+        operand.iter_mut().try_for_each(|operand| self.settle(operand))?;
+        let mut args = Vec::new();
+        for (when, then) in branches {
+            let mut test = self.expr(when)?;
+            if let Some(operand) = &operand {
+                let keyword = test.pos.saturating_sub("WHEN ".len() as u32);
+                test = self.operator("=", vec![Expr::new(Op::Operand, vec![], operand.ty), test], keyword)?;
+            }
+            args.extend([self.require(test, Type::BOOL, "CASE/WHEN")?, self.expr(then)?]);
+        }
+        let mut otherwise = otherwise.map(|otherwise| self.expr(otherwise)).transpose()?.unwrap_or_default();
+        // The ELSE result has the first say in the type.
+        let (ty, typmod) =
+            self.unify([&mut otherwise].into_iter().chain(args.iter_mut().skip(1).step_by(2)).collect(), "CASE")?;
+        args.push(otherwise);
+        let mut case = Expr::new(Op::Case, args, ty);
+        if let Some(operand) = operand {
+            case = Expr::new(Op::Let, vec![operand, case], ty);
+        }
+        refuse_sets(&case, "CASE")?;
+        Ok(case.with_typmod(typmod))
+    }
+
+    fn written_cast(&mut self, operand: &ast::Expr, name: &ast::TypeName, pos: u32) -> Result<Expr> {
+        let (ty, typmod) = resolve_type(self.cx, name)?;
+        let operand = match &operand.kind {
+            ExprKind::Array(items) if ty.is_array() => {
+                let mut elements = Vec::new();
+                for item in self.exprs(items)? {
+                    if item.ty.is_array() {
+                        array_of(item.ty)?;
+                    }
+                    let pos = item.pos;
+                    elements.push(self.cast(item, (ty.base(), typmod), pos)?);
+                }
+                Expr::new(Op::Array, elements, ty).with_typmod(typmod)
+            }
+            _ => self.expr(operand)?,
+        };
+        self.cast(operand, (ty, typmod), pos)
+    }
+
+    /// All collations that exist sort by bytes.
+    fn collate(&mut self, operand: &ast::Expr, collation: &ast::Name, pos: u32) -> Result<Expr> {
+        let operand = self.expr(operand)?;
+        if !operand.ty.base().is_string() && operand.ty != Type::UNKNOWN {
+            return Err(error!(DATATYPE_MISMATCH, "collations are not supported by type {}", operand.ty).at(pos));
+        }
+        if !is_built_in(collation) || !["default", "C", "POSIX", "ucs_basic"].contains(&&*collation.name) {
+            return Err(error!(
+                UNDEFINED_OBJECT,
+                "collation \"{}\" for encoding \"UTF8\" does not exist", collation.name
+            )
+            .at(pos));
+        }
+        Ok(operand)
+    }
+
+    pub(super) fn subscript(&mut self, operand: Expr, subscripts: &[Subscript]) -> Result<Expr> {
+        let Expr { ty, typmod, pos, .. } = operand;
+        let mut args = vec![operand];
+        if ty == Type::JSONB {
+            for subscript in subscripts {
+                let Subscript::Index(key) = subscript else {
+                    return Err(error!(DATATYPE_MISMATCH, "jsonb subscript does not support slices").at(pos));
+                };
+                let mut key = self.expr(key)?;
+                self.settle(&mut key)?;
+                let key_type = if key.ty.is_string() { Type::TEXT } else { Type::INT4 };
+                args.push(self.require(key, key_type, "a subscript")?);
+            }
+            return Ok(Expr::new(Op::Element, args, ty));
+        }
+        let Some(element) = ty.element() else {
+            return Err(error!(
+                DATATYPE_MISMATCH,
+                "cannot subscript type {ty} because it does not support subscripting"
+            )
+            .at(pos));
+        };
+        let (op, ty, bounds) = match subscripts {
+            [Subscript::Index(index)] => (Op::Element, element, vec![Ok(index)]),
+            [Subscript::Slice(low, high)] => {
+                (Op::Slice, element.array(), vec![low.as_ref().ok_or(i32::MIN), high.as_ref().ok_or(i32::MAX)])
+            }
+            _ => return Err(Error::unsupported("an array with more than one dimension").at(pos)),
+        };
+        for bound in bounds {
+            args.push(match bound {
+                Ok(written) => self.typed(written, Type::INT4, "a subscript")?,
+                Err(extreme) => Expr::constant(extreme, Type::INT4),
+            });
+        }
+        Ok(Expr::new(op, args, ty).with_typmod(typmod))
+    }
+
+    /// The fields of a record, or of the records in an array, if they are known before execution.
+    pub(super) fn fields_of(&self, expr: &Expr) -> Option<Fields> {
+        match &expr.op {
+            _ if expr.ty.base() != Type::RECORD => None,
+            Op::Row(fields) | Op::JsonRecord(fields) => Some(fields.clone()),
+            Op::Slot(slot) => self.records.get(slot).cloned(),
+            Op::Subquery { id, .. } => self.fields_of(self.subplans[*id].outputs.first()?),
+            Op::Call(callee) if !callee.function.signature.columns.is_empty() => Some(callee.fields()),
+            Op::Field(_) => None,
+            _ => expr.args.iter().find_map(|arg| self.fields_of(arg)),
+        }
+    }
+
+    fn record_operand(&mut self, operand: &ast::Expr) -> Result<(Expr, Fields)> {
+        let record = self.expr(operand)?;
+        if record.ty != Type::RECORD {
+            return Err(error!(WRONG_OBJECT_TYPE, "type {} is not composite", self.type_name(record.ty)).at(record.pos));
+        }
+        let fields =
+            self.fields_of(&record).ok_or_else(|| error!(WRONG_OBJECT_TYPE, "record type has not been registered"))?;
+        Ok((record, fields))
+    }
+
+    fn field(&mut self, operand: &ast::Expr, name: &str) -> Result<Expr> {
+        let (mut record, fields) = self.record_operand(operand)?;
+        match fields.iter().position(|field| field.0 == name) {
+            Some(index) if matches!(record.op, Op::Row(_)) => Ok(record.args.swap_remove(index)),
+            Some(index) => Ok(Expr::new(Op::Field(index), vec![record], fields[index].1)),
+            None => {
+                Err(error!(UNDEFINED_COLUMN, "could not identify column \"{name}\" in record data type").at(record.pos))
+            }
+        }
+    }
+
+    /// Adds the columns that an item of a list stands for: several if it ends with `*`.
+    pub(super) fn expand(&mut self, item: &ast::Expr, alias: Option<&str>, columns: &mut Vec<Output>) -> Result<()> {
+        let name = || alias.unwrap_or_else(|| item.column_name()).to_owned();
+        match &item.kind {
+            ExprKind::Star(names) => columns.extend(self.star(names, item.pos.0)?),
+            ExprKind::Column(names) => columns.push(Output { name: name(), ..self.column(names, item.pos.0)? }),
+            ExprKind::Field { operand, field: None } => {
+                let (record, fields) = self.record_operand(operand)?;
+                for (index, (name, ty)) in fields.iter().enumerate() {
+                    columns.push(Output::new(name, Expr::new(Op::Field(index), vec![self.copy(&record)?], *ty)));
+                }
+            }
+            _ => columns.push(Output::new(name(), self.expr(item)?)),
+        }
+        if columns.len() > COLUMNS_MAX {
+            return Err(error!(TOO_MANY_COLUMNS, "target lists can have at most {COLUMNS_MAX} entries"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn expanded(&mut self, items: &[ast::Expr]) -> Result<Vec<Expr>> {
+        let mut columns = Vec::new();
+        items.iter().try_for_each(|item| self.expand(item, Some(""), &mut columns))?;
+        Ok(columns.into_iter().map(|column| column.expr).collect())
+    }
+}

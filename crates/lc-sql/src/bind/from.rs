@@ -1,0 +1,221 @@
+//! The `FROM` clause: subqueries, functions and joins.
+
+use lc_sql_syntax::ast::{self, ExprKind, FromItem, JoinCondition, JoinKind};
+use lc_sql_types::{Result, Type, bail, error};
+
+use super::expr::refuse_sets;
+use super::scope::Range;
+use super::{Binder, Clause, Output, Relation, resolve_type};
+use crate::plan::node::{Functions, Node, Step};
+use crate::plan::{Expr, Fields, Op, Slot, Slots};
+
+/// Removes the column that `USING` names from one side of a join.
+fn take_common(columns: &mut Vec<Output>, name: &str, side: &str) -> Result<Output> {
+    let mut found: Vec<_> = columns.extract_if(.., |column| column.name == name).collect();
+    if found.len() > 1 {
+        bail!(AMBIGUOUS_COLUMN, "common column name \"{name}\" appears more than once in {side} table");
+    }
+    found.pop().ok_or_else(|| {
+        error!(UNDEFINED_COLUMN, "column \"{name}\" specified in USING clause does not exist in {side} table")
+    })
+}
+
+impl Binder<'_, '_> {
+    /// The product of `first` and the items. Their ranges are added to the level.
+    pub(super) fn from(&mut self, mut first: Option<Node>, items: &[FromItem]) -> Result<Node> {
+        for item in items {
+            let node = self.item(item)?;
+            first = Some(match first {
+                Some(earlier) => earlier.join(node, [false; 2], vec![]),
+                None => node,
+            });
+        }
+        Ok(first.unwrap_or_default())
+    }
+
+    fn item(&mut self, item: &FromItem) -> Result<Node> {
+        self.count_operator()?;
+        let ((node, range), alias) = match item {
+            FromItem::Table(table) => (self.named_relation(table)?, table.alias.as_ref()),
+            FromItem::Function(function) => (self.functions(function)?, function.alias.as_ref()),
+            FromItem::Join(join) => (self.nested(|binder| binder.join(join))?, join.alias.as_ref()),
+            FromItem::Subquery { query, lateral, alias } => {
+                let hidden = if *lateral { 0 } else { self.level.ranges.len() };
+                (self.hiding(hidden, |binder| binder.derived_table(query))?, Some(alias))
+            }
+        };
+        self.charge(range.columns.len())?;
+        self.level.add_range(range.aliased(alias)?)?;
+        Ok(node)
+    }
+
+    /// Each column gets a slot of its own that the node defines, so that an outer join can set it to NULL.
+    pub(super) fn derived_table(&mut self, query: &ast::Query) -> Result<(Node, Range)> {
+        let Relation { node, mut columns, lockable } = self.query(query)?;
+        let mut unused: Slots = node.defined();
+        let computed =
+            columns.iter_mut().filter(|column| !column.expr.as_slot().is_some_and(|slot| unused.remove(&slot)));
+        let values = computed.map(|column| self.extract(&mut column.expr)).collect();
+        Ok((node.map(values), Range { lockable, ..Range::new("", columns) }))
+    }
+
+    /// Slots for the results of a call. `name` is that of a result without a name of its own.
+    fn function_columns(&mut self, call: &Expr, name: &str) -> (Vec<Slot>, Vec<Output>) {
+        let fields = if let Op::Call(callee) = &call.op { callee.fields() } else { Fields::default() };
+        if fields.is_empty() || !call.returns_set() {
+            let (slot, reader) = self.slot_for(call);
+            return (vec![slot], vec![Output::new(name, reader)]);
+        }
+        let slots = self.allocate(fields.len())..;
+        slots.zip(fields.iter()).map(|(slot, (name, ty))| (slot, Output::new(name, Expr::slot(slot, *ty)))).unzip()
+    }
+
+    fn functions(&mut self, from: &ast::FromFunction) -> Result<(Node, Range)> {
+        let mut functions = Functions { calls: vec![], ordinality: None };
+        let (mut columns, mut values) = (Vec::new(), Vec::new());
+        for written in &from.calls {
+            let (call, defined) =
+                self.in_clause(Clause::FromFunction, |binder| binder.table_function(written, from))?;
+            call.args.iter().try_for_each(|arg| refuse_sets(arg, "the arguments of functions in FROM"))?;
+            let alias = from.alias.as_ref().filter(|_| from.calls.len() == 1);
+            let (slots, results) =
+                self.function_columns(&call, alias.map_or(written.column_name(), |alias| &alias.name));
+            functions.calls.push((call, slots));
+            let mut record = results[0].expr.clone();
+            if let Some(fields) = defined {
+                record = Expr::new(Op::JsonRecord(fields), vec![record], Type::RECORD);
+                values.push(self.extract(&mut record));
+            }
+            let Some(fields) = self.fields_of(&record).filter(|_| record.ty == Type::RECORD && results.len() == 1)
+            else {
+                columns.extend(results);
+                continue;
+            };
+            for (index, (name, ty)) in fields.iter().enumerate() {
+                let mut field = Expr::new(Op::Field(index), vec![record.clone()], *ty);
+                if let Some(written) = from.column_types.get(index) {
+                    field = self.assign(field, resolve_type(self.cx, written)?, None)?;
+                }
+                values.push(self.extract(&mut field));
+                columns.push(Output::new(name, field));
+            }
+        }
+        functions.ordinality = from.ordinality.then(|| self.allocate(1));
+        columns.extend(functions.ordinality.map(|slot| Output::new("ordinality", Expr::slot(slot, Type::INT8))));
+        let range = Range {
+            scalar: columns.len() == 1 && values.is_empty(),
+            ..Range::new(from.calls[0].column_name(), columns)
+        };
+        let (records, fields) = values.into_iter().partition(|(_, value)| matches!(value.op, Op::JsonRecord(_)));
+        Ok((Node::default().then(Step::Functions(functions)).map(records).map(fields), range))
+    }
+
+    /// For `json_to_record` and its relatives, returns the source of the JSON objects and the fields to take from them.
+    fn table_function(&mut self, written: &ast::Expr, from: &ast::FromFunction) -> Result<(Expr, Option<Fields>)> {
+        if let ExprKind::Call(call) = &written.kind
+            && let Some((json @ ("json" | "jsonb"), shape @ ("record" | "recordset"))) =
+                call.name.name.split_once("_to_")
+            && let [arg] = &call.args[..]
+        {
+            let Some(alias) = from.alias.as_ref().filter(|_| !from.column_types.is_empty()) else {
+                return Err(error!(
+                    SYNTAX_ERROR,
+                    "a column definition list is required for functions returning \"record\""
+                )
+                .at(written.pos.0));
+            };
+            let mut source = self.typed(arg, if json == "json" { Type::JSON } else { Type::JSONB }, &call.name.name)?;
+            if shape == "recordset" {
+                source = self.built_in(&format!("{json}_array_elements"), vec![source])?;
+            }
+            let fields = alias
+                .columns
+                .iter()
+                .zip(&from.column_types)
+                .map(|(name, ty)| Ok((name.clone(), resolve_type(self.cx, ty)?.0)));
+            return Ok((source, Some(fields.collect::<Result<_>>()?)));
+        }
+        let call = self.expr(written)?;
+        let width = self.fields_of(&call).map(|fields| fields.len());
+        let has_columns = matches!(&call.op, Op::Call(callee) if !callee.fields().is_empty());
+        if !from.column_types.is_empty() && (has_columns || width != Some(from.column_types.len())) {
+            return Err(
+                error!(SYNTAX_ERROR, "the column definition list does not fit the function's result").at(written.pos.0)
+            );
+        }
+        Ok((call, None))
+    }
+
+    fn join(&mut self, join: &ast::Join) -> Result<(Node, Range)> {
+        let keeps = [JoinKind::Left, JoinKind::Right].map(|side| join.kind == side || join.kind == JoinKind::Full);
+        let first = self.level.ranges.len();
+        let mut left = self.item(&join.left)?;
+        let middle = self.level.ranges.len();
+        self.level.ranges[first..].iter_mut().for_each(|range| range.forbidden = keeps[1]);
+        let mut right = self.item(&join.right)?;
+        self.level.ranges[first..].iter_mut().for_each(|range| range.forbidden = false);
+        let end = self.level.ranges.len();
+
+        let mut sides = [middle, end].map(|end| self.level.ranges[end - 1].columns.clone());
+        let (mut columns, condition) = match &join.condition {
+            JoinCondition::Cross => (vec![], vec![]),
+            JoinCondition::On(on) => (vec![], self.hiding(first, |binder| binder.condition(Some(on), Clause::On))?),
+            JoinCondition::Using(names) => self.using(names, join.kind, &mut sides)?,
+            JoinCondition::Natural => {
+                let common = sides[0].iter().filter(|column| sides[1].iter().any(|other| other.name == column.name));
+                self.using(&common.map(|column| column.name.clone()).collect::<Vec<_>>(), join.kind, &mut sides)?
+            }
+        };
+        columns.extend(sides.into_iter().flatten());
+        if keeps[0] {
+            right = self.make_nullable(right, middle..end);
+        }
+        if keeps[1] {
+            left = self.make_nullable(left, first..middle);
+        }
+        let mut range = Range::new("", columns);
+        self.level.ranges[first..].iter_mut().for_each(|range| range.qualified_only = true);
+        if join.alias.is_some() {
+            range.lockable = self.lockable(first, &[]);
+            self.level.ranges.truncate(first);
+        }
+        Ok((left.join(right, keeps, condition), range))
+    }
+
+    fn make_nullable(&mut self, node: Node, ranges: std::ops::Range<usize>) -> Node {
+        let marker = self.allocate(1);
+        for range in &mut self.level.ranges[ranges] {
+            range.marker.get_or_insert(marker);
+        }
+        node.map(vec![(marker, Expr::constant(true, Type::BOOL))])
+    }
+
+    /// Takes the named columns out of both sides. Returns the merged columns and the join's condition.
+    fn using(
+        &mut self,
+        names: &[String],
+        kind: JoinKind,
+        sides: &mut [Vec<Output>; 2],
+    ) -> Result<(Vec<Output>, Vec<Expr>)> {
+        let (mut columns, mut condition) = (Vec::<Output>::new(), Vec::new());
+        for name in names {
+            if columns.iter().any(|column| column.name == *name) {
+                bail!(DUPLICATE_COLUMN, "column name \"{name}\" appears more than once in USING clause");
+            }
+            let mut left = self.refer(take_common(&mut sides[0], name, "left")?, None, 0)?;
+            let mut right = self.refer(take_common(&mut sides[1], name, "right")?, None, 0)?;
+            let operands = vec![left.expr.clone(), right.expr.clone()];
+            let (ty, typmod) = self.unify(vec![&mut left.expr, &mut right.expr], "JOIN/USING")?;
+            let mut merged = match kind {
+                JoinKind::Full => Output::new(name, Expr::new(Op::Coalesce, vec![left.expr, right.expr], ty)),
+                JoinKind::Right => right,
+                JoinKind::Inner if operands[0].ty != ty => right,
+                JoinKind::Inner | JoinKind::Left => left,
+            };
+            merged.expr.typmod = typmod;
+            columns.push(merged);
+            condition.push(self.operator("=", operands, 0)?);
+        }
+        Ok((columns, condition))
+    }
+}

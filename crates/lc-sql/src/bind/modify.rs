@@ -1,0 +1,308 @@
+//! `INSERT`, `UPDATE` and `DELETE`.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{self, Assignment, ConflictAction, ConflictTarget, ExprKind, Overriding, QueryBody};
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
+
+use super::expr::record;
+use super::query::{check_row_length, has_tail};
+use super::relation::scan;
+use super::{Binder, Clause, Relation};
+use crate::plan::node::{Change, Conflict, Modify, Node, Step, Usage};
+use crate::plan::{Expr, IndexShape, Op, Slot, simplify};
+use crate::schema::{Column, ColumnDefault, Table};
+use crate::table::{self, Rules};
+
+/// New values by position in the row.
+type Values = Vec<(usize, Expr)>;
+
+/// The table that a statement changes.
+struct Target {
+    table: Arc<Table>,
+    rules: Arc<Rules>,
+    first: Slot,
+}
+
+impl Target {
+    fn position(&self, column: &ast::Ident) -> Result<usize> {
+        self.table.find_column(&column.name).ok_or_else(|| {
+            error!(UNDEFINED_COLUMN, "column \"{}\" of relation \"{}\" does not exist", column.name, self.table.name)
+                .at(column.pos.0)
+        })
+    }
+
+    fn default(&self, position: usize) -> Expr {
+        let null = || Expr::constant(Value::Null, self.table.columns[position].ty);
+        self.rules.defaults[position].as_ref().map_or_else(null, |default| default.expr().clone())
+    }
+}
+
+/// Fails if the column takes no value but its default.
+fn check_assignable(column: &Column, overriding: Option<Overriding>) -> Result<()> {
+    let kind = match column.default {
+        ColumnDefault::Generated(_) => "a generated column",
+        ColumnDefault::Identity { always: true, .. } if overriding.is_none() => {
+            "an identity column defined as GENERATED ALWAYS"
+        }
+        _ => return Ok(()),
+    };
+    let name = &column.name;
+    Err(error!(GENERATED_ALWAYS, "column \"{name}\" can only be set to DEFAULT")
+        .with_detail(format!("Column \"{name}\" is {kind}.")))
+}
+
+impl Binder<'_, '_> {
+    /// Finds the table, and makes it the level's first range.
+    fn open_target(&mut self, reference: &ast::TableRef) -> Result<Target> {
+        let table = self.writable_table(&reference.name)?;
+        let (first, range) = self.table_range(&table);
+        self.level.add_range(range.aliased(reference.alias.as_ref())?)?;
+        self.effects.writes.insert(table.oid);
+        Ok(Target { rules: table::rules(self.cx, &table)?, table, first })
+    }
+
+    fn returning(&mut self, input: Node, modify: Modify, items: &[ast::SelectItem]) -> Result<Relation> {
+        let mut columns = self.items(items, Clause::Returning)?;
+        columns.iter_mut().try_for_each(|column| self.settle(&mut column.expr))?;
+        Ok(Relation::new(input.then(Step::Modify(Box::new(modify))), columns))
+    }
+
+    fn matching_rows(&mut self, target: &Target, from: &[ast::FromItem], filter: Option<&ast::Expr>) -> Result<Node> {
+        self.level.ranges[0].forbidden = true;
+        let mut node = self.from(Some(scan(&target.table, &self.level.ranges[0].name, target.first)), from)?;
+        self.level.ranges[0].forbidden = false;
+        node.filter.extend(self.condition(filter, Clause::Where)?);
+        Ok(node)
+    }
+
+    pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Relation> {
+        let target = self.open_target(&delete.table)?;
+        let input = self.matching_rows(&target, &delete.using, delete.filter.as_ref())?;
+        let modify =
+            Modify { table: target.table, first: target.first, change: Change::Delete, values: vec![], conflict: None };
+        self.returning(input, modify, &delete.returning)
+    }
+
+    pub(super) fn update(&mut self, update: &ast::Update) -> Result<Relation> {
+        let target = self.open_target(&update.table)?;
+        let input = self.matching_rows(&target, &update.from, update.filter.as_ref())?;
+        let values = self.assignments(&target, &update.assignments)?;
+        let modify =
+            Modify { table: target.table, first: target.first, change: Change::Update, values, conflict: None };
+        self.returning(input, modify, &update.returning)
+    }
+
+    fn assignments(&mut self, target: &Target, assignments: &[Assignment]) -> Result<Values> {
+        self.level.clause = Clause::Set;
+        let mut sources = Vec::new();
+        for assignment in assignments {
+            match assignment {
+                Assignment::Value(place, value) if value.kind == ExprKind::Default => sources.push((place, None)),
+                Assignment::Value(place, value) => sources.push((place, Some(self.expr(value)?))),
+                Assignment::Query(places, query) => {
+                    let (node, outputs) = self.inner_query(query, 0)?;
+                    if outputs.len() != places.len() {
+                        bail!(SYNTAX_ERROR, "number of columns does not match number of values");
+                    }
+                    // Only the column that is evaluated first runs the subquery. The others find its result.
+                    let row = self.add_subplan(Usage::Scalar, node, vec![record(outputs.clone())], Type::RECORD);
+                    let first = places.iter().min_by_key(|place| target.table.find_column(&place.column.name));
+                    for (index, (place, output)) in places.iter().zip(outputs).enumerate() {
+                        let mut row = self.copy(&row)?;
+                        if let Op::Subquery { volatile, .. } = &mut row.op {
+                            *volatile &= first == Some(place);
+                        }
+                        sources.push((place, Some(Expr::new(Op::Field(index), vec![row], output.ty).at(output.pos))));
+                    }
+                }
+            }
+        }
+        let mut values = Values::new();
+        for (place, source) in sources {
+            let position = target.position(&place.column)?;
+            let column = &target.table.columns[position];
+            let earlier = values.iter().position(|value| value.0 == position).map(|index| values.remove(index).1);
+            if earlier.as_ref().is_some_and(|earlier| earlier.op != Op::SetElement || place.subscripts.is_empty()) {
+                bail!(SYNTAX_ERROR, "multiple assignments to same column \"{}\"", column.name);
+            }
+            source.iter().try_for_each(|_| check_assignable(column, None))?;
+            values.push((
+                position,
+                match (source, &place.subscripts[..]) {
+                    (None, []) => target.default(position),
+                    (None, _) => return Err(Error::unsupported("setting an element to DEFAULT")),
+                    (Some(source), []) => self.assign(source, (column.ty, column.typmod), Some(&column.name))?,
+                    (Some(source), _) => {
+                        let old = earlier.unwrap_or_else(|| Expr::slot(target.first + position, column.ty));
+                        self.set_element(old.with_typmod(column.typmod), place, source)?
+                    }
+                },
+            ));
+        }
+        values.sort_by_key(|(position, _)| *position);
+        Ok(values)
+    }
+
+    fn set_element(&mut self, container: Expr, place: &ast::Target, source: Expr) -> Result<Expr> {
+        self.reach(container.height())?;
+        let (ty, mut element) = (container.ty, self.subscript(container.at(place.column.pos.0), &place.subscripts)?);
+        if element.op == Op::Slice {
+            return Err(Error::unsupported("assignment to an array slice").at(place.column.pos.0));
+        }
+        element.args.push(self.assign(source, (element.ty, element.typmod), Some(&place.column.name))?);
+        Ok(Expr::new(Op::SetElement, element.args, ty))
+    }
+
+    pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Relation> {
+        let target = self.open_target(&insert.table)?;
+        let width = target.table.columns.len();
+        let mut positions = if insert.columns.is_empty() { (0..width).collect() } else { Vec::new() };
+        for column in &insert.columns {
+            let position = target.position(column)?;
+            if positions.contains(&position) {
+                return Err(
+                    error!(DUPLICATE_COLUMN, "column \"{}\" specified more than once", column.name).at(column.pos.0)
+                );
+            }
+            positions.push(position);
+        }
+        let (input, given) = self.hiding(1, |binder| binder.insert_source(&target, insert, &positions))?;
+        let mut values: Values = (0..width).map(|position| (position, target.default(position))).collect();
+        positions.iter().zip(given).for_each(|(position, value)| values[*position].1 = value);
+        let conflict = insert.on_conflict.as_ref().map(|clause| self.on_conflict(&target, clause)).transpose()?;
+        let modify = Modify { table: target.table, first: target.first, change: Change::Insert, values, conflict };
+        self.returning(input, modify, &insert.returning)
+    }
+
+    /// The rows to insert, with values for the first of `positions`.
+    fn insert_source(
+        &mut self,
+        target: &Target,
+        insert: &ast::Insert,
+        positions: &[usize],
+    ) -> Result<(Node, Vec<Expr>)> {
+        let Some(query) = &insert.source else { return Ok((Node::default(), vec![])) };
+        let written = match &query.body {
+            QueryBody::Values(rows) if query.with.is_none() && !has_tail(query) => rows,
+            _ => {
+                let Relation { node, columns, .. } = self.open_query(query)?;
+                let row = columns.into_iter().map(|column| (column.expr.pos, Some(column.expr))).collect();
+                return Ok((node, self.insert_row(target, insert, positions, row)?));
+            }
+        };
+        self.level.clause = if written.len() == 1 { Clause::InsertRow } else { Clause::Values };
+        let mut rows = Vec::new();
+        for row in written {
+            let bind = |cell: &ast::Expr| {
+                Ok((cell.start().0, (cell.kind != ExprKind::Default).then(|| self.expr(cell)).transpose()?))
+            };
+            let cells = row.iter().map(bind).collect::<Result<_>>()?;
+            check_row_length(row, row.len(), written[0].len())?;
+            rows.push(self.insert_row(target, insert, positions, cells)?);
+        }
+        if let [row] = &mut rows[..] {
+            return Ok((self.project_sets(Node::default(), row.iter_mut().collect())?, rows.remove(0)));
+        }
+        let (slots, readers) = rows[0].iter().map(|value| self.slot_for(value)).unzip();
+        Ok((Node::new(Step::Values { slots, rows }, vec![]), readers))
+    }
+
+    /// Converts values to the types of their columns. Each cell has a position in the text, and no value for `DEFAULT`.
+    fn insert_row(
+        &mut self,
+        target: &Target,
+        insert: &ast::Insert,
+        positions: &[usize],
+        cells: Vec<(u32, Option<Expr>)>,
+    ) -> Result<Vec<Expr>> {
+        if let Some((pos, _)) = cells.get(positions.len()) {
+            return Err(error!(SYNTAX_ERROR, "INSERT has more expressions than target columns").at(*pos));
+        } else if let Some(column) = insert.columns.get(cells.len()) {
+            return Err(error!(SYNTAX_ERROR, "INSERT has more target columns than expressions").at(column.pos.0));
+        }
+        let convert = |((_, cell), &position): ((u32, Option<Expr>), &usize)| {
+            let column = &target.table.columns[position];
+            let value =
+                cell.map(|value| self.assign(value, (column.ty, column.typmod), Some(&column.name))).transpose()?;
+            let is_ignored =
+                insert.overriding == Some(Overriding::User) && matches!(column.default, ColumnDefault::Identity { .. });
+            match value.filter(|_| !is_ignored) {
+                Some(value) => check_assignable(column, insert.overriding).map(|()| value),
+                None => self.copy(&target.default(position)),
+            }
+        };
+        cells.into_iter().zip(positions).map(convert).collect()
+    }
+
+    fn on_conflict(&mut self, target: &Target, clause: &ast::OnConflict) -> Result<Conflict> {
+        if clause.target.is_none() && clause.action != ConflictAction::Nothing {
+            return Err(error!(
+                SYNTAX_ERROR,
+                "ON CONFLICT DO UPDATE requires inference specification or constraint name"
+            )
+            .at(clause.pos.0));
+        }
+        let arbiters = self.arbiters(target, clause.target.as_ref())?;
+        let (excluded, mut range) = self.table_range(&target.table);
+        let mut conflict = Conflict { arbiters, excluded, values: vec![], filter: vec![] };
+        if let ConflictAction::Update { assignments, filter } = &clause.action {
+            (range.name, range.namespace) = ("excluded".to_owned(), None);
+            self.level.ranges.push(range);
+            conflict.values = self.assignments(target, assignments)?;
+            conflict.filter = self.condition(filter.as_ref(), Clause::Where)?;
+            self.level.ranges.pop();
+        }
+        if conflict.arbiters.is_empty() && clause.target.is_some() {
+            bail!(
+                INVALID_COLUMN_REFERENCE,
+                "there is no unique or exclusion constraint matching the ON CONFLICT specification"
+            );
+        } else if conflict.arbiters.iter().any(|index| target.table.indexes[*index].deferrable) {
+            bail!(
+                OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "ON CONFLICT does not support deferrable unique constraints as arbiters"
+            );
+        }
+        Ok(conflict)
+    }
+
+    /// The unique indexes whose violation counts as a conflict.
+    fn arbiters(
+        &mut self,
+        Target { table, rules, first }: &Target,
+        named: Option<&ConflictTarget>,
+    ) -> Result<Vec<usize>> {
+        let unique = (0..table.indexes.len()).filter(|index| table.indexes[*index].unique);
+        match named {
+            None => Ok(unique.collect()),
+            Some(ConflictTarget::Constraint(name)) => {
+                match table.constraints.iter().find(|it| it.name == *name).map(|it| it.index()) {
+                    None => {
+                        bail!(UNDEFINED_OBJECT, "constraint \"{name}\" for table \"{}\" does not exist", table.name)
+                    }
+                    Some(None) => bail!(WRONG_OBJECT_TYPE, "constraint in ON CONFLICT clause has no associated index"),
+                    Some(Some(oid)) => Ok(unique.filter(|index| table.indexes[*index].oid == oid).collect()),
+                }
+            }
+            Some(ConflictTarget::Index { elements, predicate }) => {
+                if elements.iter().any(|element| element.descending || element.nulls_first) {
+                    bail!(INVALID_COLUMN_REFERENCE, "a sort order is not allowed in ON CONFLICT clause");
+                } else if elements.iter().any(|element| element.collation.is_some() || element.operator_class.is_some())
+                {
+                    return Err(Error::unsupported("a collation or operator class in ON CONFLICT"));
+                }
+                self.level.clause = Clause::IndexKey;
+                let mut keys = elements.iter().map(|element| self.expr(&element.expr)).collect::<Result<Vec<_>>>()?;
+                let mut known = self.condition(predicate.as_ref(), Clause::IndexPredicate)?;
+                keys.iter_mut().chain(&mut known).try_for_each(|expr| simplify(self.cx, expr))?;
+                let fits = |shape: IndexShape| {
+                    keys.iter().all(|key| shape.keys.contains(key))
+                        && shape.keys.iter().all(|key| keys.contains(key))
+                        && shape.covers(&known)
+                };
+                Ok(unique.filter(|index| fits(IndexShape::new(table, rules, *index, *first))).collect())
+            }
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Relations that `FROM` names: CTEs, tables, views, sequences and system tables.
+
+use std::mem;
+use std::sync::Arc;
+
+use lc_sql_syntax::{ast, parse_query};
+use lc_sql_types::{Error, Result, Type, Value, error};
+
+use super::coerce::check_database;
+use super::scope::{Level, Range};
+use super::{Binder, Output};
+use crate::context::Context;
+use crate::plan::node::{Node, Scan, Step, SystemScan};
+use crate::plan::{Expr, Fields, Op, Slot};
+use crate::routine::Routine;
+use crate::schema::{Column, Header, Relation, Schema, Table, View};
+use crate::system::{self, SystemTable};
+
+const SEQUENCE_COLUMNS: [(&str, Type); 3] =
+    [("last_value", Type::INT8), ("log_cnt", Type::INT8), ("is_called", Type::BOOL)];
+
+static SEQUENCE_ROW: Routine = Routine::new("sequence_row", &[Type::REGCLASS], Type::RECORD, sequence_row);
+
+fn sequence_row(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let Some(sequence) = cx.schema.sequence(args[0].as_int()? as u32) else { return Ok(Value::Null) };
+    let state = crate::sequence::state(cx.txn, sequence)?;
+    let fields: Fields = SEQUENCE_COLUMNS.iter().map(|&(name, ty)| (name.to_owned(), ty)).collect();
+    Value::record(fields, vec![state.value.into(), 0.into(), state.is_called.into()])
+}
+
+pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot) -> Node {
+    Node::new(
+        Step::Scan(Box::new(Scan {
+            table: table.clone(),
+            alias: alias.to_owned(),
+            first,
+            needed: vec![],
+            paths: vec![],
+        })),
+        vec![],
+    )
+}
+
+enum Found<'a> {
+    System(&'static SystemTable, String),
+    User(Relation<'a>),
+}
+
+impl Binder<'_, '_> {
+    fn look_up<'s>(&self, schema: &'s Schema, written: &ast::Name) -> Result<Found<'s>> {
+        check_database(self.cx, written)?;
+        let (path, name) = (self.cx.session.search_path(), &written.name);
+        let find = |namespace: &str| match system::table(namespace, name) {
+            Some(table) => Some(Found::System(table, namespace.to_owned())),
+            None => schema.find_relation(path, Some(namespace), name).map(Found::User),
+        };
+        let implicit = Some("pg_catalog").filter(|catalog| !path.iter().any(|listed| listed == catalog));
+        let found = match &written.schema {
+            Some(namespace) => find(namespace),
+            None => implicit.into_iter().chain(path.iter().map(String::as_str)).find_map(find),
+        };
+        found.ok_or_else(|| {
+            let qualifier = written.schema.as_ref().map_or(String::new(), |namespace| format!("{namespace}."));
+            error!(UNDEFINED_TABLE, "relation \"{qualifier}{name}\" does not exist").at(written.pos.0)
+        })
+    }
+
+    pub(super) fn writable_table(&self, name: &ast::Name) -> Result<Arc<Table>> {
+        match self.look_up(&self.cx.schema, name)? {
+            Found::User(Relation::Table(table)) => Ok(table.clone()),
+            Found::User(Relation::View(_)) => Err(Error::unsupported(format!("writing to view \"{}\"", name.name))),
+            Found::User(_) => Err(error!(WRONG_OBJECT_TYPE, "cannot change relation \"{}\"", name.name)),
+            Found::System(..) => Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for table {}", name.name)),
+        }
+    }
+
+    pub(super) fn named_relation(&mut self, ast::TableRef { name, alias }: &ast::TableRef) -> Result<(Node, Range)> {
+        if name.schema.is_none()
+            && let Some(cte) = self.read_cte(&name.name, name.pos.0).map_err(|error| error.at(name.pos.0))?
+        {
+            return Ok((cte.node, Range::new(&name.name, cte.columns)));
+        }
+        let (schema, alias) = (self.cx.schema.clone(), alias.as_ref().map_or(&name.name, |alias| &alias.name));
+        let (node, range) = match self.look_up(&schema, name)? {
+            Found::System(table, namespace) => {
+                let first = self.allocate(table.columns.len());
+                let column = |(index, &(name, ty)): (usize, &(&str, Type))| Output {
+                    origin: Some((table.oid, index as u16 + 1)),
+                    ..Output::new(name, Expr::slot(first + index, ty))
+                };
+                let mut range = Range::new(&name.name, table.columns.iter().enumerate().map(column).collect());
+                range.namespace = Some(namespace);
+                range.primary_key.extend(table.columns.first().filter(|column| column.0 == "oid").map(|_| first));
+                (
+                    Node::new(
+                        Step::System(Box::new(SystemScan { table, alias: alias.clone(), first, key: None })),
+                        vec![],
+                    ),
+                    range,
+                )
+            }
+            Found::User(Relation::Table(table)) => {
+                let (first, range) = self.table_range(table);
+                (scan(table, alias, first), range)
+            }
+            Found::User(Relation::View(view)) => self.expand_view(view)?,
+            Found::User(Relation::Sequence(sequence)) => self.sequence(sequence),
+            Found::User(Relation::Index(..)) => {
+                return Err(error!(WRONG_OBJECT_TYPE, "\"{}\" is an index", name.name).at(name.pos.0));
+            }
+        };
+        self.effects.reads.extend(range.relation);
+        Ok((node, range))
+    }
+
+    /// Within a view, the columns have the names that they had when the view was created.
+    pub(super) fn stored_range<'r>(
+        &mut self,
+        relation: &Header,
+        columns: impl Iterator<Item = (&'r Column, Op)>,
+    ) -> Range {
+        if let Some(dependencies) = self.own_dependencies() {
+            dependencies.relations.insert(relation.oid);
+        }
+        let output = |(column, op): (&Column, Op)| {
+            let name =
+                self.views.last().map_or(Some(&*column.name), |view| view.source_name(relation.oid, column.id))?;
+            let expr = Expr::new(op, vec![], column.ty).with_typmod(column.typmod);
+            Some(Output { origin: Some((relation.oid, column.id)), ..Output::new(name, expr) })
+        };
+        let namespace = self.cx.schema.namespace(relation.namespace).map(|namespace| namespace.name.clone());
+        Range {
+            namespace,
+            relation: Some(relation.oid),
+            ..Range::new(&relation.name, columns.filter_map(output).collect())
+        }
+    }
+
+    /// Allocates slots for a table's columns and row id, and returns the first.
+    pub(super) fn table_range(&mut self, table: &Arc<Table>) -> (Slot, Range) {
+        let first = self.allocate(table.columns.len() + 1);
+        let mut range = self.stored_range(table, table.columns.iter().zip((first..).map(Op::Slot)));
+        let keys = table.primary_key().filter(|index| !index.deferrable).into_iter().flat_map(|index| &index.keys);
+        range.primary_key = keys.filter_map(|key| Some(first + table.position(key.column()?))).collect();
+        range.lockable = Ok(vec![(table.clone(), first + table.columns.len())]);
+        (first, range)
+    }
+
+    fn expand_view(&mut self, view: &Arc<View>) -> Result<(Node, Range)> {
+        if self.views.iter().any(|outer| outer.oid == view.oid) {
+            return Err(error!(INVALID_OBJECT_DEFINITION, "infinite recursion detected in view \"{}\"", view.name));
+        }
+        let surroundings = (mem::take(&mut self.level), mem::replace(&mut self.outer, vec![Level::default()]));
+        self.views.push(view.clone());
+        let bound = parse_query(&view.query.sql).and_then(|query| self.derived_table(&query));
+        self.views.pop();
+        (self.level, self.outer) = surroundings;
+        let (node, inner) = bound.map_err(|mut error| {
+            error.position = None;
+            error
+        })?;
+        let range =
+            self.stored_range(view, view.columns.iter().zip(inner.columns.into_iter().map(|column| column.expr.op)));
+        Ok((node, Range { lockable: inner.lockable, ..range }))
+    }
+
+    fn sequence(&mut self, sequence: &Header) -> (Node, Range) {
+        self.effects.calls_primary = true;
+        let mut range = self.stored_range(sequence, [].into_iter());
+        let mut row =
+            Expr::new(Op::Routine(&SEQUENCE_ROW), vec![Expr::constant(sequence.oid, Type::REGCLASS)], Type::RECORD);
+        let node = Node::default().map(vec![self.extract(&mut row)]);
+        let fields = SEQUENCE_COLUMNS.iter().enumerate();
+        range.columns = fields
+            .map(|(index, &(name, ty))| Output::new(name, Expr::new(Op::Field(index), vec![row.clone()], ty)))
+            .collect();
+        (node, range)
+    }
+}

@@ -1,0 +1,342 @@
+//! The names that an expression can see.
+
+use std::mem;
+use std::sync::Arc;
+
+use lc_sql_syntax::ast;
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
+
+use super::cte::Cte;
+use super::{Binder, Output};
+use crate::plan::node::{AggregateCall, Window};
+use crate::plan::{Expr, Op, Slot};
+use crate::schema::{Oid, Table};
+
+/// The hidden columns of PostgreSQL's tables.
+const SYSTEM_COLUMNS: [&str; 6] = ["ctid", "tableoid", "xmin", "xmax", "cmin", "cmax"];
+
+/// The place of an expression, which determines what it may contain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Clause {
+    Default,
+    Check,
+    IndexKey,
+    IndexPredicate,
+    Generated,
+    /// `ALTER COLUMN ... USING`.
+    Using,
+    /// An argument of `EXECUTE`.
+    Argument,
+    #[default]
+    From,
+    FromFunction,
+    On,
+    Where,
+    GroupBy,
+    Having,
+    /// The select list, `ORDER BY` and `DISTINCT ON`.
+    Select,
+    Window,
+    Frame,
+    Filter,
+    Limit,
+    Offset,
+    Values,
+    /// The only row of an `INSERT`.
+    InsertRow,
+    Set,
+    Returning,
+}
+
+impl Clause {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Clause::Default => "DEFAULT expressions",
+            Clause::Check => "check constraints",
+            Clause::IndexKey => "index expressions",
+            Clause::IndexPredicate => "index predicates",
+            Clause::Generated => "column generation expressions",
+            Clause::Using => "transform expressions",
+            Clause::Argument => "EXECUTE parameters",
+            Clause::From => "FROM clause of their own query level",
+            Clause::FromFunction => "functions in FROM",
+            Clause::On => "JOIN conditions",
+            Clause::Where => "WHERE",
+            Clause::GroupBy => "GROUP BY",
+            Clause::Having => "HAVING",
+            Clause::Select => "SELECT",
+            Clause::Window => "window definitions",
+            Clause::Frame => "window frames",
+            Clause::Filter => "FILTER",
+            Clause::Limit => "LIMIT",
+            Clause::Offset => "OFFSET",
+            Clause::Values | Clause::InsertRow => "VALUES",
+            Clause::Set => "UPDATE",
+            Clause::Returning => "RETURNING",
+        }
+    }
+}
+
+/// The tables and row id slots that `FOR UPDATE` would lock, or the construct that forbids it.
+pub(super) type Lockable = Result<Vec<(Arc<Table>, Slot)>, &'static str>;
+
+/// The state of one query while it is bound.
+#[derive(Default)]
+pub(super) struct Level {
+    /// The columns of enclosing queries have lower slots.
+    pub first_slot: Slot,
+    pub clause: Clause,
+    pub ctes: Vec<Cte>,
+    pub ranges: Vec<Range>,
+    /// The number of ranges that are out of scope, for a join condition or a subquery without `LATERAL`.
+    pub hidden: usize,
+    pub aggregates: Vec<(Slot, AggregateCall)>,
+    /// The calls of `GROUPING`.
+    pub groupings: Vec<(Slot, Vec<Expr>)>,
+    pub named_windows: Vec<(String, ast::Window)>,
+    pub windows: Vec<Window>,
+    /// With `GROUP BY` or `DISTINCT`, the subqueries so far, so that repetitions become equal expressions.
+    pub subqueries: Option<Vec<(ast::Query, Expr)>>,
+}
+
+/// An item of `FROM`.
+pub(super) struct Range {
+    /// Empty for a join without an alias.
+    pub name: String,
+    /// The namespace that can qualify `name`.
+    pub namespace: Option<String>,
+    /// The user's table or view.
+    pub relation: Option<Oid>,
+    pub columns: Vec<Output>,
+    /// The columns need a qualifier, because a join lists them again.
+    pub qualified_only: bool,
+    /// In scope, but a lateral reference to it is an error.
+    pub forbidden: bool,
+    /// The name stands for the only column instead of a record.
+    pub scalar: bool,
+    /// A slot that is NULL when an outer join has found no row.
+    pub marker: Option<Slot>,
+    pub primary_key: Vec<Slot>,
+    pub lockable: Lockable,
+}
+
+impl Range {
+    pub fn new(name: &str, columns: Vec<Output>) -> Range {
+        Range {
+            name: name.to_owned(),
+            namespace: None,
+            relation: None,
+            columns,
+            qualified_only: false,
+            forbidden: false,
+            scalar: false,
+            marker: None,
+            primary_key: vec![],
+            lockable: Ok(vec![]),
+        }
+    }
+
+    pub fn aliased(mut self, alias: Option<&ast::Alias>) -> Result<Range> {
+        if let Some(alias) = alias {
+            rename(&mut self.columns, &alias.columns, "table", &alias.name)?;
+            (self.name, self.namespace) = (alias.name.clone(), None);
+        }
+        Ok(self)
+    }
+
+    fn whole_row(&self) -> Expr {
+        if self.scalar {
+            return self.columns[0].expr.clone();
+        }
+        let fields = self.columns.iter().map(|column| (column.name.clone(), column.expr.ty)).collect();
+        let row =
+            Expr::new(Op::Row(fields), self.columns.iter().map(|column| column.expr.clone()).collect(), Type::RECORD);
+        let Some(marker) = self.marker else { return row };
+        Expr::new(
+            Op::Case,
+            vec![Expr::slot(marker, Type::BOOL), row, Expr::constant(Value::Null, Type::RECORD)],
+            Type::RECORD,
+        )
+    }
+
+    fn permitted(&self) -> Result<&Range> {
+        if self.forbidden {
+            bail!(INVALID_COLUMN_REFERENCE, "invalid reference to FROM-clause entry for table \"{}\"", self.name);
+        }
+        Ok(self)
+    }
+}
+
+pub(super) fn rename(columns: &mut [Output], names: &[String], kind: &str, name: &str) -> Result<()> {
+    let (available, specified) = (columns.len(), names.len());
+    if specified > available {
+        bail!(
+            INVALID_COLUMN_REFERENCE,
+            "{kind} \"{name}\" has {available} columns available but {specified} columns specified"
+        );
+    }
+    columns.iter_mut().zip(names).for_each(|(column, name)| column.name.clone_from(name));
+    Ok(())
+}
+
+/// The only column with this name, and its relation.
+fn find_column<'a>(ranges: impl Iterator<Item = &'a Range>, name: &str) -> Result<Option<(Output, Option<Oid>)>> {
+    let columns = ranges.flat_map(|range| range.columns.iter().map(move |column| (range, column)));
+    let mut found = columns.filter(|(_, column)| column.name == name);
+    let Some((range, column)) = found.next() else { return Ok(None) };
+    if found.next().is_some() {
+        bail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous");
+    }
+    Ok(Some((column.clone(), range.permitted()?.relation)))
+}
+
+impl Level {
+    /// The ranges whose columns need no qualifier.
+    pub fn open_ranges(&self) -> impl Iterator<Item = &Range> {
+        self.ranges[self.hidden..].iter().filter(|range| !range.qualified_only)
+    }
+
+    pub fn find_aggregate<'a>(&self, expr: &'a Expr) -> Option<&'a Expr> {
+        let slots = || self.aggregates.iter().map(|call| call.0).chain(self.groupings.iter().map(|call| call.0));
+        expr.find(&|part| part.as_slot().is_some_and(|slot| slots().any(|other| other == slot)))
+    }
+
+    pub fn find_window_call<'a>(&self, expr: &'a Expr) -> Option<&'a Expr> {
+        expr.find(&|part| {
+            self.windows.iter().flat_map(|window| &window.calls).any(|call| part.as_slot() == Some(call.0))
+        })
+    }
+
+    pub fn add_range(&mut self, range: Range) -> Result<()> {
+        let apart = |other: &Range| matches!((&range.namespace, &other.namespace), (Some(a), Some(b)) if a != b);
+        if !range.name.is_empty() && self.ranges.iter().any(|other| other.name == range.name && !apart(other)) {
+            bail!(DUPLICATE_ALIAS, "table name \"{}\" specified more than once", range.name);
+        }
+        self.ranges.push(range);
+        Ok(())
+    }
+}
+
+impl Binder<'_, '_> {
+    /// Innermost first.
+    pub(super) fn levels(&self) -> impl Iterator<Item = &Level> {
+        [&self.level].into_iter().chain(self.outer.iter().rev())
+    }
+
+    /// The level that is this many queries further out.
+    pub(super) fn level_at(&mut self, distance: usize) -> &mut Level {
+        let index = self.outer.len() - distance;
+        self.outer.get_mut(index).unwrap_or(&mut self.level)
+    }
+
+    /// Binds a query of its own, after its CTEs.
+    pub(super) fn in_level<T>(
+        &mut self,
+        with: &Option<ast::With>,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.outer.push(mem::replace(&mut self.level, Level { first_slot: self.slots, ..Level::default() }));
+        let bound = self.nested(|binder| {
+            with.iter().try_for_each(|with| binder.with(with))?;
+            bind(binder)
+        })?;
+        self.level = self.outer.pop().unwrap_or_default();
+        Ok(bound)
+    }
+
+    pub(super) fn in_clause<T>(&mut self, clause: Clause, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let previous = mem::replace(&mut self.level.clause, clause);
+        let bound = bind(self);
+        self.level.clause = previous;
+        bound
+    }
+
+    /// Binds with the first `count` ranges out of scope.
+    pub(super) fn hiding<T>(&mut self, count: usize, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.level.hidden = count;
+        let bound = bind(self)?;
+        self.level.hidden = 0;
+        Ok(bound)
+    }
+
+    fn find_range(&self, names: &[String]) -> Result<&Range> {
+        let (namespace, name) = match names {
+            [name] => (None, name),
+            [namespace, name] => (Some(namespace), name),
+            [database, namespace, name] if *database == self.cx.session.database.name => (Some(namespace), name),
+            [_, _, _] => return Err(Error::unsupported("a reference to another database")),
+            _ => bail!(SYNTAX_ERROR, "improper qualified name (too many dotted names): {}", names.join(".")),
+        };
+        let is_named =
+            |range: &&Range| range.name == *name && (namespace.is_none() || range.namespace.as_ref() == namespace);
+        for level in self.levels() {
+            let mut found = level.ranges[level.hidden..].iter().filter(is_named);
+            match (found.next(), found.next()) {
+                (Some(range), None) => return range.permitted(),
+                (Some(_), Some(_)) => bail!(AMBIGUOUS_ALIAS, "table reference \"{name}\" is ambiguous"),
+                _ => {}
+            }
+        }
+        if self.levels().flat_map(|level| &level.ranges).any(|range| range.name == *name) {
+            bail!(UNDEFINED_TABLE, "invalid reference to FROM-clause entry for table \"{name}\"");
+        }
+        bail!(UNDEFINED_TABLE, "missing FROM-clause entry for table \"{name}\"")
+    }
+
+    /// A column, or else the whole row of a range.
+    pub(super) fn column(&mut self, names: &[String], pos: u32) -> Result<Output> {
+        if self.level.clause == Clause::Default {
+            return Err(error!(FEATURE_NOT_SUPPORTED, "cannot use column reference in DEFAULT expression").at(pos));
+        }
+        let found = match names {
+            [] => Ok(None),
+            [name] => self.levels().find_map(|level| find_column(level.open_ranges(), name).transpose()).transpose(),
+            [range @ .., name] => self.find_range(range).and_then(|range| find_column([range].into_iter(), name)),
+        };
+        match (found.map_err(|error| error.at(pos))?, names) {
+            (Some((column, relation)), _) => self.refer(column, relation, pos),
+            (None, [name]) if self.find_range(names).is_ok() => Ok(Output::new(name, self.whole_row(names, pos)?)),
+            (None, [.., name]) if SYSTEM_COLUMNS.contains(&name.as_str()) => {
+                Err(Error::unsupported(format!("system column \"{name}\"")).at(pos))
+            }
+            (None, [name]) => Err(error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist").at(pos)),
+            (None, _) => Err(error!(UNDEFINED_COLUMN, "column {} does not exist", names.join(".")).at(pos)),
+        }
+    }
+
+    pub(super) fn whole_row(&mut self, names: &[String], pos: u32) -> Result<Expr> {
+        let range = self.find_range(names).map_err(|error| error.at(pos))?;
+        Ok(self.refer(Output::new("", range.whole_row()), range.relation, pos)?.expr)
+    }
+
+    /// The columns of `*` or `t.*`.
+    pub(super) fn star(&mut self, names: &[String], pos: u32) -> Result<Vec<Output>> {
+        let ranges: Vec<_> = match names {
+            [] => self.level.open_ranges().collect(),
+            _ => vec![self.find_range(names).map_err(|error| error.at(pos))?],
+        };
+        if ranges.is_empty() {
+            return Err(error!(SYNTAX_ERROR, "SELECT * with no tables specified is not valid").at(pos));
+        }
+        let columns: Vec<_> = ranges
+            .iter()
+            .flat_map(|range| range.columns.iter().map(|column| (column.clone(), range.relation)))
+            .collect();
+        columns.into_iter().map(|(column, relation)| self.refer(column, relation, pos)).collect()
+    }
+
+    /// Records the use of a column.
+    pub(super) fn refer(&mut self, mut column: Output, relation: Option<Oid>, pos: u32) -> Result<Output> {
+        fn place(expr: &mut Expr, pos: u32) {
+            expr.pos = pos;
+            expr.args.iter_mut().for_each(|arg| place(arg, pos));
+        }
+        place(&mut column.expr, pos);
+        self.charge(column.expr.size())?;
+        self.effects.reads.extend(relation);
+        if let Some(dependencies) = self.own_dependencies() {
+            dependencies.columns.extend(column.origin);
+        }
+        Ok(column)
+    }
+}

@@ -1,0 +1,310 @@
+//! `SELECT`, and the clauses that follow any query: `ORDER BY`, `FOR UPDATE` and `LIMIT`.
+
+use std::mem;
+
+use lc_sql_syntax::ast::{self, Distinct, ExprKind, Literal, LockStrength};
+use lc_sql_txn::LockMode;
+use lc_sql_types::{KeyOrder, Result, Type, bail, error};
+
+use super::call::key_order;
+use super::scope::Lockable;
+use super::{Binder, COLUMNS_MAX, Clause, Output, Relation};
+use crate::plan::node::{Functions, Limit, Node, RowLock, SortKey, Step, Window};
+use crate::plan::{Expr, Slot};
+
+/// The select list, followed by the other expressions by which the query sorts and groups.
+pub(super) struct Targets {
+    pub columns: Vec<Output>,
+    pub visible: usize,
+    order: Vec<(usize, KeyOrder)>,
+    distinct: Option<Vec<usize>>,
+}
+
+impl Targets {
+    pub fn new(columns: Vec<Output>) -> Targets {
+        Targets { visible: columns.len(), columns, order: vec![], distinct: None }
+    }
+
+    fn exprs(&mut self) -> Vec<&mut Expr> {
+        self.columns.iter_mut().map(|column| &mut column.expr).collect()
+    }
+
+    fn named(&self, name: &str, construct: &str) -> Result<Option<usize>> {
+        let mut found = self.columns[..self.visible].iter().enumerate().filter(|(_, column)| column.name == name);
+        let Some((index, first)) = found.next() else { return Ok(None) };
+        if found.any(|(_, other)| other.expr != first.expr) {
+            bail!(AMBIGUOUS_COLUMN, "{construct} \"{name}\" is ambiguous");
+        }
+        Ok(Some(index))
+    }
+}
+
+impl Binder<'_, '_> {
+    pub(super) fn select(&mut self, select: &ast::Select, query: &ast::Query) -> Result<Relation> {
+        let mut node = self.from(None, &select.from)?;
+        self.level.subqueries = (!select.group_by.is_empty() || select.distinct != Distinct::No).then(Vec::new);
+        self.name_windows(&select.windows)?;
+        let mut targets = Targets::new(self.items(&select.items, Clause::Select)?);
+        node.filter.extend(self.condition(select.filter.as_ref(), Clause::Where)?);
+        let mut having = self.condition(select.having.as_ref(), Clause::Having)?;
+        self.order_by(&mut targets, &query.order_by, Clause::Select)?;
+        let keys = select.group_by.iter().map(|key| self.group_key(&mut targets, key)).collect::<Result<Vec<_>>>()?;
+        self.distinct(&mut targets, &select.distinct)?;
+
+        let mut windows = mem::take(&mut self.level.windows);
+        let sets = select.grouping_sets.as_ref();
+        let has_calls = !self.level.aggregates.is_empty() || !self.level.groupings.is_empty();
+        let is_grouped = has_calls || !keys.is_empty() || sets.is_some() || select.having.is_some();
+        if is_grouped {
+            let above =
+                targets.exprs().into_iter().chain(windows.iter_mut().flat_map(Window::exprs)).chain(&mut having);
+            node = self.group(node, keys, sets, above.collect())?;
+            node.filter = having;
+        }
+        let obstacles = [
+            (targets.distinct.is_some(), "DISTINCT clause"),
+            (is_grouped, "GROUP BY or aggregate functions"),
+            (!windows.is_empty(), "window functions"),
+            (
+                targets.columns.iter().any(|column| column.expr.find(&Expr::returns_set).is_some()),
+                "set-returning functions",
+            ),
+        ];
+        for mut window in windows {
+            let keys = window.partition.iter_mut().chain(window.order.iter_mut().map(|key| &mut key.expr));
+            node = self.compute_once(node, keys);
+            let keys = window.partition.iter().map(SortKey::ascending).chain(window.order.iter().cloned());
+            node = node.sort(keys.collect()).then(Step::Window(Box::new(window)));
+        }
+        node = self.project_sets(node, targets.exprs())?;
+        self.conclude(node, targets, query, obstacles.iter().find(|obstacle| obstacle.0).map(|obstacle| obstacle.1))
+    }
+
+    pub(super) fn items(&mut self, items: &[ast::SelectItem], clause: Clause) -> Result<Vec<Output>> {
+        let mut columns = Vec::new();
+        self.in_clause(clause, |binder| {
+            items.iter().try_for_each(|item| binder.expand(&item.expr, item.alias.as_deref(), &mut columns))
+        })?;
+        Ok(columns)
+    }
+
+    /// Finds a key among the targets by name, number or value, or else adds it.
+    fn target(&mut self, targets: &mut Targets, key: &ast::Expr, clause: Clause, construct: &str) -> Result<usize> {
+        let is_input =
+            |name: &str| self.level.open_ranges().flat_map(|range| &range.columns).any(|column| column.name == name);
+        let listed = match &key.kind {
+            ExprKind::Column(names) if names.len() == 1 && !(clause == Clause::GroupBy && is_input(&names[0])) => {
+                targets.named(&names[0], construct)
+            }
+            &ExprKind::Literal(Literal::Integer(number)) if (1..=targets.visible as i64).contains(&number) => {
+                Ok(Some(number as usize - 1))
+            }
+            ExprKind::Literal(Literal::Integer(number)) => {
+                Err(error!(INVALID_COLUMN_REFERENCE, "{construct} position {number} is not in select list"))
+            }
+            ExprKind::Literal(_) => Err(error!(SYNTAX_ERROR, "non-integer constant in {construct}")),
+            _ => Ok(None),
+        };
+        let index = match listed.map_err(|error| error.at(key.pos.0))? {
+            Some(index) => index,
+            None => {
+                let expr = self.in_clause(clause, |binder| binder.expr(key))?;
+                let earlier = targets.columns.iter().position(|column| column.expr == expr);
+                targets.columns.extend(earlier.is_none().then(|| Output::new("", expr)));
+                earlier.unwrap_or(targets.columns.len() - 1)
+            }
+        };
+        if index >= COLUMNS_MAX {
+            bail!(TOO_MANY_COLUMNS, "target lists can have at most {COLUMNS_MAX} entries");
+        }
+        let expr = &mut targets.columns[index].expr;
+        self.settle(expr)?;
+        let mut key = self.copy(expr)?.at(key.start().0);
+        self.comparable(&mut key, if construct == "ORDER BY" { "ordering" } else { "equality" })?;
+        Ok(index)
+    }
+
+    pub(super) fn order_by(&mut self, targets: &mut Targets, keys: &[ast::OrderBy], clause: Clause) -> Result<()> {
+        for key in keys {
+            let index = self.target(targets, &key.expr, clause, "ORDER BY")?;
+            if targets.order.iter().all(|(earlier, _)| *earlier != index) {
+                targets.order.push((index, key_order(key)));
+            }
+        }
+        Ok(())
+    }
+
+    fn group_key(&mut self, targets: &mut Targets, key: &ast::Expr) -> Result<Expr> {
+        let index = self.target(targets, key, Clause::GroupBy, "GROUP BY")?;
+        let key = &targets.columns[index].expr;
+        if let Some(call) = self.level.find_aggregate(key) {
+            return Err(error!(GROUPING_ERROR, "aggregate functions are not allowed in GROUP BY").at(call.pos));
+        }
+        if let Some(call) = self.level.find_window_call(key) {
+            return Err(error!(WINDOWING_ERROR, "window functions are not allowed in GROUP BY").at(call.pos));
+        }
+        Ok(key.clone())
+    }
+
+    fn distinct(&mut self, targets: &mut Targets, distinct: &Distinct) -> Result<()> {
+        match distinct {
+            Distinct::No => {}
+            Distinct::Rows => {
+                if let Some((hidden, _)) = targets.order.iter().find(|(index, _)| *index >= targets.visible) {
+                    let error = error!(
+                        INVALID_COLUMN_REFERENCE,
+                        "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
+                    );
+                    return Err(error.at(targets.columns[*hidden].expr.pos));
+                }
+                targets.exprs().into_iter().try_for_each(|expr| self.comparable(expr, "equality"))?;
+                targets.distinct = Some((0..targets.visible).collect());
+            }
+            Distinct::On(written) => {
+                let keys = written
+                    .iter()
+                    .map(|key| self.target(targets, key, Clause::Select, "DISTINCT ON"))
+                    .collect::<Result<Vec<_>>>()?;
+                let leading: Vec<_> =
+                    targets.order.iter().map(|key| key.0).take_while(|index| keys.contains(index)).collect();
+                let sorts_by_others = leading.len() < targets.order.len();
+                for (index, key) in keys.iter().zip(written).filter(|(index, _)| !leading.contains(index)) {
+                    if sorts_by_others {
+                        let error = error!(
+                            INVALID_COLUMN_REFERENCE,
+                            "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"
+                        );
+                        return Err(error.at(key.start().0));
+                    }
+                    targets.order.push((*index, KeyOrder::default()));
+                }
+                targets.distinct = Some(keys);
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the calls of set-returning functions into operators, one for each level of nesting.
+    pub(super) fn project_sets(&mut self, mut node: Node, mut exprs: Vec<&mut Expr>) -> Result<Node> {
+        loop {
+            let mut calls: Vec<(Expr, Vec<Slot>)> = Vec::new();
+            let mut extract = |call: &Expr| {
+                if !call.returns_set() || call.args.iter().any(|arg| arg.find(&Expr::returns_set).is_some()) {
+                    return None;
+                }
+                let (slot, reader) = self.slot_for(call);
+                calls.push((call.clone(), vec![slot]));
+                Some(reader)
+            };
+            exprs.iter_mut().for_each(|expr| expr.replace(&mut extract));
+            if calls.is_empty() {
+                return Ok(node);
+            }
+            self.count_operator()?;
+            node = node.then(Step::Functions(Functions { calls, ordinality: None }));
+        }
+    }
+
+    /// Several operators read a key, and each evaluates it. That must not repeat side effects or subqueries.
+    fn compute_once<'e>(&mut self, node: Node, keys: impl Iterator<Item = &'e mut Expr>) -> Node {
+        node.map(keys.filter(|key| key.is_volatile() || key.has_subquery()).map(|key| self.extract(key)).collect())
+    }
+
+    /// Sorts, removes duplicates, locks and limits. `obstacle` is a construct that forbids locking.
+    pub(super) fn conclude(
+        &mut self,
+        mut node: Node,
+        targets: Targets,
+        query: &ast::Query,
+        obstacle: Option<&'static str>,
+    ) -> Result<Relation> {
+        let Targets { mut columns, visible, order, distinct } = targets;
+        let is_key =
+            |index: &usize| order.iter().map(|key| &key.0).chain(distinct.iter().flatten()).any(|key| key == index);
+        node = self.compute_once(
+            node,
+            columns.iter_mut().enumerate().filter(|(index, _)| is_key(index)).map(|(_, column)| &mut column.expr),
+        );
+        let keys: Vec<_> =
+            order.iter().map(|&(index, order)| SortKey { expr: columns[index].expr.clone(), order }).collect();
+        let ties = keys.iter().filter(|_| query.with_ties).map(|key| key.expr.clone()).collect();
+        let unique =
+            |indexes: &[usize]| Step::Distinct(indexes.iter().map(|index| columns[*index].expr.clone()).collect());
+        node = match &distinct {
+            None => node.sort(keys),
+            Some(indexes) if order.iter().all(|(index, _)| indexes.contains(index)) => {
+                node.then(unique(indexes)).sort(keys)
+            }
+            Some(indexes) => node.sort(keys).then(unique(indexes)),
+        };
+        let offset = self.row_count(query.offset.as_ref(), Clause::Offset)?;
+        let count = self.row_count(query.limit.as_ref(), Clause::Limit)?;
+        let locks = self.row_locks(&query.locking, obstacle)?;
+        if !locks.is_empty() {
+            node = node.then(Step::Lock(locks));
+        }
+        if offset.is_some() || count.is_some() {
+            node = node.then(Step::Limit(Box::new(Limit { count, offset, ties })));
+        }
+        columns.truncate(visible);
+        Ok(Relation { node, columns, lockable: obstacle.map_or_else(|| self.lockable(0, &[]), Err) })
+    }
+
+    /// Binds an expression that must be the same for all rows of the query.
+    pub(super) fn invariant(&mut self, expr: &ast::Expr, clause: Clause) -> Result<Expr> {
+        let own = self.level.first_slot..self.slots;
+        let expr = self.in_clause(clause, |binder| binder.expr(expr))?;
+        match expr.find(&|part| part.as_slot().is_some_and(|slot| own.contains(&slot))) {
+            Some(column) => {
+                Err(error!(INVALID_COLUMN_REFERENCE, "argument of {} must not contain variables", clause.name())
+                    .at(column.pos))
+            }
+            None => Ok(expr),
+        }
+    }
+
+    fn row_count(&mut self, expr: Option<&ast::Expr>, clause: Clause) -> Result<Option<Expr>> {
+        expr.map(|expr| self.invariant(expr, clause).and_then(|count| self.require(count, Type::INT8, clause.name())))
+            .transpose()
+    }
+
+    /// The tables of the ranges from `first` on that have one of the names, or of all of them.
+    pub(super) fn lockable(&self, first: usize, names: &[ast::Ident]) -> Lockable {
+        let mut tables = Vec::new();
+        for range in &self.level.ranges[first..] {
+            if names.is_empty() || names.iter().any(|name| name.name == range.name) {
+                tables.extend(range.lockable.clone()?);
+            }
+        }
+        Ok(tables)
+    }
+
+    fn row_locks(&mut self, clauses: &[ast::Locking], obstacle: Option<&'static str>) -> Result<Vec<RowLock>> {
+        let mut locks: Vec<RowLock> = Vec::new();
+        for clause in clauses {
+            let (mode, name) = if clause.strength > LockStrength::Share {
+                (LockMode::Exclusive, "FOR UPDATE")
+            } else {
+                (LockMode::Shared, "FOR SHARE")
+            };
+            let tables = obstacle.map_or_else(|| self.lockable(0, &clause.of), Err);
+            let tables =
+                tables.map_err(|obstacle| error!(FEATURE_NOT_SUPPORTED, "{name} is not allowed with {obstacle}"))?;
+            if let Some(unknown) =
+                clause.of.iter().find(|of| self.level.ranges.iter().all(|range| range.name != of.name))
+            {
+                let error =
+                    error!(UNDEFINED_TABLE, "relation \"{}\" in {name} clause not found in FROM clause", unknown.name);
+                return Err(error.at(unknown.pos.0));
+            }
+            for (table, row_id) in tables {
+                self.effects.locks.insert(table.oid);
+                match locks.iter_mut().find(|lock| lock.row_id == row_id) {
+                    Some(lock) => (lock.mode, lock.wait) = (lock.mode.max(mode), lock.wait.max(clause.wait)),
+                    None => locks.push(RowLock { table, row_id, mode, wait: clause.wait }),
+                }
+            }
+        }
+        Ok(locks)
+    }
+}

@@ -1,0 +1,70 @@
+//! Everything that a running statement can reach.
+
+use std::sync::Arc;
+
+use lc_sql_txn::{Snapshot, Transaction};
+use lc_sql_types::{EnumLabel, Environment, Moment, Result, Style, Type, Zone, error};
+
+use crate::memory::Reservation;
+use crate::schema::Schema;
+use crate::{session, system};
+
+pub(crate) struct Context<'a> {
+    pub txn: &'a Transaction,
+    /// The statement's snapshot. An execution keeps the one that it started with.
+    pub snapshot: Snapshot,
+    /// Replaced by DDL, and by a statement that finds a newer schema after locking its tables.
+    pub schema: Arc<Schema>,
+    pub session: &'a mut session::State,
+}
+
+impl Context<'_> {
+    /// Fails if the statement was cancelled or has timed out, or if its client is gone.
+    pub fn check_interrupts(&self) -> Result<()> {
+        self.session.check_interrupts()
+    }
+
+    /// An empty reservation of the node's memory.
+    pub fn reserve(&self) -> Reservation {
+        Reservation::new(self.session.memory())
+    }
+}
+
+impl Environment for Context<'_> {
+    fn time_zone(&self) -> Zone {
+        self.session.time_zone()
+    }
+
+    fn style(&self) -> Style {
+        self.session.style()
+    }
+
+    fn unix_micros(&self, moment: Moment) -> i64 {
+        match moment {
+            Moment::Transaction => self.session.transaction_micros,
+            Moment::Statement => self.session.statement_micros,
+            Moment::Clock => self.session.host.wall_micros(),
+        }
+    }
+
+    fn random(&self) -> u64 {
+        self.session.host.random()
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        self.check_interrupts()
+    }
+
+    fn enum_labels(&self, oid: u32) -> Result<Arc<[EnumLabel]>> {
+        let labels = self.schema.enum_type(oid).map(|descriptor| descriptor.labels.clone());
+        labels.ok_or_else(|| error!(UNDEFINED_OBJECT, "type with OID {oid} does not exist"))
+    }
+
+    fn object_oid(&self, ty: Type, name: &str) -> Result<u32> {
+        system::reg_input(self, ty, name)
+    }
+
+    fn object_name(&self, ty: Type, oid: u32) -> Result<Option<String>> {
+        system::reg_output(self, ty, oid)
+    }
+}

@@ -1,0 +1,94 @@
+//! `DISTINCT`, set operations and recursion.
+
+use std::mem;
+
+use lc_sql_syntax::ast::SetOperator;
+use lc_sql_types::{Result, Value};
+
+use super::rows::RowSet;
+use super::{Inputs, Machine, Rows};
+use crate::plan::Expr;
+use crate::plan::node::Combine;
+
+pub(super) fn next_distinct(seen: &mut RowSet, keys: &[Expr], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+    if inputs.starting {
+        seen.clear(m);
+    }
+    while inputs.next(0, m)? {
+        seen.set_key(keys, m)?;
+        if seen.insert(m)?.1 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    input: usize,
+    seen: RowSet,
+    /// For `INTERSECT` and `EXCEPT`, the copies of each row in the second input that have not been paired yet.
+    counts: Vec<usize>,
+    /// The rows of the current round of a recursion, and the number of rounds in all runs.
+    produced: Rows,
+    rounds: i64,
+}
+
+impl State {
+    pub fn next(&mut self, combine: &Combine, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        if inputs.starting {
+            self.start(combine, inputs, m)?;
+        }
+        loop {
+            while inputs.next(self.input, m)? {
+                self.seen.set_key(&combine.sources[self.input], m)?;
+                if self.admits(combine, m)? {
+                    m.restore(&combine.slots, &self.seen.key);
+                    if combine.recursion.is_some() {
+                        self.produced.push(&self.seen.key, &[], m)?;
+                    }
+                    return Ok(true);
+                }
+            }
+            match combine.recursion {
+                Some((cte, round)) if self.produced.len() > 0 => {
+                    mem::swap(&mut self.produced, &mut m.vars.subplans[cte].work);
+                    self.produced.clear(m);
+                    (self.input, self.rounds) = (1, self.rounds + 1);
+                    m.vars.slots[round] = Value::Int(self.rounds);
+                    inputs.cursors[1].restart();
+                }
+                None if combine.op == SetOperator::Union && self.input + 1 < combine.sources.len() => self.input += 1,
+                _ => return Ok(false),
+            }
+        }
+    }
+
+    fn start(&mut self, combine: &Combine, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {
+        self.input = 0;
+        self.seen.clear(m);
+        self.counts.clear();
+        self.produced.clear(m);
+        while combine.op != SetOperator::Union && inputs.next(1, m)? {
+            self.seen.set_key(&combine.sources[1], m)?;
+            match self.seen.insert(m)? {
+                (_, true) => self.counts.push(1),
+                (row, false) => self.counts[row] += usize::from(combine.all),
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the current row belongs to the result.
+    fn admits(&mut self, combine: &Combine, m: &mut Machine) -> Result<bool> {
+        Ok(match (combine.op, combine.all) {
+            (SetOperator::Union, true) => true,
+            (SetOperator::Union | SetOperator::Except, false) => self.seen.insert(m)?.1,
+            (op, _) => {
+                let partner =
+                    self.seen.find().filter(|row| self.counts[*row] > 0).inspect(|row| self.counts[*row] -= 1);
+                partner.is_some() == (op == SetOperator::Intersect)
+            }
+        })
+    }
+}

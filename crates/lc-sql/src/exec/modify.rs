@@ -1,0 +1,111 @@
+//! Locks and changes rows.
+
+use lc_sql_syntax::ast::LockWait;
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Result, Value, bail};
+
+use super::{Inputs, Machine};
+use crate::plan::node::{self, Change, Conflict, Modify, Usage};
+use crate::plan::{Expr, Slot};
+use crate::schema::Table;
+use crate::table::{RowId, RowLock, Writer, lock_row};
+
+fn lock(table: &Table, row_id: Slot, mode: LockMode, wait: LockWait, m: &Machine) -> Result<(RowId, RowLock)> {
+    let id = m.vars.slots[row_id].as_int()? as RowId;
+    Ok((id, lock_row(m.cx.txn, m.snapshot, table, id, mode, wait)?))
+}
+
+fn request_rerun(m: &mut Machine) -> Result<bool> {
+    m.vars.must_rerun = true;
+    bail!(SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
+}
+
+pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+    'rows: while inputs.next(0, m)? {
+        for wanted in locks {
+            match lock(&wanted.table, wanted.row_id, wanted.mode, wanted.wait, m)?.1 {
+                RowLock::Locked => {}
+                RowLock::Skipped | RowLock::Written => continue 'rows,
+                RowLock::Changed => return request_rerun(m),
+            }
+        }
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    /// The position among the execution's writers.
+    writer: usize,
+    new: Vec<Value>,
+}
+
+impl State {
+    pub fn next(&mut self, modify: &Modify, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        if inputs.starting {
+            let mut writer = Writer::new(m.cx, &modify.table)?;
+            let only_inserts = modify.change == Change::Insert
+                && modify.conflict.as_ref().is_none_or(|conflict| conflict.values.is_empty());
+            if only_inserts && m.subplans.iter().all(|subplan| subplan.usage != Usage::Write) {
+                writer.allow_bulk();
+            }
+            self.writer = m.vars.writers.len();
+            m.vars.writers.push(writer);
+        }
+        let row = modify.first..modify.first + modify.table.columns.len();
+        let mut is_stale = false;
+        while inputs.next(0, m)? {
+            if modify.change == Change::Insert {
+                if self.insert(modify, m)? {
+                    return Ok(true);
+                }
+                continue;
+            }
+            match lock(&modify.table, row.end, LockMode::Exclusive, LockWait::Block, m)? {
+                // The remaining rows are still locked, so that none of them can cause another rerun.
+                (_, RowLock::Changed) => is_stale = true,
+                (id, RowLock::Locked) if !is_stale && modify.change == Change::Update => {
+                    return self.update(modify, id, &modify.values, m);
+                }
+                (id, RowLock::Locked) if !is_stale => {
+                    return m.vars.writers[self.writer].delete(m.cx, id, &m.vars.slots[row]).map(|()| true);
+                }
+                _ => {}
+            }
+        }
+        if is_stale { request_rerun(m) } else { Ok(false) }
+    }
+
+    /// False if a conflict has left the table as it was.
+    fn insert(&mut self, modify: &Modify, m: &mut Machine) -> Result<bool> {
+        m.eval_into(modify.values.iter().map(|(_, value)| value), &mut self.new)?;
+        let (writer, width) = (&mut m.vars.writers[self.writer], self.new.len());
+        if let Some(Conflict { arbiters, excluded, values, filter }) = &modify.conflict
+            && let Some((id, mut existing)) =
+                writer.find_conflict(m.cx, &mut self.new, arbiters, m.snapshot, !values.is_empty())?
+        {
+            if values.is_empty() {
+                return Ok(false);
+            }
+            m.vars.slots[modify.first..][..width].swap_with_slice(&mut existing);
+            m.vars.slots[*excluded..][..width].swap_with_slice(&mut self.new);
+            return Ok(m.holds(filter)? && self.update(modify, id, values, m)?);
+        }
+        writer.insert(m.cx, &mut self.new)?;
+        m.vars.slots[modify.first..][..width].swap_with_slice(&mut self.new);
+        Ok(true)
+    }
+
+    /// Changes the row that is in the table's slots.
+    fn update(&mut self, modify: &Modify, id: RowId, values: &[(usize, Expr)], m: &mut Machine) -> Result<bool> {
+        let row = modify.first..modify.first + modify.table.columns.len();
+        m.vars.slots[row.clone()].clone_into(&mut self.new);
+        for (position, value) in values {
+            self.new[*position] = m.eval(value)?;
+        }
+        m.vars.writers[self.writer].update(m.cx, id, &m.vars.slots[row.clone()], &mut self.new)?;
+        m.vars.slots[row].swap_with_slice(&mut self.new);
+        Ok(true)
+    }
+}

@@ -1,0 +1,244 @@
+//! The sources of rows: tables, system tables and functions.
+
+use std::ops::Bound;
+
+use lc_sql_txn::Direction;
+use lc_sql_types::{Body, Result, Value};
+use smallvec::SmallVec;
+
+use super::eval::sorted_set;
+use super::rows::RowSet;
+use super::{Inputs, Machine, Rows};
+use crate::plan::node::{Functions, IndexPath, Probe, Scan, SystemScan};
+use crate::plan::{Expr, Op};
+use crate::table::{Reader, index_range};
+
+/// The values to look up in one key, in ascending order.
+type Choices = SmallVec<[Value; 1]>;
+
+fn choices(probe: &Probe, m: &mut Machine) -> Result<Choices> {
+    let mut values = match probe {
+        Probe::Null => return Ok(Choices::from([Value::Null])),
+        Probe::One(value) => Choices::from([m.eval(value)?]),
+        Probe::Any(array) => {
+            if let Value::Array(array) = m.eval(array)? {
+                sorted_set(&array).into()
+            } else {
+                Choices::new()
+            }
+        }
+    };
+    values.retain(|value| !value.is_null());
+    Ok(values)
+}
+
+/// The low and the high bound of a path. None if no row can match.
+fn bounds(path: &IndexPath, m: &mut Machine) -> Result<Option<[Bound<Value>; 2]>> {
+    if let Some((kind, pattern)) = &path.pattern {
+        let Value::Text(pattern) = m.eval(pattern)? else { return Ok(None) };
+        let prefix = kind.prefix(&pattern);
+        let after = prefix
+            .char_indices()
+            .rev()
+            .find_map(|(at, last)| Some(format!("{}{}", &prefix[..at], (last..=char::MAX).nth(1)?)));
+        return Ok(Some([
+            Bound::Included(prefix.into()),
+            after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.into())),
+        ]));
+    }
+    let mut bounds = [Bound::Unbounded, Bound::Unbounded];
+    for (bound, planned) in bounds.iter_mut().zip([&path.low, &path.high]) {
+        if let Bound::Included(expr) | Bound::Excluded(expr) = planned {
+            match m.eval(expr)? {
+                Value::Null => return Ok(None),
+                value => *bound = planned.as_ref().map(|_| value),
+            }
+        }
+    }
+    Ok(Some(bounds))
+}
+
+#[derive(Default)]
+pub(super) struct TableState {
+    reader: Option<Reader>,
+    lookups: Lookups,
+    /// The ids of the returned rows, if several paths can find the same row.
+    seen: Option<Box<RowSet>>,
+}
+
+/// Steps through the paths of a scan, and through the combinations of each path's choices.
+#[derive(Default)]
+struct Lookups {
+    started_paths: usize,
+    choices: SmallVec<[Choices; 2]>,
+    combinations: std::ops::Range<usize>,
+}
+
+impl Lookups {
+    /// Starts the reader on the next range. False if there is none.
+    fn open_next(&mut self, scan: &Scan, reader: &mut Reader, m: &mut Machine) -> Result<bool> {
+        loop {
+            m.tick()?;
+            let Some(mut combination) = self.combinations.next() else {
+                let Some(path) = scan.paths.get(self.started_paths) else { return Ok(false) };
+                self.started_paths += 1;
+                self.choices.clear();
+                for probe in &path.equal {
+                    self.choices.push(choices(probe, m)?);
+                }
+                self.combinations = 0..self.choices.iter().map(Choices::len).product();
+                continue;
+            };
+            let path = &scan.paths[self.started_paths - 1];
+            let index = &scan.table.indexes[path.index];
+            let mut equal = SmallVec::<[Value; 4]>::new();
+            for (choices, key) in self.choices.iter().zip(&index.keys).rev() {
+                let rank = combination % choices.len();
+                combination /= choices.len();
+                equal.push(
+                    choices[if key.descending == path.backward { rank } else { choices.len() - 1 - rank }].clone(),
+                );
+            }
+            equal.reverse();
+            match bounds(path, m)? {
+                None => continue,
+                Some([Bound::Unbounded, Bound::Unbounded]) if !path.backward => {
+                    reader.lookup(m.snapshot, index, &equal)
+                }
+                Some([low, high]) => {
+                    let direction = if path.backward { Direction::Backward } else { Direction::Forward };
+                    reader.scan_index(
+                        m.snapshot,
+                        index,
+                        index_range(index, &equal, low.as_ref(), high.as_ref()),
+                        direction,
+                    );
+                }
+            }
+            return Ok(true);
+        }
+    }
+}
+
+impl TableState {
+    pub fn next(&mut self, scan: &Scan, starting: bool, m: &mut Machine) -> Result<bool> {
+        let reader = self.reader.get_or_insert_with(|| Reader::new(&scan.table, &scan.needed));
+        if starting {
+            (self.lookups.started_paths, self.lookups.combinations) = (0, 0..0);
+            if scan.paths.len() > 1 {
+                self.seen.get_or_insert_default().clear(m);
+            }
+            if scan.paths.is_empty() {
+                reader.scan(m.snapshot);
+            } else if !self.lookups.open_next(scan, reader, m)? {
+                return Ok(false);
+            }
+        }
+        loop {
+            while let Some(id) = reader.next(m.cx.txn, &mut m.vars.slots[scan.first..scan.row_id()])? {
+                m.vars.slots[scan.row_id()] = Value::Int(id as i64);
+                let Some(seen) = &mut self.seen else { return Ok(true) };
+                seen.key.clear();
+                seen.key.push(Value::Int(id as i64));
+                if seen.insert(m)?.1 {
+                    return Ok(true);
+                }
+                m.tick()?;
+            }
+            if !self.lookups.open_next(scan, reader, m)? {
+                return Ok(false);
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct SystemState {
+    rows: std::vec::IntoIter<Vec<Value>>,
+    memory: Rows,
+}
+
+impl SystemState {
+    pub fn next(&mut self, scan: &SystemScan, starting: bool, m: &mut Machine) -> Result<bool> {
+        if starting {
+            let mut rows = Vec::new();
+            match &scan.key {
+                None => rows = scan.table.rows(m.cx, None)?,
+                Some((position, probe)) => {
+                    for value in choices(probe, m)? {
+                        m.tick()?;
+                        rows.extend(scan.table.rows(m.cx, Some((*position, &value)))?);
+                    }
+                }
+            }
+            self.memory.clear(m);
+            self.memory.charge(rows.iter().flatten().map(Value::memory_bytes).sum(), m)?;
+            self.rows = rows.into_iter();
+        }
+        let Some(row) = self.rows.next() else { return Ok(false) };
+        m.vars.slots[scan.first..][..scan.table.columns.len()]
+            .iter_mut()
+            .zip(row)
+            .for_each(|(slot, value)| *slot = value);
+        Ok(true)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct FunctionState {
+    /// The remaining rows of each call for the current input row.
+    results: Vec<std::iter::Fuse<lc_sql_types::Rows>>,
+    ordinal: i64,
+}
+
+/// The columns of a function become a record if there is only one slot for them.
+fn start_call(call: &Expr, slots: usize, m: &mut Machine) -> Result<lc_sql_types::Rows> {
+    if let Op::Call(callee) = &call.op
+        && let Body::Set(body) = callee.function.body
+    {
+        let mut args = Vec::new();
+        m.eval_into(&call.args, &mut args)?;
+        if callee.function.strict && args.iter().any(Value::is_null) {
+            return Ok(Box::new(std::iter::empty()));
+        }
+        let rows = body(&m.call(callee, call.ty), &args)?;
+        if callee.function.signature.columns.len() <= slots {
+            return Ok(rows);
+        }
+        let fields = callee.fields();
+        return Ok(Box::new(rows.map(move |row| Ok(vec![Value::record(fields.clone(), row?)?]))));
+    }
+    Ok(Box::new(std::iter::once(Ok(vec![m.eval(call)?]))))
+}
+
+impl FunctionState {
+    pub fn next(&mut self, functions: &Functions, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        if inputs.starting {
+            self.results.clear();
+        }
+        loop {
+            let mut found = false;
+            for (rows, (_, slots)) in self.results.iter_mut().zip(&functions.calls) {
+                let row = rows.next().transpose()?;
+                found |= row.is_some();
+                match row {
+                    Some(row) => m.restore(slots, &row),
+                    None => m.clear(slots),
+                }
+            }
+            if found {
+                self.ordinal += 1;
+                m.restore(functions.ordinality.as_slice(), &[Value::Int(self.ordinal)]);
+                return Ok(true);
+            } else if !inputs.next(0, m)? {
+                return Ok(false);
+            }
+            self.results = functions
+                .calls
+                .iter()
+                .map(|(call, slots)| Ok(start_call(call, slots.len(), m)?.fuse()))
+                .collect::<Result<_>>()?;
+            self.ordinal = 0;
+        }
+    }
+}

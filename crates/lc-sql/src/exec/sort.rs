@@ -1,0 +1,123 @@
+//! `ORDER BY` and `LIMIT`.
+
+use std::cmp::Ordering;
+
+use lc_sql_types::{Result, Value, bail};
+
+use super::{Inputs, Machine, Rows};
+use crate::plan::Expr;
+use crate::plan::node::{Limit, Sort, SortKey};
+
+/// The rows that are sorted between two checks for interrupts.
+const RUN_ROWS: usize = 1 << 16;
+
+#[inline]
+pub(super) fn compare(keys: &[SortKey], a: &[Value], b: &[Value]) -> Ordering {
+    keys.iter()
+        .zip(a.iter().zip(b))
+        .map(|(key, (a, b))| key.order.compare(a, b))
+        .find(|order| order.is_ne())
+        .unwrap_or(Ordering::Equal)
+}
+
+/// The positions of the rows in a stable order.
+pub(super) fn sorted(rows: &Rows, m: &Machine, compare: impl Fn(&[Value], &[Value]) -> Ordering) -> Result<Vec<u32>> {
+    let mut order: Vec<_> = (0..rows.len() as u32).collect();
+    // Each later pass finds sorted runs, and only merges them.
+    let mut run = RUN_ROWS;
+    loop {
+        for part in order.chunks_mut(run) {
+            m.cx.check_interrupts()?;
+            part.sort_by(|a, b| compare(rows.get(*a as usize), rows.get(*b as usize)));
+        }
+        if run >= order.len() {
+            return Ok(order);
+        }
+        run *= 4;
+    }
+}
+
+#[derive(Default)]
+pub(super) struct SortState {
+    /// The keys, then the saved slots.
+    rows: Rows,
+    order: std::vec::IntoIter<u32>,
+}
+
+impl SortState {
+    pub fn next(&mut self, sort: &Sort, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        if inputs.starting {
+            self.fill(sort, inputs, m)?;
+        }
+        let found = self.order.next().is_some_and(|row| self.rows.load(row as usize, &sort.saved, &mut m.vars.slots));
+        if !found {
+            self.rows.clear(m);
+        }
+        Ok(found)
+    }
+
+    /// For a top-n, the buffer is cut back to the best n whenever it has twice as many, and the n-th rejects later rows.
+    fn fill(&mut self, sort: &Sort, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {
+        let mut key = Vec::new();
+        m.eval_into(&sort.top, &mut key)?;
+        let counts = key.iter().map(|count| if let Value::Int(count) = count { *count as usize } else { usize::MAX });
+        let top = counts.reduce(usize::saturating_add).unwrap_or(usize::MAX).max(1);
+        let (by_keys, mut is_cut) = (|a: &[Value], b: &[Value]| compare(&sort.keys, a, b), false);
+        self.rows.clear(m);
+        while inputs.next(0, m)? {
+            m.eval_into(sort.keys.iter().map(|key| &key.expr), &mut key)?;
+            if is_cut && by_keys(&key, self.rows.get(top - 1)).is_ge() {
+                continue;
+            }
+            self.rows.push(&key, &sort.saved, m)?;
+            if self.rows.len() / 2 >= top.max(16) {
+                let mut best = Rows::default();
+                sorted(&self.rows, m, by_keys)?[..top]
+                    .iter()
+                    .try_for_each(|row| best.push(self.rows.get(*row as usize), &[], m))?;
+                self.rows.clear(m);
+                (self.rows, is_cut) = (best, true);
+            }
+        }
+        self.order = sorted(&self.rows, m, by_keys)?.into_iter();
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+pub(super) struct LimitState {
+    remaining: i64,
+    /// With `WITH TIES`, the keys of the last row within the limit.
+    last: Vec<Value>,
+}
+
+fn count(expr: &Option<Expr>, m: &mut Machine) -> Result<Option<i64>> {
+    let Some(expr) = expr else { return Ok(None) };
+    m.eval(expr)?.non_null().map(Value::as_int).transpose()
+}
+
+impl LimitState {
+    pub fn next(&mut self, limit: &Limit, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        if inputs.starting {
+            let mut offset = count(&limit.offset, m)?.unwrap_or(0);
+            self.remaining = count(&limit.count, m)?.unwrap_or(i64::MAX);
+            match (offset, self.remaining) {
+                (..0, _) => bail!(INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE, "OFFSET must not be negative"),
+                (_, ..0) => bail!(INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "LIMIT must not be negative"),
+                (_, 0) => return Ok(false),
+                _ => {}
+            }
+            while offset > 0 && inputs.next(0, m)? {
+                offset -= 1;
+            }
+        }
+        if self.remaining == 0 && limit.ties.is_empty() || !inputs.next(0, m)? {
+            return Ok(false);
+        }
+        if self.remaining > 0 {
+            self.remaining -= 1;
+            return m.eval_into(&limit.ties, &mut self.last).map(|()| true);
+        }
+        limit.ties.iter().zip(&self.last).try_fold(true, |is_tie, (key, last)| Ok(is_tie && m.eval(key)? == *last))
+    }
+}

@@ -1,0 +1,93 @@
+//! Runs subqueries and CTEs, and keeps each result until its arguments change.
+
+use std::mem;
+
+use lc_sql_types::{Result, Value, bail};
+use smallvec::SmallVec;
+
+use super::{Cursor, Machine, Rows};
+use crate::plan::node::Usage;
+use crate::plan::{Expr, Slot, identical};
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub cursor: Cursor,
+    /// The result of a subquery.
+    value: Value,
+    /// The rows of a CTE so far.
+    rows: Rows,
+    /// The rows of the previous round of a recursive CTE.
+    pub(super) work: Rows,
+}
+
+impl Machine<'_, '_> {
+    /// Passes the arguments. Starts a new run and returns true, unless the current one has the same arguments.
+    fn enter(&mut self, id: usize, args: &[Expr], always: bool) -> Result<bool> {
+        let mut is_new = always || self.vars.subplans[id].cursor.runs == 0;
+        for (slot, arg) in self.subplans[id].inputs.iter().zip(args) {
+            let value = self.eval(arg)?;
+            is_new = is_new || !identical(&value, &self.vars.slots[*slot]);
+            self.vars.slots[*slot] = value;
+        }
+        if is_new {
+            self.vars.subplans[id].cursor.restart();
+            self.with_rows(id, Rows::clear);
+        }
+        Ok(is_new)
+    }
+
+    fn with_rows<T>(&mut self, id: usize, change: impl FnOnce(&mut Rows, &mut Self) -> T) -> T {
+        let mut rows = mem::take(&mut self.vars.subplans[id].rows);
+        let result = change(&mut rows, self);
+        self.vars.subplans[id].rows = rows;
+        result
+    }
+
+    fn pull(&mut self, id: usize) -> Result<bool> {
+        let mut cursor = mem::take(&mut self.vars.subplans[id].cursor);
+        let found = cursor.next(&self.subplans[id].node, self);
+        self.vars.subplans[id].cursor = cursor;
+        found
+    }
+
+    pub(super) fn subquery(&mut self, id: usize, args: &[Expr], always: bool) -> Result<Value> {
+        let subplan = &self.subplans[id];
+        if self.enter(id, args, always)? {
+            let mut items = SmallVec::<[Value; 1]>::new();
+            while subplan.usage != Usage::Exists && self.pull(id)? {
+                if subplan.usage == Usage::Scalar && !items.is_empty() {
+                    bail!(CARDINALITY_VIOLATION, "more than one row returned by a subquery used as an expression");
+                }
+                let item = self.eval(&subplan.outputs[0])?;
+                self.with_rows(id, |rows, m| rows.charge(item.memory_bytes(), m))?;
+                items.push(item);
+            }
+            self.vars.subplans[id].value = match subplan.usage {
+                Usage::Exists => Value::Bool(self.pull(id)?),
+                Usage::Scalar => items.pop().into(),
+                _ => Value::array(items.into_vec()),
+            };
+        }
+        Ok(self.vars.subplans[id].value.clone())
+    }
+
+    /// Rows are computed when the first reader reaches them, so a limit ends an endless recursion.
+    pub(super) fn read_cte(&mut self, id: usize, args: &[Expr], position: usize, slots: &[Slot]) -> Result<bool> {
+        if position == 0 {
+            self.enter(id, args, false)?;
+        }
+        if position == self.vars.subplans[id].rows.len() && self.pull(id)? {
+            self.assign(slots.iter().zip(&self.subplans[id].outputs))?;
+            return self.with_rows(id, |rows, m| rows.push(&[], slots, m)).map(|()| true);
+        }
+        Ok(self.vars.subplans[id].rows.load(position, slots, &mut self.vars.slots))
+    }
+
+    /// Completes the CTEs that change rows, and then checks the constraints of all changes.
+    pub fn finish_writes(&mut self) -> Result<()> {
+        for id in (0..self.subplans.len()).rev() {
+            while self.subplans[id].usage == Usage::Write && self.pull(id)? {}
+        }
+        mem::take(&mut self.vars.writers).iter_mut().try_for_each(|writer| writer.finish(self.cx))
+    }
+}

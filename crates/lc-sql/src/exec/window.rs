@@ -1,0 +1,248 @@
+//! Window functions, computed for one stored partition at a time.
+
+use std::ops::Range;
+
+use lc_sql_syntax::ast::{FrameExclusion, FrameUnit};
+use lc_sql_types::{Numeric, Result, SqlState, Value, bail};
+
+use super::aggregate::Running;
+use super::{Inputs, Machine, Rows};
+use crate::plan::node::{Edge, Frame, Window, WindowCall, WindowFunction};
+use crate::plan::{Callee, Expr};
+
+#[derive(Default)]
+pub(super) struct State {
+    /// The partition keys, the sort keys and the saved slots. The first row of the next partition may follow.
+    rows: Rows,
+    /// The first row of each group of peers, then the length of the partition.
+    peers: Vec<usize>,
+    row: usize,
+    group: usize,
+    calls: Vec<CallState>,
+}
+
+#[derive(Default)]
+struct CallState {
+    /// For each row, the arguments and the result of the filter.
+    args: Rows,
+    /// An aggregate over some rows, and its value.
+    running: Option<(Running, Range<usize>, Option<Value>)>,
+}
+
+/// The current row within its partition.
+struct Place<'a> {
+    window: &'a Window,
+    rows: &'a Rows,
+    peers: &'a [usize],
+    len: usize,
+    row: usize,
+    group: usize,
+}
+
+impl State {
+    pub fn next(&mut self, window: &Window, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        self.row += 1;
+        if (inputs.starting || Some(&self.row) == self.peers.last()) && !self.next_partition(window, inputs, m)? {
+            return Ok(false);
+        }
+        self.group += usize::from(self.row == self.peers[self.group + 1]);
+        self.rows.load(self.row, &window.saved, &mut m.vars.slots);
+        let place = Place {
+            window,
+            rows: &self.rows,
+            peers: &self.peers,
+            len: self.peers[self.peers.len() - 1],
+            row: self.row,
+            group: self.group,
+        };
+        for ((slot, call), state) in window.calls.iter().zip(&mut self.calls) {
+            m.vars.slots[*slot] = state.value(call, &place, m)?;
+        }
+        Ok(true)
+    }
+
+    fn next_partition(&mut self, window: &Window, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        // Loading the row that was read ahead also gives the input its slots back as it left them.
+        let mut has_row = if inputs.starting {
+            inputs.next(0, m)?
+        } else {
+            self.rows.load(self.row, &window.saved, &mut m.vars.slots)
+        };
+        self.rows.clear(m);
+        self.peers.clear();
+        self.calls.resize_with(window.calls.len(), CallState::default);
+        for call in &mut self.calls {
+            call.args.clear(m);
+            call.running.take().into_iter().for_each(|(running, ..)| running.release(m));
+        }
+        let (mut values, mut len) = (Vec::new(), 0);
+        while has_row {
+            m.eval_into(window.partition.iter().chain(window.order.iter().map(|key| &key.expr)), &mut values)?;
+            self.rows.push(&values, &window.saved, m)?;
+            if !self.rows.get(0).starts_with(&values[..window.partition.len()]) {
+                break;
+            } else if len == 0 || !self.rows.get(len - 1).starts_with(&values) {
+                self.peers.push(len);
+            }
+            for ((_, call), state) in window.calls.iter().zip(&mut self.calls) {
+                let counts = m.holds(call.filter.as_slice())?;
+                m.eval_into(call.args.iter().filter(|_| counts), &mut values)?;
+                values.resize(call.args.len() + call.filter.iter().len(), Value::Bool(counts));
+                if !values.is_empty() {
+                    state.args.push(&values, &[], m)?;
+                }
+            }
+            (len, has_row) = (len + 1, inputs.next(0, m)?);
+        }
+        self.peers.push(len);
+        (self.row, self.group) = (0, 0);
+        Ok(len > 0)
+    }
+}
+
+fn frame_offset(offset: &Expr, m: &mut Machine) -> Result<Value> {
+    let offset = m.eval(offset)?;
+    let is_valid = match &offset {
+        Value::Int(number) => *number >= 0,
+        Value::Float(number) => *number >= 0.0,
+        Value::Numeric(number) => *number >= Numeric::from(0) && !number.to_f64().is_nan(),
+        Value::Interval(interval) => interval.span() >= 0,
+        _ => bail!(NULL_VALUE_NOT_ALLOWED, "frame offset must not be null"),
+    };
+    if !is_valid {
+        bail!(INVALID_PRECEDING_OR_FOLLOWING_SIZE, "frame offset must not be negative");
+    }
+    Ok(offset)
+}
+
+impl Place<'_> {
+    /// The first row of the frame if `end` is 0, and the row after its last if `end` is 1.
+    fn edge(&self, frame: &Frame, end: usize, m: &mut Machine) -> Result<usize> {
+        let steps = match &frame.edges[end] {
+            Edge::Unbounded => return Ok(self.len * end),
+            Edge::Current => 0,
+            Edge::Offset { offset, preceding, target: None } => {
+                frame_offset(offset, m)?.as_int()? * if *preceding { -1 } else { 1 }
+            }
+            Edge::Offset { offset, preceding, target: Some(target) } => {
+                frame_offset(offset, m)?;
+                return self.range_edge(target, *preceding, end, m);
+            }
+        };
+        let moved = |from: usize, last: usize| (from + end).saturating_add_signed(steps as isize).min(last);
+        Ok(if frame.unit == FrameUnit::Rows {
+            moved(self.row, self.len)
+        } else {
+            self.peers[moved(self.group, self.peers.len() - 1)]
+        })
+    }
+
+    fn range_edge(&self, target: &Expr, preceding: bool, end: usize, m: &mut Machine) -> Result<usize> {
+        // A target that overflows lies beyond all keys but NULL.
+        let target = match m.eval(target) {
+            Err(error)
+                if matches!(error.state, SqlState::NUMERIC_VALUE_OUT_OF_RANGE | SqlState::DATETIME_FIELD_OVERFLOW) =>
+            {
+                None
+            }
+            outcome => Some(outcome?),
+        };
+        let order = self.window.order[0].order;
+        let is_before = |first: &usize| match (&self.rows.get(*first)[self.window.partition.len()], &target) {
+            (key, Some(target)) => order.compare(key, target).is_lt() || end == 1 && key == target,
+            (Value::Null, None) => order.nulls_first,
+            (_, None) => !preceding,
+        };
+        Ok(self.peers[self.peers[..self.peers.len() - 1].partition_point(is_before)])
+    }
+
+    /// The rows of the frame: those before the excluded ones, the current row if it stays, and those after them.
+    fn frame(&self, frame: &Frame, m: &mut Machine) -> Result<[Range<usize>; 3]> {
+        let start = self.edge(frame, 0, m)?;
+        let end = self.edge(frame, 1, m)?.max(start);
+        let excluded = match frame.exclusion {
+            FrameExclusion::NoOthers => end..end,
+            FrameExclusion::CurrentRow => self.row..self.row + 1,
+            FrameExclusion::Group | FrameExclusion::Ties => self.peers[self.group]..self.peers[self.group + 1],
+        };
+        let kept = self.row..self.row + usize::from(frame.exclusion == FrameExclusion::Ties);
+        Ok([start..excluded.start, kept, excluded.end..end]
+            .map(|part| part.start.clamp(start, end)..part.end.clamp(start, end)))
+    }
+
+    /// The first buckets have one row more than the others.
+    fn bucket(&self, buckets: usize) -> usize {
+        let (size, larger) = (self.len / buckets, self.len % buckets);
+        if self.row < larger * (size + 1) { self.row / (size + 1) } else { (self.row - larger) / size }
+    }
+}
+
+impl CallState {
+    fn value(&mut self, call: &WindowCall, place: &Place, m: &mut Machine) -> Result<Value> {
+        let ordinal = |index: usize| Value::Int(index as i64 + 1);
+        let (args, at) = (self.args.get(place.row), |row: usize| self.args.get(row)[0].clone());
+        Ok(match &call.function {
+            WindowFunction::RowNumber => ordinal(place.row),
+            WindowFunction::Rank => ordinal(place.peers[place.group]),
+            WindowFunction::DenseRank => ordinal(place.group),
+            WindowFunction::PercentRank => {
+                Value::Float(place.peers[place.group] as f64 / (place.len - 1).max(1) as f64)
+            }
+            WindowFunction::CumeDist => Value::Float(place.peers[place.group + 1] as f64 / place.len as f64),
+            WindowFunction::Ntile => match at(0) {
+                Value::Int(buckets @ 1..) => ordinal(place.bucket(buckets as usize)),
+                Value::Null => Value::Null,
+                _ => bail!(INVALID_ARGUMENT_FOR_NTILE, "argument of ntile must be greater than zero"),
+            },
+            WindowFunction::Lag | WindowFunction::Lead => {
+                let &Value::Int(steps) = args.get(1).unwrap_or(&Value::Int(1)) else { return Ok(Value::Null) };
+                let row = place
+                    .row
+                    .checked_add_signed(if call.function == WindowFunction::Lag { -steps } else { steps } as isize);
+                row.filter(|row| *row < place.len).map(at).or_else(|| args.get(2).cloned()).into()
+            }
+            WindowFunction::LastValue => place.frame(&call.frame, m)?.into_iter().flatten().next_back().map(at).into(),
+            WindowFunction::FirstValue | WindowFunction::NthValue => match *args.get(1).unwrap_or(&Value::Int(1)) {
+                Value::Int(number @ 1..) => {
+                    place.frame(&call.frame, m)?.into_iter().flatten().nth(number as usize - 1).map(at).into()
+                }
+                Value::Null => Value::Null,
+                _ => bail!(INVALID_ARGUMENT_FOR_NTH_VALUE, "argument of nth_value must be greater than zero"),
+            },
+            WindowFunction::Aggregate(callee) => self.aggregate(call, callee, place.frame(&call.frame, m)?, m)?,
+        })
+    }
+
+    /// Continues the previous row's aggregate if the frame has only grown at its end.
+    fn aggregate(
+        &mut self,
+        call: &WindowCall,
+        callee: &Callee,
+        [first, second, third]: [Range<usize>; 3],
+        m: &mut Machine,
+    ) -> Result<Value> {
+        let has_grown = |old: &Range<usize>| {
+            call.frame.exclusion == FrameExclusion::NoOthers && old.start == first.start && old.end <= first.end
+        };
+        if let Some((stale, ..)) = self.running.take_if(|(_, covered, _)| !has_grown(covered)) {
+            stale.release(m);
+        }
+        let (running, covered, value) = match &mut self.running {
+            Some(running) => running,
+            none => none.insert((Running::new(callee, m)?, first.start..first.start, None)),
+        };
+        for row in (covered.end..first.end).chain(second).chain(third) {
+            m.tick()?;
+            let (args, filter) = self.args.get(row).split_at(call.args.len());
+            if !matches!(filter, [Value::Bool(false)]) {
+                running.add(callee, call.result, args, m)?;
+                *value = None;
+            }
+        }
+        *covered = first;
+        match value {
+            Some(value) => Ok(value.clone()),
+            None => Ok(value.insert(running.value(callee, call.result, m)?).clone()),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The planner: turns the binder's tree into one that is cheap to run, whatever the values of the parameters.
+//!
+//! `Planner::subplan` lists the passes.
+
+mod access;
+mod choose;
+mod estimate;
+mod expr;
+mod finish;
+mod join;
+mod logic;
+mod merge;
+pub(crate) mod node;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use lc_sql_txn::StorageId;
+use lc_sql_types::{Error, Result};
+
+pub(crate) use access::IndexShape;
+use estimate::{Goal, Spread};
+pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots, identical};
+pub(crate) use logic::simplify;
+use node::{Node, Step, Subplan, Usage};
+
+use crate::context::Context;
+
+/// The nodes and expressions that the planner may copy to try alternatives. After that it takes the first plan it finds.
+const EFFORT_MAX: usize = 300_000;
+
+/// A planned statement.
+pub(crate) struct Program {
+    pub main: Subplan,
+    pub subplans: Vec<Subplan>,
+    pub slots: usize,
+    /// The number of `Op::Once`.
+    pub caches: usize,
+    /// The error of a constant expression. As in PostgreSQL, the statement can be prepared, but fails even without rows.
+    pub failure: Option<Error>,
+    /// The row counts that the plan's choices rest on.
+    sizes: BTreeMap<StorageId, f64>,
+}
+
+struct Planner<'a, 'c> {
+    cx: &'a mut Context<'c>,
+    program: Program,
+    spreads: BTreeMap<Slot, Spread>,
+    effort: usize,
+    /// The subplans that the trees planned so far refer to.
+    wanted: Vec<usize>,
+}
+
+impl Program {
+    pub fn plan(cx: &mut Context, main: Subplan, subplans: Vec<Subplan>, slots: usize) -> Result<Program> {
+        let wanted = (0..subplans.len()).filter(|id| subplans[*id].usage == Usage::Write).collect();
+        let program =
+            Program { main: Subplan::default(), subplans, slots, caches: 0, failure: None, sizes: BTreeMap::new() };
+        let mut planner = Planner { cx, program, spreads: BTreeMap::new(), effort: 0, wanted };
+        planner.program.main = planner.subplan(main)?;
+        let mut planned = BTreeSet::new();
+        while let Some(id) = planner.wanted.pop() {
+            if planned.insert(id) {
+                let bound = mem::take(&mut planner.program.subplans[id]);
+                planner.program.subplans[id] = planner.subplan(bound)?;
+            }
+        }
+        let unused = planner.program.subplans.iter_mut().enumerate().filter(|(id, _)| !planned.contains(id));
+        unused.for_each(|(_, subplan)| *subplan = Subplan::default());
+        Ok(planner.program)
+    }
+}
+
+impl Planner<'_, '_> {
+    fn subplan(&mut self, mut subplan: Subplan) -> Result<Subplan> {
+        self.merge(&mut subplan.node);
+        finish::prune(&mut subplan);
+        subplan.each_expr(&mut |expr| {
+            if let Err(error) = simplify(self.cx, expr) {
+                self.program.failure.get_or_insert(error);
+            }
+        });
+        // Only a data exception is certain to happen again, unlike a timeout.
+        if let Some(error) = self.program.failure.take_if(|error| !error.state.code().starts_with("22")) {
+            return Err(error);
+        }
+        let goal = Goal { order: vec![], limit: (subplan.usage == Usage::Exists).then_some(1.0) };
+        subplan.node = self.choose(subplan.node, vec![], &goal)?;
+        self.add_caches(&mut subplan);
+        finish::prune(&mut subplan);
+
+        subplan
+            .node
+            .visit(&mut |node| self.wanted.extend(if let Step::Cte { id, .. } = node.step { Some(id) } else { None }));
+        subplan.each_expr(&mut |expr| expr.visit(&mut |part| self.wanted.extend(part.subplan())));
+        Ok(subplan)
+    }
+
+    /// A copy for trying an alternative, unless too many have been tried.
+    fn duplicate(&mut self, node: &mut Node) -> Option<Node> {
+        node.visit(&mut |_| self.effort += 10);
+        node.each_expr(&mut |expr| self.effort += expr.size());
+        (self.effort < EFFORT_MAX).then(|| node.clone())
+    }
+}

@@ -1,0 +1,231 @@
+//! Plans a tree from the top: conditions and the wanted order move down as far as they stay correct.
+
+use std::mem;
+
+use lc_sql_syntax::ast::SetOperator;
+use lc_sql_types::{KeyOrder, Result, Value, bail};
+
+use super::estimate::{FEW, Goal, HASH_COST, SORT_COST, UNKNOWN_ROWS, evaluation_cost};
+use super::node::{Aggregate, Combine, Estimate, Limit, Node, SortKey, Step};
+use super::{Expr, Op, Planner, Slot, Slots};
+
+/// Substitution stops at this size, because each level of subqueries can multiply it.
+const SUBSTITUTED_SIZE_MAX: usize = 1000;
+
+/// The expression with slots replaced by their definitions, unless that repeats side effects or expensive work.
+fn substituted(expr: &Expr, definitions: &[(Slot, Expr)]) -> Option<Expr> {
+    let is_cheap = |value: &Expr| {
+        !value.is_volatile()
+            && !value.has_subquery()
+            && (value.args.is_empty() || value.size() * expr.size() <= SUBSTITUTED_SIZE_MAX)
+    };
+    if definitions.iter().any(|(slot, value)| expr.reads(&|read| read == *slot) && !is_cheap(value)) {
+        return None;
+    }
+    let mut expr = expr.clone();
+    expr.substitute(definitions);
+    Some(expr)
+}
+
+/// True if the expression reads the `own` slots only through the keys.
+fn is_function_of(expr: &Expr, keys: &[Expr], own: &Slots) -> bool {
+    keys.contains(expr)
+        || !expr.as_slot().is_some_and(|slot| own.contains(&slot))
+            && expr.args.iter().all(|arg| is_function_of(arg, keys, own))
+}
+
+/// A condition for each input, which together have the effect of `condition` on the node's rows.
+fn push_down(node: &Node, condition: &Expr) -> Option<Vec<Expr>> {
+    let through_keys = |keys| is_function_of(condition, keys, &node.defined()).then(|| condition.clone());
+    let pushed = match &node.step {
+        _ if condition.is_volatile() => None,
+        Step::Sort(_) | Step::Lock(_) | Step::Functions(_) => Some(condition.clone()),
+        Step::Map(values) => substituted(condition, values),
+        Step::Aggregate(aggregate) if aggregate.sets.is_none() && !aggregate.keys.is_empty() => {
+            substituted(condition, &aggregate.keys)
+        }
+        Step::Window(window) => through_keys(&window.partition),
+        Step::Distinct(keys) => through_keys(keys),
+        Step::Combine(combine)
+            if combine.recursion.is_none() && condition.size() * combine.sources.len() <= 20 * SUBSTITUTED_SIZE_MAX =>
+        {
+            let definitions =
+                |source: &[Expr]| combine.slots.iter().copied().zip(source.iter().cloned()).collect::<Vec<_>>();
+            return combine.sources.iter().map(|source| substituted(condition, &definitions(source))).collect();
+        }
+        _ => None,
+    }?;
+    let mut own = Slots::new();
+    node.step.add_defined(&mut own);
+    (!pushed.reads_any(&own)).then(|| vec![pushed])
+}
+
+/// The goal for the input of a step that keeps the order of its rows.
+fn inherited(step: &Step, goal: &Goal) -> Option<Goal> {
+    match step {
+        Step::Lock(_) | Step::Distinct(_) => Some(goal.clone()),
+        Step::Map(values) => {
+            let order =
+                goal.order.iter().map(|key| Some(SortKey { expr: substituted(&key.expr, values)?, order: key.order }));
+            Some(Goal { order: order.collect::<Option<_>>()?, limit: goal.limit })
+        }
+        _ => None,
+    }
+}
+
+/// True if an outer join in the tree can set the slot to NULL.
+fn is_nullable(node: &Node, slot: Slot) -> bool {
+    node.inputs.iter().enumerate().any(|(side, input)| match &node.step {
+        Step::Join(join) if join.keeps[1 - side] => input.defined().contains(&slot),
+        _ => is_nullable(input, slot),
+    })
+}
+
+/// The rows that a limit reads.
+fn rows_read(limit: &Limit) -> Option<f64> {
+    let number = |expr: &Expr| expr.as_constant().map_or(Some(FEW), |value| Some(value.as_int().ok()?.max(1) as f64));
+    Some(number(limit.count.as_ref()?)? + limit.offset.as_ref().and_then(number).unwrap_or(0.0))
+}
+
+impl Planner<'_, '_> {
+    /// Plans a node whose rows must also pass the conditions that were `pushed` from above.
+    pub(super) fn choose(&mut self, mut node: Node, pushed: Vec<Expr>, goal: &Goal) -> Result<Node> {
+        self.cx.check_interrupts()?;
+        let mut conditions: Vec<_> =
+            mem::take(&mut node.filter).into_iter().chain(pushed).flat_map(Expr::conjuncts).collect();
+        if conditions.extract_if(.., |it| matches!(it.op, Op::Constant(Value::Null | Value::Bool(false)))).count() > 0 {
+            let empty = self.choose(node, conditions, &Goal::default())?.limit(0);
+            return Ok(Node { estimate: Estimate { rows: 0.0, cost: 0.0, ordered: true }, ..empty });
+        }
+        conditions.sort_by_cached_key(evaluation_cost);
+        match node.step {
+            Step::Scan(scan) => self.scan(scan, conditions, goal),
+            Step::System(scan) => Ok(self.system_scan(scan, conditions, goal)),
+            Step::Join(_) => self.joins(node, conditions, goal),
+            _ => self.pass_through(node, conditions, goal),
+        }
+    }
+
+    fn pass_through(&mut self, mut node: Node, conditions: Vec<Expr>, goal: &Goal) -> Result<Node> {
+        let mut pushed = vec![Vec::new(); node.inputs.len()];
+        for condition in conditions {
+            match push_down(&node, &condition) {
+                Some(parts) => pushed.iter_mut().zip(parts).for_each(|(list, part)| list.push(part)),
+                None => node.filter.push(condition),
+            }
+        }
+        if let Step::Distinct(keys) = &node.step {
+            // If every key is fixed, there is at most one row. This ends a semi-join at its first match.
+            let own = node.defined();
+            if keys
+                .iter()
+                .all(|key| pushed[0].iter().flat_map(Expr::equalities).any(|(a, b)| a == key && !b.reads_any(&own)))
+            {
+                node.step = Node::default().limit(1).step;
+            }
+        }
+        let inherited = inherited(&node.step, goal);
+        let below = match &node.step {
+            Step::Sort(sort) => Goal { order: sort.keys.clone(), limit: goal.limit.filter(|_| goal.order.is_empty()) },
+            Step::Limit(limit) => Goal { order: vec![], limit: rows_read(limit) },
+            _ => inherited.clone().unwrap_or_default(),
+        };
+        for (mut input, pushed) in mem::take(&mut node.inputs).into_iter().zip(pushed) {
+            let shortcut =
+                if let Step::Aggregate(aggregate) = &node.step { self.extremes(aggregate, &mut input)? } else { None };
+            let plain = self.choose(input, pushed, &below)?;
+            node.inputs.push(shortcut.filter(|shortcut| shortcut.estimate.cost < plain.estimate.cost).unwrap_or(plain));
+        }
+        node.estimate = self.estimate(&node, &below);
+        node.estimate.ordered = goal.order.is_empty() || inherited.is_some() && node.inputs[0].estimate.ordered;
+        match (&node.step, &mut node.inputs[..]) {
+            (Step::Sort(_), [input]) if input.estimate.ordered => {
+                input.filter.append(&mut node.filter);
+                input.estimate.ordered = node.estimate.ordered;
+                return Ok(mem::take(input));
+            }
+            (Step::Limit(limit), [Node { step: Step::Sort(sort), filter, .. }])
+                if limit.count.is_some() && limit.ties.is_empty() && filter.is_empty() =>
+            {
+                let top: Vec<_> = limit.count.iter().chain(&limit.offset).cloned().collect();
+                if !top.iter().any(Expr::is_volatile) {
+                    sort.top = top;
+                }
+            }
+            (Step::Lock(locks), [input]) if locks.iter().any(|lock| is_nullable(input, lock.row_id)) => {
+                bail!(FEATURE_NOT_SUPPORTED, "FOR UPDATE cannot be applied to the nullable side of an outer join")
+            }
+            (Step::Map(values), _) => {
+                values.iter().for_each(|(slot, value)| _ = self.spreads.insert(*slot, self.spread(value)))
+            }
+            _ => {}
+        }
+        Ok(node)
+    }
+
+    fn estimate(&self, node: &Node, below: &Goal) -> Estimate {
+        let (rows, cost) = node
+            .inputs
+            .iter()
+            .fold((0.0, 0.0), |sum, input| (sum.0 + input.estimate.rows, sum.1 + input.estimate.cost));
+        let (rows, cost) = match &node.step {
+            Step::Unit => (1.0, 0.0),
+            Step::Values { rows, .. } => (rows.len() as f64, rows.len() as f64),
+            Step::Cte { .. } => (UNKNOWN_ROWS, UNKNOWN_ROWS),
+            Step::WorkTable { .. } => (1.0, 1.0),
+            Step::Functions(_) => (rows * UNKNOWN_ROWS, cost + rows * UNKNOWN_ROWS),
+            Step::Aggregate(aggregate) => {
+                let groups: f64 = aggregate.keys.iter().map(|(_, key)| self.spread(key).distinct).product();
+                (groups.min(rows), cost + rows * HASH_COST)
+            }
+            Step::Distinct(_) | Step::Window(_) => (rows, cost + rows * HASH_COST),
+            Step::Sort(_) => (rows, cost + rows * SORT_COST),
+            Step::Limit(_) => {
+                // Only a scan is certain to stop early, and an index scan has to seek first.
+                let stops = matches!(&node.inputs[0].step, Step::Scan(_)) && node.inputs[0].filter.len() <= 1;
+                (rows * below.fraction(rows), if stops { (cost * below.fraction(rows) + FEW).min(cost) } else { cost })
+            }
+            _ => (rows, cost),
+        };
+        Estimate { rows: (rows * self.selectivity(&node.filter)).max(1.0), cost, ordered: false }
+    }
+
+    /// For `min` and `max` alone, an input with one row for each call, taken from the end of an index.
+    fn extremes(&mut self, aggregate: &Aggregate, input: &mut Node) -> Result<Option<Node>> {
+        if !aggregate.keys.is_empty()
+            || aggregate.calls.is_empty()
+            || !matches!(input.step, Step::Scan(_))
+            || input.is_volatile()
+        {
+            return Ok(None);
+        }
+        let (mut ends, mut cost) = (Vec::new(), 0.0);
+        for (_, call) in &aggregate.calls {
+            let (name @ ("min" | "max"), [arg], None) =
+                (call.callee.function.signature.name, &call.args[..], &call.filter)
+            else {
+                return Ok(None);
+            };
+            let Some(scan) = self.duplicate(input).filter(|_| !arg.is_volatile()) else { return Ok(None) };
+            let order = KeyOrder { descending: name == "max", nulls_first: false };
+            let goal = Goal { order: vec![SortKey { expr: arg.clone(), order }], limit: Some(1.0) };
+            let end = self.choose(scan, vec![arg.clone().null_test(true)], &goal)?;
+            if !end.estimate.ordered {
+                return Ok(None);
+            }
+            cost += goal.cost(end.estimate);
+            ends.push(end.limit(1));
+        }
+        let union = Combine {
+            op: SetOperator::Union,
+            all: true,
+            slots: vec![],
+            sources: vec![vec![]; ends.len()],
+            recursion: None,
+        };
+        Ok(Some(Node {
+            estimate: Estimate { rows: ends.len() as f64, cost, ordered: true },
+            ..Node::new(Step::Combine(union), ends)
+        }))
+    }
+}

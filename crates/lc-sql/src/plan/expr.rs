@@ -1,0 +1,319 @@
+//! Typed expressions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{IsTest, Quantifier};
+use lc_sql_types::{Body, Cast, Comparison, Function, Type, Value, Volatility};
+
+use crate::routine::Routine;
+
+/// The number of a variable. Each column of each scan, and each computed value, has its own within a statement.
+pub(crate) type Slot = usize;
+pub(crate) type Slots = BTreeSet<Slot>;
+
+/// The names and types of a record's values.
+pub(crate) type Fields = Arc<[(String, Type)]>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Expr {
+    pub op: Op,
+    pub args: Vec<Expr>,
+    pub ty: Type,
+    pub typmod: i32,
+    /// The leftmost position in the statement's text, or 0.
+    pub pos: u32,
+}
+
+/// What an expression does with its arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Op {
+    Constant(Value),
+    /// `$1` is 0.
+    Parameter(usize),
+    Slot(Slot),
+    /// A position in the row that a `RowExpr` is given.
+    Column(usize),
+    /// A function or an operator.
+    Call(Callee),
+    Routine(&'static Routine),
+    /// An operator that follows the order of `Value`.
+    Compare(Comparison),
+    Cast {
+        cast: Cast,
+        explicit: bool,
+    },
+    /// Applies the expression's type modifier.
+    Typmod {
+        explicit: bool,
+    },
+    And,
+    Or,
+    Not,
+    Is {
+        test: IsTest,
+        negated: bool,
+    },
+    /// `IS DISTINCT FROM`, with its equality operator.
+    Distinct(Callee),
+    NullIf(Callee),
+    /// Compares a value with the elements of an array.
+    Quantified(Callee, Quantifier),
+    /// Pairs of a condition and a result, then the `ELSE` result.
+    Case,
+    /// Evaluates the second argument with the first as its `Operand`, as in `CASE x WHEN`.
+    Let,
+    Operand,
+    Coalesce,
+    Greatest,
+    Least,
+    Array,
+    Row(Fields),
+    Field(usize),
+    /// An array or `jsonb`, then its subscripts.
+    Element,
+    /// An array and two bounds.
+    Slice,
+    /// An array or `jsonb`, its subscripts, then the new element.
+    SetElement,
+    /// Turns a JSON object into a record.
+    JsonRecord(Fields),
+    /// Calls a function with the elements of the last argument in its place.
+    Variadic(Callee),
+    /// The arguments are the values of the subplan's `inputs`.
+    Subquery {
+        id: usize,
+        volatile: bool,
+    },
+    /// Evaluates its argument once per execution, and keeps the result under this number.
+    Once(usize),
+    /// Sorts an array for `Member`.
+    Sorted,
+    /// `= ANY` by binary search.
+    Member,
+    /// The same for `(a, b) IN (query)`. Each row is an array, and those that contain a NULL sort last.
+    SortedRows,
+    RowMember,
+}
+
+/// A function with the actual types of its arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Callee {
+    pub function: &'static Function,
+    pub types: Vec<Type>,
+}
+
+/// True if no function can tell the values apart. In contrast, `==` holds for `1.0` and `1.00`.
+pub(crate) fn identical(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Array(a), Value::Array(b)) if Arc::ptr_eq(a, b) => true,
+        (Value::Jsonb(a), Value::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
+        (Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Bytes(_), _) => a == b,
+        (Value::Uuid(_) | Value::Date(_) | Value::Time(_) | Value::Timestamp(_), _) => a == b,
+        _ => a == b && format!("{a:?}") == format!("{b:?}"),
+    }
+}
+
+/// Equal expressions compute the same value.
+impl PartialEq for Expr {
+    fn eq(&self, other: &Expr) -> bool {
+        match (&self.op, &other.op) {
+            (Op::Slot(a), Op::Slot(b)) => a == b,
+            (Op::Constant(a), Op::Constant(b)) => self.ty == other.ty && identical(a, b),
+            (Op::Cast { cast: a, .. }, Op::Cast { cast: b, .. }) => a == b && self.args == other.args,
+            (a, b) => a == b && (self.ty, self.typmod) == (other.ty, other.typmod) && self.args == other.args,
+        }
+    }
+}
+
+impl Default for Expr {
+    fn default() -> Expr {
+        Expr::constant(Value::Null, Type::UNKNOWN)
+    }
+}
+
+impl Expr {
+    pub fn new(op: Op, args: Vec<Expr>, ty: Type) -> Expr {
+        Expr { op, pos: args.first().map_or(0, |first| first.pos), args, ty, typmod: -1 }
+    }
+
+    pub fn constant(value: impl Into<Value>, ty: Type) -> Expr {
+        Expr::new(Op::Constant(value.into()), vec![], ty)
+    }
+
+    pub fn slot(slot: Slot, ty: Type) -> Expr {
+        Expr::new(Op::Slot(slot), vec![], ty)
+    }
+
+    pub fn boolean(op: Op, args: Vec<Expr>) -> Expr {
+        Expr::new(op, args, Type::BOOL)
+    }
+
+    /// `AND` or `OR` of any number of terms.
+    pub fn connect(op: Op, mut terms: Vec<Expr>) -> Expr {
+        if terms.len() == 1 { terms.remove(0) } else { Expr::boolean(op, terms) }
+    }
+
+    pub fn null_test(self, negated: bool) -> Expr {
+        Expr::boolean(Op::Is { test: IsTest::Null, negated }, vec![self])
+    }
+
+    pub fn negated_if(self, negated: bool) -> Expr {
+        if negated { Expr::boolean(Op::Not, vec![self]) } else { self }
+    }
+
+    pub fn with_typmod(self, typmod: i32) -> Expr {
+        Expr { typmod, ..self }
+    }
+
+    pub fn at(self, pos: u32) -> Expr {
+        Expr { pos, ..self }
+    }
+
+    pub fn as_slot(&self) -> Option<Slot> {
+        if let Op::Slot(slot) = self.op { Some(slot) } else { None }
+    }
+
+    pub fn subplan(&self) -> Option<usize> {
+        if let Op::Subquery { id, .. } = self.op { Some(id) } else { None }
+    }
+
+    pub fn as_constant(&self) -> Option<&Value> {
+        if let Op::Constant(value) = &self.op { Some(value) } else { None }
+    }
+
+    /// A comparison as written, and with its sides exchanged. Nothing for other expressions.
+    pub fn comparisons(&self) -> impl Iterator<Item = (&Expr, Comparison, &Expr)> {
+        let both = if let (Op::Compare(comparison), [left, right]) = (&self.op, &self.args[..]) {
+            let mirrored = match comparison {
+                Comparison::Lt => Comparison::Gt,
+                Comparison::Le => Comparison::Ge,
+                Comparison::Gt => Comparison::Lt,
+                Comparison::Ge => Comparison::Le,
+                symmetric => *symmetric,
+            };
+            Some([(left, *comparison, right), (right, mirrored, left)])
+        } else {
+            None
+        };
+        both.into_iter().flatten()
+    }
+
+    /// The sides of an equality, in both orders.
+    pub fn equalities(&self) -> impl Iterator<Item = (&Expr, &Expr)> {
+        self.comparisons().filter(|sides| sides.1 == Comparison::Eq).map(|(left, _, right)| (left, right))
+    }
+
+    /// The sides of `value = ANY (array)`.
+    pub fn as_membership(&self) -> Option<(&Expr, &Expr)> {
+        let Op::Quantified(callee, Quantifier::Any) = &self.op else { return None };
+        (callee.function.comparison() == Some(Comparison::Eq)).then(|| (&self.args[0], &self.args[1]))
+    }
+
+    /// The terms of a conjunction, without those that are always true.
+    pub fn conjuncts(self) -> Vec<Expr> {
+        match self.op {
+            Op::And => self.args.into_iter().flat_map(Expr::conjuncts).collect(),
+            Op::Constant(Value::Bool(true)) => vec![],
+            _ => vec![self],
+        }
+    }
+
+    /// The first part, outermost first, that passes the test.
+    pub fn find(&self, test: &dyn Fn(&Expr) -> bool) -> Option<&Expr> {
+        if test(self) { Some(self) } else { self.args.iter().find_map(|arg| arg.find(test)) }
+    }
+
+    pub fn visit(&self, visitor: &mut dyn FnMut(&Expr)) {
+        visitor(self);
+        self.args.iter().for_each(|arg| arg.visit(visitor));
+    }
+
+    /// Replaces the outermost parts for which there is a replacement.
+    pub fn replace(&mut self, replacement: &mut dyn FnMut(&Expr) -> Option<Expr>) {
+        match replacement(self) {
+            Some(new) => *self = new,
+            None => self.args.iter_mut().for_each(|arg| arg.replace(replacement)),
+        }
+    }
+
+    /// Replaces slots by their definitions.
+    pub fn substitute(&mut self, definitions: &[(Slot, Expr)]) {
+        self.replace(&mut |part| {
+            let slot = part.as_slot()?;
+            definitions.iter().find(|definition| definition.0 == slot).map(|definition| definition.1.clone())
+        });
+    }
+
+    pub fn size(&self) -> usize {
+        1 + self.args.iter().map(Expr::size).sum::<usize>()
+    }
+
+    pub fn height(&self) -> usize {
+        1 + self.args.iter().map(Expr::height).max().unwrap_or(0)
+    }
+
+    pub fn add_slots(&self, slots: &mut Slots) {
+        self.visit(&mut |part| slots.extend(part.as_slot()));
+    }
+
+    /// True if the expression reads a slot that passes the test.
+    pub fn reads(&self, test: &dyn Fn(Slot) -> bool) -> bool {
+        self.find(&|part| part.as_slot().is_some_and(test)).is_some()
+    }
+
+    pub fn reads_any(&self, slots: &Slots) -> bool {
+        self.reads(&|slot| slots.contains(&slot))
+    }
+
+    pub fn has_subquery(&self) -> bool {
+        self.find(&|part| matches!(part.op, Op::Subquery { .. })).is_some()
+    }
+
+    /// True for the call of a set-returning function.
+    pub fn returns_set(&self) -> bool {
+        matches!(&self.op, Op::Call(callee) if matches!(callee.function.body, Body::Set(_)))
+    }
+
+    pub fn volatility(&self) -> Volatility {
+        self.args.iter().map(Expr::volatility).fold(self.op.volatility(), Ord::max)
+    }
+
+    /// True if two evaluations for the same row can differ. Even a volatile subquery runs once if it has no arguments.
+    pub fn varies(&self) -> bool {
+        self.find(&|part| {
+            part.op.volatility() == Volatility::Volatile && (part.subplan().is_none() || !part.args.is_empty())
+        })
+        .is_some()
+    }
+
+    pub fn is_volatile(&self) -> bool {
+        self.volatility() == Volatility::Volatile
+    }
+}
+
+impl Op {
+    pub fn volatility(&self) -> Volatility {
+        match self {
+            Op::Call(callee)
+            | Op::Variadic(callee)
+            | Op::Distinct(callee)
+            | Op::NullIf(callee)
+            | Op::Quantified(callee, _) => callee.function.volatility,
+            Op::Routine(routine) => routine.volatility,
+            Op::Cast { cast, .. } => cast.volatility(),
+            Op::Subquery { volatile: true, .. } => Volatility::Volatile,
+            Op::Subquery { .. } | Op::JsonRecord(_) => Volatility::Stable,
+            _ => Volatility::Immutable,
+        }
+    }
+}
+
+impl Callee {
+    /// The `OUT` columns. A polymorphic one has the element type of the first argument.
+    pub fn fields(&self) -> Fields {
+        let element = self.types.first().and_then(|array| array.element());
+        let columns = self.function.signature.columns.iter();
+        columns.map(|&(name, ty)| (name.to_owned(), element.filter(|_| ty == Type::ANYELEMENT).unwrap_or(ty))).collect()
+    }
+}

@@ -97,7 +97,7 @@ fn node_program(script: &str, region: &Region) -> Result<Command, Failure> {
 }
 
 fn redis_py(region: &Region) -> Result<Command, Failure> {
-    let sources = python::redis_py_sources()?;
+    let sources = python::sources("redis")?;
     let mut command = process::command(python::environment()?);
     command.arg("-u").arg(workspace::root().join("tests/clients/redis_py.py")).arg("--sources").arg(sources);
     command.args(["--port", &region.resp_port.to_string()]);

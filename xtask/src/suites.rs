@@ -162,6 +162,21 @@ pub const SUITES: &[Suite] = &[
         },
         ..PLAIN
     },
+    Suite {
+        name: "sql",
+        usage: "compare SQL with PostgreSQL, and test its drivers, tools and frameworks; -k NAME selects tests",
+        is_pytest: true,
+        prepare: |arguments, command| {
+            command.env("LIGHTCONE_POSTGRESQL", crate::setup::postgresql()?);
+            command.env("LIGHTCONE_NODE_MODULES", node::modules()?);
+            if !is_short(arguments) {
+                command.env("ASYNCPG_SOURCES", python::sources("asyncpg")?);
+                command.env("PG8000_SOURCES", python::sources("pg8000")?);
+            }
+            Ok(())
+        },
+        ..PLAIN
+    },
     Suite { name: "remote", usage: "test remote regions and bundles; -k NAME selects tests", is_pytest: true, ..PLAIN },
     Suite {
         name: "changes",
@@ -319,6 +334,8 @@ impl Suite {
         run: impl FnOnce(&mut Command) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let mut command = process::command(python::environment()?);
+        // The default SQL ports of a dev cluster would lie among the ports of other tests.
+        command.env("LIGHTCONE_DEV_SQL_BASE", "off");
         let data = workspace::target().join("worlds").join(world);
         let server =
             if self.needs_release_build { cargo::build_release_server()? } else { workspace::program("lightcone") };

@@ -105,6 +105,11 @@ pub const STEPS: &[Step] = &[
     )
     .in_parallel(),
     suite(
+        "sql",
+        "SQL has PostgreSQL's results; psql, pgbench, Django, SQLAlchemy and node-postgres run unchanged",
+        More("all its tests, with the suites of asyncpg and pg8000"),
+    ),
+    suite(
         "catchup",
         "regions converge by state transfer after a long outage, a join or a long partition",
         More("also emptied regions, slow links and disk corruption"),
@@ -312,6 +317,7 @@ fn doctests() -> Result<Tally, Failure> {
 fn simulate(form: Form) -> Result<Tally, Failure> {
     if form == Form::Short {
         let usual = worlds(&["--seeds", "70"])?.and(&worlds(&["--placement", "--seeds", "25"])?);
+        let usual = usual.and(&worlds(&["--sql", "--seeds", "4"])?);
         return Ok(usual.and(&worlds(&["--homes", "--seeds", "30"])?));
     }
     let days = SystemTime::now().duration_since(UNIX_EPOCH).during("read the clock")?.as_secs() / 86_400;
@@ -319,9 +325,10 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     let usual = worlds(&["--seeds", "200"])?.and(&worlds(&["--placement", "--seeds", "60"])?);
     let usual = usual.and(&worlds(&["--homes", "--from", "401", "--seeds", "250"])?);
     let mut usual = usual.and(&worlds(&["--slices", "--seeds", "60"])?);
-    for scenario in ["--placement", "--failover", "--transactions"] {
+    for scenario in ["--placement", "--failover", "--transactions", "--sql"] {
         usual = usual.and(&worlds(&[scenario, "--slices", "--seeds", "20"])?);
     }
+    usual = usual.and(&worlds(&["--sql", "--seeds", "60"])?);
     usual = usual.and(&worlds(&["--quotas", "--seeds", "100"])?);
     usual = usual.and(&worlds(&["--regions", "20", "--nodes-per-region", "1", "--seeds", "1"])?);
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;

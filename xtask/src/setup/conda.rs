@@ -32,6 +32,15 @@ pub fn seaweedfs() -> Result<PathBuf, Failure> {
     if process::on_path("weed") { Ok(PathBuf::from("weed")) } else { program("seaweedfs", "4.18", "weed") }
 }
 
+/// The folder with the programs of PostgreSQL 15.
+pub fn postgresql() -> Result<PathBuf, Failure> {
+    // Under root the tests run the server as `nobody`, who cannot enter a checkout in root's home.
+    let is_root = process::output(process::command("id").arg("-u"))?.trim() == "0";
+    let root =
+        if is_root { PathBuf::from("/opt/lightcone-postgresql-15") } else { workspace::target().join("postgresql-15") };
+    environment_at(&root, &["postgresql=15"])
+}
+
 /// The folder with Helm, the Kubernetes API server, kubectl and Docker Compose.
 pub fn kubernetes_tools() -> Result<PathBuf, Failure> {
     let packages = ["kubernetes-helm=4.2.0", "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "docker-compose"];
@@ -77,13 +86,16 @@ fn rust_program(name: &str, version: &str, features: &str) -> Result<PathBuf, Fa
 
 /// Installs the packages in `target/NAME` unless they are there, and returns the folder of their programs.
 fn environment(name: &str, packages: &[&str]) -> Result<PathBuf, Failure> {
+    environment_at(&workspace::target().join(name), packages)
+}
+
+fn environment_at(root: &Path, packages: &[&str]) -> Result<PathBuf, Failure> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _installing = ONE_AT_A_TIME.lock();
-    let root = workspace::target().join(name);
     // An interrupted installation has programs, but not this file.
     let complete = root.join("installed.txt");
     if !complete.exists() {
-        install(&root, packages)?;
+        install(root, packages)?;
         std::fs::write(complete, packages.join("\n")).during("record the installed packages")?;
     }
     Ok(root.join("bin"))

@@ -23,6 +23,15 @@ pub fn redis() -> Result<(), Failure> {
     provide(&[("redis-server", "redis-server"), ("redis-benchmark", "redis-tools")])
 }
 
+/// The folder with the programs of PostgreSQL 15, which only Debian 12 has.
+pub fn postgresql() -> Result<PathBuf, Failure> {
+    let folder = PathBuf::from("/usr/lib/postgresql/15/bin");
+    if !["postgres", "psql", "pgbench"].iter().all(|program| folder.join(program).exists()) {
+        install(&["postgresql-15", "postgresql-client-15"])?;
+    }
+    Ok(folder)
+}
+
 /// `prometheus-alertmanager`. It has to be installed, because its templates have a fixed path.
 pub fn alertmanager() -> Result<(), Failure> {
     provide(&[("prometheus-alertmanager", "prometheus-alertmanager")])

@@ -30,33 +30,35 @@ pub fn environment() -> Result<PathBuf, Failure> {
     Ok(python)
 }
 
-/// The unpacked source distribution of the pinned redis-py, which carries its own tests.
-pub fn redis_py_sources() -> Result<PathBuf, Failure> {
+/// The unpacked source distribution of a pinned package, which carries its own tests.
+pub fn sources(package: &str) -> Result<PathBuf, Failure> {
     let python = environment()?;
-    let version = redis_py_version()?;
-    let dir = workspace::target().join("redis-py");
-    let sources = dir.join(format!("redis-{version}"));
-    if sources.join("tests/conftest.py").exists() {
+    let version = pinned_version(package)?;
+    let dir = workspace::target().join("python-sources");
+    let sources = dir.join(format!("{package}-{version}"));
+    // The archive is removed last, so an interrupted run leaves it behind.
+    let archive = dir.join(format!("{package}-{version}.tar.gz"));
+    if sources.exists() && !archive.exists() {
         return Ok(sources);
     }
-    println!("setup: the source distribution of redis-py {version}");
-    std::fs::create_dir_all(&dir).during("create a directory for redis-py")?;
+    println!("setup: the source distribution of {package} {version}");
+    std::fs::create_dir_all(&dir).during("create a directory for source distributions")?;
     process::output(
         pip(&python)
-            .args(["download", "--no-deps", "--no-binary", ":all:", "--dest"])
+            .args(["download", "--no-deps", "--no-binary", package, "--dest"])
             .arg(&dir)
-            .arg(format!("redis=={version}")),
+            .arg(format!("{package}=={version}")),
     )?;
-    let archive = dir.join(format!("redis-{version}.tar.gz"));
-    process::output(process::command("tar").arg("xzf").arg(archive).arg("-C").arg(&dir))?;
+    process::output(process::command("tar").arg("xzf").arg(&archive).arg("-C").arg(&dir))?;
+    std::fs::remove_file(archive).during("remove an unpacked archive")?;
     Ok(sources)
 }
 
 /// The version that tests/requirements.txt pins.
-fn redis_py_version() -> Result<String, Failure> {
+fn pinned_version(package: &str) -> Result<String, Failure> {
     let text = std::fs::read_to_string(requirements()).during("read tests/requirements.txt")?;
-    let pinned = text.lines().find_map(|line| line.trim().strip_prefix("redis=="));
-    pinned.map(str::to_owned).ok_or_else(|| Failure::new("tests/requirements.txt pins no redis"))
+    let pinned = text.lines().find_map(|line| line.trim().strip_prefix(package)?.strip_prefix("=="));
+    pinned.map(str::to_owned).ok_or_else(|| Failure::new(format!("tests/requirements.txt pins no {package}")))
 }
 
 fn make_environment(dir: &Path) -> Result<(), Failure> {

@@ -1,0 +1,152 @@
+"""Measures one node beside a PostgreSQL with durable commits. Run it by name, with `-s` and a release build.
+
+`-k` selects a row. Each row has new servers, so the node's peak memory belongs to that row and the loading of its data.
+The variables `MEASURE_ROWS` and `MEASURE_SECONDS` change the size.
+"""
+
+import os
+import re
+import statistics
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from databases import Database, running_postgresql
+from harness import Cluster, running_cluster
+from harness.ports import port_block
+
+ROWS = int(os.environ.get("MEASURE_ROWS", "1000000"))
+SECONDS = int(os.environ.get("MEASURE_SECONDS", "10"))
+REGION = "us-east"
+
+
+@dataclass
+class Servers:
+    postgresql: Database
+    lightcone: Database
+    cluster: Cluster
+
+    def each(self, function: Callable[[Database], object]) -> list:
+        return [function(self.postgresql), function(self.lightcone)]
+
+    def execute(self, *statements: str) -> list[float]:
+        """The seconds that psql takes on each server."""
+        return self.each(lambda server: psql_seconds(server, *statements))
+
+    def report(self, name: str, values: list[float], target: str) -> None:
+        status = Path(f"/proc/{self.cluster.pid(REGION)}/status").read_text()
+        peak_mib = int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
+        print(
+            f"\n{name}: PostgreSQL {values[0]:.5g}, Lightcone {values[1]:.5g}, ratio {values[1] / values[0]:.2f} "
+            f"(target: {target}); the node's peak memory is {peak_mib} MiB"
+        )
+
+
+@pytest.fixture
+def servers(tmp_path: Path) -> Iterator[Servers]:
+    with (
+        port_block() as port,
+        running_postgresql(port, is_durable=True) as postgresql,
+        running_cluster(tmp_path, regions=[REGION]) as cluster,
+    ):
+        yield Servers(postgresql.create("measured"), Database(cluster.sql_port(REGION)).create("measured"), cluster)
+
+
+def seconds(function: Callable[[], object]) -> float:
+    began = time.perf_counter()
+    function()
+    return time.perf_counter() - began
+
+
+def psql_seconds(server: Database, *statements: str) -> float:
+    return seconds(lambda: server.run("psql", "-X", "-v", "ON_ERROR_STOP=on", *(f"--command={text}" for text in statements)))
+
+
+def median_seconds(server: Database, statement: str) -> float:
+    """Of new psql sessions, repeated for half of `SECONDS`."""
+    times = []
+    while sum(times) < SECONDS / 2:
+        times.append(psql_seconds(server, statement))
+    return statistics.median(times)
+
+
+def copy_sales(servers: Servers, file: Path) -> list[float]:
+    file.write_text("".join(f"{n}\t{n * 7919 % 10_000}\t{n % 997}.50\tsale number {n}\n" for n in range(ROWS)))
+    servers.execute("CREATE TABLE sale (id int, customer int, amount numeric(8, 2), note text)")
+    return servers.execute(rf"\copy sale FROM '{file}'")
+
+
+@contextmanager
+def redis_client(cluster: Cluster) -> Iterator[None]:
+    """Writes and reads a key about a hundred times a second, and prints the latencies."""
+    client, stop, times = cluster.redis(REGION), threading.Event(), []
+
+    def run() -> None:
+        while not stop.wait(0.01):
+            times.append(1000 * seconds(lambda: (client.set("key", 1), client.get("key"))))
+
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(run)
+        try:
+            yield
+        finally:
+            stop.set()
+        running.result()
+    print(f"\nRedis SET and GET meanwhile: median {statistics.median(times):.1f} ms, slowest {max(times):.1f} ms")
+
+
+@pytest.mark.parametrize("script", ["tpcb-like", "select-only"])
+def test_pgbench(servers, script):
+    def rate(server: Database) -> float:
+        server.run("pgbench", "--initialize", f"--scale={max(1, ROWS // 100_000)}")
+        output = server.run("pgbench", "--builtin", script, "--client=8", "--protocol=prepared", f"--time={SECONDS}")
+        assert "failed transactions: 0 " in output
+        return float(re.search(r"tps = ([\d.]+)", output)[1])
+
+    servers.report(f"pgbench {script}, transactions a second", servers.each(rate), "at least 1")
+
+
+def test_copy_and_index(servers, tmp_path):
+    servers.report("COPY, seconds", copy_sales(servers, tmp_path / "sales"), "at most 2")
+    servers.report("CREATE INDEX, seconds", servers.execute("CREATE INDEX ON sale (customer)"), "at most 2")
+
+
+def test_join(servers, tmp_path):
+    copy_sales(servers, tmp_path / "sales")
+    servers.execute(
+        "CREATE TABLE customer (id int PRIMARY KEY, country text)",
+        "INSERT INTO customer SELECT n, 'country ' || n % 50 FROM generate_series(0, 9999) n",
+        "VACUUM ANALYZE",
+    )
+    query = "SELECT country, count(*), sum(amount) FROM sale JOIN customer c ON c.id = customer GROUP BY 1 ORDER BY 1"
+    expected, found = servers.each(lambda server: server.run("psql", "-Xc", query))
+    assert found == expected
+    servers.report("join and aggregate, seconds", servers.each(lambda server: median_seconds(server, query)), "at most 3")
+    with redis_client(servers.cluster):
+        median_seconds(servers.lightcone, query)
+
+
+def test_describe(servers):
+    columns = "id serial PRIMARY KEY, name text UNIQUE, amount int CHECK (amount > 0)"
+    servers.execute(*(f"CREATE TABLE t{n} ({columns}, parent int REFERENCES t{n // 2})" for n in range(ROWS // 1000)), "ANALYZE")
+    for command in (r"\d", r"\d t1"):
+        times = servers.each(lambda server, command=command: median_seconds(server, command))
+        servers.report(f"{command} with {ROWS // 1000} tables, seconds", times, "at most 2")
+
+
+def test_updates(servers):
+    def growth(server: Database) -> float:
+        """The cost of updating and reading the same 1,000 rows, in the last tenth of the run over the first."""
+        with server.connect() as connection:
+            statements = "UPDATE counter SET n = n + 1; SELECT min(n), sum(n) FROM counter WHERE n > 0"
+            times = [seconds(lambda: connection.execute(statements)) for _ in range(ROWS // 1000)]
+        tenth = len(times) // 10
+        return statistics.median(times[-tenth:]) / statistics.median(times[:tenth])
+
+    servers.execute("CREATE TABLE counter (id int PRIMARY KEY, n int)", "INSERT INTO counter SELECT generate_series(1, 1000), 0")
+    servers.report(f"cost after {ROWS} updates over the first", servers.each(growth), "Lightcone's value is at most 1.5")

@@ -1,0 +1,165 @@
+//! `pg_catalog` and `information_schema`.
+//!
+//! Rows are not stored. Each scan computes them from the statement's schema, so DDL has nothing to maintain and a
+//! transaction sees its own changes. A lookup by oid or name visits only the descriptors that can match.
+
+/// Adds a row with the given columns, in the table's order. The others are NULL or, if they cannot be, zero.
+macro_rules! row {
+    ($rows:ident; $($column:ident: $value:expr),+ $(,)?) => {{
+        let cells = &mut [$((stringify!($column), lc_sql_types::Value::from($value))),+];
+        $rows.push(cells)?
+    }};
+}
+
+mod built_in;
+mod cluster;
+mod definition;
+mod deparse;
+mod functions;
+mod information_schema;
+mod names;
+mod relations;
+mod scan;
+mod types;
+
+use std::sync::{Arc, LazyLock};
+
+use lc_sql_types::{Type, Value};
+
+use crate::schema::{Column, Expression, Header, Oid, View};
+pub(crate) use functions::ROUTINES;
+pub(crate) use names::{reg_input, reg_output};
+use scan::{Key, Source};
+
+const PG_CATALOG: Oid = 11;
+const NAMESPACES: [(Oid, &str); 2] = [(PG_CATALOG, "pg_catalog"), (13207, "information_schema")];
+/// The owner of the built-in objects.
+const SYSTEM_OWNER: &str = "default";
+
+/// A table or view of `pg_catalog` or `information_schema`.
+#[derive(Debug)]
+pub(crate) struct SystemTable {
+    pub oid: Oid,
+    pub name: &'static str,
+    pub columns: Vec<(&'static str, Type)>,
+    /// The positions of the columns with a fast lookup, the most selective first.
+    pub keys: Vec<usize>,
+    namespace: &'static str,
+    is_view: bool,
+    /// Lets the catalog describe itself with the code that describes users' relations.
+    descriptor: Arc<View>,
+    /// The values of the columns that `row!` leaves out.
+    blank: Vec<Value>,
+    source: Source,
+}
+
+/// In the order of their names, which are unique across both namespaces.
+static TABLES: LazyLock<Vec<SystemTable>> = LazyLock::new(|| {
+    let declarations = include_str!("system/columns.txt").split("\n\n").skip(1);
+    let mut tables = Vec::from_iter(declarations.map(|text| SystemTable::declare(text).expect("columns.txt is valid")));
+    tables.sort_by_key(|table| table.name);
+    tables
+});
+
+pub(crate) fn table(namespace: &str, name: &str) -> Option<&'static SystemTable> {
+    table_named(name).filter(|table| table.namespace == namespace)
+}
+
+fn table_named(name: &str) -> Option<&'static SystemTable> {
+    TABLES.binary_search_by_key(&name, |table| table.name).ok().map(|position| &TABLES[position])
+}
+
+impl SystemTable {
+    fn declare(text: &'static str) -> Option<SystemTable> {
+        let mut words = text.split_whitespace();
+        let (namespace, name, oid) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
+        let is_view = words.next()? == "view";
+        let (mut columns, mut described, mut blank) = (Vec::new(), Vec::new(), Vec::new());
+        for (word, id) in words.zip(1..) {
+            let (name, ty) = word.trim_end_matches('?').split_once(':')?;
+            let (ty, not_null) = (Type::from_name(ty)?, !is_view && !word.ends_with('?'));
+            columns.push((name, ty));
+            described.push(Column { not_null, ..Column::new(id, name, ty, -1) });
+            blank.push(if not_null { zero(ty) } else { Value::Null });
+        }
+        let source = source(name);
+        let keys = source.keys().iter().map(|(key, _)| columns.iter().position(|(name, _)| name == key));
+        let keys = keys.collect::<Option<_>>()?;
+        let header = Header {
+            oid,
+            namespace: NAMESPACES.iter().find(|(_, name)| *name == namespace)?.0,
+            name: name.to_owned(),
+            owner: SYSTEM_OWNER.to_owned(),
+            comment: None,
+        };
+        let query = Expression { sql: String::new(), columns: Vec::new(), objects: Vec::new() };
+        let descriptor = Arc::new(View { header, columns: described, query, sources: Vec::new() });
+        Some(SystemTable { oid, name, columns, keys, namespace, is_view, descriptor, blank, source })
+    }
+}
+
+fn zero(ty: Type) -> Value {
+    match ty.category() {
+        _ if ty == Type::FLOAT4 => Value::Float(0.0),
+        'A' => Value::array(Vec::new()),
+        'B' => Value::Bool(false),
+        'S' | 'Z' => Value::text(""),
+        _ => Value::Int(0),
+    }
+}
+
+fn source(table: &str) -> Source {
+    use Key::{Name, Oid, Part, Referenced};
+    use Source::{Other, Relations, Tables, Types};
+    use information_schema as standard;
+    const TABLE_NAME: &[(&str, Key)] = &[("table_name", Name)];
+    match table {
+        "pg_class" => Relations(relations::class, &[("oid", Oid), ("relname", Name)]),
+        "pg_attribute" => Relations(relations::attributes, &[("attrelid", Oid)]),
+        "pg_attrdef" => Tables(relations::defaults, &[("adrelid", Oid)]),
+        "pg_index" => Tables(relations::index, &[("indexrelid", Part), ("indrelid", Oid)]),
+        "pg_constraint" => {
+            Tables(relations::constraints, &[("oid", Part), ("conrelid", Oid), ("confrelid", Referenced)])
+        }
+        "pg_sequence" => Relations(relations::sequence, &[("seqrelid", Oid)]),
+        "pg_rewrite" => Relations(relations::rule, &[("ev_class", Oid)]),
+        "pg_depend" => Relations(relations::dependencies, &[]),
+        "pg_description" => Source::Objects(relations::comments, &[("objoid", Part)]),
+        "pg_tables" => Relations(relations::table_summary, &[("tablename", Name)]),
+        "pg_views" => Relations(relations::view_summary, &[("viewname", Name)]),
+        "pg_indexes" => Tables(relations::index_summary, &[("tablename", Name)]),
+        "pg_sequences" => Relations(relations::sequence_summary, &[("sequencename", Name)]),
+        "pg_stat_user_tables" => Tables(relations::statistics, &[("relid", Oid), ("relname", Name)]),
+        "pg_namespace" => Other(relations::namespaces),
+        "pg_type" => Types(types::describe, &[("oid", Oid)]),
+        "pg_enum" => Types(types::labels, &[("enumtypid", Oid)]),
+        "pg_cast" => Other(types::casts),
+        "pg_collation" => Other(types::collations),
+        "pg_am" => Other(built_in::access_methods),
+        "pg_language" => Other(built_in::languages),
+        "pg_opclass" => Other(built_in::operator_classes),
+        "pg_operator" => Other(built_in::operators),
+        "pg_proc" => Other(built_in::procedures),
+        "pg_tablespace" => Other(built_in::tablespaces),
+        "pg_timezone_names" => Other(built_in::time_zones),
+        "pg_database" => Other(cluster::databases),
+        "pg_db_role_setting" => Other(cluster::database_settings),
+        "pg_locks" => Other(cluster::locks),
+        "pg_prepared_statements" => Other(cluster::prepared_statements),
+        "pg_roles" => Other(cluster::roles),
+        "pg_settings" => Other(cluster::settings),
+        "pg_stat_activity" => Other(cluster::activity),
+        "pg_user" => Other(cluster::users),
+        "check_constraints" => Tables(standard::checks, &[]),
+        "columns" => Relations(standard::columns, TABLE_NAME),
+        "constraint_column_usage" => Tables(standard::constraint_columns, &[]),
+        "key_column_usage" => Tables(standard::key_columns, TABLE_NAME),
+        "referential_constraints" => Tables(standard::foreign_keys, &[]),
+        "schemata" => Other(standard::schemata),
+        "sequences" => Relations(standard::sequence, &[("sequence_name", Name)]),
+        "table_constraints" => Tables(standard::constraints, TABLE_NAME),
+        "tables" => Relations(standard::table, TABLE_NAME),
+        "views" => Relations(standard::view, TABLE_NAME),
+        _ => Source::Empty,
+    }
+}

@@ -1,0 +1,204 @@
+//! The catalogs that are the same in every database: functions, operators, access methods and the like.
+
+use std::sync::LazyLock;
+
+use lc_sql_types::{Body, Interval, Result, Type, Volatility, Zone};
+
+use super::scan::{Rows, vector};
+use super::{PG_CATALOG, SYSTEM_OWNER};
+use crate::routine::Routine;
+use crate::schema::{Index, IndexKey, Oid};
+
+pub(super) const HEAP: Oid = 2;
+const BTREE: Oid = 403;
+const HASH: Oid = 405;
+pub(super) const TABLESPACE: Oid = 1663;
+const INTERNAL_LANGUAGE: Oid = 12;
+
+/// A row of `pg_proc`. Its oid is its position in [`PROCEDURES`], from 1.
+pub(super) struct Procedure {
+    pub name: String,
+    pub args: &'static [Type],
+    pub result: Type,
+    body: Option<Body>,
+    strict: bool,
+    volatility: Volatility,
+}
+
+/// Begins with the conversions of each type. SQL cannot call those, but drivers choose a codec by their names.
+pub(super) static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
+    let conversions = Type::BUILT_IN.iter().flat_map(|&ty| {
+        let joined = matches!(ty.category(), 'A' | 'B' | 'N' | 'S' | 'X') && ty != Type::NUMERIC
+            || matches!(ty, Type::BYTEA | Type::CHAR | Type::XID | Type::ACLITEM);
+        let name = if matches!(ty, Type::ANYARRAY | Type::ANYENUM) { &ty.name()["any".len()..] } else { ty.name() };
+        [("in", ty), ("out", Type::TEXT), ("recv", ty), ("send", Type::BYTEA)].map(|(suffix, result)| {
+            let name = [name, suffix].join(if joined { "" } else { "_" });
+            Procedure { name, args: &[], result, body: None, strict: true, volatility: Volatility::Stable }
+        })
+    });
+    let functions = lc_sql_types::functions().map(|function| Procedure {
+        name: function.signature.name.to_owned(),
+        args: &function.signature.args,
+        result: function.signature.result,
+        body: Some(function.body),
+        strict: function.strict,
+        volatility: function.volatility,
+    });
+    let routines = Routine::all().map(|&Routine { name, arguments, result, strict, volatility, .. }| Procedure {
+        name: name.to_owned(),
+        args: arguments,
+        result,
+        body: None,
+        strict,
+        volatility,
+    });
+    conversions.chain(functions).chain(routines).collect()
+});
+
+impl Procedure {
+    pub fn arguments(&self, separator: &str) -> String {
+        Vec::from_iter(self.args.iter().map(Type::to_string)).join(separator)
+    }
+
+    pub fn returns_set(&self) -> bool {
+        matches!(self.body, Some(Body::Set(_)))
+    }
+}
+
+pub(super) fn procedure(oid: Oid) -> Option<&'static Procedure> {
+    PROCEDURES.get(oid.checked_sub(1)? as usize)
+}
+
+/// The type whose functions serve this one.
+fn generic(ty: Type) -> Type {
+    match ty {
+        _ if ty.is_array() => Type::ANYARRAY,
+        _ if ty.is_enum() => Type::ANYENUM,
+        _ => ty,
+    }
+}
+
+pub(super) fn conversion_oids(ty: Type) -> [Oid; 4] {
+    let before = Type::BUILT_IN.iter().take_while(|&&other| other != generic(ty)).count() as Oid;
+    [1, 2, 3, 4].map(|number| 4 * before + number)
+}
+
+pub(super) fn procedures(rows: &mut Rows) -> Result<()> {
+    for (procedure, oid) in PROCEDURES.iter().zip(1..) {
+        let kind = if matches!(procedure.body, Some(Body::Aggregate(_) | Body::OrderedSet(_))) { "a" } else { "f" };
+        let volatility = match procedure.volatility {
+            Volatility::Immutable => "i",
+            Volatility::Stable => "s",
+            Volatility::Volatile => "v",
+        };
+        row! { rows;
+            oid: oid, proname: &*procedure.name, pronamespace: PG_CATALOG, proowner: rows.role(SYSTEM_OWNER),
+            prolang: INTERNAL_LANGUAGE, procost: 1.0, prokind: kind, proisstrict: procedure.strict,
+            proretset: procedure.returns_set(), provolatile: volatility, proparallel: "u",
+            pronargs: procedure.args.len() as i16, prorettype: procedure.result.oid(),
+            proargtypes: vector(procedure.args.iter().map(|ty| ty.oid())), prosrc: &*procedure.name,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn operators(rows: &mut Rows) -> Result<()> {
+    for (signature, oid) in lc_sql_types::operators().map(|operator| &operator.signature).zip(1..) {
+        let mut args = signature.args.iter().rev().map(|ty| ty.oid());
+        let (right, left) = (args.next(), args.next());
+        row! { rows;
+            oid: oid, oprname: signature.name, oprnamespace: PG_CATALOG, oprowner: rows.role(SYSTEM_OWNER),
+            oprkind: left.map_or("l", |_| "b"), oprleft: left.unwrap_or(0), oprright: right,
+            oprresult: signature.result.oid(),
+        }
+    }
+    Ok(())
+}
+
+/// The operator classes: name, type, whether it is the type's default, and the oids for B-trees and for hashing.
+const CLASSES: &[(&str, Type, bool, [Oid; 2])] = &[
+    ("array_ops", Type::ANYARRAY, true, [10000, 10001]),
+    ("bool_ops", Type::BOOL, true, [10003, 10048]),
+    ("bpchar_ops", Type::BPCHAR, true, [10004, 10005]),
+    ("bpchar_pattern_ops", Type::BPCHAR, false, [4219, 10058]),
+    ("bytea_ops", Type::BYTEA, true, [10006, 10049]),
+    ("char_ops", Type::CHAR, true, [10007, 10008]),
+    ("cidr_ops", Type::INET, false, [10009, 10010]),
+    ("date_ops", Type::DATE, true, [3122, 10011]),
+    ("enum_ops", Type::ANYENUM, true, [10069, 10070]),
+    ("float4_ops", Type::FLOAT4, true, [10012, 10013]),
+    ("float8_ops", Type::FLOAT8, true, [3123, 10014]),
+    ("inet_ops", Type::INET, true, [10015, 10016]),
+    ("int2_ops", Type::INT2, true, [1979, 10019]),
+    ("int4_ops", Type::INT4, true, [1978, 10020]),
+    ("int8_ops", Type::INT8, true, [3124, 10021]),
+    ("interval_ops", Type::INTERVAL, true, [10022, 10023]),
+    ("jsonb_ops", Type::JSONB, true, [10088, 10089]),
+    ("name_ops", Type::NAME, true, [10028, 10029]),
+    ("numeric_ops", Type::NUMERIC, true, [3125, 10030]),
+    ("oid_ops", Type::OID, true, [1981, 10031]),
+    ("text_ops", Type::TEXT, true, [3126, 10037]),
+    ("text_pattern_ops", Type::TEXT, false, [4217, 10056]),
+    ("time_ops", Type::TIME, true, [10038, 10039]),
+    ("timestamp_ops", Type::TIMESTAMP, true, [3128, 10046]),
+    ("timestamptz_ops", Type::TIMESTAMPTZ, true, [3127, 10040]),
+    ("timetz_ops", Type::TIMETZ, true, [10041, 10042]),
+    ("uuid_ops", Type::UUID, true, [10065, 10066]),
+    ("varchar_ops", Type::TEXT, false, [10044, 10045]),
+    ("varchar_pattern_ops", Type::TEXT, false, [4218, 10057]),
+];
+
+pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
+    let ty = match key.ty {
+        Type::VARCHAR => Type::TEXT,
+        Type::CIDR => Type::INET,
+        ty if ty.is_reg() => Type::OID,
+        ty => generic(ty),
+    };
+    let class = CLASSES.iter().find(|&&(name, input, is_default, _)| {
+        key.class.as_ref().map_or(is_default && input == ty, |class| class == name)
+    });
+    class.map_or(0, |(.., oids)| oids[usize::from(index.hash)])
+}
+
+pub(super) fn operator_classes(rows: &mut Rows) -> Result<()> {
+    for &(name, ty, is_default, oids) in CLASSES {
+        for (oid, method) in oids.into_iter().zip([BTREE, HASH]) {
+            row! { rows;
+                oid: oid, opcmethod: method, opcname: name, opcnamespace: PG_CATALOG,
+                opcowner: rows.role(SYSTEM_OWNER), opcintype: ty.oid(), opcdefault: is_default,
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn access_method(index: &Index) -> Oid {
+    if index.hash { HASH } else { BTREE }
+}
+
+pub(super) fn access_methods(rows: &mut Rows) -> Result<()> {
+    for (oid, name, kind) in [(HEAP, "heap", "t"), (BTREE, "btree", "i"), (HASH, "hash", "i")] {
+        row! { rows; oid: oid, amname: name, amtype: kind }
+    }
+    Ok(())
+}
+
+pub(super) fn languages(rows: &mut Rows) -> Result<()> {
+    row! { rows; oid: INTERNAL_LANGUAGE, lanname: "internal", lanowner: rows.role(SYSTEM_OWNER) }
+    Ok(())
+}
+
+pub(super) fn tablespaces(rows: &mut Rows) -> Result<()> {
+    row! { rows; oid: TABLESPACE, spcname: "pg_default", spcowner: rows.role(SYSTEM_OWNER) }
+    Ok(())
+}
+
+pub(super) fn time_zones(rows: &mut Rows) -> Result<()> {
+    for zone in Zone::names().iter().filter_map(|name| Zone::parse(name)) {
+        let (abbreviation, seconds, is_dst) = zone.describe(rows.cx.session.transaction_micros);
+        let offset = Interval { months: 0, days: 0, micros: i64::from(seconds) * 1_000_000 };
+        row! { rows; name: zone.name(), abbrev: abbreviation, utc_offset: offset, is_dst: is_dst }
+    }
+    Ok(())
+}

@@ -1,0 +1,112 @@
+//! Calls of functions, aggregates and window functions.
+
+use lc_sql_syntax::ast::{Call, ExprKind, Literal, Window};
+use lc_sql_syntax::quote_ident;
+use lc_sql_types::{Result, Signature, Type, functions_named, resolve_function};
+
+use super::{Form, Printer, Term, UNRESOLVED, list, parenthesized_if, when};
+use crate::routine::Routine;
+
+pub(super) fn signatures(name: &str) -> impl Iterator<Item = &'static Signature> {
+    let routines = Routine::named(name).iter().map(|(_, signature)| signature);
+    functions_named(name).iter().map(|function| &function.signature).chain(routines)
+}
+
+impl Printer<'_> {
+    /// The types of a function's arguments and of its result.
+    pub(super) fn overload(&self, name: &str, args: &[Term]) -> Option<(Vec<Type>, Type)> {
+        let types = Vec::from_iter(args.iter().map(|term| term.ty));
+        let resolved =
+            resolve_function(name, signatures(name).map(|signature| ((), signature)), &types, self.cx).ok()?;
+        (!types.contains(&UNRESOLVED)).then_some((resolved.args, resolved.result))
+    }
+
+    pub(super) fn call(&mut self, call: &Call) -> Result<Term> {
+        let (name, args) = (&call.name.name, self.exprs(&call.args)?);
+        let is_positional = call.arg_names.is_empty() && !call.variadic && !call.within_group;
+        let (types, ty) = self
+            .overload(name, &args)
+            .filter(|_| is_positional)
+            .unwrap_or_else(|| (vec![UNRESOLVED; args.len()], UNRESOLVED));
+        if is_positional && call.name.schema.is_some() {
+            let args = Vec::from_iter(args.iter().zip(&types).map(|(arg, &ty)| self.settle(arg.clone(), ty)));
+            if let Some(text) = self.standard_syntax(call, &args) {
+                return Ok(Term::new(text, ty, Form::Call));
+            }
+        }
+        let mut args = Vec::from_iter(args.into_iter().zip(types).map(|(arg, ty)| self.coerce(arg, ty)));
+        for (arg, name) in args.iter_mut().rev().zip(call.arg_names.iter().rev()) {
+            arg.text = format!("{} => {}", quote_ident(name), arg.text);
+        }
+        if let Some(last) = args.last_mut() {
+            last.text.insert_str(0, when(call.variadic, "VARIADIC "));
+        }
+        let schema = when(call.name.schema.as_deref() == Some("information_schema"), "information_schema.");
+        let mut text = format!(
+            "{schema}{}({}{}{}",
+            quote_ident(name),
+            when(call.star, "*"),
+            when(call.distinct, "DISTINCT "),
+            list(&args)
+        );
+        if !call.order_by.is_empty() {
+            text += if call.within_group { ") WITHIN GROUP (" } else { " " };
+            // With DISTINCT, each key must repeat an argument, including its cast.
+            let mut keys = call.order_by.clone();
+            for key in keys.iter_mut().filter(|_| call.distinct) {
+                if let Some(position) = call.args.iter().position(|arg| *arg == key.expr)
+                    && args[position].form != Form::Constant
+                {
+                    key.expr.kind = ExprKind::Literal(Literal::Integer(position as i64 + 1));
+                }
+            }
+            let outputs = args.into_iter().filter(|_| call.distinct).map(|arg| (String::new(), arg));
+            text += &self.order_by(&keys, &Vec::from_iter(outputs))?;
+        }
+        text += ")";
+        if let Some(filter) = &call.filter {
+            text += &format!(" FILTER (WHERE {})", self.expr(filter)?.text);
+        }
+        if let Some(window) = &call.over {
+            text += &format!(" OVER {}", self.window(window)?);
+        }
+        Ok(Term::new(text, ty, Form::Call))
+    }
+
+    /// Restores the forms that the parser has turned into qualified calls.
+    fn standard_syntax(&self, call: &Call, args: &[Term]) -> Option<String> {
+        let texts = Vec::from_iter(args.iter().map(|arg| &*arg.text));
+        Some(match (&*call.name.name, &texts[..]) {
+            ("extract", [_, source]) => match &call.args[0].kind {
+                ExprKind::Literal(Literal::String(field)) => format!("EXTRACT({} FROM {source})", quote_ident(field)),
+                _ => return None,
+            },
+            ("timezone", [_, _]) => format!("({} AT TIME ZONE {})", self.operand(&args[1]), self.operand(&args[0])),
+            ("position", [text, needle]) => format!("POSITION(({needle}) IN ({text}))"),
+            ("substring", [text, start]) if args[1].ty == Type::INT4 => format!("SUBSTRING({text} FROM {start})"),
+            ("substring", [text, start, length]) => format!("SUBSTRING({text} FROM {start} FOR {length})"),
+            ("overlay", [text, new, start]) => format!("OVERLAY({text} PLACING {new} FROM {start})"),
+            ("overlay", [text, new, start, length]) => {
+                format!("OVERLAY({text} PLACING {new} FROM {start} FOR {length})")
+            }
+            ("overlaps", [a, b, c, d]) => format!("(({a}, {b}) OVERLAPS ({c}, {d}))"),
+            ("grouping", _) => format!("GROUPING({})", list(args)),
+            ("btrim", [text, set @ ..]) => [&["TRIM(BOTH"], set, &["FROM", text]].concat().join(" ") + ")",
+            ("ltrim", [text, set @ ..]) => [&["TRIM(LEADING"], set, &["FROM", text]].concat().join(" ") + ")",
+            ("rtrim", [text, set @ ..]) => [&["TRIM(TRAILING"], set, &["FROM", text]].concat().join(" ") + ")",
+            _ => return None,
+        })
+    }
+
+    pub(super) fn window(&mut self, window: &Window) -> Result<String> {
+        let mut parts = Vec::from_iter(window.base.iter().map(|base| quote_ident(base).into_owned()));
+        if !window.partition_by.is_empty() {
+            parts.push(format!("PARTITION BY {}", self.keys(&window.partition_by, &[])?.join(", ")));
+        }
+        if !window.order_by.is_empty() {
+            parts.push(self.order_by(&window.order_by, &[])?);
+        }
+        parts.extend(window.frame.iter().map(|frame| frame.to_string()));
+        Ok(parenthesized_if(!window.bare, &parts.join(" ")))
+    }
+}

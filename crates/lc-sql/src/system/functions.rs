@@ -1,0 +1,302 @@
+//! The functions that read the catalog.
+
+use lc_sql_syntax::parse_name;
+use lc_sql_txn::{Direction, KeyRange, LockMode, Scan};
+use lc_sql_types::{Error, Result, SqlState, Type, Value, bail};
+
+use super::cluster::UTF8;
+use super::scan::{all_relations, array};
+use super::{built_in, cluster, definition, deparse, names, relations, table_named, types};
+use crate::context::Context;
+use crate::routine::Routine;
+use crate::schema::{Object, Oid, Relation};
+
+/// Each line has a name, the argument types of each overload, the result type and the body.
+macro_rules! routines {
+    ($ty:ident) => { Type::$ty };
+    ([$ty:ident]) => { Type::$ty.array() };
+    ($($name:ident $(($($arg:ident),*))|+ -> $result:tt = $body:expr;)+ ..$others:expr) => {
+        &[$($(Routine::new(stringify!($name), &[$(Type::$arg),*], routines!($result), $body),)+)+ $others]
+    };
+}
+
+pub(crate) static ROUTINES: &[Routine] = routines! {
+    pg_get_expr (PG_NODE_TREE, OID) | (PG_NODE_TREE, OID, BOOL) -> TEXT = |cx, args| {
+        Ok(definition::print_tree(cx, args[0].as_str()?, oid(&args[1..])?, is_pretty(args))?.into())
+    };
+    pg_get_indexdef (OID) | (OID, INT4, BOOL) -> TEXT = |cx, args| {
+        Ok(definition::index(cx, oid(args)?, args.get(1).map_or(Ok(0), Value::as_int)?, is_pretty(args))?.into())
+    };
+    pg_get_constraintdef (OID) | (OID, BOOL) -> TEXT = |cx, args| {
+        let Some((table, constraint)) = cx.schema.constraint(oid(args)?) else { return Ok(Value::Null) };
+        Ok(definition::constraint(cx, table, constraint, is_pretty(args))?.into())
+    };
+    pg_get_viewdef (OID) | (OID, BOOL) | (TEXT) | (TEXT, BOOL) -> TEXT = |cx, args| {
+        Ok(deparse::view(cx, relation(cx, &args[0])?.map_or(0, Relation::oid), is_pretty(args))?.into())
+    };
+    pg_get_ruledef (OID) | (OID, BOOL) -> TEXT = rule_definition;
+    pg_get_serial_sequence (TEXT, TEXT) -> TEXT = serial_sequence;
+    pg_get_function_arguments (OID) -> TEXT = function_arguments;
+    pg_get_function_identity_arguments (OID) -> TEXT = function_arguments;
+    pg_get_function_result (OID) -> TEXT = |_, args| {
+        let procedure = built_in::procedure(oid(args)?);
+        Ok(procedure.map(|it| format!("{}{}", deparse::when(it.returns_set(), "SETOF "), it.result)).into())
+    };
+    pg_get_userbyid (OID) -> NAME = |cx, args| {
+        let oid = oid(args)?;
+        Ok(cluster::role_name(cx, oid).unwrap_or_else(|| format!("unknown (OID={oid})")).into())
+    };
+    pg_get_function_sqlbody (OID) -> TEXT = no_such_object;
+    pg_get_partkeydef (OID) -> TEXT = no_such_object;
+    pg_get_statisticsobjdef_columns (OID) -> TEXT = no_such_object;
+    pg_get_triggerdef (OID) | (OID, BOOL) -> TEXT = no_such_object;
+    shobj_description (OID, NAME) -> TEXT = no_such_object;
+    obj_description (OID) | (OID, NAME) -> TEXT = |cx, args| {
+        comment(cx, &args[0], args.get(1).map(Value::as_str).transpose()?, &Value::Int(0))
+    };
+    col_description (OID, INT4) -> TEXT = |cx, args| comment(cx, &args[0], Some("pg_class"), &args[1]);
+
+    current_schema () -> NAME = |cx, _| Ok(current_schemas(cx, false).first().copied().into());
+    current_schemas (BOOL) -> [NAME] = |cx, args| Ok(array(current_schemas(cx, args[0].as_bool()?)));
+    pg_my_temp_schema () -> OID = |cx, _| Ok(temporary_namespace(cx).into());
+    pg_is_other_temp_schema (OID) -> BOOL = |cx, args| {
+        Ok((relations::is_temporary(&cx.schema, oid(args)?) && oid(args)? != temporary_namespace(cx)).into())
+    };
+    pg_table_is_visible (OID) -> BOOL = |cx, args| {
+        Ok(relation(cx, &args[0])?.map(|relation| names::is_visible(cx, relation)).into())
+    };
+    pg_type_is_visible (OID) -> BOOL = |cx, args| {
+        let named = types::with_oid(&cx.schema, oid(args)?).map(|ty| cx.schema.enum_type(ty.base().oid()));
+        Ok(named.map(|named| named.is_none_or(|named| names::is_enum_visible(cx, named))).into())
+    };
+    pg_function_is_visible (OID) -> BOOL = |_, args| Ok(built_in::procedure(oid(args)?).map(|_| true).into());
+    pg_collation_is_visible (OID) -> BOOL = |cx, args| {
+        Ok(names::reg_output(cx, Type::REGCOLLATION, oid(args)?)?.map(|_| true).into())
+    };
+    pg_operator_is_visible (OID) -> BOOL = |_, args| {
+        Ok(lc_sql_types::operators().nth(oid(args)?.wrapping_sub(1) as usize).map(|_| true).into())
+    };
+    to_regclass (TEXT) -> REGCLASS = |cx, args| find(cx, Type::REGCLASS, args);
+    to_regcollation (TEXT) -> REGCOLLATION = |cx, args| find(cx, Type::REGCOLLATION, args);
+    to_regnamespace (TEXT) -> REGNAMESPACE = |cx, args| find(cx, Type::REGNAMESPACE, args);
+    to_regproc (TEXT) -> REGPROC = |cx, args| find(cx, Type::REGPROC, args);
+    to_regprocedure (TEXT) -> REGPROCEDURE = |cx, args| find(cx, Type::REGPROCEDURE, args);
+    to_regrole (TEXT) -> REGROLE = |cx, args| find(cx, Type::REGROLE, args);
+    to_regtype (TEXT) -> REGTYPE = |cx, args| find(cx, Type::REGTYPE, args);
+
+    has_table_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
+        privilege(cx, args, "select insert update delete truncate references trigger", has_relation)
+    };
+    has_any_column_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
+        privilege(cx, args, "select insert update references", has_relation)
+    };
+    has_sequence_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
+        privilege(cx, args, "usage select update", has_relation)
+    };
+    has_schema_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
+        privilege(cx, args, "create usage", |cx, namespace| match namespace {
+            Value::Int(oid) => Ok(names::namespace_name(&cx.schema, *oid as Oid).is_some()),
+            name => names::namespace_oid(&cx.schema, name.as_str()?).map(|_| true),
+        })
+    };
+    has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
+        privilege(cx, args, "create connect temp temporary", |cx, wanted| Ok(database(cx, wanted)?.is_some()))
+    };
+    pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT) -> BOOL = has_role;
+
+    pg_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
+    pg_table_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
+    pg_indexes_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], false, true);
+    pg_total_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, true);
+    pg_database_size (NAME) | (OID) -> INT8 = |cx, args| {
+        let is_current = database(cx, &args[0])? == Some(cx.session.database.oid);
+        Ok(is_current.then(|| estimate_bytes(cx, all_relations(&cx.schema))).transpose()?.into())
+    };
+    pg_tablespace_location (OID) -> TEXT = |_, args| Ok((oid(args)? == built_in::TABLESPACE).then_some("").into());
+    pg_relation_is_publishable (REGCLASS) -> BOOL = |cx, args| {
+        Ok(relation(cx, &args[0])?.map(|relation| matches!(relation, Relation::Table(_))).into())
+    };
+    pg_sequence_last_value (REGCLASS) -> INT8 = |cx, args| match cx.schema.sequence(oid(args)?) {
+        Some(sequence) => relations::last_value(cx.txn, sequence),
+        None => bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a sequence", args[0].to_text(Type::REGCLASS, cx)?),
+    };
+    pg_blocking_pids (INT4) -> [INT4] = blocking_sessions;
+    pg_encoding_to_char (INT4) -> NAME = |_, args| Ok(deparse::when(args[0].as_int()? == UTF8, "UTF8").into());
+    pg_char_to_encoding (NAME) -> INT4 = |_, args| {
+        Ok(Value::Int(if args[0].as_str()?.replace('-', "").eq_ignore_ascii_case("utf8") { UTF8 } else { -1 }))
+    };
+    getdatabaseencoding () -> NAME = |_, _| Ok("UTF8".into());
+    ..Routine::new("format_type", &[Type::OID, Type::INT4], Type::TEXT, format_type).lax()
+};
+
+/// The first argument.
+fn oid(args: &[Value]) -> Result<Oid> {
+    Ok(args[0].as_int()? as Oid)
+}
+
+fn is_pretty(args: &[Value]) -> bool {
+    matches!(args.last(), Some(Value::Bool(true)))
+}
+
+/// An unknown oid gives None, but an unknown name is an error.
+fn relation<'a>(cx: &'a Context, wanted: &Value) -> Result<Option<Relation<'a>>> {
+    match wanted {
+        Value::Int(oid) => Ok(names::relation(&cx.schema, *oid as Oid)),
+        name => names::relation_named(cx, &parse_name(name.as_str()?)?).map(Some),
+    }
+}
+
+fn has_relation(cx: &Context, wanted: &Value) -> Result<bool> {
+    Ok(relation(cx, wanted)?.is_some())
+}
+
+fn database(cx: &Context, wanted: &Value) -> Result<Option<Oid>> {
+    let found =
+        cx.session.host.databases().into_iter().find(|it| [it.oid.into(), Value::text(&*it.name)].contains(wanted));
+    match (found, wanted) {
+        (None, Value::Text(name)) => bail!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"),
+        (found, _) => Ok(found.map(|database| database.oid)),
+    }
+}
+
+/// Describes an object of a kind that cannot be created. PostgreSQL also returns NULL for an unknown oid.
+fn no_such_object(_: &mut Context, _: &[Value]) -> Result<Value> {
+    Ok(Value::Null)
+}
+
+fn format_type(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let Value::Int(oid) = args[0] else { return Ok(Value::Null) };
+    let typmod = args[1].non_null().map(Value::as_int).transpose()?.map(|typmod| typmod as i32);
+    Ok(match types::with_oid(&cx.schema, oid as Oid) {
+        Some(ty) => names::type_name(cx, ty, typmod).into(),
+        None => Value::text(if oid == 0 { "-" } else { "???" }),
+    })
+}
+
+fn function_arguments(_: &mut Context, args: &[Value]) -> Result<Value> {
+    Ok(built_in::procedure(oid(args)?).map(|procedure| procedure.arguments(", ")).into())
+}
+
+fn rule_definition(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let parts = names::reg_output(cx, Type::REGCLASS, oid(args)?)?.zip(deparse::view(cx, oid(args)?, is_pretty(args))?);
+    Ok(parts
+        .map(|(view, query)| format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {view} DO INSTEAD {query}"))
+        .into())
+}
+
+fn serial_sequence(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let (table, name) = (names::relation_named(cx, &parse_name(args[0].as_str()?)?)?, args[1].as_str()?);
+    let columns = relations::columns(table)?;
+    let Some(column) = columns.iter().find(|column| column.name == name) else {
+        bail!(UNDEFINED_COLUMN, "column \"{name}\" of relation \"{}\" does not exist", table.name());
+    };
+    let owner = Some((table.oid(), column.id));
+    let sequence = cx.schema.objects().find(|object| matches!(object, Object::Sequence(it) if it.owned_by == owner));
+    Ok(sequence.map(Object::header).map(|header| names::qualified(cx, header.namespace, &header.name)).into())
+}
+
+fn comment(cx: &Context, object: &Value, catalog: Option<&str>, column: &Value) -> Result<Value> {
+    let catalog = catalog.map(|name| Value::from(table_named(name).map(|table| table.oid)));
+    let comments = table_named("pg_description").ok_or_else(|| Error::internal("pg_description is missing"))?;
+    let found = comments.rows(cx, Some((0, object)))?.into_iter().find_map(|row| {
+        let [_, class, part, text] = <[Value; 4]>::try_from(row).ok()?;
+        (part == *column && catalog.as_ref().is_none_or(|catalog| *catalog == class)).then_some(text)
+    });
+    Ok(found.into())
+}
+
+fn temporary_namespace(cx: &Context) -> Oid {
+    cx.schema.search(cx.session.search_path(), Some("pg_temp"), Some).unwrap_or(0)
+}
+
+fn current_schemas<'a>(cx: &'a Context, implicit: bool) -> Vec<&'a str> {
+    let (mut found, temporary) = (Vec::new(), temporary_namespace(cx));
+    let is_listed = |name: &str| cx.session.search_path().iter().any(|listed| listed == name);
+    for name in names::full_path(cx) {
+        if names::namespace_oid(&cx.schema, name).is_ok_and(|oid| implicit || (oid != temporary && is_listed(name)))
+            && !found.contains(&name)
+        {
+            found.push(name);
+        }
+    }
+    found
+}
+
+fn find(cx: &Context, ty: Type, args: &[Value]) -> Result<Value> {
+    const MISSING: [SqlState; 5] = [
+        SqlState::UNDEFINED_TABLE,
+        SqlState::UNDEFINED_OBJECT,
+        SqlState::UNDEFINED_FUNCTION,
+        SqlState::AMBIGUOUS_FUNCTION,
+        SqlState::INVALID_SCHEMA_NAME,
+    ];
+    match names::reg_input(cx, ty, args[0].as_str()?) {
+        Err(error) if MISSING.contains(&error.state) => Ok(Value::Null),
+        // PostgreSQL has the type, but this server does not.
+        Err(error) if ty == Type::REGTYPE && error.state == SqlState::FEATURE_NOT_SUPPORTED => Ok(Value::Null),
+        found => found.map(Value::from),
+    }
+}
+
+/// The arguments are an optional user, an object and privileges. No object restricts its use: rights are those of the
+/// ACL, and apply to a whole database.
+fn privilege(cx: &Context, args: &[Value], known: &str, exists: fn(&Context, &Value) -> Result<bool>) -> Result<Value> {
+    if let [user, _, _] = args
+        && user.as_str()? != "public"
+    {
+        names::role_oid(cx, user.as_str()?)?;
+    }
+    let exists = exists(cx, &args[args.len() - 2])?;
+    for name in args[args.len() - 1].as_str()?.split(',').map(str::trim) {
+        if !known.split(' ').any(|known| known == name.to_ascii_lowercase().trim_end_matches(" with grant option")) {
+            bail!(INVALID_PARAMETER_VALUE, "unrecognized privilege type: \"{name}\"");
+        }
+    }
+    Ok(exists.then_some(true).into())
+}
+
+fn has_role(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    privilege(cx, args, "member usage", |_, _| Ok(true))?;
+    let name = if let [user, _, _] = args { user.as_str()? } else { &cx.session.user };
+    let role = match &args[args.len() - 2] {
+        Value::Int(oid) => *oid as Oid,
+        role => names::role_oid(cx, role.as_str()?)?,
+    };
+    Ok(cluster::all_roles(cx).iter().any(|user| user.name == name && (user.is_superuser || user.oid == role)).into())
+}
+
+fn size(cx: &Context, wanted: &Value, with_itself: bool, with_indexes: bool) -> Result<Value> {
+    let Some(relation) = relation(cx, wanted)? else { return Ok(Value::Null) };
+    let mut parts = Vec::from_iter(with_itself.then_some(relation));
+    if with_indexes && let Relation::Table(table) = relation {
+        parts.extend(table.indexes.iter().map(|index| Relation::Index(table, index)));
+    }
+    estimate_bytes(cx, parts.into_iter()).map(Value::from)
+}
+
+/// Extrapolates from the first rows of each relation.
+fn estimate_bytes<'a>(cx: &Context, relations: impl Iterator<Item = Relation<'a>>) -> Result<i64> {
+    let mut total = 0;
+    for storage in relations.filter_map(relations::storage) {
+        cx.check_interrupts()?;
+        let mut scan = Scan::new(&cx.snapshot, storage, KeyRange::all(), Direction::Forward);
+        let (mut sampled, mut bytes) = (0, 0);
+        while sampled < 100
+            && let Some((key, value)) = scan.next(cx.txn)?
+        {
+            sampled += 1;
+            bytes += (key.len() + value.len()) as u64;
+        }
+        total += bytes.div_ceil(sampled.max(1)) * cx.txn.count(storage)?.max(sampled);
+    }
+    Ok(total as i64)
+}
+
+fn blocking_sessions(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let (pid, locks) = (args[0].as_int()? as u32, cx.session.database.txn.locks());
+    let awaited = locks.iter().find(|lock| lock.session == pid && !lock.is_granted);
+    let blocking = locks.iter().filter(|held| held.is_granted && held.session != pid).filter(|held| {
+        awaited.is_some_and(|it| it.name == held.name && [it.mode, held.mode].contains(&LockMode::Exclusive))
+    });
+    Ok(array(blocking.map(|held| held.session)))
+}

@@ -1,0 +1,233 @@
+//! The views of the SQL standard.
+
+use lc_sql_types::{Result, Type};
+
+use super::scan::Rows;
+use super::{definition, deparse, names, relations, types};
+use crate::schema::{Column, ColumnDefault, ConstraintKind, Relation, Sequence, Table};
+
+fn yes_or_no(condition: bool) -> &'static str {
+    if condition { "YES" } else { "NO" }
+}
+
+pub(super) fn schemata(rows: &mut Rows) -> Result<()> {
+    for (_, name, owner) in names::namespaces(&rows.cx.schema) {
+        row! { rows; catalog_name: rows.database(), schema_name: name, schema_owner: owner }
+    }
+    Ok(())
+}
+
+pub(super) fn table(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let kind = match relations::kind(relation) {
+        "r" | "v" if relations::is_temporary(&rows.cx.schema, relation.namespace()) => "LOCAL TEMPORARY",
+        "r" => "BASE TABLE",
+        "v" => "VIEW",
+        _ => return Ok(()),
+    };
+    row! { rows;
+        table_catalog: rows.database(), table_schema: rows.namespace(relation.namespace()), table_name: relation.name(),
+        table_type: kind, is_insertable_into: yes_or_no(matches!(relation, Relation::Table(_))), is_typed: "NO",
+    }
+    Ok(())
+}
+
+pub(super) fn view(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let (Relation::View(view), "v") = (relation, relations::kind(relation)) else { return Ok(()) };
+    row! { rows;
+        table_catalog: rows.database(), table_schema: rows.namespace(view.namespace), table_name: &*view.name,
+        view_definition: deparse::view(rows.cx, view.oid, false)?, check_option: "NONE", is_updatable: "NO",
+        is_insertable_into: "NO", is_trigger_updatable: "NO", is_trigger_deletable: "NO",
+        is_trigger_insertable_into: "NO",
+    }
+    Ok(())
+}
+
+pub(super) fn sequence(rows: &mut Rows, relation: Relation) -> Result<()> {
+    if let Relation::Sequence(sequence) = relation
+        && !relations::is_identity(&rows.cx.schema, sequence)
+    {
+        row! { rows;
+            sequence_catalog: rows.database(), sequence_schema: rows.namespace(sequence.namespace),
+            sequence_name: &*sequence.name, data_type: sequence.ty.to_string(),
+            numeric_precision: 8 * sequence.ty.length(), numeric_precision_radix: 2, numeric_scale: 0,
+            start_value: sequence.start.to_string(), minimum_value: sequence.min.to_string(),
+            maximum_value: sequence.max.to_string(), increment: sequence.increment.to_string(),
+            cycle_option: yes_or_no(sequence.cycle),
+        }
+    }
+    Ok(())
+}
+
+/// A type modifier in the standard's terms.
+#[derive(Default)]
+struct Measures {
+    characters: Option<i32>,
+    bytes: Option<i32>,
+    precision: Option<i32>,
+    radix: Option<i32>,
+    scale: Option<i32>,
+    second_digits: Option<i32>,
+    interval_fields: Option<String>,
+}
+
+fn measures(ty: Type, typmod: i32) -> Measures {
+    let (none, modifiers) = (Measures::default(), ty.modifiers(typmod));
+    let (first, second) = (modifiers.first().copied(), modifiers.get(1).copied());
+    match ty {
+        Type::TEXT | Type::VARCHAR | Type::BPCHAR => {
+            Measures { characters: first, bytes: Some(first.map_or(1 << 30, |characters| 4 * characters)), ..none }
+        }
+        Type::INT2 | Type::INT4 | Type::INT8 => {
+            Measures { precision: Some(8 * i32::from(ty.length())), radix: Some(2), scale: Some(0), ..none }
+        }
+        Type::FLOAT4 => Measures { precision: Some(24), radix: Some(2), ..none },
+        Type::FLOAT8 => Measures { precision: Some(53), radix: Some(2), ..none },
+        Type::NUMERIC => Measures { precision: first, radix: Some(10), scale: second, ..none },
+        Type::DATE => Measures { second_digits: Some(0), ..none },
+        Type::TIME | Type::TIMETZ | Type::TIMESTAMP | Type::TIMESTAMPTZ => {
+            Measures { second_digits: first.or(Some(6)), ..none }
+        }
+        Type::INTERVAL => {
+            let interval_fields = ty.format(typmod).strip_prefix("interval ").map(str::to_uppercase);
+            Measures { second_digits: Some((typmod & 0xffff).min(6)), interval_fields, ..none }
+        }
+        _ => none,
+    }
+}
+
+pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let (Relation::Table(_) | Relation::View(_)) = relation else { return Ok(()) };
+    let cx = rows.cx;
+    for column in relations::columns(relation)?.iter() {
+        let tree = definition::default_tree(cx, column)?;
+        let text = tree.map(|tree| definition::print_tree(cx, &tree, relation.oid(), false)).transpose()?;
+        let (default, generation) = if column.is_generated() { (None, text) } else { (text, None) };
+        let (identity, sequence) = match column.default {
+            ColumnDefault::Identity { sequence, always } => (Some(always), cx.schema.sequence(sequence)),
+            _ => (None, None),
+        };
+        let option = |get: fn(&Sequence) -> i64| sequence.map(|sequence| get(sequence).to_string());
+        let data_type = match column.ty {
+            ty if ty.element().is_some() => "ARRAY".to_owned(),
+            ty if ty.is_enum() => "USER-DEFINED".to_owned(),
+            ty => ty.to_string(),
+        };
+        let (type_namespace, type_name) = types::internal_name(&cx.schema, column.ty);
+        let size = measures(column.ty, column.typmod);
+        row! { rows;
+            table_catalog: rows.database(), table_schema: rows.namespace(relation.namespace()),
+            table_name: relation.name(), column_name: &*column.name, ordinal_position: i32::from(column.id),
+            column_default: default, is_nullable: yes_or_no(!column.not_null), data_type: data_type,
+            character_maximum_length: size.characters, character_octet_length: size.bytes,
+            numeric_precision: size.precision, numeric_precision_radix: size.radix, numeric_scale: size.scale,
+            datetime_precision: size.second_digits, interval_type: size.interval_fields,
+            udt_catalog: rows.database(), udt_schema: rows.namespace(type_namespace), udt_name: type_name,
+            dtd_identifier: column.id.to_string(), is_self_referencing: "NO",
+            is_identity: yes_or_no(identity.is_some()),
+            identity_generation: identity.map(|always| if always { "ALWAYS" } else { "BY DEFAULT" }),
+            identity_start: option(|it| it.start), identity_increment: option(|it| it.increment),
+            identity_maximum: option(|it| it.max), identity_minimum: option(|it| it.min),
+            identity_cycle: yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
+            is_generated: if column.is_generated() { "ALWAYS" } else { "NEVER" }, generation_expression: generation,
+            is_updatable: yes_or_no(matches!(relation, Relation::Table(_))),
+        }
+    }
+    Ok(())
+}
+
+/// The standard regards `NOT NULL` as a check, which needs a name.
+fn not_null_checks(table: &Table) -> impl Iterator<Item = (String, &Column)> {
+    let columns = table.columns.iter().filter(|column| column.not_null);
+    columns.map(|column| (format!("{}_{}_{}_not_null", table.namespace, table.oid, column.id), column))
+}
+
+pub(super) fn constraints(rows: &mut Rows, table: &Table) -> Result<()> {
+    let (database, namespace) = (rows.database(), rows.namespace(table.namespace));
+    let declared = table.constraints.iter().map(|constraint| (constraint.name.clone(), Some(constraint)));
+    for (name, constraint) in declared.chain(not_null_checks(table).map(|(name, _)| (name, None))) {
+        let (kind, unique) = match constraint.map(|constraint| &constraint.kind) {
+            Some(ConstraintKind::PrimaryKey { .. }) => ("PRIMARY KEY", None),
+            Some(ConstraintKind::Unique { index }) => ("UNIQUE", table.index(*index)),
+            Some(ConstraintKind::ForeignKey(_)) => ("FOREIGN KEY", None),
+            Some(ConstraintKind::Check(_)) | None => ("CHECK", None),
+        };
+        row! { rows;
+            constraint_catalog: database, constraint_schema: namespace, constraint_name: name,
+            table_catalog: database, table_schema: namespace, table_name: &*table.name, constraint_type: kind,
+            is_deferrable: yes_or_no(constraint.is_some_and(|it| it.deferrable)),
+            initially_deferred: yes_or_no(constraint.is_some_and(|it| it.initially_deferred)), enforced: "YES",
+            nulls_distinct: unique.map(|index| yes_or_no(!index.nulls_not_distinct)),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn checks(rows: &mut Rows, table: &Table) -> Result<()> {
+    let mut checks =
+        Vec::from_iter(not_null_checks(table).map(|(name, it)| (name, format!("{} IS NOT NULL", it.name))));
+    for constraint in &table.constraints {
+        if let Some(clause) = definition::constraint(rows.cx, table, constraint, false)?.strip_prefix("CHECK ") {
+            checks.push((constraint.name.clone(), clause.to_owned()));
+        }
+    }
+    for (name, clause) in checks {
+        row! { rows;
+            constraint_catalog: rows.database(), constraint_schema: rows.namespace(table.namespace),
+            constraint_name: name, check_clause: clause,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn key_columns(rows: &mut Rows, table: &Table) -> Result<()> {
+    let (schema, database, namespace) = (&rows.cx.schema, rows.database(), rows.namespace(table.namespace));
+    for constraint in table.constraints.iter().filter(|it| !matches!(it.kind, ConstraintKind::Check(_))) {
+        let in_parent = |position: usize| {
+            let ConstraintKind::ForeignKey(key) = &constraint.kind else { return None };
+            let index = schema.table(key.parent)?.index(key.parent_index)?;
+            index.keys.iter().position(|part| part.column() == Some(key.parent_columns[position]))
+        };
+        for (position, id) in relations::constraint_columns(table, constraint).into_iter().enumerate() {
+            row! { rows;
+                constraint_catalog: database, constraint_schema: namespace, constraint_name: &*constraint.name,
+                table_catalog: database, table_schema: namespace, table_name: &*table.name,
+                column_name: &*table.column(id).name, ordinal_position: position as i32 + 1,
+                position_in_unique_constraint: in_parent(position).map(|position| position as i32 + 1),
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn constraint_columns(rows: &mut Rows, table: &Table) -> Result<()> {
+    for constraint in &table.constraints {
+        let (used, ids) = match &constraint.kind {
+            ConstraintKind::ForeignKey(key) => (&**definition::parent(rows.cx, key)?, key.parent_columns.clone()),
+            _ => (table, relations::constraint_columns(table, constraint)),
+        };
+        for id in ids {
+            row! { rows;
+                table_catalog: rows.database(), table_schema: rows.namespace(used.namespace), table_name: &*used.name,
+                column_name: &*used.column(id).name, constraint_catalog: rows.database(),
+                constraint_schema: rows.namespace(table.namespace), constraint_name: &*constraint.name,
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn foreign_keys(rows: &mut Rows, table: &Table) -> Result<()> {
+    for (constraint, key) in table.foreign_keys() {
+        let parent = definition::parent(rows.cx, key)?;
+        let unique = parent.constraint_of(key.parent_index);
+        row! { rows;
+            constraint_catalog: rows.database(), constraint_schema: rows.namespace(table.namespace),
+            constraint_name: &*constraint.name, unique_constraint_catalog: unique.map(|_| rows.database()),
+            unique_constraint_schema: unique.and(rows.namespace(parent.namespace)),
+            unique_constraint_name: unique.map(|unique| &*unique.name),
+            match_option: if key.match_full { "FULL" } else { "NONE" },
+            update_rule: definition::action(key.on_update).1, delete_rule: definition::action(key.on_delete).1,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,168 @@
+//! From oids to names and back, for both users' objects and built-in ones.
+
+use lc_sql_syntax::ast::Name;
+use lc_sql_syntax::{parse_name, parse_type, quote_ident};
+use lc_sql_types::{Error, Result, Type, bail, error};
+
+use super::built_in::PROCEDURES;
+use super::types::COLLATIONS;
+use super::{NAMESPACES, SYSTEM_OWNER, TABLES, built_in, cluster, table, types};
+use crate::bind::resolve_type;
+use crate::context::Context;
+use crate::schema::{Enum, Oid, Relation, Schema};
+
+/// The oid, name and owner of each namespace.
+pub(super) fn namespaces(schema: &Schema) -> impl Iterator<Item = (Oid, &str, &str)> {
+    let of_users = schema.namespaces().map(|namespace| (namespace.oid, &*namespace.name, &*namespace.owner));
+    NAMESPACES.into_iter().map(|(oid, name)| (oid, name, SYSTEM_OWNER)).chain(of_users)
+}
+
+pub(super) fn namespace_name(schema: &Schema, oid: Oid) -> Option<&str> {
+    let built_in = NAMESPACES.iter().find(|namespace| namespace.0 == oid).map(|namespace| namespace.1);
+    built_in.or_else(|| Some(&schema.namespace(oid)?.name))
+}
+
+pub(super) fn namespace_oid(schema: &Schema, name: &str) -> Result<Oid> {
+    let built_in = NAMESPACES.iter().find(|namespace| namespace.1 == name).map(|namespace| namespace.0);
+    let oid = built_in.or_else(|| Some(schema.find_namespace(name)?.oid));
+    oid.ok_or_else(|| error!(INVALID_SCHEMA_NAME, "schema \"{name}\" does not exist"))
+}
+
+pub(super) fn relation(schema: &Schema, oid: Oid) -> Option<Relation<'_>> {
+    schema.relation(oid).or_else(|| Some(Relation::View(&TABLES.iter().find(|table| table.oid == oid)?.descriptor)))
+}
+
+/// The search path, in which `pg_catalog` comes first unless it is listed.
+pub(super) fn full_path<'a>(cx: &'a Context) -> impl Iterator<Item = &'a str> {
+    let listed = cx.session.search_path().iter().map(String::as_str);
+    listed.clone().all(|name| name != "pg_catalog").then_some("pg_catalog").into_iter().chain(listed)
+}
+
+fn find_relation<'a>(cx: &'a Context, namespace: Option<&str>, name: &str) -> Option<Relation<'a>> {
+    let Some(namespace) = namespace else {
+        return full_path(cx).find_map(|namespace| find_relation(cx, Some(namespace), name));
+    };
+    let of_user = cx.schema.find_relation(cx.session.search_path(), Some(namespace), name);
+    of_user.or_else(|| Some(Relation::View(&table(namespace, name)?.descriptor)))
+}
+
+pub(super) fn relation_named<'a>(cx: &'a Context, name: &Name) -> Result<Relation<'a>> {
+    if name.database.as_ref().is_some_and(|database| *database != cx.session.database.name) {
+        bail!(FEATURE_NOT_SUPPORTED, "cross-database references are not implemented: \"{name}\"");
+    }
+    find_relation(cx, name.schema.as_deref(), &name.name).ok_or_else(|| {
+        let no_namespace = name.schema.as_ref().and_then(|namespace| namespace_oid(&cx.schema, namespace).err());
+        let prefix = name.schema.as_ref().map_or(String::new(), |namespace| format!("{namespace}."));
+        no_namespace.unwrap_or_else(|| error!(UNDEFINED_TABLE, "relation \"{prefix}{}\" does not exist", name.name))
+    })
+}
+
+pub(super) fn is_visible(cx: &Context, relation: Relation) -> bool {
+    find_relation(cx, None, relation.name()).is_some_and(|found| found.oid() == relation.oid())
+}
+
+pub(super) fn is_enum_visible(cx: &Context, ty: &Enum) -> bool {
+    Type::from_name(&ty.name).is_none()
+        && cx.schema.find_enum(cx.session.search_path(), None, &ty.name).is_some_and(|found| found.oid == ty.oid)
+}
+
+pub(super) fn qualified(cx: &Context, namespace: Oid, name: &str) -> String {
+    format!("{}.{}", quote_ident(namespace_name(&cx.schema, namespace).unwrap_or_default()), quote_ident(name))
+}
+
+/// Qualified only if the search path does not find it.
+pub(super) fn relation_name(cx: &Context, relation: Relation) -> String {
+    if is_visible(cx, relation) {
+        quote_ident(relation.name()).into()
+    } else {
+        qualified(cx, relation.namespace(), relation.name())
+    }
+}
+
+/// `format_type`. With a modifier of -1, a `bpchar` is not called `character`, which would mean `character(1)`.
+pub(super) fn type_name(cx: &Context, ty: Type, typmod: Option<i32>) -> String {
+    let base = match (cx.schema.enum_type(ty.base().oid()), typmod) {
+        (Some(named), _) if is_enum_visible(cx, named) => quote_ident(&named.name).into(),
+        (Some(named), _) => qualified(cx, named.namespace, &named.name),
+        (None, Some(typmod @ 0..)) => ty.base().format(typmod),
+        (None, Some(_)) if ty.base() == Type::BPCHAR => ty.name().to_owned(),
+        (None, _) => ty.base().to_string(),
+    };
+    if ty.is_array() { base + "[]" } else { base }
+}
+
+pub(super) fn role_oid(cx: &Context, name: &str) -> Result<Oid> {
+    let role = cluster::all_roles(cx).into_iter().find(|role| role.name == name);
+    role.map(|role| role.oid).ok_or_else(|| error!(UNDEFINED_OBJECT, "role \"{name}\" does not exist"))
+}
+
+/// The oid that a value of a `reg*` type names.
+pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
+    let unqualified = || match parse_name(text)? {
+        Name { schema: None, name, .. } => Ok(name),
+        _ => Err(error!(INVALID_NAME, "invalid name syntax")),
+    };
+    match ty {
+        Type::REGCLASS => relation_named(cx, &parse_name(text)?).map(Relation::oid),
+        Type::REGTYPE => type_named(cx, text).map(Type::oid),
+        Type::REGNAMESPACE => namespace_oid(&cx.schema, &unqualified()?),
+        Type::REGROLE => role_oid(cx, &unqualified()?),
+        Type::REGCOLLATION => {
+            let name = parse_name(text)?;
+            let found = COLLATIONS.iter().find(|collation| is_built_in(&name, collation.1));
+            found
+                .map(|collation| collation.0)
+                .ok_or_else(|| error!(UNDEFINED_OBJECT, "collation {name} does not exist"))
+        }
+        Type::REGPROC => procedure_oid(text, None),
+        Type::REGPROCEDURE => {
+            let Some((name, args)) = text.trim_end().strip_suffix(')').and_then(|text| text.split_once('(')) else {
+                bail!(INVALID_TEXT_REPRESENTATION, "expected argument types in parentheses");
+            };
+            let args = args.trim().split_terminator(',').map(|arg| type_named(cx, arg));
+            procedure_oid(name, Some(args.collect::<Result<_>>()?))
+        }
+        _ => Err(Error::unsupported(format_args!("a name as input of {ty}"))),
+    }
+}
+
+fn is_built_in(name: &Name, wanted: &str) -> bool {
+    name.name == wanted && matches!(name.schema.as_deref(), None | Some("pg_catalog"))
+}
+
+fn type_named(cx: &Context, text: &str) -> Result<Type> {
+    parse_type(text).and_then(|name| resolve_type(cx, &name)).map(|(ty, _)| ty).map_err(|mut error| {
+        // The position is in the string, not in the statement.
+        error.position = None;
+        error
+    })
+}
+
+fn procedure_oid(text: &str, args: Option<Vec<Type>>) -> Result<Oid> {
+    let name = parse_name(text)?;
+    let mut found = PROCEDURES.iter().zip(1..).filter(|(procedure, _)| {
+        is_built_in(&name, &procedure.name) && args.as_ref().is_none_or(|args| args == procedure.args)
+    });
+    match (found.next(), found.next()) {
+        (Some((_, oid)), None) => Ok(oid),
+        (None, _) => bail!(UNDEFINED_FUNCTION, "function \"{text}\" does not exist"),
+        _ => bail!(AMBIGUOUS_FUNCTION, "more than one function named \"{text}\""),
+    }
+}
+
+/// The text of a value of a `reg*` type, if its object exists.
+pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<String>> {
+    let quoted = |name: &str| quote_ident(name).into_owned();
+    Ok(match ty {
+        Type::REGCLASS => relation(&cx.schema, oid).map(|relation| relation_name(cx, relation)),
+        Type::REGTYPE => types::with_oid(&cx.schema, oid).map(|ty| type_name(cx, ty, None)),
+        Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
+        Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
+        Type::REGCOLLATION => {
+            COLLATIONS.iter().find(|collation| collation.0 == oid).map(|collation| quoted(collation.1))
+        }
+        Type::REGPROC => built_in::procedure(oid).map(|procedure| quoted(&procedure.name)),
+        Type::REGPROCEDURE => built_in::procedure(oid).map(|it| format!("{}({})", quoted(&it.name), it.arguments(","))),
+        _ => None,
+    })
+}

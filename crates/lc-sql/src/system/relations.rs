@@ -1,0 +1,359 @@
+//! The catalogs of relations and their parts.
+
+use std::borrow::Cow;
+
+use lc_sql_syntax::parse_expr;
+use lc_sql_txn::{StorageId, Transaction};
+use lc_sql_types::{FIRST_USER_OID, Result, Type, Value};
+
+use super::scan::{Rows, array, vector};
+use super::{built_in, definition, deparse, names, table_named, types};
+use crate::schema::{
+    Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Index, IndexKey, KeySource, Object, Oid, Relation,
+    Schema, Sequence, Table,
+};
+
+const PG_TYPE: Oid = 1247;
+const PG_CLASS: Oid = 1259;
+const PG_CONSTRAINT: Oid = 2606;
+const PG_NAMESPACE: Oid = 2615;
+const PG_REWRITE: Oid = 2618;
+
+/// `relkind`.
+pub(super) fn kind(relation: Relation) -> &'static str {
+    match relation {
+        Relation::Table(_) => "r",
+        Relation::View(view) if view.oid < FIRST_USER_OID && table_named(&view.name).is_some_and(|it| !it.is_view) => {
+            "r"
+        }
+        Relation::View(_) => "v",
+        Relation::Sequence(_) => "S",
+        Relation::Index(..) => "i",
+    }
+}
+
+pub(super) fn storage(relation: Relation) -> Option<StorageId> {
+    match relation {
+        Relation::Table(table) => Some(table.storage),
+        Relation::Index(_, index) => Some(index.storage),
+        Relation::View(_) | Relation::Sequence(_) => None,
+    }
+}
+
+pub(super) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
+    schema.namespace(namespace).is_some_and(|namespace| namespace.temporary)
+}
+
+/// PostgreSQL implements foreign keys as triggers, and psql looks for them only in tables that have triggers.
+fn has_triggers(schema: &Schema, table: &Table) -> bool {
+    table.constraints.iter().any(|it| it.deferrable || matches!(it.kind, ConstraintKind::ForeignKey(_)))
+        || schema.references_to(table.oid).next().is_some()
+}
+
+const SEQUENCE_COLUMNS: [(&str, Type); 3] =
+    [("last_value", Type::INT8), ("log_cnt", Type::INT8), ("is_called", Type::BOOL)];
+
+pub(super) fn columns(relation: Relation<'_>) -> Result<Cow<'_, [Column]>> {
+    Ok(match relation {
+        Relation::Table(table) => Cow::from(&table.columns),
+        Relation::View(view) => Cow::from(&view.columns),
+        Relation::Index(table, index) => index_columns(table, index)?.into(),
+        Relation::Sequence(_) => {
+            let columns = SEQUENCE_COLUMNS.into_iter().zip(1..);
+            columns.map(|((name, ty), id)| Column { not_null: true, ..Column::new(id, name, ty, -1) }).collect()
+        }
+    })
+}
+
+fn index_columns(table: &Table, index: &Index) -> Result<Vec<Column>> {
+    let mut columns: Vec<Column> = Vec::new();
+    for (position, id) in index_column_ids(index).enumerate() {
+        let (stem, ty, typmod) = match index.keys.get(position) {
+            Some(IndexKey { source: KeySource::Expression(key), ty, .. }) => {
+                (parse_expr(&key.sql)?.column_name().replace("?column?", "expr"), *ty, -1)
+            }
+            _ => (table.column(id).name.clone(), table.column(id).ty, table.column(id).typmod),
+        };
+        let (ty, typmod) = if index.hash { (Type::INT4, -1) } else { (ty, typmod) };
+        let mut names = [stem.clone()].into_iter().chain((1..).map(|number| format!("{stem}{number}")));
+        let name = names.find(|name| columns.iter().all(|column| column.name != *name)).unwrap_or_default();
+        columns.push(Column::new(position as ColumnId + 1, &name, ty, typmod));
+    }
+    Ok(columns)
+}
+
+/// 0 stands for an expression.
+fn index_column_ids(index: &Index) -> impl Iterator<Item = ColumnId> {
+    index.keys.iter().map(|key| key.column().unwrap_or(0)).chain(index.include.iter().copied())
+}
+
+pub(super) fn constraint_columns(table: &Table, constraint: &Constraint) -> Vec<ColumnId> {
+    match &constraint.kind {
+        ConstraintKind::Check(check) => check.columns.clone(),
+        ConstraintKind::ForeignKey(key) => key.columns.clone(),
+        ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => {
+            table.index(*index).iter().flat_map(|index| &index.keys).filter_map(IndexKey::column).collect()
+        }
+    }
+}
+
+pub(super) fn is_identity(schema: &Schema, sequence: &Sequence) -> bool {
+    let default = sequence.owned_by.and_then(|(table, id)| Some(&schema.table(table)?.column(id).default));
+    matches!(default, Some(ColumnDefault::Identity { sequence: oid, .. }) if *oid == sequence.oid)
+}
+
+pub(super) fn namespaces(rows: &mut Rows) -> Result<()> {
+    for (oid, name, owner) in names::namespaces(&rows.cx.schema) {
+        row! { rows; oid: oid, nspname: name, nspowner: rows.role(owner) }
+    }
+    Ok(())
+}
+
+pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let (schema, kind) = (&rows.cx.schema, kind(relation));
+    let (table, method, width, options): (_, _, _, &[String]) = match relation {
+        Relation::Table(table) => (Some(table), built_in::HEAP, table.last_column.into(), &table.options),
+        Relation::Index(_, index) => {
+            (None, built_in::access_method(index), index_column_ids(index).count(), &index.options)
+        }
+        Relation::View(view) => (None, 0, view.columns.len(), &[]),
+        Relation::Sequence(_) => (None, 0, SEQUENCE_COLUMNS.len(), &[]),
+    };
+    let count = table.map(|table| rows.cx.txn.count(table.storage)).transpose()?;
+    let checks =
+        table.iter().flat_map(|table| &table.constraints).filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
+    row! { rows;
+        oid: relation.oid(), relname: relation.name(), relnamespace: relation.namespace(),
+        relowner: rows.role(&relation.header().owner), relam: method,
+        relfilenode: storage(relation).map_or(0, |storage| storage.0 as Oid),
+        reltuples: count.map_or(-1.0, |count| f64::from(count as f32)),
+        relhasindex: table.is_some_and(|table| !table.indexes.is_empty()),
+        relpersistence: if is_temporary(schema, relation.namespace()) { "t" } else { "p" },
+        relkind: kind, relnatts: width as i16, relchecks: checks.count() as i16, relhasrules: kind == "v",
+        relhastriggers: table.is_some_and(|table| has_triggers(schema, table)), relispopulated: true,
+        relreplident: table.map_or("n", |_| "d"),
+        reloptions: (!options.is_empty()).then(|| array(options.iter().map(String::as_str))),
+    }
+    Ok(())
+}
+
+pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let columns = columns(relation)?;
+    let last = if let Relation::Table(table) = relation { table.last_column } else { columns.len() as ColumnId };
+    let mut columns = columns.iter().peekable();
+    for id in 1..=last {
+        let Some(column) = columns.next_if(|column| column.id == id) else {
+            row! { rows;
+                attrelid: relation.oid(), attname: format!("........pg.dropped.{id}........"), attlen: 4,
+                attnum: i32::from(id), attcacheoff: -1, atttypmod: -1, attbyval: true, attalign: "i", attstorage: "p",
+                attisdropped: true, attislocal: true,
+            }
+            continue;
+        };
+        let (by_value, alignment, storage) = types::layout(column.ty);
+        let identity = match column.default {
+            ColumnDefault::Identity { always: true, .. } => "a",
+            ColumnDefault::Identity { always: false, .. } => "d",
+            _ => "",
+        };
+        row! { rows;
+            attrelid: relation.oid(), attname: &*column.name, atttypid: column.ty.oid(), attstattarget: -1,
+            attlen: column.ty.length(), attnum: i32::from(id), attndims: i32::from(column.ty.is_array()),
+            attcacheoff: -1, atttypmod: column.typmod, attbyval: by_value, attalign: alignment, attstorage: storage,
+            attnotnull: column.not_null, atthasdef: column.expression().is_some(), attidentity: identity,
+            attgenerated: if column.is_generated() { "s" } else { "" }, attislocal: true,
+            attcollation: types::collation(column.ty),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn defaults(rows: &mut Rows, table: &Table) -> Result<()> {
+    for column in &table.columns {
+        if let Some(tree) = definition::default_tree(rows.cx, column)? {
+            // Defaults have no oids of their own. A column's id has at most 11 bits.
+            let oid = table.oid.rotate_left(11) ^ Oid::from(column.id);
+            row! { rows; oid: oid, adrelid: table.oid, adnum: i32::from(column.id), adbin: tree }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn index(rows: &mut Rows, table: &Table) -> Result<()> {
+    for index in &table.indexes {
+        let keys = || index.keys.iter();
+        let computed = index.expressions().take(keys().filter(|key| key.column().is_none()).count());
+        row! { rows;
+            indexrelid: index.oid, indrelid: table.oid, indnatts: index_column_ids(index).count() as i16,
+            indnkeyatts: index.keys.len() as i16, indisunique: index.unique,
+            indnullsnotdistinct: index.nulls_not_distinct,
+            indisprimary: table.primary_key().is_some_and(|key| key.oid == index.oid), indimmediate: !index.deferrable,
+            indisvalid: true, indisready: true, indislive: true, indkey: vector(index_column_ids(index).map(i32::from)),
+            indcollation: vector(keys().map(|key| types::collation(key.ty))),
+            indclass: vector(keys().map(|key| built_in::operator_class(index, key))),
+            indoption: vector(keys().map(|key| i32::from(key.descending) + 2 * i32::from(key.nulls_first))),
+            indexprs: definition::tree(computed), indpred: definition::tree(&index.predicate),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn constraints(rows: &mut Rows, table: &Table) -> Result<()> {
+    let numbers = |ids: &[ColumnId]| (!ids.is_empty()).then(|| array(ids.iter().map(|&id| i32::from(id))));
+    for constraint in &table.constraints {
+        let (kind, index, foreign, check) = match &constraint.kind {
+            ConstraintKind::Check(check) => ("c", 0, None, Some(check)),
+            ConstraintKind::PrimaryKey { index } => ("p", *index, None, None),
+            ConstraintKind::Unique { index } => ("u", *index, None, None),
+            ConstraintKind::ForeignKey(key) => ("f", key.parent_index, Some(key), None),
+        };
+        row! { rows;
+            oid: constraint.oid, conname: &*constraint.name, connamespace: table.namespace, contype: kind,
+            condeferrable: constraint.deferrable, condeferred: constraint.initially_deferred,
+            convalidated: constraint.validated, conrelid: table.oid, conindid: index,
+            confrelid: foreign.map_or(0, |key| key.parent),
+            confupdtype: foreign.map_or(" ", |key| definition::action(key.on_update).0),
+            confdeltype: foreign.map_or(" ", |key| definition::action(key.on_delete).0),
+            confmatchtype: foreign.map_or(" ", |key| if key.match_full { "f" } else { "s" }),
+            conislocal: true, connoinherit: check.is_none(), conkey: numbers(&constraint_columns(table, constraint)),
+            confkey: foreign.and_then(|key| numbers(&key.parent_columns)), conbin: definition::tree(check),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn sequence(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let Relation::Sequence(sequence) = relation else { return Ok(()) };
+    row! { rows;
+        seqrelid: sequence.oid, seqtypid: sequence.ty.oid(), seqstart: sequence.start, seqincrement: sequence.increment,
+        seqmax: sequence.max, seqmin: sequence.min, seqcache: sequence.cache, seqcycle: sequence.cycle,
+    }
+    Ok(())
+}
+
+/// In PostgreSQL, a view's query and dependencies belong to a rule. Here the rule has the view's oid.
+pub(super) fn rule(rows: &mut Rows, relation: Relation) -> Result<()> {
+    if kind(relation) == "v" {
+        let oid = relation.oid();
+        row! { rows; oid: oid, rulename: "_RETURN", ev_class: oid, ev_type: "1", ev_enabled: "O", is_instead: true }
+    }
+    Ok(())
+}
+
+pub(super) fn dependencies(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let (schema, oid) = (&rows.cx.schema, relation.oid());
+    let mut add = |(class, oid): (Oid, Oid), (on_class, on, column): (Oid, Oid, ColumnId), kind: &str| {
+        row! { rows;
+            classid: class, objid: oid, refclassid: on_class, refobjid: on, refobjsubid: i32::from(column),
+            deptype: kind,
+        }
+        Ok(())
+    };
+    match relation {
+        Relation::Index(table, index) => {
+            return match table.constraint_of(oid) {
+                Some(constraint) => add((PG_CLASS, oid), (PG_CONSTRAINT, constraint.oid, 0), "i"),
+                None => index.columns().try_for_each(|id| add((PG_CLASS, oid), (PG_CLASS, table.oid, id), "a")),
+            };
+        }
+        Relation::Table(table) => {
+            for constraint in &table.constraints {
+                for id in constraint_columns(table, constraint) {
+                    add((PG_CONSTRAINT, constraint.oid), (PG_CLASS, oid, id), "a")?;
+                }
+            }
+            for (constraint, key) in table.foreign_keys() {
+                for &id in &key.parent_columns {
+                    add((PG_CONSTRAINT, constraint.oid), (PG_CLASS, key.parent, id), "n")?;
+                }
+            }
+        }
+        Relation::View(view) => {
+            for source in view.sources.iter().filter(|source| source.used) {
+                add((PG_REWRITE, oid), (PG_CLASS, source.relation, source.id), "n")?;
+            }
+        }
+        Relation::Sequence(sequence) => {
+            if let Some((table, id)) = sequence.owned_by {
+                add((PG_CLASS, oid), (PG_CLASS, table, id), if is_identity(schema, sequence) { "i" } else { "a" })?;
+            }
+        }
+    }
+    if oid < FIRST_USER_OID { Ok(()) } else { add((PG_CLASS, oid), (PG_NAMESPACE, relation.namespace(), 0), "n") }
+}
+
+pub(super) fn comments(rows: &mut Rows, object: &Object) -> Result<()> {
+    let mut add = |oid: Oid, class: Oid, column: ColumnId, comment: &Option<String>| {
+        if let Some(text) = comment {
+            row! { rows; objoid: oid, classoid: class, objsubid: i32::from(column), description: &**text }
+        }
+        Ok(())
+    };
+    let class = match object {
+        Object::Namespace(_) => PG_NAMESPACE,
+        Object::Enum(_) => PG_TYPE,
+        _ => PG_CLASS,
+    };
+    if let Object::Table(table) = object {
+        table.indexes.iter().try_for_each(|index| add(index.oid, PG_CLASS, 0, &index.comment))?;
+        table.constraints.iter().try_for_each(|it| add(it.oid, PG_CONSTRAINT, 0, &it.comment))?;
+    }
+    add(object.header().oid, class, 0, &object.header().comment)?;
+    object.columns().iter().try_for_each(|column| add(object.header().oid, class, column.id, &column.comment))
+}
+
+pub(super) fn table_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
+    if kind(relation) == "r" {
+        let (header, table) = (relation.header(), rows.cx.schema.table(relation.oid()));
+        row! { rows;
+            schemaname: rows.namespace(header.namespace), tablename: &*header.name, tableowner: &*header.owner,
+            hasindexes: table.is_some_and(|table| !table.indexes.is_empty()), hasrules: false,
+            hastriggers: table.is_some_and(|table| has_triggers(&rows.cx.schema, table)), rowsecurity: false,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn view_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let (Relation::View(view), "v") = (relation, kind(relation)) else { return Ok(()) };
+    row! { rows;
+        schemaname: rows.namespace(view.namespace), viewname: &*view.name, viewowner: &*view.owner,
+        definition: deparse::view(rows.cx, view.oid, false)?,
+    }
+    Ok(())
+}
+
+pub(super) fn index_summary(rows: &mut Rows, table: &Table) -> Result<()> {
+    for index in &table.indexes {
+        row! { rows;
+            schemaname: rows.namespace(table.namespace), tablename: &*table.name, indexname: &*index.name,
+            indexdef: definition::index(rows.cx, index.oid, 0, false)?,
+        }
+    }
+    Ok(())
+}
+
+/// NULL until the sequence has been used.
+pub(super) fn last_value(txn: &Transaction, sequence: &Sequence) -> Result<Value> {
+    let state = crate::sequence::state(txn, sequence)?;
+    Ok(state.is_called.then_some(state.value).into())
+}
+
+pub(super) fn sequence_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
+    let Relation::Sequence(sequence) = relation else { return Ok(()) };
+    row! { rows;
+        schemaname: rows.namespace(sequence.namespace), sequencename: &*sequence.name, sequenceowner: &*sequence.owner,
+        data_type: sequence.ty.oid(), start_value: sequence.start, min_value: sequence.min, max_value: sequence.max,
+        increment_by: sequence.increment, cycle: sequence.cycle, cache_size: sequence.cache,
+        last_value: last_value(rows.cx.txn, sequence)?,
+    }
+    Ok(())
+}
+
+pub(super) fn statistics(rows: &mut Rows, table: &Table) -> Result<()> {
+    row! { rows;
+        relid: table.oid, schemaname: rows.namespace(table.namespace), relname: &*table.name,
+        n_live_tup: rows.cx.txn.count(table.storage)? as i64, n_dead_tup: 0,
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! The catalogs of types, casts and collations.
+
+use lc_sql_types::{Cast, Coercion, EnumLabel, Result, Type};
+
+use super::scan::Rows;
+use super::{PG_CATALOG, SYSTEM_OWNER, built_in};
+use crate::schema::{Object, Oid, Schema};
+
+const DEFAULT_COLLATION: Oid = 100;
+const C_COLLATION: Oid = 950;
+/// All of them sort by bytes.
+pub(super) const COLLATIONS: [(Oid, &str); 4] =
+    [(DEFAULT_COLLATION, "default"), (C_COLLATION, "C"), (951, "POSIX"), (12340, "ucs_basic")];
+
+pub(super) fn all(schema: &Schema) -> impl Iterator<Item = Type> {
+    let enums = schema.objects().filter(|object| matches!(object, Object::Enum(_)));
+    let bases = Type::BUILT_IN.iter().copied().chain(enums.map(|object| Type::enumeration(object.header().oid)));
+    bases.flat_map(|ty| [ty, ty.array()]).filter(|ty| ty.oid() != 0)
+}
+
+pub(super) fn with_oid(schema: &Schema, oid: Oid) -> Option<Type> {
+    let enumeration = |oid| schema.enum_type(oid).map(|_| Type::enumeration(oid));
+    Type::from_oid(oid).or_else(|| enumeration(oid)).or_else(|| Some(enumeration(oid.checked_sub(1)?)?.array()))
+}
+
+/// `typnamespace` and `typname`.
+pub(super) fn internal_name(schema: &Schema, ty: Type) -> (Oid, String) {
+    let named = schema.enum_type(ty.base().oid());
+    let (namespace, name) = named.map_or((PG_CATALOG, ty.name()), |named| (named.namespace, &named.name));
+    (namespace, if ty.is_array() { format!("_{name}") } else { name.to_owned() })
+}
+
+pub(super) fn collation(ty: Type) -> Oid {
+    match ty.base() {
+        Type::NAME => C_COLLATION,
+        Type::TEXT | Type::VARCHAR | Type::BPCHAR | Type::PG_NODE_TREE => DEFAULT_COLLATION,
+        _ => 0,
+    }
+}
+
+/// `typbyval`, `typalign` and `typstorage`. They describe how PostgreSQL would store the type.
+pub(super) fn layout(ty: Type) -> (bool, &'static str, &'static str) {
+    let alignment = match ty.base() {
+        Type::INTERVAL | Type::TIMETZ | Type::RECORD | Type::ANYARRAY | Type::ANYCOMPATIBLEARRAY => "d",
+        base if base.length() == 8 => "d",
+        _ if ty.is_array() => "i",
+        Type::BOOL | Type::CHAR | Type::NAME | Type::UUID | Type::UNKNOWN => "c",
+        Type::INT2 => "s",
+        _ => "i",
+    };
+    let storage = match ty {
+        Type::NUMERIC | Type::INET | Type::CIDR => "m",
+        Type::INT2VECTOR | Type::OIDVECTOR => "p",
+        _ if ty.length() == -1 => "x",
+        _ => "p",
+    };
+    (matches!(ty.length(), 1 | 2 | 4 | 8), alignment, storage)
+}
+
+pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
+    let schema = &rows.cx.schema;
+    let ((namespace, name), (by_value, alignment, storage)) = (internal_name(schema, ty), layout(ty));
+    let owner = schema.enum_type(ty.base().oid()).map_or(SYSTEM_OWNER, |named| &named.owner);
+    let kind = if ty.is_enum() {
+        "e"
+    } else if ty.is_pseudo() {
+        "p"
+    } else {
+        "b"
+    };
+    let element = if ty == Type::NAME { Some(Type::CHAR) } else { ty.element() };
+    let category = if ty.is_pseudo() { ty.base().category() } else { ty.category() };
+    let [input, output, receive, send] = built_in::conversion_oids(ty);
+    row! { rows;
+        oid: ty.oid(), typname: name, typnamespace: namespace, typowner: rows.role(owner), typlen: ty.length(),
+        typbyval: by_value, typtype: kind, typcategory: category.to_string(), typispreferred: ty.is_preferred(),
+        typisdefined: true, typdelim: ",", typelem: element.map_or(0, Type::oid),
+        typarray: if ty.is_array() { 0 } else { ty.array().oid() },
+        typinput: input, typoutput: output, typreceive: receive, typsend: send,
+        typalign: alignment, typstorage: storage, typtypmod: -1, typcollation: collation(ty),
+    }
+    Ok(())
+}
+
+pub(super) fn labels(rows: &mut Rows, ty: Type) -> Result<()> {
+    let Some(named) = rows.cx.schema.enum_type(ty.oid()) else { return Ok(()) };
+    let mut orders = Vec::from_iter(named.labels.iter().map(|label| label.rank as f32 / EnumLabel::RANK_STEP as f32));
+    // A `real` has fewer digits than a rank.
+    if !orders.is_sorted_by(|a, b| a < b) {
+        orders = (1..=orders.len()).map(|position| position as f32).collect();
+    }
+    for ((label, oid), order) in named.labels.iter().zip(&named.label_oids).zip(orders) {
+        row! { rows; oid: *oid, enumtypid: named.oid, enumsortorder: f64::from(order), enumlabel: &*label.label }
+    }
+    Ok(())
+}
+
+pub(super) fn casts(rows: &mut Rows) -> Result<()> {
+    let concrete = || Type::BUILT_IN.iter().copied().filter(|ty| !ty.is_pseudo());
+    let casts = concrete().flat_map(|from| concrete().filter_map(move |to| Cast::find(from, to)));
+    for (cast, oid) in casts.filter(|cast| cast.from != cast.to).zip(10_000..) {
+        let context = match cast.coercion {
+            Coercion::Implicit => "i",
+            Coercion::Assignment => "a",
+            Coercion::Explicit => "e",
+        };
+        row! { rows;
+            oid: oid, castsource: cast.from.oid(), casttarget: cast.to.oid(), castcontext: context,
+            castmethod: if cast.is_noop() { "b" } else { "i" },
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn collations(rows: &mut Rows) -> Result<()> {
+    for (oid, name) in COLLATIONS {
+        let locale = (oid != DEFAULT_COLLATION).then_some(if name == "POSIX" { name } else { "C" });
+        row! { rows;
+            oid: oid, collname: name, collnamespace: PG_CATALOG, collowner: rows.role(SYSTEM_OWNER),
+            collprovider: locale.map_or("d", |_| "c"), collisdeterministic: true, collencoding: -1,
+            collcollate: locale, collctype: locale,
+        }
+    }
+    Ok(())
+}

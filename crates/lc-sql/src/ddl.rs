@@ -1,0 +1,110 @@
+//! The statements that change the schema.
+//!
+//! DDL always works on the latest schema. Until its transaction ends, it holds an exclusive lock on each object that
+//! it changes and each name that it takes, and a shared lock on each object that a new definition depends on.
+//! Unrelated DDL therefore runs concurrently.
+
+mod alter;
+mod column;
+mod constraint;
+mod create_table;
+mod dependency;
+mod drop;
+mod enum_type;
+mod index;
+mod lookup;
+mod names;
+mod namespace;
+mod options;
+mod rename;
+mod retype;
+mod sequence;
+mod text;
+mod view;
+
+use lc_sql_syntax::ast::{Ddl, ObjectKind};
+use lc_sql_types::{Error, Result, SqlState};
+
+pub(crate) use lookup::{find_column, find_relation, lock_tables, open_table, vacuum};
+pub(crate) use names::clip;
+pub(crate) use namespace::drop_temporary;
+
+use crate::context::Context;
+use crate::schema::Object;
+
+/// Executes a statement, and returns its command tag.
+pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
+    lookup::refresh(cx)?;
+    let (verb, kind, outcome) = match ddl {
+        Ddl::CreateSchema { name, if_not_exists, owner } => {
+            ("CREATE", ObjectKind::Schema, namespace::create(cx, name, *if_not_exists, owner.as_deref()))
+        }
+        Ddl::CreateTable(create) => ("CREATE", ObjectKind::Table, create_table::create(cx, create)),
+        Ddl::CreateTableAs(create) => {
+            let rows = create_table::create_as(cx, create)?;
+            return Ok(rows.map_or_else(|| "CREATE TABLE AS".to_owned(), |rows| format!("SELECT {rows}")));
+        }
+        Ddl::CreateIndex(create) => ("CREATE", ObjectKind::Index, index::create(cx, create)),
+        Ddl::CreateSequence { name, if_not_exists, temporary, options } => {
+            ("CREATE", ObjectKind::Sequence, sequence::create(cx, name, *temporary, *if_not_exists, options))
+        }
+        Ddl::CreateView(create) => ("CREATE", ObjectKind::View, view::create(cx, create)),
+        Ddl::CreateEnum { name, labels } => ("CREATE", ObjectKind::Type, enum_type::create(cx, name, labels)),
+        Ddl::Alter { kind, name, if_exists, actions } => {
+            ("ALTER", *kind, alter::alter(cx, *kind, name, *if_exists, actions))
+        }
+        Ddl::Drop { kind, names, if_exists, cascade, concurrently: _ } => {
+            ("DROP", *kind, drop::drop_named(cx, *kind, names, *if_exists, *cascade))
+        }
+        Ddl::Truncate { tables, restart_identity, cascade } => {
+            ("TRUNCATE", ObjectKind::Table, drop::truncate(cx, tables, *restart_identity, *cascade))
+        }
+        Ddl::Comment { kind, name, member, text } => {
+            return alter::comment(cx, *kind, name, member.as_deref(), text.clone()).map(|()| "COMMENT".to_owned());
+        }
+    };
+    outcome.map(|()| format!("{verb} {}", noun(kind).to_uppercase()))
+}
+
+fn noun(kind: ObjectKind) -> &'static str {
+    match kind {
+        ObjectKind::Schema => "schema",
+        ObjectKind::Table => "table",
+        ObjectKind::Index => "index",
+        ObjectKind::Sequence => "sequence",
+        ObjectKind::View => "view",
+        ObjectKind::Type => "type",
+        ObjectKind::Column => "column",
+        ObjectKind::Constraint => "constraint",
+    }
+}
+
+/// Stores an object that the transaction has created or locked.
+fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
+    cx.check_interrupts()?;
+    let object = object.into();
+    cx.session.schemas.write(cx.txn, &mut cx.schema, object.header().oid, Some(object))
+}
+
+/// With `IF NOT EXISTS`, the error about a duplicate is only a notice.
+fn skip_duplicate(cx: &mut Context, if_not_exists: bool, error: Error) -> Result<()> {
+    if !if_not_exists {
+        return Err(error);
+    }
+    cx.session.notice(Error::new(error.state, format!("{}, skipping", error.message)));
+    Ok(())
+}
+
+/// With `IF EXISTS`, the error about a missing object is only a notice.
+fn skip_missing(cx: &mut Context, if_exists: bool, mut error: Error) -> Result<()> {
+    if if_exists {
+        error.state = SqlState::SUCCESSFUL_COMPLETION;
+    }
+    skip_duplicate(cx, if_exists, error)
+}
+
+/// PostgreSQL reports no position for most errors in DDL.
+fn without_position(mut error: Error) -> Error {
+    error.position = None;
+    error
+}

@@ -1,0 +1,199 @@
+//! Orders and dispatches the actions of `ALTER`; also `COMMENT`.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{self, AlterAction, ColumnAction, Name, ObjectKind};
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Error, Result, SqlState, bail};
+
+use super::dependency::{Item, Part};
+use super::{
+    column, constraint, drop, enum_type, lookup, names, options, rename, retype, save, sequence, skip_duplicate,
+    skip_missing, without_position,
+};
+use crate::context::Context;
+use crate::schema::{Object, Oid, Table};
+
+/// The order in which the actions of one statement take effect, whatever their order in the text.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Drops,
+    Types,
+    NewColumns,
+    NotNull,
+    Keys,
+    Rest,
+}
+
+fn phase(action: &AlterAction) -> Phase {
+    match action {
+        AlterAction::DropColumn { .. } | AlterAction::DropConstraint { .. } => Phase::Drops,
+        AlterAction::AlterColumn { action, .. } => match action {
+            ColumnAction::SetDefault(None)
+            | ColumnAction::SetNotNull(false)
+            | ColumnAction::DropIdentity { .. }
+            | ColumnAction::DropExpression { .. } => Phase::Drops,
+            ColumnAction::SetType { .. } => Phase::Types,
+            ColumnAction::SetNotNull(true) => Phase::NotNull,
+            _ => Phase::Rest,
+        },
+        AlterAction::AddColumn { .. } => Phase::NewColumns,
+        AlterAction::AddConstraint(ast::Constraint { kind: ast::ConstraintKind::Key(_), .. }) => Phase::Keys,
+        _ => Phase::Rest,
+    }
+}
+
+pub(super) fn alter(
+    cx: &mut Context,
+    kind: ObjectKind,
+    name: &Name,
+    if_exists: bool,
+    actions: &[AlterAction],
+) -> Result<()> {
+    let opened = lookup::open(cx, kind, name, LockMode::Exclusive);
+    let Some(oid) = lookup::optional(cx, if_exists, opened)? else { return Ok(()) };
+    if !matches!((kind, actions), (ObjectKind::Table, _) | (ObjectKind::Index, [AlterAction::Rename(_)])) {
+        lookup::require_kind(&cx.schema, oid, kind)?;
+    }
+    let mut actions: Vec<_> = actions.iter().collect();
+    actions.sort_by_key(|action| phase(action));
+    for group in actions.chunk_by(|a, b| phase(a) == phase(b)) {
+        match phase(group[0]) {
+            Phase::Types => retype::change_types(cx, &table_to_alter(cx, oid)?, group)?,
+            Phase::NewColumns => add_columns(cx, oid, group)?,
+            _ => group.iter().try_for_each(|action| apply(cx, oid, action))?,
+        }
+    }
+    Ok(())
+}
+
+fn table_to_alter(cx: &Context, oid: Oid) -> Result<Table> {
+    lookup::require_no_deferred_checks(cx, "ALTER TABLE", oid)?;
+    lookup::table(cx, oid)
+}
+
+/// The constraints come last, because they can name any of the new columns.
+fn add_columns(cx: &mut Context, oid: Oid, actions: &[&AlterAction]) -> Result<()> {
+    let mut all_constraints = Vec::new();
+    for action in actions {
+        let AlterAction::AddColumn { column, constraints, if_not_exists } = action else { continue };
+        let table = table_to_alter(cx, oid)?;
+        match column::require_free_name(&table.name, &table.columns, &column.name.name) {
+            Ok(()) => {
+                column::add(cx, table, column)?;
+                all_constraints.extend_from_slice(constraints);
+            }
+            Err(error) => skip_duplicate(cx, *if_not_exists && table.find_column(&column.name.name).is_some(), error)?,
+        }
+    }
+    constraint::add_all(cx, oid, &all_constraints).map_err(without_position)
+}
+
+fn apply(cx: &mut Context, oid: Oid, action: &AlterAction) -> Result<()> {
+    match (action, lookup::object(cx, oid)?) {
+        (AlterAction::Rename(name), _) => rename::rename(cx, oid, name),
+        (AlterAction::SetOptions(given) | AlterAction::ResetOptions(given), Object::Table(table)) => {
+            let mut table = Arc::unwrap_or_clone(table);
+            let index = table.indexes.iter_mut().find(|index| index.oid == oid);
+            let stored = index.map_or(&mut table.options, |index| &mut index.options);
+            if matches!(action, AlterAction::SetOptions(_)) {
+                options::set(stored, given)?
+            } else {
+                options::reset(stored, given)
+            }
+            save(cx, table)
+        }
+        (_, object) if object.header().oid != oid => {
+            bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on an index")
+        }
+        (AlterAction::SetSchema(target), object) => rename::set_schema(cx, &object, target),
+        (AlterAction::Owner(owner), _) => set_owner(cx, oid, &names::owner(cx, owner.as_deref())?),
+        (AlterAction::RenameColumn { from, to }, object) => rename::rename_column(cx, object, from, to),
+        (AlterAction::Sequence(options), Object::Sequence(_)) => sequence::alter(cx, oid, options),
+        (AlterAction::AddLabel { label, if_not_exists, neighbor, before }, Object::Enum(old)) => {
+            enum_type::add_label(cx, &old, label, *if_not_exists, neighbor.as_deref(), *before)
+        }
+        (AlterAction::RenameLabel { from, to }, Object::Enum(old)) => enum_type::rename_label(cx, &old, from, to),
+        (
+            AlterAction::SetOptions(_)
+            | AlterAction::ResetOptions(_)
+            | AlterAction::AlterColumn { action: ColumnAction::SetDefault(_), .. },
+            Object::View(_),
+        ) => Err(Error::unsupported("changing the options or defaults of a view")),
+        _ => alter_table(cx, table_to_alter(cx, oid)?, action),
+    }
+}
+
+fn alter_table(cx: &mut Context, table: Table, action: &AlterAction) -> Result<()> {
+    let mut drop_part = |part: Result<Part>, if_exists, cascade| match part {
+        Ok(part) => drop::drop_items(cx, &[Item { object: table.oid, part }], cascade),
+        Err(missing) => skip_missing(cx, if_exists, missing),
+    };
+    match action {
+        AlterAction::DropColumn { name, if_exists, cascade } => {
+            let found = lookup::find_column(&table.name, &table.columns, name);
+            drop_part(found.map(|at| Part::Column(table.columns[at].id)), *if_exists, *cascade)
+        }
+        AlterAction::DropConstraint { name, if_exists, cascade } => {
+            let found = constraint::position(&table, name);
+            drop_part(found.map(|at| Part::Constraint(table.constraints[at].oid)), *if_exists, *cascade)
+        }
+        AlterAction::AlterColumn { name, action } => column::alter(cx, table, name, action).map_err(without_position),
+        AlterAction::AddConstraint(given) => {
+            constraint::add(cx, table, given).map_err(|error| match (&given.kind, error.state) {
+                (ast::ConstraintKind::Check(_), _)
+                | (_, SqlState::INVALID_TABLE_DEFINITION | SqlState::UNDEFINED_COLUMN) => without_position(error),
+                _ => error,
+            })
+        }
+        AlterAction::RenameConstraint { from, to } => rename::rename_constraint(cx, table, from, to),
+        AlterAction::AlterConstraint { name, deferral } => constraint::set_deferral(cx, table, name, *deferral),
+        AlterAction::ValidateConstraint(name) => constraint::validate(cx, table, name),
+        _ => bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on table \"{}\"", table.name),
+    }
+}
+
+fn set_owner(cx: &mut Context, oid: Oid, owner: &str) -> Result<()> {
+    for oid in [oid].into_iter().chain(sequence::lock_owned(cx, oid)?) {
+        let mut object = lookup::object(cx, oid)?;
+        object.header_mut().owner = owner.to_owned();
+        save(cx, object)?;
+    }
+    Ok(())
+}
+
+pub(super) fn comment(
+    cx: &mut Context,
+    kind: ObjectKind,
+    name: &Name,
+    member: Option<&str>,
+    text: Option<String>,
+) -> Result<()> {
+    let oid = lookup::open(cx, kind, name, LockMode::Exclusive)?;
+    let (mut object, text) = (lookup::object(cx, oid)?, text.filter(|text| !text.is_empty()));
+    let expected = match (kind, &object) {
+        (ObjectKind::Column, Object::View(_)) => ObjectKind::View,
+        (ObjectKind::Column | ObjectKind::Constraint, _) => ObjectKind::Table,
+        _ => kind,
+    };
+    lookup::require_kind(&cx.schema, oid, expected)?;
+    match (kind, member, &mut object) {
+        (ObjectKind::Column, Some(column), object) => {
+            let at = lookup::find_column(&name.name, object.columns(), column)?;
+            object.columns_mut()[at].comment = text;
+        }
+        (ObjectKind::Constraint, Some(name), Object::Table(table)) => {
+            let at = constraint::position(table, name)?;
+            Arc::make_mut(table).constraints[at].comment = text;
+        }
+        (ObjectKind::Index, _, Object::Table(table)) => {
+            Arc::make_mut(table)
+                .indexes
+                .iter_mut()
+                .filter(|index| index.oid == oid)
+                .for_each(|index| index.comment = text.clone());
+        }
+        (.., object) => object.header_mut().comment = text,
+    }
+    save(cx, object)
+}

@@ -1,0 +1,244 @@
+//! Defines columns, and changes their defaults, identities and nullability.
+
+use lc_sql_syntax::ast::{ColumnAction, ColumnDef, Expr, ExprKind, Identity, Literal, Name, TypeName};
+use lc_sql_syntax::parse_expr;
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Volatility, bail, can_cast};
+
+use super::dependency::Item;
+use super::lookup::{self, enum_of};
+use super::{drop, options, save, sequence, skip_missing, text, without_position};
+use crate::bind::{Clause, RowExpr, resolve_type};
+use crate::context::Context;
+use crate::schema::{Column, ColumnDefault, ColumnId, Table};
+use crate::statement::Plan;
+use crate::table::{bind_default, rewrite, validate_not_null};
+
+/// Dropped columns count too, as in PostgreSQL.
+const COLUMNS_MAX: ColumnId = 1600;
+
+/// Lightcone lacks these system columns, but a table that used their names could not be moved to PostgreSQL.
+const RESERVED: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
+
+pub(super) fn require_free_name(relation: &str, columns: &[Column], name: &str) -> Result<()> {
+    if RESERVED.contains(&name) {
+        bail!(DUPLICATE_COLUMN, "column name \"{name}\" conflicts with a system column name");
+    }
+    if columns.iter().any(|column| column.name == name) {
+        bail!(DUPLICATE_COLUMN, "column \"{name}\" of relation \"{relation}\" already exists");
+    }
+    Ok(())
+}
+
+/// Checks a column that is to follow `columns`.
+fn check_new(columns: &[Column], column: &Column) -> Result<()> {
+    if column.id > COLUMNS_MAX {
+        bail!(TOO_MANY_COLUMNS, "tables can have at most {COLUMNS_MAX} columns");
+    }
+    if columns.iter().any(|other| other.name == column.name) {
+        bail!(DUPLICATE_COLUMN, "column \"{}\" specified more than once", column.name);
+    }
+    require_storable(&column.name, column.ty)
+}
+
+pub(super) fn require_storable(name: &str, ty: Type) -> Result<()> {
+    if ty.is_pseudo() {
+        bail!(INVALID_TABLE_DEFINITION, "column \"{name}\" has pseudo-type {ty}");
+    }
+    Ok(())
+}
+
+/// Appends a column without a default, and returns its position.
+pub(super) fn push(table: &mut Table, name: &str, (ty, typmod): (Type, i32), not_null: bool) -> Result<usize> {
+    let column = Column { not_null, ..Column::new(table.last_column + 1, name, ty, typmod) };
+    check_new(&table.columns, &column)?;
+    require_free_name(&table.name, &[], name)?;
+    table.last_column = column.id;
+    table.columns.push(column);
+    Ok(table.columns.len() - 1)
+}
+
+/// The columns for a query's output, of which the first ones get other names. Locks their types.
+pub(super) fn of_query(cx: &mut Context, plan: &Plan, names: &[String]) -> Result<Vec<Column>> {
+    let mut columns = Vec::new();
+    for (output, id) in plan.columns.iter().flatten().zip(1..) {
+        let column = Column::new(id, names.get(columns.len()).unwrap_or(&output.name), output.ty, output.typmod);
+        check_new(&columns, &column)?;
+        columns.push(column);
+    }
+    if names.len() > columns.len() {
+        bail!(SYNTAX_ERROR, "too many column names were specified");
+    }
+    let enums: Vec<_> = columns.iter().filter_map(|column| enum_of(column.ty)).collect();
+    lookup::with_locks(cx, LockMode::Shared, |cx| match enums.iter().find(|oid| cx.schema.object(**oid).is_none()) {
+        Some(oid) => bail!(UNDEFINED_OBJECT, "type with OID {oid} does not exist"),
+        None => Ok(((), enums.clone())),
+    })?;
+    Ok(columns)
+}
+
+/// Resolves and locks the type of a column.
+pub(super) fn lock_type(cx: &mut Context, name: &TypeName, collation: Option<&Name>) -> Result<(Type, i32)> {
+    lookup::with_locks(cx, LockMode::Shared, |cx| {
+        let (ty, typmod) = resolve_type(cx, name)?;
+        options::check_collation(collation, ty)?;
+        Ok(((ty, typmod), enum_of(ty).into_iter().collect()))
+    })
+}
+
+fn serial_type(name: &TypeName) -> Option<Type> {
+    match (&name.name.schema, &*name.name.name) {
+        (None, "smallserial" | "serial2") => Some(Type::INT2),
+        (None, "serial" | "serial4") => Some(Type::INT4),
+        (None, "bigserial" | "serial8") => Some(Type::INT8),
+        _ => None,
+    }
+}
+
+/// Appends a column. Its default is a second step, because a generated column can refer to later ones.
+pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDef) -> Result<usize> {
+    let ColumnDef { name, ty, collation, not_null, default, identity, generated } = definition;
+    let Some(serial) = serial_type(ty) else {
+        return push(table, &name.name, lock_type(cx, ty, collation.as_ref())?, *not_null || identity.is_some());
+    };
+    if ty.array {
+        return Err(Error::unsupported("an array of serial").at(ty.name.pos.0));
+    }
+    if default.is_some() || identity.is_some() || generated.is_some() {
+        bail!(
+            SYNTAX_ERROR,
+            "multiple default values specified for column \"{}\" of table \"{}\"",
+            name.name,
+            table.name
+        );
+    }
+    options::check_collation(collation.as_ref(), serial)?;
+    push(table, &name.name, (serial, serial.typmod(&ty.modifiers)?), true)
+}
+
+pub(super) fn define_default(cx: &mut Context, table: &mut Table, at: usize, definition: &ColumnDef) -> Result<()> {
+    let column = &table.columns[at];
+    table.columns[at].default = if serial_type(&definition.ty).is_some() {
+        let sequence = sequence::create_owned(cx, table, column, &[])?;
+        default(cx, column, Some(&parse_expr(&format!("nextval('{sequence}'::regclass)"))?))?
+    } else if let Some(definition) = &definition.identity {
+        identity(cx, table, column, definition)?
+    } else if let Some(expr) = &definition.generated {
+        generated(cx, table, column, expr)?
+    } else {
+        default(cx, column, definition.default.as_ref())?
+    };
+    Ok(())
+}
+
+pub(super) fn default(cx: &mut Context, column: &Column, expr: Option<&Expr>) -> Result<ColumnDefault> {
+    let Some(expr) = expr.filter(|expr| expr.kind != ExprKind::Literal(Literal::Null)) else {
+        return Ok(ColumnDefault::Null);
+    };
+    let found = RowExpr::bind(cx, expr, None, Clause::Default, None)?.ty();
+    if !matches!(expr.kind, ExprKind::Literal(Literal::String(_))) && !can_cast(found, column.ty, Coercion::Assignment)
+    {
+        let (name, ty, found) = (&column.name, column.ty.display(cx), found.display(cx));
+        bail!(DATATYPE_MISMATCH, "column \"{name}\" is of type {ty} but default expression is of type {found}");
+    }
+    Ok(ColumnDefault::Expression(text::store(cx, expr, None, Clause::Default, Some((column.ty, column.typmod)))?.0))
+}
+
+pub(super) fn generated(cx: &mut Context, table: &Table, column: &Column, expr: &Expr) -> Result<ColumnDefault> {
+    Ok(ColumnDefault::Generated(
+        text::store(cx, expr, Some(table), Clause::Generated, Some((column.ty, column.typmod)))?.0,
+    ))
+}
+
+pub(super) fn identity(cx: &mut Context, table: &Table, column: &Column, identity: &Identity) -> Result<ColumnDefault> {
+    let sequence = sequence::create_owned(cx, table, column, &identity.options)?;
+    Ok(ColumnDefault::Identity { sequence, always: identity.always })
+}
+
+/// The columns from which generated columns are computed.
+pub(super) fn generation_inputs(table: &Table) -> impl Iterator<Item = &Column> {
+    table.columns.iter().filter_map(Column::expression).flat_map(|it| &it.columns).map(|id| table.column(*id))
+}
+
+pub(super) fn check_generated(table: &Table) -> Result<()> {
+    if let Some(Column { name, .. }) = generation_inputs(table).find(|column| column.is_generated()) {
+        bail!(INVALID_OBJECT_DEFINITION, "cannot use generated column \"{name}\" in column generation expression");
+    }
+    Ok(())
+}
+
+/// `ADD COLUMN`. The rows are rewritten only if their values can differ.
+pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) -> Result<()> {
+    let at = declare(cx, &mut table, definition)?;
+    define_default(cx, &mut table, at, definition).map_err(without_position)?;
+    check_generated(&table)?;
+    match bind_default(cx, &table, &table.columns[at])? {
+        Some(value) if table.columns[at].is_generated() || value.volatility() == Volatility::Volatile => {
+            rewrite(cx, &mut table, &[(at, value)])?;
+        }
+        value => {
+            let column = &mut table.columns[at];
+            column.missing = value.map(|value| value.eval(cx, &[])).transpose()?.unwrap_or_default();
+            if column.not_null && column.missing.is_null() {
+                validate_not_null(cx, &table, &[table.last_column])?;
+            }
+        }
+    }
+    save(cx, table)
+}
+
+/// `ALTER COLUMN`, except for a change of the type.
+pub(super) fn alter(cx: &mut Context, mut table: Table, name: &str, action: &ColumnAction) -> Result<()> {
+    let at = lookup::find_column(&table.name, &table.columns, name)?;
+    let (old, mut new) = (&table.columns[at], table.columns[at].clone());
+    let problem =
+        |state, problem| Error::new(state, format!("column \"{name}\" of relation \"{}\" {problem}", table.name));
+    let wrong_state = |text| problem(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text);
+    match (action, &old.default) {
+        (ColumnAction::SetDefault(_) | ColumnAction::SetNotNull(false), ColumnDefault::Identity { .. }) => {
+            return Err(problem(SqlState::SYNTAX_ERROR, "is an identity column"));
+        }
+        (ColumnAction::SetDefault(_), ColumnDefault::Generated(_)) => {
+            return Err(problem(SqlState::SYNTAX_ERROR, "is a generated column"));
+        }
+        (ColumnAction::SetDefault(expr), _) => new.default = default(cx, old, expr.as_ref())?,
+        (ColumnAction::SetNotNull(not_null), _) => {
+            if !not_null
+                && table.primary_key().is_some_and(|index| index.keys.iter().any(|key| key.column() == Some(old.id)))
+            {
+                bail!(INVALID_TABLE_DEFINITION, "column \"{name}\" is in a primary key");
+            }
+            validate_not_null(cx, &table, (*not_null && !old.not_null).then_some(old.id).as_slice())?;
+            new.not_null = *not_null;
+        }
+        (ColumnAction::AddIdentity(_), _) if !old.not_null => {
+            return Err(wrong_state("must be declared NOT NULL before identity can be added"));
+        }
+        (ColumnAction::AddIdentity(definition), ColumnDefault::Null) => {
+            new.default = identity(cx, &table, old, definition)?
+        }
+        (ColumnAction::AddIdentity(_), ColumnDefault::Identity { .. }) => {
+            return Err(wrong_state("is already an identity column"));
+        }
+        (ColumnAction::AddIdentity(_), _) => return Err(wrong_state("already has a default value")),
+        (ColumnAction::SetIdentity { always: given, options }, &ColumnDefault::Identity { sequence, always }) => {
+            sequence::alter(cx, sequence, options)?;
+            new.default = ColumnDefault::Identity { sequence, always: given.unwrap_or(always) };
+        }
+        (ColumnAction::SetIdentity { .. }, _) => return Err(wrong_state("is not an identity column")),
+        (ColumnAction::DropIdentity { .. }, ColumnDefault::Identity { sequence, .. }) => {
+            drop::drop_items(cx, &[Item::whole(*sequence)], false)?;
+            new.default = ColumnDefault::Null;
+        }
+        (ColumnAction::DropIdentity { if_exists }, _) => {
+            skip_missing(cx, *if_exists, wrong_state("is not an identity column"))?
+        }
+        (ColumnAction::DropExpression { .. }, ColumnDefault::Generated(_)) => new.default = ColumnDefault::Null,
+        (ColumnAction::DropExpression { if_exists }, _) => {
+            skip_missing(cx, *if_exists, wrong_state("is not a stored generated column"))?
+        }
+        (ColumnAction::SetType { .. }, _) => return Err(Error::internal("a type change has no phase of its own")),
+    }
+    table.columns[at] = new;
+    save(cx, table)
+}

@@ -1,0 +1,154 @@
+//! `CREATE TABLE`, also with `LIKE` and `AS`.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{CreateTable, CreateTableAs, Identity, Like, NamedOption, ObjectKind};
+use lc_sql_syntax::parse_expr;
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Result, SqlState, bail};
+
+use super::{column, constraint, index, lookup, names, options, save, sequence, text};
+use crate::bind::Clause;
+use crate::context::Context;
+use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Object, Oid, Table};
+use crate::statement::{Execution, Plan};
+use crate::table::Writer;
+
+fn empty(cx: &Context, header: Header, options: &[NamedOption]) -> Result<Table> {
+    let (options, storage) = (options::new(options)?, cx.txn.create_storage()?);
+    Ok(Table { header, storage, columns: vec![], last_column: 0, indexes: vec![], constraints: vec![], options })
+}
+
+pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
+    let header = names::new_relation(cx, &create.name, create.temporary, create.if_not_exists).map_err(|error| {
+        match error.state {
+            SqlState::INVALID_SCHEMA_NAME | SqlState::INVALID_TABLE_DEFINITION => error.at(create.name.pos.0),
+            _ => error,
+        }
+    });
+    let Some(header) = header? else { return Ok(()) };
+    let (oid, mut table) = (header.oid, empty(cx, header, &create.options)?);
+    let (mut declared, mut models) = (Vec::new(), Vec::new());
+    for at in 0..=create.columns.len() {
+        for like in create.like.iter().filter(|like| like.at == at) {
+            models.push((copy_columns(cx, &mut table, like)?, like));
+        }
+        if let Some(definition) = create.columns.get(at) {
+            declared.push((column::declare(cx, &mut table, definition)?, definition));
+        }
+    }
+    for (at, definition) in declared {
+        column::define_default(cx, &mut table, at, definition)?;
+    }
+    column::check_generated(&table)?;
+    save(cx, table)?;
+    for (model, like) in models {
+        if let Object::Table(model) = model {
+            copy_constraints(cx, oid, &model, like)?;
+        }
+    }
+    constraint::add_all(cx, oid, &create.constraints)
+}
+
+/// Appends the columns of a `LIKE` clause, and returns their table or view.
+fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Object> {
+    let oid = lookup::open(cx, ObjectKind::Table, &like.table, LockMode::Shared)
+        .map_err(|error| error.at(like.table.pos.0))?;
+    let Some(model @ (Object::Table(_) | Object::View(_))) = cx.schema.object(oid).cloned() else {
+        bail!(WRONG_OBJECT_TYPE, "relation \"{}\" is invalid in LIKE clause", like.table.name);
+    };
+    let (first, includes) = (table.columns.len(), |what| like.including.contains(&what));
+    for original in model.columns() {
+        let at = column::push(table, &original.name, (original.ty, original.typmod), original.not_null)?;
+        table.columns[at].comment = original.comment.clone().filter(|_| includes("comments"));
+    }
+    for (original, at) in model.columns().iter().zip(first..) {
+        let copy = &table.columns[at];
+        table.columns[at].default = match &original.default {
+            ColumnDefault::Expression(it) if includes("defaults") => {
+                column::default(cx, copy, Some(&parse_expr(&it.sql)?))?
+            }
+            ColumnDefault::Generated(it) if includes("generated") => {
+                column::generated(cx, table, copy, &parse_expr(&it.sql)?)?
+            }
+            &ColumnDefault::Identity { sequence, always } if includes("identity") => {
+                let options =
+                    cx.schema.sequence(sequence).into_iter().flat_map(|it| sequence::options_of(it)).collect();
+                column::identity(cx, table, copy, &Identity { always, options })?
+            }
+            _ => ColumnDefault::Null,
+        };
+    }
+    Ok(model)
+}
+
+fn copy_constraints(cx: &mut Context, oid: Oid, model: &Table, like: &Like) -> Result<()> {
+    let (mut table, includes) = (lookup::table(cx, oid)?, |what| like.including.contains(&what));
+    let push = |cx: &Context, table: &mut Table, original: &Constraint, name: String, kind| -> Result<()> {
+        constraint::require_free_name(table, &name)?;
+        let comment = original.comment.clone().filter(|_| includes("comments"));
+        table.constraints.push(Constraint {
+            oid: cx.txn.next_oid()?,
+            name,
+            kind,
+            comment,
+            validated: true,
+            ..*original
+        });
+        Ok(())
+    };
+    for original in model.constraints.iter().filter(|_| includes("constraints")) {
+        if let ConstraintKind::Check(check) = &original.kind {
+            let (check, _) = text::store(cx, &parse_expr(&check.sql)?, Some(&table), Clause::Check, None)?;
+            push(cx, &mut table, original, original.name.clone(), ConstraintKind::Check(check))?;
+        }
+    }
+    for original in model.indexes.iter().filter(|_| includes("indexes")) {
+        let (mut copy, key) = (index::rebind(cx, model, original, &table)?, model.constraint_of(original.oid));
+        (copy.oid, copy.storage) = (cx.txn.next_oid()?, cx.txn.create_storage()?);
+        copy.comment = copy.comment.filter(|_| includes("comments"));
+        let (suffix, kind) = match key.map(|key| &key.kind) {
+            Some(ConstraintKind::PrimaryKey { .. }) => {
+                constraint::require_no_primary_key(&table)?;
+                ("pkey", Some(ConstraintKind::PrimaryKey { index: copy.oid }))
+            }
+            Some(_) => ("key", Some(ConstraintKind::Unique { index: copy.oid })),
+            None => ("idx", None),
+        };
+        let name = index::attach(cx, &mut table, copy, None, suffix)?.name.clone();
+        if let Some((key, kind)) = key.zip(kind) {
+            push(cx, &mut table, key, name, kind)?;
+        }
+        save(cx, table.clone())?;
+    }
+    save(cx, table)
+}
+
+/// Returns the number of rows, if the query was run.
+pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Option<u64>> {
+    // The query needs the descriptors that belong to its snapshot.
+    let schema = cx.session.schemas.load(cx.txn, &cx.snapshot)?;
+    cx.schema = schema.clone();
+    let plan = Plan::of_query(cx, &create.query)?;
+    lookup::refresh(cx)?;
+    let Some(header) = names::new_relation(cx, &create.name, create.temporary, create.if_not_exists)? else {
+        return Ok(None);
+    };
+    let columns = column::of_query(cx, &plan, &create.columns)?;
+    // A rerun of the query undoes the writes since its snapshot, and must not undo a new temporary namespace.
+    (cx.snapshot, cx.schema) = (cx.txn.refreshed(&cx.snapshot), schema);
+    let execution = create.with_data.then(|| Execution::start(cx, &plan, Vec::new())).transpose()?;
+    let mut table = empty(cx, header, &create.options)?;
+    for column in columns {
+        column::push(&mut table, &column.name, (column.ty, column.typmod), false)?;
+    }
+    save(cx, table.clone())?;
+    let Some(mut execution) = execution else { return Ok(None) };
+    let (mut writer, mut row, mut count) = (Writer::new(cx, &Arc::new(table))?, Vec::new(), 0);
+    while let Some(values) = execution.next(cx)? {
+        values.clone_into(&mut row);
+        writer.insert(cx, &mut row)?;
+        count += 1;
+    }
+    Ok(Some(count))
+}

@@ -1,0 +1,173 @@
+//! The dependencies between objects and their parts. They are derived from the descriptors, and never stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lc_sql_syntax::quote_ident;
+use lc_sql_types::{Environment, Type};
+
+use super::lookup::{enum_of, kind_of};
+use super::noun;
+use crate::context::Context;
+use crate::schema::{ColumnId, ConstraintKind, Object, Oid, Relation, Schema, Table};
+
+/// Something that can be dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Item {
+    pub object: Oid,
+    pub part: Part,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Part {
+    Whole,
+    Column(ColumnId),
+    Default(ColumnId),
+    Constraint(Oid),
+    Index(Oid),
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Edge {
+    pub dependent: Item,
+    pub on: Item,
+    /// The dependent is dropped without `CASCADE`.
+    pub automatic: bool,
+}
+
+/// All dependencies of a schema.
+pub(super) struct Graph<'a> {
+    schema: &'a Schema,
+    /// By the object that is depended on.
+    edges: BTreeMap<Oid, Vec<Edge>>,
+}
+
+impl Item {
+    pub fn whole(object: Oid) -> Self {
+        Self { object, part: Part::Whole }
+    }
+
+    pub fn column(object: Oid, id: ColumnId) -> Self {
+        Self { object, part: Part::Column(id) }
+    }
+
+    /// The object or index with an oid.
+    pub fn of(schema: &Schema, oid: Oid) -> Self {
+        match schema.relation(oid) {
+            Some(Relation::Index(table, _)) => Self { object: table.oid, part: Part::Index(oid) },
+            _ => Self::whole(oid),
+        }
+    }
+
+    /// The item as messages name it, such as "column a of table t".
+    pub fn describe(self, cx: &Context) -> Option<String> {
+        let name = |ty, oid| cx.object_name(ty, oid).ok().flatten();
+        let object = cx.schema.object(self.object)?;
+        let whole = match (cx.schema.relation(self.object), object) {
+            (Some(relation), _) => format!("{} {}", noun(kind_of(relation)), name(Type::REGCLASS, self.object)?),
+            (_, Object::Enum(_)) => format!("type {}", name(Type::REGTYPE, self.object)?),
+            _ => format!("schema {}", quote_ident(&object.header().name)),
+        };
+        let column = |id| object.columns().iter().find(|column| column.id == id).map(|column| &column.name);
+        Some(match self.part {
+            Part::Whole => whole,
+            Part::Column(id) => format!("column {} of {whole}", column(id)?),
+            Part::Default(id) => format!("default value for column {} of {whole}", column(id)?),
+            Part::Constraint(oid) => format!("constraint {} on {whole}", cx.schema.constraint(oid)?.1.name),
+            Part::Index(oid) => format!("index {}", name(Type::REGCLASS, oid)?),
+        })
+    }
+}
+
+impl<'a> Graph<'a> {
+    pub fn new(schema: &'a Schema) -> Self {
+        let mut graph = Self { schema, edges: BTreeMap::new() };
+        for object in schema.objects() {
+            let whole = Item::whole(object.header().oid);
+            graph.add(whole, false, [Item::whole(object.header().namespace)]);
+            match object {
+                Object::Table(table) => graph.add_table(table),
+                Object::View(view) => {
+                    graph.add_objects(whole, &view.query.objects);
+                    let used = view.sources.iter().filter(|source| source.used);
+                    graph.add(whole, false, used.map(|source| Item::column(source.relation, source.id)));
+                }
+                Object::Sequence(sequence) => {
+                    graph.add(whole, true, sequence.owned_by.map(|(table, id)| Item::column(table, id)))
+                }
+                Object::Namespace(_) | Object::Enum(_) => {}
+            }
+        }
+        graph
+    }
+
+    fn add_table(&mut self, table: &Table) {
+        let item = |part| Item { object: table.oid, part };
+        let own = |id| Item::column(table.oid, id);
+        for column in &table.columns {
+            self.add(own(column.id), false, enum_of(column.ty).map(Item::whole));
+            let Some(expression) = column.expression() else { continue };
+            let dependent = if column.is_generated() { own(column.id) } else { item(Part::Default(column.id)) };
+            self.add(dependent, true, [own(column.id)]);
+            self.add(dependent, false, expression.columns.iter().copied().map(own));
+            self.add_objects(dependent, &expression.objects);
+        }
+        for index in &table.indexes {
+            let (dependent, constraint) = (item(Part::Index(index.oid)), table.constraint_of(index.oid));
+            let constraint = constraint.map(|constraint| item(Part::Constraint(constraint.oid)));
+            self.add(dependent, true, constraint);
+            self.add(constraint.unwrap_or(dependent), true, index.columns().map(own));
+            index.expressions().for_each(|expression| self.add_objects(dependent, &expression.objects));
+        }
+        for constraint in &table.constraints {
+            let dependent = item(Part::Constraint(constraint.oid));
+            match &constraint.kind {
+                ConstraintKind::Check(expression) => {
+                    self.add(dependent, true, expression.columns.iter().copied().map(own));
+                    self.add_objects(dependent, &expression.objects);
+                }
+                ConstraintKind::ForeignKey(key) => {
+                    self.add(dependent, true, key.columns.iter().copied().map(own));
+                    self.add(dependent, false, key.parent_columns.iter().map(|id| Item::column(key.parent, *id)));
+                    self.add_objects(dependent, &[key.parent_index]);
+                }
+                ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => {}
+            }
+        }
+    }
+
+    fn add(&mut self, dependent: Item, automatic: bool, items: impl IntoIterator<Item = Item>) {
+        for on in items {
+            self.edges.entry(on.object).or_default().push(Edge { dependent, on, automatic });
+        }
+    }
+
+    fn add_objects(&mut self, dependent: Item, oids: &[Oid]) {
+        self.add(dependent, false, oids.iter().map(|oid| Item::of(self.schema, *oid)));
+    }
+
+    /// The direct dependencies on an item or on its parts.
+    pub fn dependents(&self, item: Item) -> impl Iterator<Item = Edge> {
+        let edges = self.edges.get(&item.object).into_iter().flatten();
+        edges
+            .filter(move |edge| item.part == Part::Whole || edge.on == item)
+            .map(move |edge| Edge { on: item, ..*edge })
+    }
+
+    /// Everything that is dropped with `targets`, and the dependencies among that which need `CASCADE`.
+    pub fn closure(&self, targets: &[Item]) -> (BTreeSet<Item>, Vec<Edge>) {
+        let (mut dropped, mut pending): (BTreeSet<_>, _) = (targets.iter().copied().collect(), targets.to_vec());
+        let (mut expected, mut cascades) = (dropped.clone(), Vec::new());
+        while let Some(item) = pending.pop() {
+            for edge in self.dependents(item) {
+                expected.extend(edge.automatic.then_some(edge.dependent).filter(|dependent| *dependent != item));
+                if dropped.insert(edge.dependent) {
+                    pending.push(edge.dependent);
+                    cascades.push(edge);
+                }
+            }
+        }
+        let is_in_whole = |item: Item| item.part != Part::Whole && dropped.contains(&Item::whole(item.object));
+        cascades.retain(|edge| !expected.contains(&edge.dependent) && !is_in_whole(edge.dependent));
+        (dropped, cascades)
+    }
+}

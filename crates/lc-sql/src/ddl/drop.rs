@@ -1,0 +1,181 @@
+//! `DROP` of objects and of their parts, and `TRUNCATE`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{Name, ObjectKind, SequenceOption};
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Result, SqlState, error};
+
+use super::dependency::{Edge, Graph, Item, Part};
+use super::{lookup, noun, save, sequence};
+use crate::context::Context;
+use crate::schema::{ColumnDefault, Object, Oid, Relation};
+
+/// The most dependents that a message lists.
+const LISTED_MAX: usize = 100;
+
+pub(super) fn drop_named(
+    cx: &mut Context,
+    kind: ObjectKind,
+    names: &[Name],
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
+    let mut targets = Vec::new();
+    for name in names {
+        let opened = lookup::open(cx, kind, name, LockMode::Exclusive).map_err(|error| match (error.state, kind) {
+            (SqlState::UNDEFINED_TABLE, ObjectKind::Index) => {
+                error!(UNDEFINED_OBJECT, "index \"{}\" does not exist", name.name)
+            }
+            (SqlState::UNDEFINED_TABLE, _) => {
+                error!(UNDEFINED_TABLE, "{} \"{}\" does not exist", noun(kind), name.name)
+            }
+            _ => error,
+        });
+        if let Some(oid) = lookup::optional(cx, if_exists, opened)? {
+            lookup::require_kind(&cx.schema, oid, kind)?;
+            require_independent(cx, oid)?;
+            targets.push(Item::of(&cx.schema, oid));
+        }
+    }
+    drop_items(cx, &targets, cascade)
+}
+
+/// The index of a constraint and the sequence of an identity column cannot be dropped on their own.
+fn require_independent(cx: &Context, oid: Oid) -> Result<()> {
+    let owner = match cx.schema.relation(oid) {
+        Some(Relation::Index(table, _)) => {
+            table.constraint_of(oid).map(|it| Item { object: table.oid, part: Part::Constraint(it.oid) })
+        }
+        Some(Relation::Sequence(it)) if sequence::is_identity(&cx.schema, it) => {
+            it.owned_by.map(|(table, id)| Item::column(table, id))
+        }
+        _ => None,
+    };
+    let Some(owner) = owner.and_then(|owner| owner.describe(cx)) else { return Ok(()) };
+    let item = Item::of(&cx.schema, oid).describe(cx).unwrap_or_default();
+    let error = error!(DEPENDENT_OBJECTS_STILL_EXIST, "cannot drop {item} because {owner} requires it");
+    Err(error.with_hint(format!("You can drop {owner} instead.")))
+}
+
+pub(super) fn drop_items(cx: &mut Context, targets: &[Item], cascade: bool) -> Result<()> {
+    let (items, cascades) = lock_closure(cx, targets)?;
+    let describe = |item: Item| item.describe(cx).unwrap_or_default();
+    let list =
+        |line: &dyn Fn(&Edge) -> String| cascades.iter().take(LISTED_MAX).map(line).collect::<Vec<_>>().join("\n");
+    if !cascade && !cascades.is_empty() {
+        let (subject, pronoun) =
+            if let [target] = targets { (describe(*target), "it") } else { ("desired object(s)".to_owned(), "them") };
+        return Err(error!(
+            DEPENDENT_OBJECTS_STILL_EXIST,
+            "cannot drop {subject} because other objects depend on {pronoun}"
+        )
+        .with_detail(list(&|edge| format!("{} depends on {}", describe(edge.dependent), describe(edge.on))))
+        .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
+    }
+    let lines = list(&|edge| format!("drop cascades to {}", describe(edge.dependent)));
+    match cascades.len() {
+        0 => {}
+        1 => cx.session.notice(error!(SUCCESSFUL_COMPLETION, "{lines}")),
+        count => cx
+            .session
+            .notice(error!(SUCCESSFUL_COMPLETION, "drop cascades to {count} other objects").with_detail(lines)),
+    }
+    items.into_iter().try_for_each(|item| remove(cx, item))
+}
+
+/// Drops an item with its dependents, without a notice.
+pub(super) fn drop_quietly(cx: &mut Context, target: Item) -> Result<()> {
+    lock_closure(cx, &[target])?.0.into_iter().try_for_each(|item| remove(cx, item))
+}
+
+fn lock_closure(cx: &mut Context, targets: &[Item]) -> Result<(BTreeSet<Item>, Vec<Edge>)> {
+    lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+        let closure = Graph::new(&cx.schema).closure(targets);
+        let oids = closure.0.iter().map(|item| item.object).collect();
+        Ok((closure, oids))
+    })
+}
+
+fn remove(cx: &mut Context, item: Item) -> Result<()> {
+    let mut table = match (cx.schema.object(item.object).cloned(), item.part) {
+        (Some(object), Part::Whole) => {
+            match object {
+                Object::Table(table) => {
+                    Arc::unwrap_or_clone(table).storages_mut().try_for_each(|storage| cx.txn.drop_storage(*storage))?
+                }
+                Object::Sequence(sequence) => cx.txn.drop_storage(sequence.storage)?,
+                Object::Namespace(_) | Object::View(_) | Object::Enum(_) => {}
+            }
+            return cx.session.schemas.write(cx.txn, &mut cx.schema, item.object, None);
+        }
+        (Some(Object::Table(table)), _) => Arc::unwrap_or_clone(table),
+        _ => return Ok(()),
+    };
+    table.columns.retain(|column| item.part != Part::Column(column.id));
+    table.constraints.retain(|constraint| item.part != Part::Constraint(constraint.oid));
+    for column in table.columns.iter_mut().filter(|column| item.part == Part::Default(column.id)) {
+        column.default = ColumnDefault::Null;
+    }
+    for index in table.indexes.extract_if(.., |index| item.part == Part::Index(index.oid)) {
+        cx.txn.drop_storage(index.storage)?;
+    }
+    save(cx, table)
+}
+
+pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool, cascade: bool) -> Result<()> {
+    let mut named = Vec::new();
+    for name in names {
+        let oid = lookup::open_table(cx, name, LockMode::Exclusive)?.oid;
+        if !named.contains(&oid) {
+            named.push(oid);
+        }
+    }
+    let all = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+        with_children(cx, named.clone(), cascade).map(|all| (all.clone(), all))
+    })?;
+    for oid in all {
+        lookup::require_no_deferred_checks(cx, "TRUNCATE", oid)?;
+        let mut table = lookup::table(cx, oid)?;
+        if !named.contains(&oid) {
+            cx.session.notice(error!(SUCCESSFUL_COMPLETION, "truncate cascades to table \"{}\"", table.name));
+        }
+        for storage in table.storages_mut() {
+            cx.txn.drop_storage(std::mem::replace(storage, cx.txn.create_storage()?))?;
+        }
+        save(cx, table)?;
+        if restart_identity {
+            for owned in sequence::lock_owned(cx, oid)? {
+                sequence::alter(cx, owned, &[SequenceOption::Restart(None)])?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Adds the tables that refer to the given ones, directly or indirectly.
+fn with_children(cx: &Context, mut tables: Vec<Oid>, cascade: bool) -> Result<Vec<Oid>> {
+    let mut next = 0;
+    while let Some(parent) = tables.get(next).and_then(|oid| cx.schema.table(*oid)) {
+        for (child, ..) in cx.schema.references_to(parent.oid) {
+            if tables.contains(&child.oid) {
+                continue;
+            }
+            if !cascade {
+                return Err(error!(
+                    FEATURE_NOT_SUPPORTED,
+                    "cannot truncate a table referenced in a foreign key constraint"
+                )
+                .with_detail(format!("Table \"{}\" references \"{}\".", child.name, parent.name))
+                .with_hint(format!(
+                    "Truncate table \"{}\" at the same time, or use TRUNCATE ... CASCADE.",
+                    child.name
+                )));
+            }
+            tables.push(child.oid);
+        }
+        next += 1;
+    }
+    Ok(tables)
+}

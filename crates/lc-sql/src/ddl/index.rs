@@ -1,0 +1,178 @@
+//! `CREATE INDEX`.
+
+use lc_sql_syntax::ast::{CreateIndex, Expr, ExprKind, IndexElement, ObjectKind};
+use lc_sql_syntax::parse_expr;
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Error, Result, Type, bail, error};
+
+use super::{lookup, names, options, save, text, without_position};
+use crate::bind::Clause;
+use crate::context::Context;
+use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, KeySource, Table};
+use crate::table::build_index;
+
+pub(super) const COLUMNS_MAX: usize = 32;
+
+pub(super) fn create(cx: &mut Context, create: &CreateIndex) -> Result<()> {
+    let mut table = lookup::open_table(cx, &create.table, LockMode::Exclusive)?;
+    let hash = match create.method.as_deref().unwrap_or("btree") {
+        "btree" => false,
+        "hash" => true,
+        method @ ("gin" | "gist" | "spgist" | "brin") => {
+            return Err(Error::unsupported(format_args!("access method \"{method}\"")));
+        }
+        method => bail!(UNDEFINED_OBJECT, "access method \"{method}\" does not exist"),
+    };
+    let is_simple = matches!(create.elements[..], [IndexElement { descending: false, nulls_first: false, .. }]);
+    if hash && (create.unique || !create.include.is_empty() || !is_simple) {
+        bail!(FEATURE_NOT_SUPPORTED, "access method \"hash\" supports only non-unique indexes on one unordered column");
+    }
+    let predicate = create.predicate.as_ref().map(|expr| predicate(cx, &table, expr)).transpose()?;
+    let keys = create.elements.iter().map(|element| key(cx, &table, element)).collect::<Result<_>>()?;
+    let include = create.include.iter().map(|name| Ok(column(&table, name)?.id)).collect::<Result<_>>()?;
+    if let Some(name) = &create.name
+        && !names::claim_unless_exists(cx, ObjectKind::Index, table.namespace, name, create.if_not_exists)?
+    {
+        return Ok(());
+    }
+    let (unique, nulls_not_distinct, options) =
+        (create.unique, create.nulls_not_distinct, options::new(&create.options)?);
+    let index = Index { predicate, unique, nulls_not_distinct, hash, options, ..new(cx, keys, include)? };
+    attach(cx, &mut table, index, create.name.as_deref(), "idx")?;
+    save(cx, table)
+}
+
+/// A plain index without a name and without entries.
+pub(super) fn new(cx: &Context, keys: Vec<IndexKey>, include: Vec<ColumnId>) -> Result<Index> {
+    if keys.len() + include.len() > COLUMNS_MAX {
+        bail!(TOO_MANY_COLUMNS, "cannot use more than {COLUMNS_MAX} columns in an index");
+    }
+    Ok(Index {
+        oid: cx.txn.next_oid()?,
+        name: String::new(),
+        storage: cx.txn.create_storage()?,
+        keys,
+        include,
+        predicate: None,
+        unique: false,
+        nulls_not_distinct: false,
+        deferrable: false,
+        hash: false,
+        options: Vec::new(),
+        comment: None,
+    })
+}
+
+/// Gives an index a claimed name, or generates one with `suffix`. Then builds it and adds it to the table.
+pub(super) fn attach<'a>(
+    cx: &mut Context,
+    table: &'a mut Table,
+    mut index: Index,
+    name: Option<&str>,
+    suffix: &str,
+) -> Result<&'a Index> {
+    index.name = match name {
+        Some(name) => name.to_owned(),
+        None if suffix == "pkey" => names::for_relation(cx, table, "", suffix)?,
+        None => names::for_relation(cx, table, &column_names(table, &index)?.join("_"), suffix)?,
+    };
+    build_index(cx, table, &index)?;
+    table.indexes.push(index);
+    Ok(&table.indexes[table.indexes.len() - 1])
+}
+
+/// Distinct names for the columns of an index.
+fn column_names(table: &Table, index: &Index) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for source in
+        index.keys.iter().map(|key| key.source.clone()).chain(index.include.iter().copied().map(KeySource::Column))
+    {
+        let base = match source {
+            KeySource::Column(id) => table.column(id).name.clone(),
+            KeySource::Expression(expression) => parse_expr(&expression.sql)?.column_name().replace("?column?", "expr"),
+        };
+        let numbered = (1..).map(|number| format!("{base}{number}"));
+        names.extend([base.clone()].into_iter().chain(numbered).find(|name| !names.contains(name)));
+    }
+    Ok(names)
+}
+
+fn column<'a>(table: &'a Table, name: &str) -> Result<&'a Column> {
+    table
+        .find_column(name)
+        .map(|at| &table.columns[at])
+        .ok_or_else(|| error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist"))
+}
+
+fn predicate(cx: &mut Context, table: &Table, expr: &Expr) -> Result<Expression> {
+    Ok(text::store(cx, expr, Some(table), Clause::IndexPredicate, None)?.0)
+}
+
+fn source(cx: &mut Context, table: &Table, expr: &Expr) -> Result<(KeySource, Type)> {
+    if let ExprKind::Column(path) = &expr.kind
+        && let [name] = &path[..]
+    {
+        return column(table, name).map(|column| (KeySource::Column(column.id), column.ty));
+    }
+    let (expression, ty) = text::store(cx, expr, Some(table), Clause::IndexKey, None)?;
+    Ok(match (&expr.kind, &expression.columns[..]) {
+        (ExprKind::Column(_), [id]) => (KeySource::Column(*id), ty),
+        _ => (KeySource::Expression(expression), ty),
+    })
+}
+
+fn key(cx: &mut Context, table: &Table, element: &IndexElement) -> Result<IndexKey> {
+    let (source, ty) = source(cx, table, &element.expr)?;
+    options::check_collation(element.collation.as_ref(), ty).map_err(without_position)?;
+    let class = class(cx, ty, element.operator_class.as_ref().map(|class| &*class.name))?;
+    Ok(IndexKey { source, ty, descending: element.descending, nulls_first: element.nulls_first, class })
+}
+
+pub(super) fn column_key(cx: &Context, column: &Column) -> Result<IndexKey> {
+    let (source, class) = (KeySource::Column(column.id), class(cx, column.ty, None)?);
+    Ok(IndexKey { source, ty: column.ty, descending: false, nulls_first: false, class })
+}
+
+/// Checks an operator class. None is the type's default.
+fn class(cx: &Context, ty: Type, name: Option<&str>) -> Result<Option<String>> {
+    if !ty.is_ordered() || ty.is_pseudo() {
+        bail!(UNDEFINED_OBJECT, "data type {ty} has no default operator class for access method \"btree\"");
+    }
+    let Some(name) = name else { return Ok(None) };
+    let is_text = matches!(ty, Type::TEXT | Type::VARCHAR);
+    let (accepts, is_default) = match name.strip_suffix("_ops").unwrap_or_default() {
+        "text_pattern" | "varchar_pattern" | "varchar" => (is_text, false),
+        "bpchar_pattern" => (ty == Type::BPCHAR, false),
+        "text" => (is_text, true),
+        "array" => (ty.is_array(), true),
+        "enum" => (ty.is_enum(), true),
+        other => match Type::from_name(other) {
+            Some(named) => (named == ty, true),
+            None => bail!(UNDEFINED_OBJECT, "operator class \"{name}\" does not exist for access method \"btree\""),
+        },
+    };
+    if !accepts {
+        bail!(DATATYPE_MISMATCH, "operator class \"{name}\" does not accept data type {}", ty.display(cx));
+    }
+    Ok((!is_default).then(|| name.to_owned()))
+}
+
+/// The same index for a table whose columns have the same names, but other ids or types.
+pub(super) fn rebind(cx: &mut Context, from: &Table, index: &Index, to: &Table) -> Result<Index> {
+    let mut index = index.clone();
+    for key in &mut index.keys {
+        let expr = match &key.source {
+            KeySource::Column(id) => Expr::new(ExprKind::Column(vec![from.column(*id).name.clone()])),
+            KeySource::Expression(expression) => parse_expr(&expression.sql)?,
+        };
+        (key.source, key.ty) = source(cx, to, &expr)?;
+        key.class = class(cx, key.ty, key.class.as_deref())?;
+    }
+    for id in &mut index.include {
+        *id = column(to, &from.column(*id).name)?.id;
+    }
+    if let Some(old) = &mut index.predicate {
+        *old = predicate(cx, to, &parse_expr(&old.sql)?)?;
+    }
+    Ok(index)
+}

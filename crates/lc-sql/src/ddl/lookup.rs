@@ -1,0 +1,209 @@
+//! Finds existing objects by name, and locks them.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{self, Name, ObjectKind};
+use lc_sql_txn::{LockMode, LockName, LockWait, StorageId};
+use lc_sql_types::{Error, FIRST_USER_OID, Result, SqlState, Type, bail, error};
+
+use super::{noun, skip_missing};
+use crate::context::Context;
+use crate::schema::{Column, Object, Oid, Relation, Schema, Table};
+use crate::system;
+
+pub(super) const SYSTEM_NAMESPACES: [&str; 2] = ["pg_catalog", "information_schema"];
+
+pub(super) fn refresh(cx: &mut Context) -> Result<()> {
+    cx.schema = cx.session.schemas.latest(cx.txn)?;
+    Ok(())
+}
+
+/// Computes a result and locks the objects that it rests on. Repeats this if the schema has changed meanwhile.
+pub(super) fn with_locks<T>(
+    cx: &mut Context,
+    mode: LockMode,
+    mut compute: impl FnMut(&mut Context) -> Result<(T, Vec<Oid>)>,
+) -> Result<T> {
+    let mut locked = Vec::new();
+    loop {
+        cx.check_interrupts()?;
+        let (result, oids) = compute(cx)?;
+        if oids == locked {
+            return Ok(result);
+        }
+        let before = cx.schema.clone();
+        for &oid in &oids {
+            let oid = object_of(&before, oid);
+            cx.txn.lock(LockName::Object(oid), mode, LockWait::Wait)?;
+            // Above READ COMMITTED, a change is an error: later statements would mix old and new descriptors.
+            cx.txn.has_changed(&cx.snapshot, StorageId::SCHEMA, &oid.to_be_bytes())?;
+        }
+        refresh(cx)?;
+        if Arc::ptr_eq(&before, &cx.schema) {
+            return Ok(result);
+        }
+        locked = oids;
+    }
+}
+
+/// The table of an index; otherwise the same oid.
+fn object_of(schema: &Schema, oid: Oid) -> Oid {
+    schema.relation(oid).map_or(oid, |relation| relation.header().oid)
+}
+
+/// A copy of a locked object, or of the table of a locked index.
+pub(super) fn object(cx: &Context, oid: Oid) -> Result<Object> {
+    cx.schema.object(object_of(&cx.schema, oid)).cloned().ok_or_else(|| Error::internal("a locked object is missing"))
+}
+
+/// A copy of a locked table.
+pub(super) fn table(cx: &Context, oid: Oid) -> Result<Table> {
+    require_kind(&cx.schema, oid, ObjectKind::Table)?;
+    cx.schema.table(oid).map(|table| Table::clone(table)).ok_or_else(|| Error::internal("a locked table is missing"))
+}
+
+/// The enum that a type depends on.
+pub(super) fn enum_of(ty: Type) -> Option<Oid> {
+    Some(ty.base().oid()).filter(|oid| *oid >= FIRST_USER_OID)
+}
+
+pub(super) fn kind_of(relation: Relation) -> ObjectKind {
+    match relation {
+        Relation::Table(_) => ObjectKind::Table,
+        Relation::View(_) => ObjectKind::View,
+        Relation::Sequence(_) => ObjectKind::Sequence,
+        Relation::Index(..) => ObjectKind::Index,
+    }
+}
+
+pub(super) fn require_kind(schema: &Schema, oid: Oid, kind: ObjectKind) -> Result<()> {
+    if let Some(relation) = schema.relation(oid).filter(|relation| kind_of(*relation) != kind) {
+        let article = if kind == ObjectKind::Index { "an" } else { "a" };
+        bail!(WRONG_OBJECT_TYPE, "\"{}\" is not {article} {}", relation.name(), noun(kind));
+    }
+    Ok(())
+}
+
+pub(super) fn find_namespace(cx: &Context, name: &str) -> Result<Oid> {
+    if SYSTEM_NAMESPACES.contains(&name) {
+        bail!(INSUFFICIENT_PRIVILEGE, "permission denied: \"{name}\" is a system schema");
+    }
+    let found = cx.schema.search(cx.session.search_path(), Some(name), Some);
+    found.ok_or_else(|| error!(INVALID_SCHEMA_NAME, "schema \"{name}\" does not exist"))
+}
+
+pub(super) fn check_database(cx: &Context, name: &Name) -> Result<()> {
+    if name.database.as_ref().is_some_and(|database| *database != cx.session.database.name) {
+        bail!(FEATURE_NOT_SUPPORTED, "cross-database references are not implemented: \"{name}\"");
+    }
+    Ok(())
+}
+
+pub(super) fn is_system_relation(namespace: &str, name: &str) -> bool {
+    system::table(namespace, name).is_some()
+}
+
+fn names_system_relation(name: &Name) -> bool {
+    is_system_relation(name.schema.as_deref().unwrap_or("pg_catalog"), &name.name)
+}
+
+fn missing(cx: &Context, state: SqlState, noun: &str, name: &Name) -> Error {
+    let Some(namespace) = &name.schema else {
+        return Error::new(state, format!("{noun} \"{}\" does not exist", name.name));
+    };
+    let missing = Error::new(state, format!("{noun} \"{namespace}.{}\" does not exist", name.name));
+    find_namespace(cx, namespace).err().unwrap_or(missing)
+}
+
+/// Finds a relation that a user has created.
+pub(crate) fn find_relation<'a>(cx: &'a Context, name: &Name) -> Result<Relation<'a>> {
+    check_database(cx, name)?;
+    if names_system_relation(name) {
+        bail!(INSUFFICIENT_PRIVILEGE, "permission denied: \"{}\" is a system catalog", name.name);
+    }
+    let found = cx.schema.find_relation(cx.session.search_path(), name.schema.as_deref(), &name.name);
+    found.ok_or_else(|| missing(cx, SqlState::UNDEFINED_TABLE, "relation", name))
+}
+
+/// Finds a namespace, an enum, or for the other kinds any relation.
+pub(super) fn find(cx: &Context, kind: ObjectKind, name: &Name) -> Result<Oid> {
+    check_database(cx, name)?;
+    match kind {
+        ObjectKind::Schema => find_namespace(cx, &name.name),
+        ObjectKind::Type => {
+            let found = cx.schema.find_enum(cx.session.search_path(), name.schema.as_deref(), &name.name);
+            found.map(|it| it.oid).ok_or_else(|| missing(cx, SqlState::UNDEFINED_OBJECT, "type", name))
+        }
+        _ => find_relation(cx, name).map(Relation::oid),
+    }
+}
+
+/// Finds an object and locks it.
+pub(super) fn open(cx: &mut Context, kind: ObjectKind, name: &Name, mode: LockMode) -> Result<Oid> {
+    with_locks(cx, mode, |cx| find(cx, kind, name).map(|oid| (oid, vec![oid])))
+}
+
+/// Applies `IF EXISTS` to the outcome of [`open`].
+pub(super) fn optional(cx: &mut Context, if_exists: bool, opened: Result<Oid>) -> Result<Option<Oid>> {
+    match opened {
+        Err(error)
+            if matches!(
+                error.state,
+                SqlState::UNDEFINED_TABLE | SqlState::UNDEFINED_OBJECT | SqlState::INVALID_SCHEMA_NAME
+            ) =>
+        {
+            skip_missing(cx, if_exists, error).map(|()| None)
+        }
+        opened => opened.map(Some),
+    }
+}
+
+pub(crate) fn open_table(cx: &mut Context, name: &Name, mode: LockMode) -> Result<Table> {
+    let oid = open(cx, ObjectKind::Table, name, mode)?;
+    table(cx, oid)
+}
+
+/// The position of a column of the named relation.
+pub(crate) fn find_column(relation: &str, columns: &[Column], name: &str) -> Result<usize> {
+    let position = columns.iter().position(|column| column.name == name);
+    position.ok_or_else(|| error!(UNDEFINED_COLUMN, "column \"{name}\" of relation \"{relation}\" does not exist"))
+}
+
+/// Deferred checks hold values and row ids, which DDL could make meaningless.
+pub(super) fn require_no_deferred_checks(cx: &Context, command: &str, oid: Oid) -> Result<()> {
+    if let Some(table) = cx.schema.table(oid).filter(|_| cx.session.deferred.concerns(&cx.schema, oid)) {
+        bail!(OBJECT_IN_USE, "cannot {command} \"{}\" because it has pending trigger events", table.name);
+    }
+    Ok(())
+}
+
+/// `LOCK TABLE`. The modes that keep writers out are exclusive, and the others are shared.
+pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode, nowait: bool) -> Result<()> {
+    let mode = if mode >= ast::LockMode::Share { LockMode::Exclusive } else { LockMode::Shared };
+    for name in names {
+        with_locks(cx, mode, |cx| {
+            let relation = find_relation(cx, name)?;
+            if !matches!(relation, Relation::Table(_) | Relation::View(_)) {
+                bail!(WRONG_OBJECT_TYPE, "cannot lock relation \"{}\"", name.name);
+            }
+            let oids = super::view::with_sources(&cx.schema, relation.oid());
+            for oid in oids.iter().filter(|_| nowait) {
+                if !cx.txn.lock(LockName::Object(*oid), mode, LockWait::NoWait)? {
+                    bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on relation \"{}\"", name.name);
+                }
+            }
+            Ok(((), oids.into_iter().collect()))
+        })?;
+    }
+    Ok(())
+}
+
+/// `VACUUM` and `ANALYZE` only check their names: storage has no dead rows, and always knows its row counts.
+pub(crate) fn vacuum(cx: &mut Context, tables: &[(Name, Vec<String>)]) -> Result<()> {
+    for (name, columns) in tables.iter().filter(|(name, _)| !names_system_relation(name)) {
+        if let Relation::Table(table) = find_relation(cx, name)? {
+            columns.iter().try_for_each(|column| find_column(&table.name, &table.columns, column).map(drop))?;
+        }
+    }
+    Ok(())
+}

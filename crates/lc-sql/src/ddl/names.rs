@@ -1,0 +1,134 @@
+//! Takes names for new objects, and generates the ones that PostgreSQL would.
+
+use lc_sql_syntax::ast::{Name, ObjectKind};
+use lc_sql_txn::{LockMode, LockName, LockWait, StorageId};
+use lc_sql_types::{Result, SqlState, bail};
+
+use super::{lookup, namespace, skip_duplicate};
+use crate::context::Context;
+use crate::schema::{Header, Object, Oid, Relation, Schema, Table};
+
+pub(super) const NAME_BYTES_MAX: usize = 63;
+
+/// The longest prefix of at most `bytes` bytes.
+pub(crate) fn clip(text: &str, bytes: usize) -> &str {
+    (0..=bytes.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+}
+
+pub(super) fn lock_name(namespace: Oid, name: &str) -> LockName {
+    LockName::key(StorageId::SCHEMA, &[&namespace.to_be_bytes(), name.as_bytes()].concat())
+}
+
+/// Waits for any other transaction that is taking the name.
+pub(super) fn lock(cx: &mut Context, namespace: Oid, name: &str) -> Result<()> {
+    cx.txn.lock(lock_name(namespace, name), LockMode::Exclusive, LockWait::Wait)?;
+    lookup::refresh(cx)
+}
+
+/// Locks a name, and fails if it is in use. In PostgreSQL, tables and views are also types.
+pub(super) fn claim(cx: &mut Context, kind: ObjectKind, namespace: Oid, name: &str) -> Result<()> {
+    require_free(&cx.schema, kind, namespace, name)?;
+    lock(cx, namespace, name)?;
+    require_free(&cx.schema, kind, namespace, name)
+}
+
+fn require_free(schema: &Schema, kind: ObjectKind, namespace: Oid, name: &str) -> Result<()> {
+    let relation = schema.relation_in(namespace, name);
+    if kind != ObjectKind::Type && relation.is_some() {
+        bail!(DUPLICATE_TABLE, "relation \"{name}\" already exists");
+    }
+    let is_type =
+        matches!(relation, Some(Relation::Table(_) | Relation::View(_))) || schema.enum_in(namespace, name).is_some();
+    if kind != ObjectKind::Index && is_type {
+        bail!(DUPLICATE_OBJECT, "type \"{name}\" already exists");
+    }
+    Ok(())
+}
+
+/// Like [`claim`], but false if `IF NOT EXISTS` has found a relation.
+pub(super) fn claim_unless_exists(
+    cx: &mut Context,
+    kind: ObjectKind,
+    namespace: Oid,
+    name: &str,
+    if_not_exists: bool,
+) -> Result<bool> {
+    match claim(cx, kind, namespace, name) {
+        Err(error) if error.state == SqlState::DUPLICATE_TABLE => {
+            skip_duplicate(cx, if_not_exists, error).map(|()| false)
+        }
+        claimed => claimed.map(|()| true),
+    }
+}
+
+/// The header of a new object with a claimed name.
+pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header> {
+    Ok(Header {
+        oid: cx.txn.next_oid()?,
+        namespace,
+        name: name.to_owned(),
+        owner: cx.session.user.clone(),
+        comment: None,
+    })
+}
+
+/// The header of a new relation, unless `IF NOT EXISTS` has found one.
+pub(super) fn new_relation(
+    cx: &mut Context,
+    name: &Name,
+    temporary: bool,
+    if_not_exists: bool,
+) -> Result<Option<Header>> {
+    let namespace = namespace::for_new(cx, name, temporary)?;
+    let is_new = claim_unless_exists(cx, ObjectKind::Table, namespace, &name.name, if_not_exists)?;
+    is_new.then(|| header(cx, namespace, &name.name)).transpose()
+}
+
+/// `table_columns_suffix`, with a number after the first attempt. The longer part is shortened to make it fit.
+fn candidate(table: &str, columns: &str, suffix: &str, attempt: usize) -> String {
+    let suffix = if attempt == 0 { suffix.to_owned() } else { format!("{suffix}{attempt}") };
+    let space = NAME_BYTES_MAX - suffix.len() - 1;
+    if columns.is_empty() {
+        return format!("{}_{suffix}", clip(table, space));
+    }
+    let table_bytes = table.len().min((space / 2).max((space - 1).saturating_sub(columns.len())));
+    format!("{}_{}_{suffix}", clip(table, table_bytes), clip(columns, space - 1 - table_bytes))
+}
+
+/// Generates and claims a name for an index or sequence of a table.
+pub(super) fn for_relation(cx: &mut Context, table: &Table, columns: &str, suffix: &str) -> Result<String> {
+    let mut attempt = 0;
+    loop {
+        let name = candidate(&table.name, columns, suffix, attempt);
+        let is_free = |cx: &Context| cx.schema.relation_in(table.namespace, &name).is_none();
+        if is_free(cx) && table.find_constraint(&name).is_none() {
+            lock(cx, table.namespace, &name)?;
+            if is_free(cx) {
+                return Ok(name);
+            }
+        }
+        attempt += 1;
+    }
+}
+
+/// Generates a name that no constraint in the namespace of a stored table has.
+pub(super) fn for_constraint(schema: &Schema, table: &Table, columns: &str, suffix: &str) -> String {
+    let is_used = |name: &str| {
+        schema.objects().any(|object| {
+            matches!(object, Object::Table(it) if it.namespace == table.namespace && it.find_constraint(name).is_some())
+        })
+    };
+    (0..)
+        .map(|attempt| candidate(&table.name, columns, suffix, attempt))
+        .find(|name| !is_used(name))
+        .unwrap_or_default()
+}
+
+/// The named user, who must exist, or else the session's.
+pub(super) fn owner(cx: &Context, name: Option<&str>) -> Result<String> {
+    let name = name.unwrap_or(&cx.session.user);
+    if name != cx.session.user && !cx.session.host.users().iter().any(|user| user.name == name) {
+        bail!(UNDEFINED_OBJECT, "role \"{name}\" does not exist");
+    }
+    Ok(name.to_owned())
+}

@@ -1,0 +1,100 @@
+//! `CREATE SCHEMA`, and the namespaces of temporary objects.
+//!
+//! A temporary table is an ordinary table in a namespace of its session. The session keeps that namespace's name
+//! locked, so a namespace whose name is not locked was left behind by a crash or failover.
+
+use lc_sql_syntax::ast::Name;
+use lc_sql_txn::{LockMode, LockWait};
+use lc_sql_types::{Result, SqlState, bail, error};
+
+use super::dependency::Item;
+use super::drop::drop_quietly;
+use super::{lookup, names, save, skip_duplicate};
+use crate::context::Context;
+use crate::schema::{Header, Namespace, Oid, Schema};
+
+pub(super) fn create(cx: &mut Context, name: &str, if_not_exists: bool, owner: Option<&str>) -> Result<()> {
+    let owner = names::owner(cx, owner)?;
+    match claim(cx, name) {
+        Err(error) if error.state == SqlState::DUPLICATE_SCHEMA => return skip_duplicate(cx, if_not_exists, error),
+        claimed => claimed?,
+    }
+    save(cx, Namespace { header: Header { owner, ..names::header(cx, 0, name)? }, temporary: false })
+}
+
+pub(super) fn claim(cx: &mut Context, name: &str) -> Result<()> {
+    if name.starts_with("pg_") {
+        let error = error!(RESERVED_NAME, "unacceptable schema name \"{name}\"");
+        return Err(error.with_detail("The prefix \"pg_\" is reserved for system schemas."));
+    }
+    if cx.schema.find_namespace(name).is_none() {
+        names::lock(cx, 0, name)?;
+    }
+    if cx.schema.find_namespace(name).is_some() || lookup::SYSTEM_NAMESPACES.contains(&name) {
+        bail!(DUPLICATE_SCHEMA, "schema \"{name}\" already exists");
+    }
+    Ok(())
+}
+
+pub(super) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
+    schema.namespace(namespace).is_some_and(|namespace| namespace.temporary)
+}
+
+/// Finds and locks the namespace in which an object is to be created.
+pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<Oid> {
+    lookup::check_database(cx, name)?;
+    if name.schema.as_ref().map_or(temporary, |named| named == "pg_temp" || name.schema == cx.session.temporary) {
+        return own_temporary(cx);
+    }
+    let namespace = lookup::with_locks(cx, LockMode::Shared, |cx| {
+        let permanent = |oid| (!is_temporary(&cx.schema, oid)).then_some(oid);
+        let oid = match (&name.schema, cx.schema.search(cx.session.search_path(), None, permanent)) {
+            (Some(named), _) => lookup::find_namespace(cx, named)?,
+            (None, Some(first)) => first,
+            (None, None) => bail!(INVALID_SCHEMA_NAME, "no schema has been selected to create in"),
+        };
+        Ok((oid, vec![oid]))
+    })?;
+    if is_temporary(&cx.schema, namespace) {
+        bail!(INVALID_TABLE_DEFINITION, "cannot create relations in temporary schemas of other sessions");
+    }
+    if temporary {
+        bail!(INVALID_TABLE_DEFINITION, "cannot create temporary relation in non-temporary schema");
+    }
+    Ok(namespace)
+}
+
+fn existing_temporary(cx: &Context) -> Option<Oid> {
+    Some(cx.schema.find_namespace(cx.session.temporary.as_ref()?)?.oid)
+}
+
+fn own_temporary(cx: &mut Context) -> Result<Oid> {
+    if let Some(oid) = existing_temporary(cx) {
+        return Ok(oid);
+    }
+    drop_abandoned(cx)?;
+    let mut header = names::header(cx, 0, "")?;
+    let oid = header.oid;
+    // The name outlives a rollback of the namespace.
+    header.name = cx.session.temporary.clone().unwrap_or_else(|| format!("pg_temp_{oid}"));
+    cx.txn.lock_for_session(names::lock_name(0, &header.name), LockMode::Exclusive, LockWait::Wait)?;
+    cx.session.temporary = Some(header.name.clone());
+    cx.session.search_temporary_first();
+    save(cx, Namespace { header, temporary: true })?;
+    Ok(oid)
+}
+
+fn drop_abandoned(cx: &mut Context) -> Result<()> {
+    for namespace in cx.schema.clone().namespaces().filter(|namespace| namespace.temporary) {
+        if cx.txn.lock(names::lock_name(0, &namespace.name), LockMode::Exclusive, LockWait::NoWait)? {
+            drop_quietly(cx, Item::whole(namespace.oid))?;
+        }
+    }
+    Ok(())
+}
+
+/// Drops the session's temporary objects.
+pub(crate) fn drop_temporary(cx: &mut Context) -> Result<()> {
+    lookup::refresh(cx)?;
+    existing_temporary(cx).map_or(Ok(()), |oid| drop_quietly(cx, Item::whole(oid)))
+}

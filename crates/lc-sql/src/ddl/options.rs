@@ -1,0 +1,55 @@
+//! Storage parameters and collations. Only those that cannot affect results are accepted.
+
+use lc_sql_syntax::ast::{Name, NamedOption};
+use lc_sql_types::{Error, Result, Type, bail, error, parse_bool};
+
+/// The numeric parameters with their ranges.
+const NUMBERS: &[(&str, f64, f64)] = &[
+    ("fillfactor", 10.0, 100.0),
+    ("parallel_workers", 0.0, 1024.0),
+    ("toast_tuple_target", 128.0, 8160.0),
+    ("autovacuum_vacuum_threshold", 0.0, i32::MAX as f64),
+    ("autovacuum_analyze_threshold", 0.0, i32::MAX as f64),
+    ("autovacuum_vacuum_scale_factor", 0.0, 100.0),
+    ("autovacuum_analyze_scale_factor", 0.0, 100.0),
+];
+const SWITCHES: &[&str] = &["autovacuum_enabled", "vacuum_truncate", "deduplicate_items"];
+
+pub(super) fn new(given: &[NamedOption]) -> Result<Vec<String>> {
+    let mut options = Vec::new();
+    set(&mut options, given)?;
+    Ok(options)
+}
+
+pub(super) fn set(options: &mut Vec<String>, given: &[NamedOption]) -> Result<()> {
+    for option in given.iter().filter(|option| option.name != "oids" || option.as_bool() != Some(false)) {
+        let (name, value) = (&*option.name, option.value.as_deref().unwrap_or("true"));
+        let is_valid = match NUMBERS.iter().find(|(known, ..)| *known == name) {
+            Some(&(_, min, max)) => value.parse().is_ok_and(|number: f64| (min..=max).contains(&number)),
+            None if SWITCHES.contains(&name) => parse_bool(value).is_some(),
+            None => bail!(INVALID_PARAMETER_VALUE, "unrecognized parameter \"{name}\""),
+        };
+        if !is_valid {
+            bail!(INVALID_PARAMETER_VALUE, "invalid value for option \"{name}\": {value}");
+        }
+        reset(options, std::slice::from_ref(option));
+        options.push(format!("{name}={value}"));
+    }
+    Ok(())
+}
+
+pub(super) fn reset(options: &mut Vec<String>, given: &[NamedOption]) {
+    options.retain(|option| !given.iter().any(|given| option.split('=').next() == Some(&given.name)));
+}
+
+/// Accepts the collations that sort by bytes.
+pub(super) fn check_collation(collation: Option<&Name>, ty: Type) -> Result<()> {
+    let Some(collation) = collation else { return Ok(()) };
+    if !ty.base().is_string() {
+        return Err(error!(DATATYPE_MISMATCH, "collations are not supported by type {ty}").at(collation.pos.0));
+    }
+    if !["C", "POSIX", "default", "ucs_basic"].contains(&&*collation.name) {
+        return Err(Error::unsupported(format_args!("collation \"{}\"", collation.name)));
+    }
+    Ok(())
+}

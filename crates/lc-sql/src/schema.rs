@@ -1,0 +1,200 @@
+//! The objects of a database: their descriptors, and lookups by oid and by name.
+
+mod cache;
+mod descriptor;
+mod encoding;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use cache::SchemaCache;
+pub(crate) use cache::SchemaReader;
+pub(crate) use descriptor::{
+    Action, Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index,
+    IndexKey, KeySource, Namespace, Object, Oid, Sequence, SourceColumn, Table, View,
+};
+
+/// The namespace `public`.
+pub(crate) const PUBLIC: Oid = 2200;
+
+/// One version of a database's objects. It does not contain `pg_catalog` and `information_schema`.
+///
+/// Versions share their unchanged descriptors, so `Arc::ptr_eq` tells whether a descriptor has changed.
+#[derive(Clone, Default)]
+pub(crate) struct Schema {
+    objects: BTreeMap<Oid, Object>,
+    /// The stored form of each object, which shows the changed ones without decoding.
+    encoded: BTreeMap<Oid, Bytes>,
+    /// Relations by namespace and name. Namespaces themselves are under 0.
+    names: Names,
+    enum_names: Names,
+    /// The table of each index and constraint.
+    parts: BTreeMap<Oid, Oid>,
+    /// The parent and child tables of foreign keys.
+    references: BTreeSet<(Oid, Oid)>,
+    pub rules: crate::table::RulesCache,
+}
+
+type Names = BTreeMap<Oid, BTreeMap<Arc<str>, Oid>>;
+
+/// A row of `pg_class`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Relation<'a> {
+    Table(&'a Arc<Table>),
+    View(&'a Arc<View>),
+    Sequence(&'a Arc<Sequence>),
+    Index(&'a Arc<Table>, &'a Index),
+}
+
+impl<'a> Relation<'a> {
+    /// For an index, the header of its table.
+    pub fn header(self) -> &'a Header {
+        match self {
+            Self::Table(table) | Self::Index(table, _) => table,
+            Self::View(view) => view,
+            Self::Sequence(sequence) => sequence,
+        }
+    }
+
+    pub fn oid(self) -> Oid {
+        if let Self::Index(_, index) = self { index.oid } else { self.header().oid }
+    }
+
+    pub fn name(self) -> &'a str {
+        if let Self::Index(_, index) = self { &index.name } else { &self.header().name }
+    }
+
+    pub fn namespace(self) -> Oid {
+        self.header().namespace
+    }
+}
+
+impl Schema {
+    /// In the order of their oids.
+    pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.objects.values()
+    }
+
+    pub fn object(&self, oid: Oid) -> Option<&Object> {
+        self.objects.get(&oid)
+    }
+
+    pub fn namespaces(&self) -> impl Iterator<Item = &Arc<Namespace>> {
+        self.names.get(&0).into_iter().flat_map(BTreeMap::values).filter_map(|oid| self.namespace(*oid))
+    }
+
+    pub fn namespace(&self, oid: Oid) -> Option<&Arc<Namespace>> {
+        if let Object::Namespace(namespace) = self.object(oid)? { Some(namespace) } else { None }
+    }
+
+    pub fn table(&self, oid: Oid) -> Option<&Arc<Table>> {
+        if let Object::Table(table) = self.object(oid)? { Some(table) } else { None }
+    }
+
+    pub fn sequence(&self, oid: Oid) -> Option<&Arc<Sequence>> {
+        if let Object::Sequence(sequence) = self.object(oid)? { Some(sequence) } else { None }
+    }
+
+    pub fn enum_type(&self, oid: Oid) -> Option<&Arc<Enum>> {
+        if let Object::Enum(descriptor) = self.object(oid)? { Some(descriptor) } else { None }
+    }
+
+    pub fn relation(&self, oid: Oid) -> Option<Relation<'_>> {
+        match self.object(*self.parts.get(&oid).unwrap_or(&oid))? {
+            Object::Table(table) if table.oid == oid => Some(Relation::Table(table)),
+            Object::Table(table) => Some(Relation::Index(table, table.index(oid)?)),
+            Object::View(view) => Some(Relation::View(view)),
+            Object::Sequence(sequence) => Some(Relation::Sequence(sequence)),
+            Object::Namespace(_) | Object::Enum(_) => None,
+        }
+    }
+
+    pub fn constraint(&self, oid: Oid) -> Option<(&Arc<Table>, &Constraint)> {
+        let table = self.table(*self.parts.get(&oid)?)?;
+        Some((table, table.constraints.iter().find(|constraint| constraint.oid == oid)?))
+    }
+
+    /// The foreign keys that refer to a table, each with its own table.
+    pub fn references_to(&self, parent: Oid) -> impl Iterator<Item = (&Arc<Table>, &Constraint, &ForeignKey)> {
+        let pairs = self.references.range((parent, 0)..=(parent, Oid::MAX));
+        let children = pairs.filter_map(|(_, child)| self.table(*child));
+        children
+            .flat_map(|child| child.foreign_keys().map(move |(constraint, key)| (child, constraint, key)))
+            .filter(move |(_, _, key)| key.parent == parent)
+    }
+
+    pub fn find_namespace(&self, name: &str) -> Option<&Arc<Namespace>> {
+        self.namespace(*self.names.get(&0)?.get(name)?)
+    }
+
+    pub fn relation_in(&self, namespace: Oid, name: &str) -> Option<Relation<'_>> {
+        self.relation(*self.names.get(&namespace)?.get(name)?)
+    }
+
+    pub fn enum_in(&self, namespace: Oid, name: &str) -> Option<&Arc<Enum>> {
+        self.enum_type(*self.enum_names.get(&namespace)?.get(name)?)
+    }
+
+    /// Looks a name up in its namespace, or along the search path if it has none.
+    pub fn find_relation(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<Relation<'_>> {
+        self.search(path, namespace, |namespace| self.relation_in(namespace, name))
+    }
+
+    pub fn find_enum(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<&Arc<Enum>> {
+        self.search(path, namespace, |namespace| self.enum_in(namespace, name))
+    }
+
+    /// A session's temporary namespace is part of its `path`, under its real name.
+    pub fn search<T>(&self, path: &[String], namespace: Option<&str>, find: impl Fn(Oid) -> Option<T>) -> Option<T> {
+        let mut path = path.iter().filter_map(|name| self.find_namespace(name));
+        match namespace {
+            Some("pg_temp") => find(path.find(|namespace| namespace.temporary)?.oid),
+            Some(name) => find(self.find_namespace(name)?.oid),
+            None => path.find_map(|namespace| find(namespace.oid)),
+        }
+    }
+
+    /// Adds, replaces or removes an object. The changes of a transaction can be applied in any order.
+    fn set(&mut self, oid: Oid, object: Option<(Object, Bytes)>) {
+        self.rules = Default::default();
+        self.encoded.remove(&oid);
+        if let Some(old) = self.objects.remove(&oid) {
+            self.list(&old, false);
+        }
+        if let Some((new, encoded)) = object {
+            self.encoded.insert(oid, encoded);
+            self.list(&new, true);
+            self.objects.insert(oid, new);
+        }
+    }
+
+    /// Adds an object to the lookup tables, or removes it from them.
+    fn list(&mut self, object: &Object, present: bool) {
+        let header = object.header();
+        let all = if matches!(object, Object::Enum(_)) { &mut self.enum_names } else { &mut self.names };
+        let names = all.entry(header.namespace).or_default();
+        let indexes = if let Object::Table(table) = object { &table.indexes[..] } else { &[] };
+        for (name, oid) in indexes.iter().map(|index| (&*index.name, index.oid)).chain([(&*header.name, header.oid)]) {
+            if present {
+                names.insert(name.into(), oid);
+            } else if names.get(name) == Some(&oid) {
+                names.remove(name);
+            }
+        }
+        if names.is_empty() {
+            all.remove(&header.namespace);
+        }
+        let Object::Table(table) = object else { return };
+        let parts = indexes.iter().map(|index| index.oid).chain(table.constraints.iter().map(|it| it.oid));
+        let references = table.foreign_keys().map(|(_, key)| (key.parent, table.oid));
+        if present {
+            self.parts.extend(parts.map(|part| (part, table.oid)));
+            self.references.extend(references);
+        } else {
+            parts.for_each(|part| _ = self.parts.remove(&part));
+            references.for_each(|pair| _ = self.references.remove(&pair));
+        }
+    }
+}

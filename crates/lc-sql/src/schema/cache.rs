@@ -1,0 +1,119 @@
+//! Reads and writes the stored descriptors, and shares the decoded schema between sessions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lc_sql_txn::{Direction, KeyRange, Scan, SchemaVersion, Snapshot, StorageId, Transaction};
+use lc_sql_types::Result;
+use parking_lot::Mutex;
+
+use super::{Header, Namespace, Object, Oid, PUBLIC, Schema, encoding};
+
+/// The newest committed schema of a database that a session on this node has read.
+#[derive(Default)]
+pub struct SchemaCache(Mutex<Loaded>);
+
+#[derive(Clone, Default)]
+struct Loaded {
+    version: Option<SchemaVersion>,
+    schema: Arc<Schema>,
+}
+
+/// A session's access to the schema. Descriptors are ordinary rows, so transactions and savepoints cover them.
+pub(crate) struct SchemaReader {
+    shared: Arc<SchemaCache>,
+    last: Loaded,
+}
+
+impl SchemaReader {
+    pub fn new(shared: Arc<SchemaCache>) -> Self {
+        Self { shared, last: Loaded::default() }
+    }
+
+    /// The schema that a snapshot sees.
+    pub fn load(&mut self, txn: &Transaction, snapshot: &Snapshot) -> Result<Arc<Schema>> {
+        let version = txn.schema_version(snapshot)?;
+        if self.last.version == Some(version) {
+            return Ok(self.last.schema.clone());
+        }
+        let shared = self.shared.0.lock().clone();
+        if shared.version == Some(version) {
+            self.last = shared;
+            return Ok(self.last.schema.clone());
+        }
+        let committed = |loaded: &Loaded| loaded.version.map(|version| version.committed);
+        let nearest = if committed(&shared) > committed(&self.last) { &shared } else { &self.last };
+        self.last = Loaded { version: Some(version), schema: read(txn, snapshot, &nearest.schema)? };
+        let mut shared = self.shared.0.lock();
+        if version.own == 0 && committed(&shared) < committed(&self.last) {
+            *shared = self.last.clone();
+        }
+        Ok(self.last.schema.clone())
+    }
+
+    /// The schema with all committed changes, at any isolation level. Use it after taking a lock.
+    pub fn latest(&mut self, txn: &Transaction) -> Result<Arc<Schema>> {
+        if self.last.version == Some(txn.schema_version(&Snapshot::latest())?) {
+            return Ok(self.last.schema.clone());
+        }
+        self.load(txn, &txn.current()?)
+    }
+
+    /// Stores or removes an object that the transaction has locked or created, and brings `schema` up to date.
+    pub fn write(
+        &mut self,
+        txn: &Transaction,
+        schema: &mut Arc<Schema>,
+        oid: Oid,
+        object: Option<Object>,
+    ) -> Result<()> {
+        *schema = self.latest(txn)?;
+        let object = object.map(|object| (object.clone(), Bytes::from(encoding::encode(&object))));
+        match &object {
+            Some((_, encoded)) => txn.put(StorageId::SCHEMA, &oid.to_be_bytes(), encoded)?,
+            None if oid == PUBLIC => txn.put(StorageId::SCHEMA, &oid.to_be_bytes(), &[])?,
+            None => txn.remove(StorageId::SCHEMA, &oid.to_be_bytes())?,
+        }
+        let own = txn.schema_version(&Snapshot::latest())?.own;
+        // Without our second reference, further changes of the transaction need no copy.
+        let version = std::mem::take(&mut self.last).version.map(|version| SchemaVersion { own, ..version });
+        Arc::make_mut(schema).set(oid, object);
+        self.last = Loaded { version, schema: schema.clone() };
+        Ok(())
+    }
+}
+
+/// Reads all descriptors, but decodes only those that differ from `known`.
+fn read(txn: &Transaction, snapshot: &Snapshot, known: &Arc<Schema>) -> Result<Arc<Schema>> {
+    let mut changed = BTreeMap::new();
+    let mut unseen = known.encoded.iter().peekable();
+    let mut scan = Scan::new(snapshot, StorageId::SCHEMA, KeyRange::all(), Direction::Forward);
+    while let Some((key, encoded)) = scan.next(txn)? {
+        let oid = Oid::from_be_bytes(key.try_into().map_err(|_| encoding::corrupt())?);
+        while let Some((dropped, _)) = unseen.next_if(|(other, _)| **other < oid) {
+            changed.insert(*dropped, Bytes::new());
+        }
+        if unseen.next_if(|(other, _)| **other == oid).map_or(&[][..], |(_, known)| known) != encoded {
+            changed.insert(oid, Bytes::copy_from_slice(encoded));
+        }
+    }
+    changed.extend(unseen.map(|(dropped, _)| (*dropped, Bytes::new())));
+    if txn.get(snapshot, StorageId::SCHEMA, &PUBLIC.to_be_bytes())?.is_none() {
+        changed.insert(PUBLIC, encoding::encode(&initial_public()).into());
+    }
+    let mut schema = known.clone();
+    for (oid, encoded) in changed.into_iter().filter(|(oid, encoded)| known.encoded.get(oid) != Some(encoded)) {
+        let object = if encoded.is_empty() { None } else { Some((encoding::decode(&encoded)?, encoded)) };
+        Arc::make_mut(&mut schema).set(oid, object);
+    }
+    Ok(schema)
+}
+
+/// A new database stores nothing, but has this namespace.
+fn initial_public() -> Object {
+    let comment = Some("standard public schema".to_owned());
+    let header =
+        Header { oid: PUBLIC, namespace: 0, name: "public".into(), owner: "pg_database_owner".into(), comment };
+    Namespace { header, temporary: false }.into()
+}

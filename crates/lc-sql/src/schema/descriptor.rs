@@ -1,0 +1,391 @@
+//! The descriptors of a database's objects.
+//!
+//! Expressions are SQL text. Their columns are unqualified and have their current names; their types and
+//! `regclass` literals are qualified. So they can be bound with any search path.
+
+use std::sync::Arc;
+
+use lc_sql_txn::StorageId;
+use lc_sql_types::{EnumLabel, Type, Value};
+
+/// Identifies an object within its database. Never reused.
+pub(crate) type Oid = u32;
+
+/// `pg_attribute.attnum`: counts from 1, and is not reused after `DROP COLUMN`.
+pub(crate) type ColumnId = u16;
+
+/// The unit that is stored, cached and locked. Indexes and constraints are parts of their table.
+#[derive(Clone, Debug)]
+pub(crate) enum Object {
+    Namespace(Arc<Namespace>),
+    Table(Arc<Table>),
+    View(Arc<View>),
+    Sequence(Arc<Sequence>),
+    Enum(Arc<Enum>),
+}
+
+/// The fields that all objects have. Each descriptor dereferences to its header.
+#[derive(Clone, Debug)]
+pub(crate) struct Header {
+    pub oid: Oid,
+    /// 0 for a namespace.
+    pub namespace: Oid,
+    pub name: String,
+    pub owner: String,
+    pub comment: Option<String>,
+}
+
+/// A schema in the sense of `CREATE SCHEMA`.
+#[derive(Clone, Debug)]
+pub(crate) struct Namespace {
+    pub header: Header,
+    /// True if it holds the temporary objects of a session.
+    pub temporary: bool,
+}
+
+/// A table. A row is a slice of values in the order of `columns`.
+#[derive(Clone, Debug)]
+pub(crate) struct Table {
+    pub header: Header,
+    pub storage: StorageId,
+    /// In the order of their ids, without dropped columns.
+    pub columns: Vec<Column>,
+    pub last_column: ColumnId,
+    pub indexes: Vec<Index>,
+    pub constraints: Vec<Constraint>,
+    /// Storage parameters such as `fillfactor=100`. They have no effect.
+    pub options: Vec<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Column {
+    pub id: ColumnId,
+    pub name: String,
+    pub ty: Type,
+    /// PostgreSQL's type modifier, or -1.
+    pub typmod: i32,
+    pub not_null: bool,
+    pub default: ColumnDefault,
+    /// The value of the rows that were stored before the column was added.
+    pub missing: Value,
+    pub comment: Option<String>,
+}
+
+/// The source of a value that a statement leaves out.
+#[derive(Clone, Debug)]
+pub(crate) enum ColumnDefault {
+    Null,
+    /// Needs an assignment cast to the column's type.
+    Expression(Expression),
+    Identity {
+        sequence: Oid,
+        always: bool,
+    },
+    /// Computed by the table's writer, whatever the row contains.
+    Generated(Expression),
+}
+
+/// SQL text, with the things that it depends on.
+#[derive(Clone, Debug)]
+pub(crate) struct Expression {
+    pub sql: String,
+    /// Columns of the table that the expression belongs to.
+    pub columns: Vec<ColumnId>,
+    /// Relations and enums.
+    pub objects: Vec<Oid>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Index {
+    pub oid: Oid,
+    pub name: String,
+    pub storage: StorageId,
+    pub keys: Vec<IndexKey>,
+    pub include: Vec<ColumnId>,
+    pub predicate: Option<Expression>,
+    pub unique: bool,
+    pub nulls_not_distinct: bool,
+    /// A deferrable unique index can hold duplicates until its constraint is checked.
+    pub deferrable: bool,
+    /// True for `USING hash`, which is stored like any other index.
+    pub hash: bool,
+    pub options: Vec<String>,
+    pub comment: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct IndexKey {
+    pub source: KeySource,
+    pub ty: Type,
+    pub descending: bool,
+    pub nulls_first: bool,
+    /// An operator class other than the default. Text sorts by bytes, so it does not change the order.
+    pub class: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum KeySource {
+    Column(ColumnId),
+    Expression(Expression),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Constraint {
+    pub oid: Oid,
+    pub name: String,
+    pub kind: ConstraintKind,
+    pub deferrable: bool,
+    pub initially_deferred: bool,
+    /// False after `NOT VALID`.
+    pub validated: bool,
+    pub comment: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum ConstraintKind {
+    Check(Expression),
+    PrimaryKey { index: Oid },
+    Unique { index: Oid },
+    ForeignKey(ForeignKey),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ForeignKey {
+    pub columns: Vec<ColumnId>,
+    pub parent: Oid,
+    pub parent_columns: Vec<ColumnId>,
+    /// The parent's unique index on `parent_columns`, which may have them in another order.
+    pub parent_index: Oid,
+    pub match_full: bool,
+    pub on_update: Action,
+    pub on_delete: Action,
+}
+
+/// The effect on child rows when their parent's key goes away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// `NO ACTION`.
+    Check,
+    Restrict,
+    Cascade,
+    SetNull,
+    SetDefault,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    pub header: Header,
+    /// Replaces the names of the query's output.
+    pub columns: Vec<Column>,
+    /// Names relations by their current, qualified names, but columns as in `sources`.
+    pub query: Expression,
+    pub sources: Vec<SourceColumn>,
+}
+
+/// A column of a table or view, as it was when a view that reads that relation was created.
+#[derive(Clone, Debug)]
+pub(crate) struct SourceColumn {
+    pub relation: Oid,
+    pub id: ColumnId,
+    pub name: String,
+    /// True if the view depends on the column.
+    pub used: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Sequence {
+    pub header: Header,
+    /// Holds the current value. `ALTER SEQUENCE` takes new storage, which makes it transactional.
+    pub storage: StorageId,
+    pub ty: Type,
+    pub start: i64,
+    pub increment: i64,
+    pub min: i64,
+    pub max: i64,
+    pub cache: i64,
+    pub cycle: bool,
+    /// The table and column with which the sequence is dropped.
+    pub owned_by: Option<(Oid, ColumnId)>,
+}
+
+/// An enum type. Its array type has the next oid.
+#[derive(Clone, Debug)]
+pub(crate) struct Enum {
+    pub header: Header,
+    /// In sort order.
+    pub labels: Arc<[EnumLabel]>,
+    /// The oid of each label.
+    pub label_oids: Vec<Oid>,
+}
+
+macro_rules! objects {
+    ($($kind:ident),*) => {
+        $(impl std::ops::Deref for $kind {
+            type Target = Header;
+
+            fn deref(&self) -> &Header {
+                &self.header
+            }
+        }
+
+        impl From<$kind> for Object {
+            fn from(descriptor: $kind) -> Self {
+                Self::$kind(Arc::new(descriptor))
+            }
+        })*
+
+        impl Object {
+            pub fn header(&self) -> &Header {
+                match self {
+                    $(Self::$kind(descriptor) => &descriptor.header,)*
+                }
+            }
+
+            pub fn header_mut(&mut self) -> &mut Header {
+                match self {
+                    $(Self::$kind(descriptor) => &mut Arc::make_mut(descriptor).header,)*
+                }
+            }
+        }
+    };
+}
+objects!(Namespace, Table, View, Sequence, Enum);
+
+impl Object {
+    /// The columns of a table or view.
+    pub fn columns(&self) -> &[Column] {
+        match self {
+            Self::Table(table) => &table.columns,
+            Self::View(view) => &view.columns,
+            _ => &[],
+        }
+    }
+
+    pub fn columns_mut(&mut self) -> &mut [Column] {
+        match self {
+            Self::Table(table) => &mut Arc::make_mut(table).columns,
+            Self::View(view) => &mut Arc::make_mut(view).columns,
+            _ => &mut [],
+        }
+    }
+}
+
+impl Table {
+    /// The position in a row of the column with this name.
+    pub fn find_column(&self, name: &str) -> Option<usize> {
+        self.columns.iter().position(|column| column.name == name)
+    }
+
+    /// The position in a row of a column that the table has.
+    pub fn position(&self, id: ColumnId) -> usize {
+        self.columns.partition_point(|column| column.id < id)
+    }
+
+    /// A column that the table has.
+    pub fn column(&self, id: ColumnId) -> &Column {
+        &self.columns[self.position(id)]
+    }
+
+    pub fn index(&self, oid: Oid) -> Option<&Index> {
+        self.indexes.iter().find(|index| index.oid == oid)
+    }
+
+    pub fn primary_key(&self) -> Option<&Index> {
+        let key = self.constraints.iter().find(|it| matches!(it.kind, ConstraintKind::PrimaryKey { .. }))?;
+        self.index(key.index()?)
+    }
+
+    /// The primary key or unique constraint that an index implements.
+    pub fn constraint_of(&self, index: Oid) -> Option<&Constraint> {
+        self.constraints.iter().find(|constraint| constraint.index() == Some(index))
+    }
+
+    pub fn find_constraint(&self, name: &str) -> Option<&Constraint> {
+        self.constraints.iter().find(|constraint| constraint.name == name)
+    }
+
+    /// The storage of the rows and of each index.
+    pub fn storages_mut(&mut self) -> impl Iterator<Item = &mut StorageId> {
+        [&mut self.storage].into_iter().chain(self.indexes.iter_mut().map(|index| &mut index.storage))
+    }
+
+    pub fn foreign_keys(&self) -> impl Iterator<Item = (&Constraint, &ForeignKey)> {
+        self.constraints.iter().filter_map(|constraint| match &constraint.kind {
+            ConstraintKind::ForeignKey(key) => Some((constraint, key)),
+            _ => None,
+        })
+    }
+}
+
+impl Column {
+    /// A nullable column without a default.
+    pub fn new(id: ColumnId, name: &str, ty: Type, typmod: i32) -> Self {
+        let name = name.to_owned();
+        Self {
+            id,
+            name,
+            ty,
+            typmod,
+            not_null: false,
+            default: ColumnDefault::Null,
+            missing: Value::Null,
+            comment: None,
+        }
+    }
+
+    /// The default or generation expression.
+    pub fn expression(&self) -> Option<&Expression> {
+        match &self.default {
+            ColumnDefault::Expression(expression) | ColumnDefault::Generated(expression) => Some(expression),
+            ColumnDefault::Null | ColumnDefault::Identity { .. } => None,
+        }
+    }
+
+    pub fn is_generated(&self) -> bool {
+        matches!(self.default, ColumnDefault::Generated(_))
+    }
+}
+
+impl Index {
+    /// The expressions of the keys, and the predicate.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expression> {
+        let keys = self.keys.iter().filter_map(|key| match &key.source {
+            KeySource::Column(_) => None,
+            KeySource::Expression(expression) => Some(expression),
+        });
+        keys.chain(&self.predicate)
+    }
+
+    /// Every column that the index depends on, possibly several times.
+    pub fn columns(&self) -> impl Iterator<Item = ColumnId> {
+        let others = self.expressions().flat_map(|expression| &expression.columns).chain(&self.include);
+        self.keys.iter().filter_map(IndexKey::column).chain(others.copied())
+    }
+}
+
+impl Constraint {
+    /// The index of a primary key or unique constraint.
+    pub fn index(&self) -> Option<Oid> {
+        match self.kind {
+            ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => Some(index),
+            _ => None,
+        }
+    }
+}
+
+impl IndexKey {
+    pub fn column(&self) -> Option<ColumnId> {
+        match self.source {
+            KeySource::Column(id) => Some(id),
+            KeySource::Expression(_) => None,
+        }
+    }
+}
+
+impl View {
+    /// The name by which the query knows a column of a table or view. None if the column was added later, and is
+    /// therefore invisible to the query, also to `*`.
+    pub fn source_name(&self, relation: Oid, id: ColumnId) -> Option<&str> {
+        self.sources.iter().find(|source| source.relation == relation && source.id == id).map(|source| &*source.name)
+    }
+}

@@ -1,0 +1,200 @@
+//! The checks and cascades that run at the end of a statement or of the transaction.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use lc_sql_syntax::ast::Name;
+use lc_sql_txn::Snapshot;
+use lc_sql_types::{Result, Value, bail};
+
+use super::foreign_key::Links;
+use super::key::EntryKey;
+use super::writer::has_more_than;
+use super::{RowId, fetch, rules, violation};
+use crate::context::Context;
+use crate::memory::Reservation;
+use crate::schema::{Action, ConstraintKind, Object, Oid, Schema};
+
+#[derive(Clone)]
+pub(super) struct Check {
+    pub constraint: Oid,
+    pub kind: CheckKind,
+}
+
+#[derive(Clone)]
+pub(super) enum CheckKind {
+    /// The row had a duplicate in the index of a deferrable constraint.
+    Unique(RowId),
+    /// The row's parent was missing or locked.
+    Child(RowId),
+    /// A referenced key was deleted, or changed to `new`.
+    Parent { old: Vec<Value>, new: Option<Vec<Value>> },
+}
+
+/// Checks, which count against the memory of queries.
+#[derive(Default)]
+pub(super) struct Queue {
+    checks: VecDeque<Check>,
+    memory: Option<Reservation>,
+}
+
+/// The checks that a transaction has put off, and the effect of its `SET CONSTRAINTS`.
+#[derive(Default)]
+pub(crate) struct Deferred {
+    /// Keeps passed checks, because a rollback to a savepoint can undo the change that made them pass.
+    queue: Queue,
+    /// The positions in `queue` of the passed checks, in the order in which they passed.
+    passed: Vec<usize>,
+    modes: Modes,
+}
+
+#[derive(Clone, Default)]
+struct Modes {
+    all_deferred: Option<bool>,
+    deferred: BTreeMap<Oid, bool>,
+}
+
+/// The state of [`Deferred`] at a savepoint.
+#[derive(Clone)]
+pub(crate) struct DeferredMark {
+    queued: usize,
+    passed: usize,
+    modes: Modes,
+}
+
+impl Queue {
+    pub fn push(&mut self, cx: &mut Context, check: Check) -> Result<()> {
+        let values = match &check.kind {
+            CheckKind::Parent { old, new } => old.iter().chain(new.iter().flatten()).map(Value::memory_bytes).sum(),
+            CheckKind::Unique(_) | CheckKind::Child(_) => 0,
+        };
+        self.memory.get_or_insert_with(|| cx.reserve()).grow(size_of::<Check>() + values)?;
+        self.checks.push_back(check);
+        Ok(())
+    }
+}
+
+impl Deferred {
+    pub fn is_empty(&self) -> bool {
+        self.queue.checks.len() == self.passed.len()
+    }
+
+    pub fn mark(&self) -> DeferredMark {
+        DeferredMark { queued: self.queue.checks.len(), passed: self.passed.len(), modes: self.modes.clone() }
+    }
+
+    pub fn rollback_to(&mut self, mark: &DeferredMark) {
+        self.queue.checks.truncate(mark.queued);
+        self.passed.truncate(mark.passed);
+        self.modes = mark.modes.clone();
+    }
+
+    /// True if a change of this table is still unchecked.
+    pub fn concerns(&self, schema: &Schema, table: Oid) -> bool {
+        self.pending().map(|at| &self.queue.checks[at]).any(|check| {
+            schema.constraint(check.constraint).is_some_and(|(owner, constraint)| {
+                match (&check.kind, &constraint.kind) {
+                    (CheckKind::Parent { .. }, ConstraintKind::ForeignKey(key)) => key.parent == table,
+                    _ => owner.oid == table,
+                }
+            })
+        })
+    }
+
+    fn pending(&self) -> impl Iterator<Item = usize> + use<> {
+        let mut is_pending = vec![true; self.queue.checks.len()];
+        self.passed.iter().for_each(|at| is_pending[*at] = false);
+        (0..is_pending.len()).filter(move |at| is_pending[*at])
+    }
+}
+
+impl Modes {
+    fn defers(&self, schema: &Schema, check: &Check) -> bool {
+        let Some((_, constraint)) = schema.constraint(check.constraint) else { return false };
+        if let (CheckKind::Parent { new, .. }, ConstraintKind::ForeignKey(key)) = (&check.kind, &constraint.kind) {
+            let action = if new.is_some() { key.on_update } else { key.on_delete };
+            if action != Action::Check {
+                return false;
+            }
+        }
+        let chosen = self.deferred.get(&constraint.oid).copied().or(self.all_deferred);
+        constraint.deferrable && chosen.unwrap_or(constraint.initially_deferred)
+    }
+}
+
+/// Works through the queue. Cascades append to it, so a long chain of rows needs no deep stack.
+pub(super) fn end_statement(cx: &mut Context, mut queue: Queue) -> Result<()> {
+    let mut links = Links::default();
+    while let Some(check) = queue.checks.pop_front() {
+        let schema = cx.session.schemas.latest(cx.txn)?;
+        if cx.session.deferred.modes.defers(&schema, &check) {
+            let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
+            let outcome = deferred.push(cx, check);
+            cx.session.deferred.queue = deferred;
+            outcome?;
+        } else {
+            run(cx, &schema, &mut links, &check, &mut queue)?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs all deferred checks, before a commit.
+pub(crate) fn check_deferred(cx: &mut Context) -> Result<()> {
+    set_constraints(cx, &[], false)
+}
+
+/// `SET CONSTRAINTS`. No names means all.
+pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) -> Result<()> {
+    if names.is_empty() {
+        cx.session.deferred.modes = Modes { all_deferred: Some(deferred), deferred: BTreeMap::new() };
+    }
+    for name in names {
+        let found = cx.schema.search(cx.session.search_path(), name.schema.as_deref(), |namespace| {
+            let constraints = cx.schema.objects().filter_map(|object| match object {
+                Object::Table(table) if table.namespace == namespace => table.find_constraint(&name.name),
+                _ => None,
+            });
+            Some(constraints.collect::<Vec<_>>()).filter(|constraints| !constraints.is_empty())
+        });
+        let Some(found) = found else { bail!(UNDEFINED_OBJECT, "constraint \"{}\" does not exist", name.name) };
+        if deferred && found.iter().any(|constraint| !constraint.deferrable) {
+            bail!(WRONG_OBJECT_TYPE, "constraint \"{}\" is not deferrable", name.name);
+        }
+        cx.session.deferred.modes.deferred.extend(found.iter().map(|constraint| (constraint.oid, deferred)));
+    }
+    let mut links = Links::default();
+    for at in cx.session.deferred.pending() {
+        let (schema, check) = (cx.session.schemas.latest(cx.txn)?, cx.session.deferred.queue.checks[at].clone());
+        if !cx.session.deferred.modes.defers(&schema, &check) {
+            run(cx, &schema, &mut links, &check, &mut Queue::default())?;
+            cx.session.deferred.passed.push(at);
+        }
+    }
+    Ok(())
+}
+
+fn run(cx: &mut Context, schema: &Schema, links: &mut Links, check: &Check, queue: &mut Queue) -> Result<()> {
+    cx.check_interrupts()?;
+    match (&check.kind, links.open(cx, check.constraint)?) {
+        (CheckKind::Unique(id), _) => require_unique(cx, schema, check.constraint, *id),
+        (CheckKind::Child(id), Some(link)) => {
+            fetch(cx.txn, &Snapshot::latest(), &link.child, *id)?.map_or(Ok(()), |row| link.require_parent(cx, &row))
+        }
+        (CheckKind::Parent { old, new }, Some(link)) => link.act(cx, old, new.as_deref(), queue),
+        (_, None) => Ok(()),
+    }
+}
+
+fn require_unique(cx: &mut Context, schema: &Schema, constraint: Oid, id: RowId) -> Result<()> {
+    let Some((table, constraint)) = schema.constraint(constraint) else { return Ok(()) };
+    let at = table.indexes.iter().position(|index| constraint.index() == Some(index.oid));
+    let Some((at, row)) = at.zip(fetch(cx.txn, &Snapshot::latest(), table, id)?) else { return Ok(()) };
+    let (index, rules, mut key) = (&table.indexes[at], rules(cx, table)?, EntryKey::default());
+    key.set(cx, index, &rules.indexes[at], id, &row)?;
+    match key.unique() {
+        Some(key) if has_more_than(cx.txn, index.storage, key, 1)? => {
+            Err(violation::unique(cx, table, index, &rules.indexes[at], &row)?)
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,97 @@
+//! The keys of index entries: the sortable form of the values, then the row id unless the values identify the row.
+
+use std::ops::Bound;
+
+use lc_sql_txn::{KeyRange, after_prefix};
+use lc_sql_types::{KeyOrder, Result, Value, encode_key, error};
+
+use super::RowId;
+use super::rules::IndexRules;
+use crate::context::Context;
+use crate::schema::{Index, IndexKey};
+
+/// The encodings of all values except NULL start with a byte in this range.
+const NOT_NULL: std::ops::Range<u8> = 0x01..0xFE;
+
+/// A row's key in one index, in a reusable buffer.
+#[derive(Default, PartialEq)]
+pub(super) struct EntryKey {
+    /// Empty if a partial index leaves the row out.
+    pub bytes: Vec<u8>,
+    /// The length of the values if no other row may have them, otherwise 0.
+    unique_length: usize,
+}
+
+impl EntryKey {
+    pub fn set(&mut self, cx: &mut Context, index: &Index, rules: &IndexRules, id: RowId, row: &[Value]) -> Result<()> {
+        self.bytes.clear();
+        self.unique_length = 0;
+        if let Some(predicate) = &rules.predicate
+            && !matches!(predicate.eval(cx, row)?, Value::Bool(true))
+        {
+            return Ok(());
+        }
+        let mut has_null = false;
+        for (at, key) in index.keys.iter().enumerate() {
+            let value = rules.value(cx, at, row)?;
+            has_null |= value.is_null();
+            encode_key(&value, order(key), &mut self.bytes);
+        }
+        if index.unique && (index.nulls_not_distinct || !has_null) {
+            self.unique_length = self.bytes.len();
+        }
+        if self.unique_length == 0 || index.deferrable {
+            self.bytes.extend(id.to_be_bytes());
+        }
+        Ok(())
+    }
+
+    /// The part that must be unique, which also names the entry's lock.
+    pub fn unique(&self) -> Option<&[u8]> {
+        (self.unique_length > 0).then(|| &self.bytes[..self.unique_length])
+    }
+}
+
+fn order(key: &IndexKey) -> KeyOrder {
+    KeyOrder { descending: key.descending, nulls_first: key.nulls_first }
+}
+
+/// Appends the values of an index's first keys.
+pub(super) fn encode_prefix<'a>(index: &Index, values: impl IntoIterator<Item = &'a Value>, out: &mut Vec<u8>) {
+    for (key, value) in index.keys.iter().zip(values) {
+        encode_key(value, order(key), out);
+    }
+}
+
+/// The entries whose first keys are not distinct from `equal`, and whose next key lies between two values.
+pub(crate) fn index_range(index: &Index, equal: &[Value], low: Bound<&Value>, high: Bound<&Value>) -> KeyRange {
+    let mut prefix = Vec::new();
+    encode_prefix(index, equal, &mut prefix);
+    let Some(key) = index.keys.get(equal.len()).filter(|_| (low, high) != (Bound::Unbounded, Bound::Unbounded)) else {
+        return KeyRange::prefix(&prefix);
+    };
+    let before = |value| {
+        let mut bytes = prefix.clone();
+        encode_key(value, order(key), &mut bytes);
+        bytes
+    };
+    // No encoding starts with 0xFF, so every one has a successor.
+    let after = |value| after_prefix(&before(value)).unwrap_or_default();
+    let (first, last) = if key.descending { (high, low) } else { (low, high) };
+    let start = match first {
+        Bound::Included(value) => before(value),
+        Bound::Excluded(value) => after(value),
+        Bound::Unbounded => [&prefix[..], &[NOT_NULL.start]].concat(),
+    };
+    let end = match last {
+        Bound::Included(value) => after(value),
+        Bound::Excluded(value) => before(value),
+        Bound::Unbounded => [&prefix[..], &[NOT_NULL.end]].concat(),
+    };
+    KeyRange { end: Some(if end < start { start.clone() } else { end }), start }
+}
+
+/// Decodes the key of a row, or the value of an index entry.
+pub(super) fn row_id(bytes: &[u8]) -> Result<RowId> {
+    bytes.try_into().map(RowId::from_be_bytes).map_err(|_| error!(DATA_CORRUPTED, "a stored row id is corrupt"))
+}

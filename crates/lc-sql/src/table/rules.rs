@@ -1,0 +1,135 @@
+//! The stored expressions of a table, bound once for each version of the schema.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lc_sql_syntax::parse_expr;
+use lc_sql_types::{Result, Type, Value};
+use parking_lot::RwLock;
+
+use super::violation;
+use crate::bind::{Clause, RowExpr};
+use crate::context::Context;
+use crate::schema::{Column, ColumnDefault, ConstraintKind, Index, KeySource, Oid, Table};
+
+pub(crate) struct Rules {
+    /// By position. None for NULL and for generated columns.
+    pub defaults: Vec<Option<RowExpr>>,
+    /// In the order of the table's indexes.
+    pub indexes: Vec<IndexRules>,
+    generated: Vec<(usize, RowExpr)>,
+    /// In the order of their names, in which PostgreSQL checks them.
+    checks: BTreeMap<String, RowExpr>,
+}
+
+pub(crate) struct IndexRules {
+    /// None for a plain column.
+    pub keys: Vec<Option<RowExpr>>,
+    pub predicate: Option<RowExpr>,
+    /// The position of each key that is a plain column.
+    positions: Vec<usize>,
+}
+
+/// The rules of the tables that were used so far.
+#[derive(Default)]
+pub(crate) struct RulesCache(RwLock<BTreeMap<Oid, Arc<Rules>>>);
+
+impl Clone for RulesCache {
+    /// A schema is cloned in order to be changed, so the clone starts empty.
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+pub(crate) fn rules(cx: &mut Context, table: &Arc<Table>) -> Result<Arc<Rules>> {
+    let is_current = cx.schema.table(table.oid).is_some_and(|current| Arc::ptr_eq(current, table));
+    if is_current && let Some(rules) = cx.schema.rules.0.read().get(&table.oid) {
+        return Ok(rules.clone());
+    }
+    let rules = Arc::new(Rules::bind(cx, table)?);
+    if is_current {
+        cx.schema.rules.0.write().insert(table.oid, rules.clone());
+    }
+    Ok(rules)
+}
+
+impl Rules {
+    fn bind(cx: &mut Context, table: &Table) -> Result<Self> {
+        let mut rules = Self { defaults: vec![], indexes: vec![], generated: vec![], checks: BTreeMap::new() };
+        for (position, column) in table.columns.iter().enumerate() {
+            let mut default = bind_default(cx, table, column)?;
+            rules.generated.extend(default.take_if(|_| column.is_generated()).map(|value| (position, value)));
+            rules.defaults.push(default);
+        }
+        for index in &table.indexes {
+            rules.indexes.push(IndexRules::bind(cx, table, index)?);
+        }
+        for constraint in &table.constraints {
+            if let ConstraintKind::Check(check) = &constraint.kind {
+                rules.checks.insert(constraint.name.clone(), bind(cx, &check.sql, Some(table), Clause::Check, None)?);
+            }
+        }
+        Ok(rules)
+    }
+
+    /// Computes the generated columns of a row, and checks its `NOT NULL` and `CHECK` constraints.
+    pub(super) fn complete(&self, cx: &mut Context, table: &Table, row: &mut [Value]) -> Result<()> {
+        for (position, value) in &self.generated {
+            row[*position] = value.eval(cx, row)?;
+        }
+        if let Some((column, _)) = table.columns.iter().zip(&*row).find(|(it, value)| it.not_null && value.is_null()) {
+            return Err(violation::not_null(cx, table, column, row));
+        }
+        for (name, check) in &self.checks {
+            if matches!(check.eval(cx, row)?, Value::Bool(false)) {
+                return Err(violation::check(cx, table, name, row));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl IndexRules {
+    pub(super) fn bind(cx: &mut Context, table: &Table, index: &Index) -> Result<Self> {
+        let keys = index.keys.iter().map(|key| match &key.source {
+            KeySource::Column(_) => Ok(None),
+            KeySource::Expression(it) => bind(cx, &it.sql, Some(table), Clause::IndexKey, None).map(Some),
+        });
+        let keys = keys.collect::<Result<_>>()?;
+        let predicate = index.predicate.as_ref().map(|it| bind(cx, &it.sql, Some(table), Clause::IndexPredicate, None));
+        let positions = index.keys.iter().map(|key| key.column().map_or(0, |id| table.position(id))).collect();
+        Ok(Self { keys, predicate: predicate.transpose()?, positions })
+    }
+
+    /// The value of one of the index's keys for a row.
+    pub(super) fn value(&self, cx: &mut Context, key: usize, row: &[Value]) -> Result<Value> {
+        self.keys[key].as_ref().map_or_else(|| Ok(row[self.positions[key]].clone()), |key| key.eval(cx, row))
+    }
+}
+
+/// Binds a column's default, identity or generation expression, with a cast to the column's type.
+pub(crate) fn bind_default(cx: &mut Context, table: &Table, column: &Column) -> Result<Option<RowExpr>> {
+    let target = Some((column.ty, column.typmod));
+    Ok(Some(match &column.default {
+        ColumnDefault::Null => return Ok(None),
+        ColumnDefault::Expression(it) => bind(cx, &it.sql, None, Clause::Default, target)?,
+        ColumnDefault::Generated(it) => bind(cx, &it.sql, Some(table), Clause::Generated, target)?,
+        ColumnDefault::Identity { sequence, .. } => {
+            bind(cx, &format!("nextval('{sequence}')"), None, Clause::Default, target)?
+        }
+    }))
+}
+
+/// Binds stored text. Its errors have no position, because the client did not send it.
+pub(super) fn bind(
+    cx: &mut Context,
+    sql: &str,
+    table: Option<&Table>,
+    clause: Clause,
+    target: Option<(Type, i32)>,
+) -> Result<RowExpr> {
+    parse_expr(sql).and_then(|expr| RowExpr::bind(cx, &expr, table, clause, target)).map_err(|mut error| {
+        error.position = None;
+        error
+    })
+}

@@ -28,7 +28,9 @@ Outcome = list[tuple] | str | None
 
 
 class Client:
-    def __init__(self, connection: psycopg.Connection, pool: ThreadPoolExecutor) -> None:
+    def __init__(
+        self, connection: psycopg.Connection, pool: ThreadPoolExecutor
+    ) -> None:
         self.connection, self.pool = connection, pool
 
     def run(self, statement: str) -> Outcome:
@@ -80,31 +82,86 @@ CONFLICTS = [
     (DELETE, INCREMENT, [], [(1,)]),
     (DELETE, UPSERT.format(1), [(0,)], [(1,)]),
     (DELETE, "INSERT INTO parent VALUES (1)", INSERTED, "23505"),
-    (DELETE, "INSERT INTO parent VALUES (1) ON CONFLICT (id) DO NOTHING", INSERTED, "INSERT 0 0"),
+    (
+        DELETE,
+        "INSERT INTO parent VALUES (1) ON CONFLICT (id) DO NOTHING",
+        INSERTED,
+        "INSERT 0 0",
+    ),
     (INSERT, INSERT, "23505", INSERTED),
     (INSERT, "UPDATE parent SET id = 4 WHERE id = 1", "23505", "UPDATE 1"),
     (INSERT, f"{INSERT} ON CONFLICT (id) DO NOTHING", "INSERT 0 0", INSERTED),
     (INSERT, UPSERT.format(4), [(1,)], [(0,)]),
-    ("INSERT INTO parent VALUES (4, 0, 1)", "INSERT INTO parent VALUES (5, 0, 1)", "23505", INSERTED),
+    (
+        "INSERT INTO parent VALUES (4, 0, 1)",
+        "INSERT INTO parent VALUES (5, 0, 1)",
+        "23505",
+        INSERTED,
+    ),
     (DELETE, "INSERT INTO child VALUES (1)", "23503", INSERTED),
     ("INSERT INTO child VALUES (1)", DELETE, "23503", "DELETE 1"),
-    ("INSERT INTO child VALUES (1)", "UPDATE parent SET id = 4 WHERE id = 1", "23503", "UPDATE 1"),
+    (
+        "INSERT INTO child VALUES (1)",
+        "UPDATE parent SET id = 4 WHERE id = 1",
+        "23503",
+        "UPDATE 1",
+    ),
     ("DELETE FROM child", "DELETE FROM parent WHERE id = 3", "DELETE 1", "23503"),
-    ("INSERT INTO plain VALUES (1), (1)", "CREATE UNIQUE INDEX ON plain (n)", "23505", "CREATE INDEX"),
-    ("INSERT INTO plain VALUES (NULL)", "ALTER TABLE plain ALTER n SET NOT NULL", "23502", "ALTER TABLE"),
-    ("CREATE UNIQUE INDEX ON plain (n)", "INSERT INTO plain VALUES (1), (1)", "23505", "INSERT 0 2"),
+    (
+        "INSERT INTO plain VALUES (1), (1)",
+        "CREATE UNIQUE INDEX ON plain (n)",
+        "23505",
+        "CREATE INDEX",
+    ),
+    (
+        "INSERT INTO plain VALUES (NULL)",
+        "ALTER TABLE plain ALTER n SET NOT NULL",
+        "23502",
+        "ALTER TABLE",
+    ),
+    (
+        "CREATE UNIQUE INDEX ON plain (n)",
+        "INSERT INTO plain VALUES (1), (1)",
+        "23505",
+        "INSERT 0 2",
+    ),
     ("ALTER TABLE parent ALTER n TYPE int USING 10", INCREMENT, [(11,)], [(1,)]),
-    ("ALTER TABLE parent ALTER id TYPE int USING 6 - id", "INSERT INTO child VALUES (5)", INSERTED, "23503"),
-    ("INSERT INTO plain VALUES (1); ALTER TABLE plain ADD FOREIGN KEY (n) REFERENCES parent", DELETE, "23503", "DELETE 1"),
+    (
+        "ALTER TABLE parent ALTER id TYPE int USING 6 - id",
+        "INSERT INTO child VALUES (5)",
+        INSERTED,
+        "23503",
+    ),
+    (
+        "INSERT INTO plain VALUES (1); ALTER TABLE plain ADD FOREIGN KEY (n) REFERENCES parent",
+        DELETE,
+        "23503",
+        "DELETE 1",
+    ),
     ("TRUNCATE parent CASCADE", INCREMENT, [], [(1,)]),
     ("DROP TABLE plain", "INSERT INTO plain VALUES (1)", "42P01", INSERTED),
     ("DROP TABLE child", "DELETE FROM parent WHERE id = 3", "DELETE 1", "23503"),
     ("DROP TABLE plain", "CREATE VIEW v AS TABLE plain", "42P01", "CREATE VIEW"),
     ("CREATE VIEW v AS TABLE plain", "DROP TABLE plain", "2BP01", "DROP TABLE"),
     ("CREATE TABLE other.t ()", "DROP SCHEMA other", "2BP01", "DROP SCHEMA"),
-    ("ALTER TABLE plain ADD m int", "ALTER TABLE plain ADD m int", "42701", "ALTER TABLE"),
-    ("ALTER TABLE plain RENAME TO t", "ALTER TABLE plain ADD m int", "42P01", "ALTER TABLE"),
-    ("ALTER TYPE mood ADD VALUE 'sad'", "ALTER TYPE mood ADD VALUE 'sad'", "42710", "ALTER TYPE"),
+    (
+        "ALTER TABLE plain ADD m int",
+        "ALTER TABLE plain ADD m int",
+        "42701",
+        "ALTER TABLE",
+    ),
+    (
+        "ALTER TABLE plain RENAME TO t",
+        "ALTER TABLE plain ADD m int",
+        "42P01",
+        "ALTER TABLE",
+    ),
+    (
+        "ALTER TYPE mood ADD VALUE 'sad'",
+        "ALTER TYPE mood ADD VALUE 'sad'",
+        "42710",
+        "ALTER TYPE",
+    ),
     ("ALTER SEQUENCE numbers RESTART 7", "SELECT nextval('numbers')", [(7,)], [(1,)]),
     ("LOCK parent IN SHARE MODE", INCREMENT, [(1,)], [(1,)]),
 ]
@@ -113,7 +170,11 @@ CONFLICTS = [
 INDEPENDENT = [
     (INCREMENT, "SELECT n FROM parent WHERE id = 1", [(0,)]),
     (INCREMENT, "INSERT INTO child VALUES (1)", INSERTED),
-    (INCREMENT, "SELECT id FROM parent ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED", [(2,)]),
+    (
+        INCREMENT,
+        "SELECT id FROM parent ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
+        [(2,)],
+    ),
     (INCREMENT, "SELECT id FROM parent FOR UPDATE NOWAIT", "55P03"),
     (INCREMENT, "BEGIN; LOCK parent NOWAIT", "55P03"),
     (INSERT, "INSERT INTO child VALUES (4)", "23503"),
@@ -123,7 +184,11 @@ INDEPENDENT = [
     ("INSERT INTO child VALUES (1)", "INSERT INTO child VALUES (1)", INSERTED),
     ("INSERT INTO child VALUES (1)", "INSERT INTO parent VALUES (1)", "23505"),
     ("INSERT INTO parent VALUES (1) ON CONFLICT (id) DO NOTHING", DELETE, "DELETE 1"),
-    ("INSERT INTO plain VALUES (1)", "INSERT INTO plain SELECT generate_series(1, 5000)", "INSERT 0 5000"),
+    (
+        "INSERT INTO plain VALUES (1)",
+        "INSERT INTO plain SELECT generate_series(1, 5000)",
+        "INSERT 0 5000",
+    ),
     ("CREATE TABLE t (m mood)", "CREATE TABLE u (m mood)", "CREATE TABLE"),
     ("CREATE TABLE t ()", "TABLE t", "42P01"),
     ("CREATE TEMP TABLE t ()", "CREATE TEMP TABLE t ()", "CREATE TABLE"),
@@ -132,7 +197,9 @@ INDEPENDENT = [
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 @pytest.mark.parametrize(("first", "second", "committed", "rolled_back"), CONFLICTS)
-def test_a_conflicting_statement_waits_for_the_outcome(clients, first, second, committed, rolled_back, end):
+def test_a_conflicting_statement_waits_for_the_outcome(
+    clients, first, second, committed, rolled_back, end
+):
     a, b, _ = clients
     a.begin(first)
     waiting = b.wait_for(a, second)
@@ -163,7 +230,10 @@ def test_a_deadlock_fails_exactly_one_transaction(clients):
     a.begin(DELETE)
     b.begin("DELETE FROM parent WHERE id = 2")
     waiting = b.wait_for(a, DELETE)
-    assert {a.run("DELETE FROM parent WHERE id = 2"), waiting.result()} == {"40P01", "DELETE 1"}
+    assert {a.run("DELETE FROM parent WHERE id = 2"), waiting.result()} == {
+        "40P01",
+        "DELETE 1",
+    }
 
 
 def test_a_client_that_disappears_releases_its_locks(clients):
@@ -211,15 +281,22 @@ def test_no_update_is_lost_while_the_table_is_rewritten_and_indexed(clients):
             client.connection.execute(INCREMENT)
             client.connection.execute(UPSERT.format(10 + turn))
             if turn % 20 == 0:
-                client.connection.execute("ALTER TABLE parent ALTER n TYPE int USING n + 0; CREATE INDEX ON parent (n)")
+                client.connection.execute(
+                    "ALTER TABLE parent ALTER n TYPE int USING n + 0; CREATE INDEX ON parent (n)"
+                )
 
     on_all(clients, work)
-    assert clients[0].run("SELECT n, count(*) FROM parent WHERE n > 0 GROUP BY n ORDER BY n") == [(2, 50), (150, 1)]
+    assert clients[0].run(
+        "SELECT n, count(*) FROM parent WHERE n > 0 GROUP BY n ORDER BY n"
+    ) == [(2, 50), (150, 1)]
 
 
 def test_workers_that_skip_locked_rows_take_each_job_once(clients):
     clients[0].run("INSERT INTO plain SELECT generate_series(1, 100)")
-    take, taken = "DELETE FROM plain WHERE n = (SELECT n FROM plain LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING n", []
+    take, taken = (
+        "DELETE FROM plain WHERE n = (SELECT n FROM plain LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING n",
+        [],
+    )
 
     def work(client: Client) -> None:
         while row := client.connection.execute(take).fetchone():

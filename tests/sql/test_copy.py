@@ -29,7 +29,12 @@ def test_output_loads_again_wherever_its_chunks_end(either, options):
 
 def test_line_ends_must_be_consistent(either):
     with either.connect() as connection:
-        for data in [b"1,a\r\n2,b\r\n", b"1,a\r2,b\r", b"1,a\n2,b", b"1,a\n2,b\n\\.\nignored"]:
+        for data in [
+            b"1,a\r\n2,b\r\n",
+            b"1,a\r2,b\r",
+            b"1,a\n2,b",
+            b"1,a\n2,b\n\\.\nignored",
+        ]:
             assert load(connection, "CSV", data) == [(1, "a"), (2, "b")]
         with pytest.raises(psycopg.errors.BadCopyFileFormat):
             load(connection, "CSV", b"1,a\n2,b\r\n")
@@ -39,10 +44,16 @@ def test_an_empty_table_takes_a_large_load(either):
     with either.connect() as connection:
         connection.execute("CREATE TABLE t (id serial PRIMARY KEY, a text)")
         with connection.cursor().copy("COPY t (a) FROM STDIN") as copy:
-            copy.write("".join(f"{number % 19_999:01000}\n" for number in range(20_000)))
+            copy.write(
+                "".join(f"{number % 19_999:01000}\n" for number in range(20_000))
+            )
         # The two equal values are in different batches of the index build.
         with pytest.raises(psycopg.errors.UniqueViolation):
             connection.execute("CREATE UNIQUE INDEX ON t (a)")
-        connection.execute("CREATE TABLE u AS TABLE t; TRUNCATE t; INSERT INTO t TABLE u")
+        connection.execute(
+            "CREATE TABLE u AS TABLE t; TRUNCATE t; INSERT INTO t TABLE u"
+        )
         connection.execute("ALTER TABLE t ALTER id TYPE numeric")
-        assert connection.execute("SELECT count(a) FROM t WHERE id > 0").fetchone() == (20_000,)
+        assert connection.execute("SELECT count(a) FROM t WHERE id > 0").fetchone() == (
+            20_000,
+        )

@@ -199,7 +199,10 @@ pub(super) fn is_identity(schema: &Schema, sequence: &Sequence) -> bool {
 /// Locks and returns the sequences that a table's columns own.
 pub(super) fn lock_owned(cx: &mut Context, table: Oid) -> Result<Vec<Oid>> {
     lookup::with_locks(cx, LockMode::Exclusive, |cx| {
-        let is_owned = |object: &&Object| matches!(object, Object::Sequence(it) if it.owned_by.is_some_and(|(owner, _)| owner == table));
+        let is_owned = |object: &&Object| match object {
+            Object::Sequence(it) => it.owned_by.is_some_and(|(owner, _)| owner == table),
+            _ => false,
+        };
         let oids: Vec<_> = cx.schema.objects().filter(is_owned).map(|object| object.header().oid).collect();
         Ok((oids.clone(), oids))
     })

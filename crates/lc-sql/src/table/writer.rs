@@ -151,7 +151,7 @@ impl Writer {
         Ok(None)
     }
 
-    /// The row that has a unique key. Only a free key is locked: for an existing one, that would block the row's children.
+    /// The row that has a unique key. Only a free key is locked, so that the row's children are not blocked.
     fn find_owner(&self, cx: &mut Context, index: StorageId, key: &[u8], lock_row: bool) -> Result<Option<RowId>> {
         cx.txn.wait_for_writer(LockName::key(index, key))?;
         let mut owner = cx.txn.get(&Snapshot::latest(), index, key)?;

@@ -98,7 +98,7 @@ impl Parser<'_> {
     fn column_action(&mut self) -> Result<ColumnAction> {
         self.refuse("ALTER COLUMN ...", &["set statistics", "set storage", "set compression", "set (", "reset"])?;
         Ok(if self.eat_any(&["type", "set data type"]) {
-            let (ty, collation) = (Box::new(self.type_name()?), self.after("collate", Self::name)?);
+            let (ty, collation) = (Box::new(self.type_name()?), self.column_collation()?);
             ColumnAction::SetType { ty, collation, using: self.after("using", Self::expr)? }
         } else if self.eat("set default") {
             ColumnAction::SetDefault(Some(self.expr()?))

@@ -5,7 +5,7 @@ use lc_sql_types::Result;
 use super::Parser;
 use crate::ast::{
     ColumnDef, Constraint, ConstraintKind, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Identity,
-    KeyConstraint, Like, NamedOption, Pos, ReferentialAction,
+    KeyConstraint, Like, Name, NamedOption, Pos, ReferentialAction,
 };
 use crate::{syntax_error, unsupported};
 
@@ -77,7 +77,7 @@ impl Parser<'_> {
                     self.expect(") stored")?;
                 }
                 "generated" => (column.identity, column.not_null) = (Some(self.identity()?), true),
-                "collate" if column.collation.is_none() => column.collation = Some(self.skip().name()?),
+                "collate" if column.collation.is_none() => column.collation = self.column_collation()?,
                 "null" => nullable = self.eat("null"),
                 "not" if !self.sees("not deferrable") => column.not_null = self.expect("not null").map(|_| true)?,
                 _ => {
@@ -95,6 +95,12 @@ impl Parser<'_> {
             }
         }
         Ok(column)
+    }
+
+    /// An optional `COLLATE`. Errors point at the keyword.
+    pub(super) fn column_collation(&mut self) -> Result<Option<Name>> {
+        let pos = self.pos();
+        self.after("collate", |p| Ok(Name { pos, ..p.name()? }))
     }
 
     pub(super) fn generated_always(&mut self) -> Result<bool> {

@@ -124,7 +124,8 @@ fn a_name_in_a_string_may_be_a_keyword() {
 
 #[test]
 fn a_cte_hides_a_table_only_in_its_scope() {
-    let text = "SELECT (WITH t AS (TABLE @), u AS (TABLE t) SELECT FROM t, s.@), (WITH RECURSIVE t AS (TABLE t) TABLE t), (TABLE @)";
+    let text = "SELECT (WITH t AS (TABLE @), u AS (TABLE t) SELECT FROM t, s.@),
+        (WITH RECURSIVE t AS (TABLE t) TABLE t), (TABLE @)";
     let mut query = parse_query(&text.replace('@', "t")).unwrap();
     visit::relations(&mut query, |table| table.name.name = "renamed".to_owned());
     assert_eq!(Ok(query), parse_query(&text.replace('@', "renamed")));

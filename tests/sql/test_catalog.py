@@ -23,6 +23,7 @@ RECORDED_OIDS = {"16392": "customer", "16405": "orders", "16420": "big"}
 RELATIONS = f"(SELECT oid FROM pg_class WHERE oid >= {FIRST_USER_OID} AND relname !~ '^pg_toast')"
 NAMESPACES = "('public', 'Other')"
 SYSTEM_NAMESPACES = ("pg_catalog", "information_schema", "pg_toast")
+SYSTEM_COLUMNS = ("cmax", "cmin", "ctid", "tableoid", "xmax", "xmin")
 
 Pair = tuple[Database, Database]
 
@@ -169,11 +170,14 @@ def test_recorded_catalog_queries_return_the_same_rows(servers: Pair) -> None:
     assert len(queries) > 30
     for text in queries:
         found, expected = rows(servers[0], text), rows(servers[1], text)
-        # Lightcone has only some of the system relations.
+        # Lightcone has only some of the system relations, and no system columns.
         absent = [
             row
             for row in expected
             if row not in found and row.get((0, b"Schema")) in SYSTEM_NAMESPACES
+        ]
+        absent += [
+            row for row in expected if row.get((0, b"column_name")) in SYSTEM_COLUMNS
         ]
         assert found == [row for row in expected if row not in absent], text
 
@@ -250,12 +254,15 @@ def test_each_system_relation_has_the_same_columns_and_can_be_read(
         "TABLE pg_enum",
         "TABLE pg_sequence",
         f"SELECT * FROM pg_description WHERE objoid >= {FIRST_USER_OID}",
-        f"SELECT relname, relam, relnatts, relchecks, relhastriggers, reloptions FROM pg_class WHERE oid IN {RELATIONS}",
+        f"""SELECT relname, relam, relnatts, relchecks, relhastriggers, reloptions
+            FROM pg_class WHERE oid IN {RELATIONS}""",
         # Lightcone does not keep the type of a dropped column.
         f"""SELECT attname, attnum, atttypid, CASE WHEN NOT attisdropped THEN (atttypmod, attlen) END
             FROM pg_attribute WHERE attnum > 0 AND attrelid IN {RELATIONS}""",
-        f"SELECT indkey, indclass, indoption, pg_get_expr(indexprs, indrelid) FROM pg_index WHERE indrelid IN {RELATIONS}",
-        f"SELECT conkey, confkey, confdeltype, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid IN {RELATIONS}",
+        f"""SELECT indkey, indclass, indoption, pg_get_expr(indexprs, indrelid)
+            FROM pg_index WHERE indrelid IN {RELATIONS}""",
+        f"""SELECT conkey, confkey, confdeltype, pg_get_constraintdef(oid)
+            FROM pg_constraint WHERE conrelid IN {RELATIONS}""",
     ],
 )
 def test_catalog_rows_are_the_same(servers: Pair, query: str) -> None:

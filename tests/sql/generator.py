@@ -23,7 +23,7 @@ LITERALS = {
 }
 COLUMN_TYPES = {"int": ["smallint", "int", "bigint"], "numeric": ["numeric(20,2)"], "text": ["text", "varchar"]}
 KINDS = ["int", "int", "int", "text", "text", "numeric", "date", "bool"]
-COMPARISONS = ["=", "=", "=", "<>", "<", "<=", ">", ">="]
+COMPARISONS = ["=", "=", "<>", "<>", "<", "<=", ">", ">="]
 DIRECTIONS = ["", "", " DESC", " NULLS FIRST", " DESC NULLS LAST"]
 
 # In a template, <kind> is an expression of that kind, and <T> one of the result's kind or, in a predicate, of any one.
@@ -65,6 +65,7 @@ class Generator:
         self.tables: dict[str, Scope] = {}
         # Tables, views and the CTEs in scope.
         self.relations: dict[str, Scope] = {}
+        self.indexes: list[tuple[str, list[str]]] = []
         self.names = 0
         # The relations that the statement may still read. It limits the size of products.
         self.budget = 0
@@ -79,7 +80,7 @@ class Generator:
             self.relations[name] = outputs(kinds)
         for _ in range(count):
             self.budget, self.wants_mistake = self.pick([1, 2, 3, 4, 5]), self.chance(0.03)
-            yield self.change() if self.chance(0.15) else self.query(self.kinds(), [])
+            yield self.pick([self.change, self.index_order] + [lambda: self.query(self.kinds(), [])] * 5)()
         yield from (f"TABLE {table}" for table in self.tables)
 
     def chance(self, probability: float) -> bool:
@@ -88,8 +89,8 @@ class Generator:
     def maybe(self, probability: float, make: Callable[[], str]) -> str:
         return make() if self.chance(probability) else ""
 
-    def several(self, most: int, make: Callable[[], str], separator: str = ", ") -> str:
-        return separator.join(make() for _ in range(self.random.randint(1, most)))
+    def several(self, most: int, make: Callable[[], str]) -> str:
+        return ", ".join(make() for _ in range(self.random.randint(1, most)))
 
     def name(self, prefix: str) -> str:
         self.names += 1
@@ -105,11 +106,12 @@ class Generator:
             f"{it.text} {self.pick(COLUMN_TYPES.get(it.kind, [it.kind]))} DEFAULT {self.literal(it.kind)}" for it in columns
         ]
         yield f"CREATE TABLE {name} (id {self.pick(COLUMN_TYPES['int'])} PRIMARY KEY, {', '.join(definitions)})"
-        yield f"INSERT INTO {name} VALUES {self.rows(name, self.pick([1, 8, 12, 14]))}"
-        for _ in range(self.random.randint(0, 4)):
-            keys = self.several(3, lambda: self.pick(["id", "c0", "c0", "c1", "c2", "c3", "lower(c1)"]) + self.pick(DIRECTIONS))
+        yield f"INSERT INTO {name} VALUES {self.rows(name, self.pick([4, 12, 14, 16]))}"
+        for _ in range(self.random.randint(1, 4)):
+            keys = self.random.choices(["id", "c0", "c0", "c1", "c1", "c2", "c3", "lower(c1)"], k=self.pick([1, 2, 2, 3]))
+            self.indexes.append((name, keys))
             predicate = self.pick(["", "", "", " WHERE c0 IS NOT NULL", " WHERE c0 > 1", " WHERE c0 IN (1, 2)"])
-            yield f"CREATE INDEX ON {name} ({keys}){predicate}"
+            yield f"CREATE INDEX ON {name} ({', '.join(key + self.pick(DIRECTIONS) for key in keys)}){predicate}"
 
     def rows(self, table: str, count: int) -> str:
         def cells() -> str:
@@ -140,6 +142,7 @@ class Generator:
         column, comparison = self.pick(scope or [Column("1", "int")]), self.pick(COMPARISONS)
         kind, negation = column.kind, self.pick(["", "", "NOT "])
         forms = [
+            lambda: self.key_range(scope),
             lambda: f"{column.text} {comparison} {self.literal(kind)}",
             lambda: f"{self.expr(kind, scope, depth)} {comparison} {column.text}",
             lambda: f"{column.text} {negation}IN ({self.several(6, lambda: self.literal(kind))})",
@@ -155,12 +158,28 @@ class Generator:
         ]
         return self.pick(subqueries if depth > 0 and self.budget > 0 and self.chance(0.5) else forms)()
 
+    def key_range(self, scope: Scope) -> str:
+        """Conditions on neighbouring columns, which an index with several keys can answer."""
+        start, terms = self.random.randrange(len(scope) or 1), []
+        for column in scope[start : start + 2]:
+            listed = ", ".join(self.literal(column.kind) for _ in range(6))
+            tests = [f"IN ({listed})"] * 3 + ["IS NULL", f"{self.pick(COMPARISONS)} {self.literal(column.kind)}"]
+            terms.append(f"{column.text} {self.pick(tests)}")
+        return " AND ".join(terms) or "true"
+
+    def index_order(self) -> str:
+        """A query in the order of an index, or in a similar one."""
+        table, keys = self.pick(self.indexes)
+        order = ", ".join(key + self.pick(DIRECTIONS[1:3] * 3 + DIRECTIONS) for key in keys)
+        condition = self.pick([self.key_range, self.predicate])(qualified(table, self.tables[table][:3]))
+        return f"SELECT {', '.join(keys)} FROM {table} WHERE {condition} ORDER BY {order} LIMIT 6"
+
     def equality(self, left: Scope, right: Scope) -> str:
         pairs = [f"{a.text} = {b.text}" for a in left for b in right if a.kind == b.kind]
         return self.pick(pairs or ["true"])
 
     def where(self, own: Scope, outer: Scope) -> str:
-        terms = [self.predicate(own * 3 + outer) for _ in range(self.pick([0, 0, 1, 1, 1, 2]))]
+        terms = [self.predicate(own * 3 + outer) for _ in range(self.pick([0, 0, 0, 1, 1, 1, 2]))]
         terms += [self.equality(own, outer)] if outer and self.chance(0.7) else []
         return " WHERE " + " AND ".join(terms) if terms else ""
 
@@ -262,7 +281,7 @@ class Generator:
         return ", ".join(f"{it.text} = {small.get(it.kind, '{}').format(self.expr(it.kind, scope))}" for it in columns)
 
     def change(self) -> str:
-        table, verb = self.pick(list(self.tables)), self.pick(["INSERT", "INSERT", "UPDATE", "DELETE"])
+        table, verb = self.pick(list(self.tables)), self.pick(["INSERT"] * 4 + ["UPDATE", "UPDATE", "DELETE"])
         scope = qualified(table, self.tables[table])
         if verb == "INSERT":
             return f"{self.insert(table, scope)} RETURNING *"

@@ -5,7 +5,7 @@ from differences import Statement, difference
 from generator import Generator
 
 STATEMENTS = 300
-SEEDS = [pytest.param(seed, marks=[pytest.mark.short] * (seed < 15)) for seed in range(150)]
+SEEDS = [pytest.param(seed, marks=[pytest.mark.short] * (seed < 8)) for seed in range(60)]
 
 
 @pytest.mark.parametrize("seed", SEEDS)

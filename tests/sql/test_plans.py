@@ -47,8 +47,8 @@ SELECTIVE = [
     "WITH s AS (SELECT * FROM users) SELECT * FROM s WHERE id = $1",
     "WITH RECURSIVE r AS (SELECT 500 AS k UNION SELECT score / 2 FROM users JOIN r ON id = k) TABLE r",
     "UPDATE users SET score = v.score FROM (VALUES ($1, 7), (8, 8)) v (id, score) WHERE users.id = v.id",
-    "UPDATE orders SET total = id WHERE id IN"
-    " (SELECT id FROM orders WHERE state = 'new' ORDER BY day LIMIT 2 FOR UPDATE SKIP LOCKED)",
+    """UPDATE orders SET total = id WHERE id IN
+    (SELECT id FROM orders WHERE state = 'new' ORDER BY day LIMIT 2 FOR UPDATE SKIP LOCKED)""",
     "UPDATE orders SET total = id WHERE id = (SELECT id FROM orders WHERE state = 'new' LIMIT 1 FOR UPDATE)",
 ]
 

@@ -11,6 +11,7 @@ mod join;
 mod logic;
 mod merge;
 pub(crate) mod node;
+mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -26,7 +27,7 @@ use node::{Node, Step, Subplan, Usage};
 
 use crate::context::Context;
 
-/// The nodes and expressions that the planner may copy to try alternatives. After that it takes the first plan it finds.
+/// The nodes and expressions that the planner may copy to try alternatives. Then it takes the first plan it finds.
 const EFFORT_MAX: usize = 300_000;
 
 /// A planned statement.
@@ -36,7 +37,7 @@ pub(crate) struct Program {
     pub slots: usize,
     /// The number of `Op::Once`.
     pub caches: usize,
-    /// The error of a constant expression. As in PostgreSQL, the statement can be prepared, but fails even without rows.
+    /// The error of a constant expression. As in PostgreSQL, it is raised by each execution, even without rows.
     pub failure: Option<Error>,
     /// The row counts that the plan's choices rest on.
     sizes: BTreeMap<StorageId, f64>,

@@ -2,8 +2,8 @@
 
 use lc_sql_syntax::ast;
 use lc_sql_types::{
-    Body, Cast, Function, KeyOrder, Resolved, Result, Type, bail, error, functions_named, parameter_names,
-    resolve_function,
+    Body, Cast, Error, Function, KeyOrder, Resolved, Result, SqlState, Type, bail, error, functions_named,
+    parameter_names, resolve_function,
 };
 
 use super::coerce::{check_qualifiers, is_built_in};
@@ -25,6 +25,11 @@ enum Candidate {
 
 pub(super) fn key_order(key: &ast::OrderBy) -> KeyOrder {
     KeyOrder { descending: key.descending, nulls_first: key.nulls_first }
+}
+
+/// PostgreSQL reports a mismatch of polymorphic arguments without a position.
+pub(super) fn at_call(error: Error, pos: u32) -> Error {
+    if error.state == SqlState::DATATYPE_MISMATCH { error } else { error.at(pos) }
 }
 
 /// Puts named arguments into their positions, and fills the gaps with defaults.
@@ -80,7 +85,7 @@ impl Binder<'_, '_> {
         }
         check_qualifiers(self.cx, &call.name)?;
         let bound = if call.name.name == "grouping" { self.grouping(call, args) } else { self.apply(call, args) };
-        bound.map_err(|error| error.at(pos))
+        bound.map_err(|error| at_call(error, pos))
     }
 
     fn resolve(&self, call: &ast::Call, args: &[Expr]) -> Result<Resolved<Candidate>> {

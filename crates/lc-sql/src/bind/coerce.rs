@@ -13,8 +13,8 @@ use crate::plan::{Expr, Op};
 const PARAMETERS_MAX: usize = 65535;
 
 /// PostgreSQL's types that Lightcone lacks.
-const UNSUPPORTED_TYPES: &str = "bit varbit money xml macaddr macaddr8 point line lseg box path polygon circle tsvector \
-    tsquery jsonpath pg_lsn tid cid xid8 regconfig int4range int8range numrange tsrange tstzrange daterange";
+const UNSUPPORTED_TYPES: &str = "bit varbit money xml macaddr macaddr8 point line lseg box path polygon circle \
+    tsvector tsquery jsonpath pg_lsn tid cid xid8 regconfig int4range int8range numrange tsrange tstzrange daterange";
 
 /// A type and its modifier.
 pub(crate) fn resolve_type(cx: &Context, written: &ast::TypeName) -> Result<(Type, i32)> {

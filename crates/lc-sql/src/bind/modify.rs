@@ -258,11 +258,6 @@ impl Binder<'_, '_> {
                 INVALID_COLUMN_REFERENCE,
                 "there is no unique or exclusion constraint matching the ON CONFLICT specification"
             );
-        } else if conflict.arbiters.iter().any(|index| target.table.indexes[*index].deferrable) {
-            bail!(
-                OBJECT_NOT_IN_PREREQUISITE_STATE,
-                "ON CONFLICT does not support deferrable unique constraints as arbiters"
-            );
         }
         Ok(conflict)
     }

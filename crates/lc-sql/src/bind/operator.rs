@@ -4,6 +4,7 @@ use lc_sql_syntax::ast::{self, ExprKind, Literal, Quantifier};
 use lc_sql_types::{Coercion, Error, Result, Type, can_cast, common_type, error, resolve_operator};
 
 use super::Binder;
+use super::call::at_call;
 use super::expr::array_of;
 use crate::plan::{Callee, Expr, Op};
 
@@ -28,14 +29,14 @@ impl Binder<'_, '_> {
 
     fn apply_operator(&mut self, symbol: &str, args: Vec<Expr>, pos: u32, op: fn(Callee) -> Op) -> Result<Expr> {
         let types: Vec<_> = args.iter().map(|arg| arg.ty).collect();
-        let resolved = resolve_operator(symbol, &types, self.cx).map_err(|error| error.at(pos))?;
+        let resolved = resolve_operator(symbol, &types, self.cx).map_err(|error| at_call(error, pos))?;
         let args = self.convert_all(args, &resolved.args)?;
         Ok(Expr::new(op(Callee { function: resolved.function, types: resolved.args }), args, resolved.result))
     }
 
     /// The operator of an `ANY` or `ALL`.
     pub(super) fn predicate(&mut self, symbol: &str, types: [Type; 2], pos: u32) -> Result<Callee> {
-        let resolved = resolve_operator(symbol, &types, self.cx).map_err(|error| error.at(pos))?;
+        let resolved = resolve_operator(symbol, &types, self.cx).map_err(|error| at_call(error, pos))?;
         if resolved.result != Type::BOOL {
             return Err(error!(WRONG_OBJECT_TYPE, "op ANY/ALL requires operator to yield boolean").at(pos));
         }

@@ -56,7 +56,7 @@ impl SortState {
         Ok(found)
     }
 
-    /// For a top-n, the buffer is cut back to the best n whenever it has twice as many, and the n-th rejects later rows.
+    /// For a top-n, the buffer is cut back to the best n when it has twice as many. The n-th then rejects later rows.
     fn fill(&mut self, sort: &Sort, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {
         let mut key = Vec::new();
         m.eval_into(&sort.top, &mut key)?;

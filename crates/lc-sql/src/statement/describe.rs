@@ -71,6 +71,17 @@ impl Entry<'_> {
     }
 }
 
+fn symbol(comparison: Comparison) -> &'static str {
+    match comparison {
+        Comparison::Eq => "=",
+        Comparison::Ne => "<>",
+        Comparison::Lt => "<",
+        Comparison::Le => "<=",
+        Comparison::Gt => ">",
+        Comparison::Ge => ">=",
+    }
+}
+
 fn conjunction(terms: Vec<String>) -> Vec<String> {
     if terms.len() > 1 { vec![format!("({})", terms.join(" AND "))] } else { terms }
 }
@@ -298,12 +309,7 @@ impl<'a> Describer<'a, '_> {
                 name => call(name),
             },
             Op::Routine(routine) => call(routine.name),
-            Op::Compare(Comparison::Eq) => infix("="),
-            Op::Compare(Comparison::Ne) => infix("<>"),
-            Op::Compare(Comparison::Lt) => infix("<"),
-            Op::Compare(Comparison::Le) => infix("<="),
-            Op::Compare(Comparison::Gt) => infix(">"),
-            Op::Compare(Comparison::Ge) => infix(">="),
+            Op::Compare(comparison) => infix(symbol(*comparison)),
             Op::Cast { .. } | Op::JsonRecord(_) => format!("({})::{}", args[0], expr.ty.display(self.m.cx)),
             Op::Typmod { .. } => format!("({})::{}", args[0], expr.ty.format(expr.typmod)),
             Op::And => infix("AND"),

@@ -3,6 +3,7 @@
 import socket
 import struct
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 import pytest
@@ -79,18 +80,29 @@ EXCHANGES = {
 }
 
 
-def replies(database: Database, sent: bytes) -> list[tuple[bytes, bytes]]:
-    """The messages after the first `ReadyForQuery`, until the server closes the connection."""
-    startup = message(b"", b"\0\3\0\0" + f"user\0{database.user}\0database\0{database.name}\0\0".encode())
-    found = []
+def received(stream) -> Iterator[tuple[bytes, bytes]]:
+    while kind := stream.read(1):
+        body = stream.read(struct.unpack("!i", stream.read(4))[0] - 4)
+        if kind in b"EN":
+            body = b" ".join(field for field in body.split(b"\0") if field[:1] in (b"V", b"C"))
+        yield kind, body
+
+
+@contextmanager
+def connected(database: Database):
+    """A socket, and the messages after its first `ReadyForQuery`."""
     with socket.create_connection(("127.0.0.1", database.port), timeout=120) as wire, wire.makefile("rb") as stream:
-        wire.sendall(startup + sent)
-        while kind := stream.read(1):
-            body = stream.read(struct.unpack("!i", stream.read(4))[0] - 4)
-            if kind in b"EN":
-                body = b" ".join(field for field in body.split(b"\0") if field[:1] in (b"V", b"C"))
-            found.append((kind, body))
-    return found[found.index((b"Z", b"I")) + 1 :]
+        wire.sendall(message(b"", b"\0\3\0\0" + f"user\0{database.user}\0database\0{database.name}\0\0".encode()))
+        messages = received(stream)
+        assert (b"Z", b"I") in messages
+        yield wire, messages
+
+
+def replies(database: Database, sent: bytes) -> list[tuple[bytes, bytes]]:
+    """The messages until the server closes the connection."""
+    with connected(database) as (wire, messages):
+        wire.sendall(sent)
+        return list(messages)
 
 
 @pytest.fixture(scope="module")
@@ -120,3 +132,14 @@ def test_a_broken_frame_closes_the_connection_and_rolls_back(database, sent):
     assert replies(database, query(b"BEGIN; CREATE TABLE t ()") + sent)[-1] == (b"E", b"VFATAL C08P01")
     with database.connect() as connection:
         connection.execute("CREATE TABLE t ()")
+
+
+@pytest.mark.parametrize(("begin", "end"), [(run(b"BEGIN"), query(b"COMMIT")), (b"", SYNC)], ids=["block", "implicit"])
+def test_a_request_that_loses_its_primary_between_messages_gets_40001(two_regions, forwarded, begin, end):
+    with connected(forwarded) as (wire, messages):
+        wire.sendall(begin + run(b"CREATE TABLE t ()") + FLUSH)
+        assert (b"C", b"CREATE TABLE\0") in messages
+        two_regions.fault("kill", "us-east")
+        two_regions.fault("start", "us-east")
+        wire.sendall(end + query(b"CREATE TABLE t ()") + message(b"X"))
+        assert list(messages) == [(b"E", b"VERROR C40001"), (b"Z", b"I"), (b"C", b"CREATE TABLE\0"), (b"Z", b"I")]

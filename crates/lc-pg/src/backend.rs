@@ -237,7 +237,13 @@ impl<S: Sink> Backend<S> {
         if !self.session.is_commit_due(is_last && self.phase == Phase::Ending) {
             return Ok(());
         }
-        let stored = self.forwarded.as_mut().filter(|_| self.session.transaction().has_writes()).map(|request| {
+        let request = self.forwarded.as_mut().filter(|_| self.session.transaction().has_writes());
+        if request.as_ref().is_some_and(|request| request.commit.session == 0) {
+            self.replies.buffer.truncate(kept);
+            self.session.rollback();
+            bail!(INSUFFICIENT_PRIVILEGE, "permission denied: the user may not write to this database");
+        }
+        let stored = request.map(|request| {
             (request.commit.number, request.has_committed) = (request.commit.number + 1, true);
             // Without a receipt, the client's node can tell only that something was committed.
             let is_resumable = is_last && !self.replies.has_flushed;

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_sql::Status;
 use lc_sql_txn::{CommitId, Waiter};
 use lc_sql_types::{Error, Result, error};
 
@@ -33,6 +34,8 @@ struct Connection<'a> {
     waiting_since: Option<Duration>,
     /// How often it was sent without a reply.
     losses: u32,
+    /// Whether the next message must fail, because its implicit transaction was lost.
+    owes_error: bool,
 }
 
 /// The session's copy at the primary, as of its last reply.
@@ -49,8 +52,16 @@ struct Remote {
 pub(crate) fn serve_session(backend: Backend<&mut dyn Stream>, input: Input, router: Box<dyn Router>) {
     let random = || u128::from(backend.session.host().random());
     let last_commit = CommitId { session: random() << 64 | random(), number: 0 };
-    let mut connection =
-        Connection { backend, input, router, remote: None, last_commit, waiting_since: None, losses: 0 };
+    let mut connection = Connection {
+        backend,
+        input,
+        router,
+        remote: None,
+        last_commit,
+        waiting_since: None,
+        losses: 0,
+        owes_error: false,
+    };
     let Err(stop) = connection.run();
     let Backend { session, mut replies, .. } = connection.backend;
     drop(connection.remote);
@@ -68,6 +79,10 @@ impl Connection<'_> {
             let length = self.next_message(0)?;
             let message = &self.input.bytes()[..length];
             let kind = message[0];
+            if self.owes_error {
+                self.refuse(&self.backend.session.primary_lost())?;
+                continue;
+            }
             let is_remote = kind != b'X' && self.remote.as_ref().is_some_and(|remote| remote.is_active);
             match if is_remote { Err(Stop::NeedsPrimary) } else { self.backend.handle(message) } {
                 Ok(()) => self.consume(length),
@@ -144,12 +159,13 @@ impl Connection<'_> {
         if remote.is_active && phase == Phase::Ready {
             session.begin_request();
         }
+        // A fence is a write. A user who cannot write one sends no session id, and so cannot commit.
+        let id = if session.host().may_write() { id } else { CommitId { session: 0, ..id } };
         let state = if remote.is_active { Bytes::new() } else { session.export(remote.is_new).into() };
         let request =
             Message::Request { id, phase, state, input: Bytes::copy_from_slice(&self.input.bytes()[..length]) };
-        let may_commit = session.host().check_writable().is_ok();
         self.backend.replies.has_flushed = false;
-        match self.exchange(&mut *remote.channel, &request)? {
+        match self.exchange(&mut *remote.channel, &request, Duration::MAX)? {
             Some(Message::Done(done)) if done.consumed <= length => {
                 self.backend.session.import(&done.state)?;
                 self.accept(&done)?;
@@ -161,7 +177,7 @@ impl Connection<'_> {
                 self.remote = Some(Remote { is_new: false, is_active, has_transaction, has_resources, ..remote });
                 Ok(())
             }
-            None => self.recover(remote, id, length, may_commit),
+            None => self.recover(remote, id, length),
             other => Err(self.close(other)),
         }
     }
@@ -189,12 +205,19 @@ impl Connection<'_> {
         Ok(self.router.open()?.map(remote))
     }
 
-    /// Sends a message, passes pages on to the client, and returns the last reply; `None` after a disconnection.
-    fn exchange(&mut self, channel: &mut dyn Channel, message: &Message) -> Result<Option<Message>, Stop> {
+    /// Sends a message, passes pages on to the client, and returns the last reply; `None` if there is none.
+    fn exchange(
+        &mut self,
+        channel: &mut dyn Channel,
+        message: &Message,
+        deadline: Duration,
+    ) -> Result<Option<Message>, Stop> {
         let process = self.backend.session.process().clone();
         // If this fails, so does `receive`, after any last message.
         let _ = channel.send(message.encode(), false);
-        while let Ok(received) = channel.receive(RETRY_AFTER) {
+        while process.now() < deadline
+            && let Ok(received) = channel.receive(RETRY_AFTER)
+        {
             match received.map(Message::decode) {
                 Some(Some(Message::Page(output))) => self.send(&output)?,
                 Some(last) => return Ok(last),
@@ -250,6 +273,7 @@ impl Connection<'_> {
     fn refuse(&mut self, error: &Error) -> Result<(), Stop> {
         let length = self.next_message(0)?;
         if self.backend.enter(self.input.bytes()[0])? {
+            self.owes_error = false;
             self.backend.fail(error);
         }
         self.consume(length);
@@ -257,12 +281,12 @@ impl Connection<'_> {
     }
 
     /// The primary's reply to a request of `length` bytes was lost. Finds out whether the request committed anything.
-    fn recover(&mut self, remote: Remote, before: CommitId, length: usize, may_commit: bool) -> Result<(), Stop> {
+    fn recover(&mut self, remote: Remote, before: CommitId, length: usize) -> Result<(), Stop> {
         let Remote { channel, has_transaction, has_resources, .. } = remote;
         drop(channel);
         self.losses += 1;
         let has_sent_rows = self.backend.replies.has_flushed;
-        let (number, receipt) = if may_commit { self.resolve()? } else { (0, Bytes::new()) };
+        let (number, receipt) = if before.session != 0 { self.resolve()? } else { (0, Bytes::new()) };
         match Message::decode(receipt) {
             _ if number <= before.number && has_sent_rows => Err(self.backend.session.primary_lost().into()),
             _ if number <= before.number && (has_transaction || has_resources) => {
@@ -299,7 +323,7 @@ impl Connection<'_> {
                 }
             } else if let Ok(Some(mut channel)) = self.router.open()
                 && let Some(Message::Resolved(number, receipt)) =
-                    self.exchange(&mut *channel, &Message::Resolve(self.last_commit))?
+                    self.exchange(&mut *channel, &Message::Resolve(self.last_commit), deadline)?
             {
                 return Ok((number, receipt));
             }
@@ -317,8 +341,10 @@ impl Connection<'_> {
         if has_resources {
             return Err(resources_lost().into());
         } else if has_transaction {
+            self.owes_error =
+                self.backend.phase == Phase::Extended && self.backend.session.status() == Status::Implicit;
             self.backend.session.lose_transaction();
-            if !matches!(self.backend.phase, Phase::Ready | Phase::Skipping) {
+            if matches!(self.backend.phase, Phase::SimpleCopy | Phase::ExtendedCopy) {
                 self.backend.fail(&self.backend.session.primary_lost());
             }
         }

@@ -10,12 +10,13 @@
 //! One document is one world: what its first block starts, its last block may use. A document whose first line starts
 //! none gets the one of `cargo xtask dev`.
 
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use crate::failure::{Failure, While};
-use crate::setup::debian;
+use crate::setup::{self, debian};
 use crate::tally::Tally;
 use crate::{cargo, process, workspace, world};
 
@@ -58,26 +59,27 @@ fn documents(named: &[String]) -> Result<Vec<PathBuf>, Failure> {
 
 fn run_documents(documents: &[PathBuf]) -> Result<Tally, Failure> {
     debian::redis()?;
+    let programs = search_path()?;
     let mut tally = Tally::default();
     for path in documents {
         let text = std::fs::read_to_string(path).during(format!("read {}", workspace::shown(path)))?;
         let lines = runnable_lines(&text);
         if !lines.is_empty() {
             println!("--- {}", workspace::shown(path));
-            tally = tally.and(&run_document(&lines));
+            tally = tally.and(&run_document(&lines, &programs));
         }
     }
     if tally.passed == 0 { Err(Failure::new("no document has a block marked `sh run`")) } else { Ok(tally) }
 }
 
 /// Stops at the first line that does not hold: what comes after it builds on it. At least one line.
-fn run_document(lines: &[Line]) -> Tally {
+fn run_document(lines: &[Line], programs: &OsStr) -> Tally {
     let mut world = None;
     let mut passed = 0;
     let given = Line { number: lines[0].number, command: "cargo xtask dev".to_owned(), prints: None, pasted: false };
     let given = (!starts_a_world(&lines[0].command)).then_some(&given);
     for line in given.into_iter().chain(lines) {
-        match run_line(line, &mut world) {
+        match run_line(line, programs, &mut world) {
             Ok(()) => passed += 1,
             Err(failure) => {
                 println!("line {}: {failure}", line.number);
@@ -88,19 +90,19 @@ fn run_document(lines: &[Line]) -> Tally {
     Tally::passed(passed)
 }
 
-fn run_line(line: &Line, world: &mut Option<Running>) -> Result<(), Failure> {
+fn run_line(line: &Line, programs: &OsStr, world: &mut Option<Running>) -> Result<(), Failure> {
     println!("$ {}", line.command);
     if starts_a_world(&line.command) {
         *world = None;
-        *world = Some(Running::start(&line.command)?);
+        *world = Some(Running::start(&line.command, programs)?);
         return Ok(());
     }
     let Some(prints) = &line.prints else {
-        return process::output(&mut shell(&line.command)).map(drop);
+        return process::output(&mut shell(&line.command, programs)).map(drop);
     };
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let printed = process::output(&mut shell(&line.command));
+        let printed = process::output(&mut shell(&line.command, programs));
         let holds = |text: &String| if line.pasted { has_in_order(text, prints) } else { text.trim() == prints };
         if printed.as_ref().is_ok_and(holds) {
             return Ok(());
@@ -122,12 +124,17 @@ fn starts_a_world(command: &str) -> bool {
     command.starts_with("cargo xtask dev") || command.starts_with("lightcone dev")
 }
 
-/// Bash with our programs first on the path, as the README tells its reader to have them.
-fn shell(line: &str) -> Command {
+/// Our programs come first, as the README tells its reader to have them, and `psql` and `pgbench` last.
+fn search_path() -> Result<OsString, Failure> {
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     let ours = std::iter::once(workspace::programs()).chain(std::env::split_paths(&inherited));
+    let joined = std::env::join_paths(ours.chain([setup::postgresql()?]));
+    Ok(joined.unwrap_or(inherited))
+}
+
+fn shell(line: &str, programs: &OsStr) -> Command {
     let mut command = process::command("bash");
-    command.env("PATH", std::env::join_paths(ours).unwrap_or(inherited)).args(["-c", line]);
+    command.env("PATH", programs).args(["-c", line]);
     command
 }
 
@@ -135,10 +142,11 @@ fn shell(line: &str) -> Command {
 struct Running(Child);
 
 impl Running {
-    fn start(line: &str) -> Result<Self, Failure> {
+    fn start(line: &str, programs: &OsStr) -> Result<Self, Failure> {
         let log = workspace::target().join("worlds/docs-log.txt");
         std::fs::create_dir_all(workspace::target().join("worlds")).during("create a directory for the log")?;
-        world::start_until_ready(&mut shell(&format!("exec {line}")), &log, Duration::from_secs(900)).map(Self)
+        world::start_until_ready(&mut shell(&format!("exec {line}"), programs), &log, Duration::from_secs(900))
+            .map(Self)
     }
 }
 

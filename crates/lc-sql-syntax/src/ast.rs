@@ -10,8 +10,8 @@ mod statement;
 
 pub use ddl::{
     AlterAction, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs,
-    CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, ReferentialAction,
-    SequenceOption,
+    CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, OnCommit,
+    ReferentialAction, SequenceOption,
 };
 pub use expr::{
     Call, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnit, IsTest, Literal, OrderBy, Quantifier,

@@ -27,7 +27,7 @@ use lc_sql_types::{Error, Result, SqlState};
 
 pub(crate) use lookup::{find_column, find_relation, lock_tables, open_table, vacuum};
 pub(crate) use names::clip;
-pub(crate) use namespace::drop_temporary;
+pub(crate) use namespace::{drop_at_commit, drop_temporary};
 
 use crate::context::Context;
 use crate::schema::Object;

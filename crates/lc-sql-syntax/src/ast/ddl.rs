@@ -74,6 +74,13 @@ pub struct CreateTable {
     pub constraints: Vec<Constraint>,
     pub like: Vec<Like>,
     pub options: Vec<NamedOption>,
+    pub on_commit: Option<OnCommit>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnCommit {
+    PreserveRows,
+    Drop,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -94,6 +101,7 @@ pub struct CreateTableAs {
     pub options: Vec<NamedOption>,
     pub query: Box<Query>,
     pub with_data: bool,
+    pub on_commit: Option<OnCommit>,
 }
 
 /// A column. The parser has refused conflicting clauses; `serial` is still a type name.

@@ -5,7 +5,7 @@ use lc_sql_types::Result;
 use super::Parser;
 use crate::ast::{
     ColumnDef, Constraint, ConstraintKind, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Identity,
-    KeyConstraint, Like, Name, NamedOption, Pos, ReferentialAction,
+    KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction,
 };
 use crate::{syntax_error, unsupported};
 
@@ -17,11 +17,11 @@ impl Parser<'_> {
         let (if_not_exists, name) = (self.eat("if not exists"), self.name()?);
         self.refuse("CREATE TABLE ...", &["of", "partition of"])?;
         if !self.sees("(") || matches!(self.peek(2).text, "," | ")") {
-            let (columns, options) = (self.optional_tuple(Self::identifier)?, self.table_options()?);
+            let (columns, (options, on_commit)) = (self.optional_tuple(Self::identifier)?, self.table_options()?);
             self.expect("as")?.refuse("CREATE TABLE AS", &["execute"])?;
             let query = self.query()?;
             let with_data = self.eat("with data") || !self.eat("with no data");
-            let table = CreateTableAs { name, if_not_exists, temporary, columns, options, query, with_data };
+            let table = CreateTableAs { name, if_not_exists, temporary, columns, options, query, with_data, on_commit };
             return Ok(Ddl::CreateTableAs(table));
         }
         let (mut columns, mut constraints, mut like) = (Vec::new(), Vec::new(), Vec::new());
@@ -34,8 +34,17 @@ impl Parser<'_> {
             Ok(())
         };
         self.unless("( )", |p| p.parens(|p| p.list(element)))?;
-        let options = self.table_options()?;
-        Ok(Ddl::CreateTable(CreateTable { name, if_not_exists, temporary, columns, constraints, like, options }))
+        let (options, on_commit) = self.table_options()?;
+        Ok(Ddl::CreateTable(CreateTable {
+            name,
+            if_not_exists,
+            temporary,
+            columns,
+            constraints,
+            like,
+            options,
+            on_commit,
+        }))
     }
 
     fn like(&mut self, at: usize) -> Result<Like> {
@@ -49,12 +58,13 @@ impl Parser<'_> {
         Ok(Like { table, at, including })
     }
 
-    fn table_options(&mut self) -> Result<Vec<NamedOption>> {
+    fn table_options(&mut self) -> Result<(Vec<NamedOption>, Option<OnCommit>)> {
         self.eat("using heap");
         self.eat("without oids");
         let options = self.storage_options()?;
-        self.refuse("CREATE TABLE ...", &["inherits", "partition by", "using", "on commit", "locality"])?;
-        Ok(options)
+        self.refuse("CREATE TABLE ...", &["inherits", "partition by", "using", "on commit delete rows", "locality"])?;
+        let actions = [("preserve rows", OnCommit::PreserveRows), ("drop", OnCommit::Drop)];
+        Ok((options, self.after("on commit", |p| p.one_of(&actions))?))
     }
 
     pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDef> {

@@ -14,7 +14,9 @@ const PARAMETERS_MAX: usize = 65535;
 
 /// PostgreSQL's types that Lightcone lacks.
 const UNSUPPORTED_TYPES: &str = "bit varbit money xml macaddr macaddr8 point line lseg box path polygon circle \
-    tsvector tsquery jsonpath pg_lsn tid cid xid8 regconfig int4range int8range numrange tsrange tstzrange daterange";
+    tsvector tsquery jsonpath pg_lsn tid cid xid8 regconfig int4range int8range numrange tsrange tstzrange daterange \
+    int4multirange int8multirange nummultirange tsmultirange tstzmultirange datemultirange txid_snapshot pg_snapshot \
+    cstring";
 
 /// A type and its modifier.
 pub(crate) fn resolve_type(cx: &Context, written: &ast::TypeName) -> Result<(Type, i32)> {
@@ -128,6 +130,10 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn cast(&mut self, expr: Expr, (ty, typmod): (Type, i32), pos: u32) -> Result<Expr> {
+        // A cast to `unknown` changes only the position, under which `untyped` would keep this mention for ever.
+        if let (&Op::Parameter(index), Type::UNKNOWN) = (&expr.op, ty) {
+            self.untyped.remove(&(expr.pos, index));
+        }
         Ok(apply_typmod(self.convert_with(expr, ty, typmod, true).map_err(|error| error.at(pos))?, typmod, true))
     }
 

@@ -7,7 +7,7 @@ use lc_sql_syntax::parse_expr;
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, SqlState, bail};
 
-use super::{column, constraint, index, lookup, names, options, save, sequence, text};
+use super::{column, constraint, index, lookup, names, namespace, options, save, sequence, text};
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Object, Oid, Table};
@@ -27,6 +27,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
         }
     });
     let Some(header) = header? else { return Ok(()) };
+    namespace::set_on_commit(cx, &header, create.on_commit)?;
     let (oid, mut table) = (header.oid, empty(cx, header, &create.options)?);
     let (mut declared, mut models) = (Vec::new(), Vec::new());
     for at in 0..=create.columns.len() {
@@ -134,6 +135,7 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     let Some(header) = names::new_relation(cx, &create.name, create.temporary, create.if_not_exists)? else {
         return Ok(None);
     };
+    namespace::set_on_commit(cx, &header, create.on_commit)?;
     let columns = column::of_query(cx, &plan, &create.columns)?;
     // A rerun of the query undoes the writes since its snapshot, and must not undo a new temporary namespace.
     (cx.snapshot, cx.schema) = (cx.txn.refreshed(&cx.snapshot), schema);

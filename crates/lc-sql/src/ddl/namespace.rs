@@ -3,7 +3,7 @@
 //! A temporary table is an ordinary table in a namespace of its session. The session keeps that namespace's name
 //! locked, so a namespace whose name is not locked was left behind by a crash or failover.
 
-use lc_sql_syntax::ast::Name;
+use lc_sql_syntax::ast::{Name, OnCommit};
 use lc_sql_txn::{LockMode, LockWait};
 use lc_sql_types::{Result, SqlState, bail, error};
 
@@ -97,4 +97,24 @@ fn drop_abandoned(cx: &mut Context) -> Result<()> {
 pub(crate) fn drop_temporary(cx: &mut Context) -> Result<()> {
     lookup::refresh(cx)?;
     existing_temporary(cx).map_or(Ok(()), |oid| drop_quietly(cx, Item::whole(oid)))
+}
+
+pub(super) fn set_on_commit(cx: &mut Context, table: &Header, action: Option<OnCommit>) -> Result<()> {
+    if action.is_some() && !is_temporary(&cx.schema, table.namespace) {
+        bail!(INVALID_TABLE_DEFINITION, "ON COMMIT can only be used on temporary tables");
+    } else if action == Some(OnCommit::Drop) {
+        cx.session.dropped_at_commit.push(table.oid);
+    }
+    Ok(())
+}
+
+/// Drops the tables with `ON COMMIT DROP`, unless a `DROP` or a rollback to a savepoint has removed them.
+pub(crate) fn drop_at_commit(cx: &mut Context) -> Result<()> {
+    lookup::refresh(cx)?;
+    for oid in std::mem::take(&mut cx.session.dropped_at_commit) {
+        if cx.schema.object(oid).is_some() {
+            drop_quietly(cx, Item::whole(oid))?;
+        }
+    }
+    Ok(())
 }

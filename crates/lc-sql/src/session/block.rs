@@ -81,10 +81,15 @@ impl Session {
         if !self.state.deferred.is_empty() {
             table::check_deferred(&mut self.context()?)?;
         }
-        self.store_held_cursors()
+        self.store_held_cursors()?;
+        if !self.state.dropped_at_commit.is_empty() {
+            crate::ddl::drop_at_commit(&mut self.context()?)?;
+        }
+        Ok(())
     }
 
-    pub(super) fn rollback(&mut self) {
+    /// Ends the transaction without its writes.
+    pub fn rollback(&mut self) {
         self.txn.rollback();
         self.end_transaction(false);
     }
@@ -94,6 +99,7 @@ impl Session {
         let chained = self.block.is_chained.then(|| MODES.map(|name| state.settings.get(name).ok().map(str::to_owned)));
         self.portals.retain(|_, portal| portal.outlives_transaction(is_committed));
         state.settings.end_transaction(is_committed);
+        state.dropped_at_commit.clear();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
         (self.copy, self.block) = (None, Block::default());
         for (name, value) in MODES.into_iter().zip(chained.into_iter().flatten()) {

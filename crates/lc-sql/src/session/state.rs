@@ -12,7 +12,7 @@ use super::process::Activity;
 use super::settings::Settings;
 use super::{Database, Engine, Host, Login, Process, Thread};
 use crate::memory::MemoryPool;
-use crate::schema::SchemaReader;
+use crate::schema::{Oid, SchemaReader};
 use crate::sequence::SequenceValues;
 use crate::table::Deferred;
 
@@ -42,6 +42,8 @@ pub(crate) struct State {
     pub sequences: SequenceValues,
     /// The schema of the session's temporary tables, once it has one.
     pub temporary: Option<String>,
+    /// The tables that the transaction has created with `ON COMMIT DROP`.
+    pub dropped_at_commit: Vec<Oid>,
     /// The unnamed statement has the empty name.
     pub prepared: BTreeMap<String, Prepared>,
     pub(super) prepared_bytes: usize,
@@ -84,6 +86,7 @@ impl State {
             deferred: Deferred::default(),
             sequences: SequenceValues::default(),
             temporary: None,
+            dropped_at_commit: Vec::new(),
             prepared: BTreeMap::new(),
             prepared_bytes: 0,
             notices: Vec::new(),

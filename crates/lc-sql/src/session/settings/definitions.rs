@@ -103,6 +103,11 @@ impl Definition {
         let is = |other: &&&str| other.eq_ignore_ascii_case(value);
         let normal = match self.kind {
             Bool => parse_bool(value).map(|on| if on { "on" } else { "off" }.to_owned()),
+            Choice(_)
+                if self.name == "IntervalStyle" && ["postgres_verbose", "sql_standard"].iter().any(|it| is(&it)) =>
+            {
+                return Err(Error::unsupported(format_args!("IntervalStyle = \"{value}\"")));
+            }
             Choice(choices) => choices.iter().find(is).map(ToString::to_string),
             DateStyle => date_style(value)?,
             Fixed => bail!(CANT_CHANGE_RUNTIME_PARAM, "parameter \"{}\" cannot be changed", self.name),

@@ -1,0 +1,21 @@
+-- Temporary tables that end with their transaction.
+CREATE TABLE permanent (a int) ON COMMIT PRESERVE ROWS;
+CREATE TEMP TABLE staged (a int) ON COMMIT DROP;
+TABLE staged;
+BEGIN;
+CREATE TEMP TABLE staged (a serial PRIMARY KEY, b int REFERENCES staged INITIALLY DEFERRED) ON COMMIT DROP;
+INSERT INTO staged (b) VALUES (2), (1);
+CREATE TEMP TABLE copied ON COMMIT DROP AS TABLE staged;
+CREATE TEMP VIEW shown AS TABLE copied;
+SAVEPOINT s;
+CREATE TEMP TABLE kept (a int) ON COMMIT DROP;
+ROLLBACK TO s;
+CREATE TEMP TABLE kept ON COMMIT PRESERVE ROWS AS TABLE shown;
+CREATE TEMP TABLE IF NOT EXISTS kept (a int) ON COMMIT DROP;
+DECLARE held CURSOR WITH HOLD FOR TABLE staged;
+COMMIT;
+FETCH ALL FROM held;
+TABLE kept;
+SELECT relname FROM pg_class WHERE relnamespace = pg_my_temp_schema();
+-- refused
+CREATE TEMP TABLE emptied (a int) ON COMMIT DELETE ROWS;

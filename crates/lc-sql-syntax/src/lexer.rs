@@ -2,10 +2,10 @@
 
 mod quoted;
 
+use lc_sql_types::keyword::{Usage, usage};
 use lc_sql_types::{Error, Result, SqlState};
 
 use crate::ast::Pos;
-use crate::keyword::{Usage, usage};
 use crate::{syntax_error, unsupported};
 
 /// Enough for an `INSERT` of a million values. A token and its share of the tree take about 100 bytes.

@@ -7,7 +7,6 @@
 //! Start: [`ast::Statement`], then [`parse_script`] and parser/statement.rs.
 
 pub mod ast;
-mod keyword;
 mod lexer;
 mod parser;
 mod print;
@@ -15,10 +14,10 @@ pub mod visit;
 
 use std::ops::Range;
 
+pub use lc_sql_types::quote_ident;
 use lc_sql_types::{Error, Result, SqlState};
 
 use crate::ast::{Expr, Name, Pos, Query, Statement, TypeName};
-pub use crate::keyword::quote_ident;
 use crate::parser::Parser;
 
 /// The levels that a statement may have. Each operator of `a + b + c` is a level, and so is each join or `UNION`;

@@ -15,10 +15,10 @@ mod type_name;
 
 use std::mem;
 
+use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Error, Result, SqlState};
 
 use crate::ast::{Ident, Name, Pos};
-use crate::keyword::Usage;
 use crate::lexer::{self, Kind, NEAR_BYTES_MAX, Token, Tokens};
 use crate::{DEPTH_MAX, Script, syntax_error, unsupported};
 

@@ -2,7 +2,6 @@
 
 pub(crate) mod bytea;
 mod containers;
-pub(crate) mod quoting;
 
 use std::fmt::LowerExp;
 use std::io::Write;

@@ -155,6 +155,7 @@ fn source(table: &str) -> Source {
         "constraint_column_usage" => Tables(standard::constraint_columns, &[]),
         "key_column_usage" => Tables(standard::key_columns, TABLE_NAME),
         "referential_constraints" => Tables(standard::foreign_keys, &[]),
+        "routines" => Other(standard::routines),
         "schemata" => Other(standard::schemata),
         "sequences" => Relations(standard::sequence, &[("sequence_name", Name)]),
         "table_constraints" => Tables(standard::constraints, TABLE_NAME),

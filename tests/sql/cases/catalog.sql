@@ -93,3 +93,9 @@ SELECT name, parameter_types, from_sql FROM pg_prepared_statements;
 SET lock_timeout = '2s';
 SELECT setting, unit, vartype, source, reset_val FROM pg_settings WHERE name = 'lock_timeout';
 SELECT * FROM pg_timezone_names WHERE name = 'Asia/Tokyo';
+SELECT * FROM pg_get_keywords() WHERE catcode <> 'U';
+SELECT DISTINCT routine_schema, routine_name, routine_type, data_type FROM information_schema.routines
+    WHERE routine_name IN ('md5', 'count', 'string_to_array') OR routine_schema = 'public';
+SELECT has_schema_privilege('nobody', 'public', 'usage');
+-- refused
+SELECT has_schema_privilege('pg_database_owner', 'public', 'usage');

@@ -1,12 +1,12 @@
 //! Function calls with their windows, and the expressions that begin with a keyword.
 
+use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Result, SqlState};
 
 use super::{Parser, builtin};
 use crate::ast::{
     Call, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnit, Literal, Name, Pos, TypeName, Window,
 };
-use crate::keyword::Usage;
 use crate::lexer::Kind;
 use crate::{error_at, syntax_error, unsupported};
 

@@ -1,11 +1,11 @@
 //! Expressions, by precedence climbing.
 
+use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Result, SqlState};
 
 use super::call::builtin_call;
 use super::{Parser, builtin, name_from};
 use crate::ast::{Expr, ExprKind, IsTest, Literal, Pos, Quantifier, Subscript, TypeName};
-use crate::keyword::Usage;
 use crate::lexer::Kind;
 use crate::{error_at, syntax_error};
 

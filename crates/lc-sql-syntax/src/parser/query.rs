@@ -1,6 +1,7 @@
 //! `SELECT`, `VALUES`, set operations and the `FROM` clause.
 
 use lc_sql_types::Result;
+use lc_sql_types::keyword::{NEED_AS, Usage};
 
 use super::call::builtin_call;
 use super::{Parser, name_from};
@@ -9,7 +10,6 @@ use crate::ast::{
     LockStrength, LockWait, Locking, Name, OrderBy, Pos, Query, QueryBody, Select, SelectItem, SetOperator, TableRef,
     With,
 };
-use crate::keyword::{NEED_AS, Usage};
 use crate::lexer::Kind;
 use crate::{syntax_error, unsupported};
 

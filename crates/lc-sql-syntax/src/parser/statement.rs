@@ -1,5 +1,6 @@
 //! The choice of a statement by its first word, and the statements that act on a session.
 
+use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Error, Result, SqlState};
 
 use super::Parser;
@@ -7,7 +8,6 @@ use crate::ast::{
     Ddl, DeclareCursor, Discard, FetchDirection, Isolation, LockMode, NamedOption, Pos, Set, SetValue, Statement,
     Transaction, TransactionModes,
 };
-use crate::keyword::Usage;
 use crate::lexer::Kind;
 use crate::{syntax_error, unsupported};
 

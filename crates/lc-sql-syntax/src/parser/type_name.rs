@@ -1,11 +1,11 @@
 //! Type names, and the literals that begin with one.
 
+use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Result, SqlState};
 
 use super::{Parser, builtin, name_from};
 use crate::ast::{Expr, ExprKind, Literal, TypeName};
 use crate::error_at;
-use crate::keyword::Usage;
 use crate::lexer::Kind;
 
 /// The fields of an interval, each with its bit in PostgreSQL's type modifier. A range stays within one group.

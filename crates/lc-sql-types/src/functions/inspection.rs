@@ -1,6 +1,7 @@
-//! Functions about values and types: NULLs, sizes and the labels of enums.
+//! Functions about values and types: NULLs, sizes, keywords and the labels of enums.
 
 use super::{Call, Definition, count, math, ok, scalar, set};
+use crate::keyword::{KEYWORDS, NEED_AS, Usage};
 use crate::numeric::Rounding;
 use crate::{Numeric, Result, Value, encode_value};
 
@@ -13,6 +14,9 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("enum_first", "(anyenum) anyenum", |c, _| ok(labels(c)?.into_iter().next())).takes_nulls().stable(),
     scalar("enum_last", "(anyenum) anyenum", |c, _| ok(labels(c)?.pop())).takes_nulls().stable(),
     scalar("enum_range", "(anyenum, anyenum?) anyarray", enum_range).takes_nulls().stable(),
+    set("pg_get_keywords", "() (word text, catcode char, barelabel bool, catdesc text, baredesc text)", |_, _| {
+        Ok(Box::new(KEYWORDS.iter().map(|(word, usage)| Ok(keyword(word, *usage)))))
+    }),
     // No table is a partition.
     set("pg_partition_ancestors", "(regclass) (relid regclass)", |_, _| Ok(Box::new(std::iter::empty()))).stable(),
 ];
@@ -44,4 +48,16 @@ fn enum_range(call: &Call, args: &[Value]) -> Result<Value> {
         labels.retain(|label| (first.is_null() || label >= first) && label <= last);
     }
     Ok(Value::array(labels))
+}
+
+fn keyword(word: &str, usage: Usage) -> Vec<Value> {
+    let (code, description) = match usage {
+        Usage::Anywhere => ("U", "unreserved"),
+        Usage::Column => ("C", "unreserved (cannot be function or type name)"),
+        Usage::Function => ("T", "reserved (can be function or type name)"),
+        Usage::Reserved => ("R", "reserved"),
+    };
+    let is_bare = !NEED_AS.contains(&word);
+    let label = if is_bare { "can be bare label" } else { "requires AS" };
+    vec![word.into(), code.into(), is_bare.into(), description.into(), label.into()]
 }

@@ -68,7 +68,7 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("split_part", "(text, text, int4) text", split_part),
     scalar("string_to_array", "(text, text, text?) text[]", |_, a| string_to_array(a)).takes_nulls(),
     set("string_to_table", "(text, text, text?) text", |_, a| unnest(string_to_array(a)?)).takes_nulls(),
-    scalar("quote_ident", "(text) text", |_, a| checked_text(quote_ident(a[0].as_str()?))),
+    scalar("quote_ident", "(text) text", |_, a| checked_text(quote_ident(a[0].as_str()?).into_owned())),
     scalar("quote_literal", "(text) text", quote_nullable),
     scalar("quote_literal", "(anyelement) text", quote_nullable).stable(),
     scalar("quote_nullable", "(text) text", quote_nullable).takes_nulls(),
@@ -244,7 +244,7 @@ fn format(call: &Call, args: &[Value]) -> Result<Value> {
         let text = match (scanner.advance(), argument(chosen)?) {
             (Some('s'), text) => text.unwrap_or_default(),
             (Some('L'), text) => text.map_or("NULL".to_owned(), |text| quote_literal(&text)),
-            (Some('I'), Some(name)) => quote_ident(&name),
+            (Some('I'), Some(name)) => quote_ident(&name).into_owned(),
             (Some('I'), None) => bail!(NULL_VALUE_NOT_ALLOWED, "null values cannot be formatted as an SQL identifier"),
             _ => bail!(INVALID_PARAMETER_VALUE, "unrecognized format() type specifier"),
         };

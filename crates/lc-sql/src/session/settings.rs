@@ -228,7 +228,7 @@ pub(super) fn value_of(set: &Set) -> Result<Option<String>> {
         bail!(INVALID_PARAMETER_VALUE, "SET {} takes only one argument", set.name);
     }
     let text = |value: &SetValue| match value {
-        SetValue::Text(name) if kind == Some(Kind::Path) => Ok(quote_ident(name)),
+        SetValue::Text(name) if kind == Some(Kind::Path) => Ok(quote_ident(name).into_owned()),
         SetValue::Text(text) | SetValue::Number(text) => Ok(text.clone()),
         SetValue::Interval(text) => {
             hours_of(text).ok_or_else(|| Error::unsupported("a time zone interval other than HH:MM"))

@@ -56,6 +56,10 @@ pub(super) static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
 });
 
 impl Procedure {
+    pub fn is_aggregate(&self) -> bool {
+        matches!(self.body, Some(Body::Aggregate(_) | Body::OrderedSet(_)))
+    }
+
     pub fn arguments(&self, separator: &str) -> String {
         Vec::from_iter(self.args.iter().map(Type::to_string)).join(separator)
     }
@@ -85,7 +89,7 @@ pub(super) fn conversion_oids(ty: Type) -> [Oid; 4] {
 
 pub(super) fn procedures(rows: &mut Rows) -> Result<()> {
     for (procedure, oid) in PROCEDURES.iter().zip(1..) {
-        let kind = if matches!(procedure.body, Some(Body::Aggregate(_) | Body::OrderedSet(_))) { "a" } else { "f" };
+        let kind = if procedure.is_aggregate() { "a" } else { "f" };
         let volatility = match procedure.volatility {
             Volatility::Immutable => "i",
             Volatility::Stable => "s",

@@ -85,23 +85,22 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     to_regtype (TEXT) -> REGTYPE = |cx, args| find(cx, Type::REGTYPE, args);
 
     has_table_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, "select insert update delete truncate references trigger", has_relation)
+        privilege(cx, args, ["select", "insert update delete truncate references trigger"], has_relation)
     };
     has_any_column_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, "select insert update references", has_relation)
+        privilege(cx, args, ["select", "insert update references"], has_relation)
     };
     has_sequence_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, "usage select update", has_relation)
+        privilege(cx, args, ["select", "usage update"], has_relation)
     };
     has_schema_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, "create usage", |cx, namespace| match namespace {
+        privilege(cx, args, ["usage", "create"], |cx, namespace| match namespace {
             Value::Int(oid) => Ok(names::namespace_name(&cx.schema, *oid as Oid).is_some()),
             name => names::namespace_oid(&cx.schema, name.as_str()?).map(|_| true),
         })
     };
-    has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, "create connect temp temporary", |cx, wanted| Ok(database(cx, wanted)?.is_some()))
-    };
+    has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+        database_privilege;
     pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT) -> BOOL = has_role;
 
     pg_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
@@ -238,31 +237,63 @@ fn find(cx: &Context, ty: Type, args: &[Value]) -> Result<Value> {
     }
 }
 
-/// The arguments are an optional user, an object and privileges. No object restricts its use: rights are those of the
-/// ACL, and apply to a whole database.
-fn privilege(cx: &Context, args: &[Value], known: &str, exists: fn(&Context, &Value) -> Result<bool>) -> Result<Value> {
-    if let [user, _, _] = args
-        && user.as_str()? != "public"
-    {
-        names::role_oid(cx, user.as_str()?)?;
+/// The arguments are an optional user, an object and privileges, of which one suffices. Rights are those of the ACL, and
+/// apply to a whole database. `kinds` lists the privileges of every user who can connect, and those of writers.
+fn privilege(
+    cx: &Context,
+    args: &[Value],
+    kinds: [&str; 2],
+    exists: fn(&Context, &Value) -> Result<bool>,
+) -> Result<Value> {
+    let user = if let [user, _, _] = args { user.as_str()? } else { &cx.session.user };
+    let is_superuser = is_superuser(cx, user)?;
+    if !is_superuser && user != cx.session.user {
+        return Err(Error::unsupported("testing the privileges of another user"));
     }
     let exists = exists(cx, &args[args.len() - 2])?;
-    for name in args[args.len() - 1].as_str()?.split(',').map(str::trim) {
-        if !known.split(' ').any(|known| known == name.to_ascii_lowercase().trim_end_matches(" with grant option")) {
-            bail!(INVALID_PARAMETER_VALUE, "unrecognized privilege type: \"{name}\"");
+    let may_write = cx.session.host.may_write();
+    let is_held = |(kind, grants): (usize, bool)| is_superuser || !grants && (kind == 0 || may_write);
+    let wanted = privileges(&args[args.len() - 1], &kinds)?;
+    Ok(exists.then(|| wanted.into_iter().any(is_held)).into())
+}
+
+/// For each name in the list, its position in `kinds`, and whether the right to grant it is meant.
+fn privileges(list: &Value, kinds: &[&str]) -> Result<Vec<(usize, bool)>> {
+    let parse = |written: &str| {
+        let name = written.to_ascii_lowercase();
+        let granted = name.strip_suffix(" with grant option");
+        match kinds.iter().position(|kind| kind.split(' ').any(|known| known == granted.unwrap_or(&name))) {
+            Some(kind) => Ok((kind, granted.is_some())),
+            None => bail!(INVALID_PARAMETER_VALUE, "unrecognized privilege type: \"{written}\""),
         }
+    };
+    list.as_str()?.split(',').map(str::trim).map(parse).collect()
+}
+
+fn is_superuser(cx: &Context, user: &str) -> Result<bool> {
+    if user != "public" && user != cx.session.user {
+        names::role_oid(cx, user)?;
     }
-    Ok(exists.then_some(true).into())
+    Ok(cluster::all_roles(cx).iter().any(|role| role.name == user && role.is_superuser))
+}
+
+fn database_privilege(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let is_other = database(cx, &args[args.len() - 2])?.is_some_and(|oid| oid != cx.session.database.oid);
+    if is_other && !is_superuser(cx, &cx.session.user)? {
+        // The session knows only its rights on its own database.
+        return Ok(Value::Null);
+    }
+    privilege(cx, args, ["connect", "create temp temporary"], |cx, wanted| Ok(database(cx, wanted)?.is_some()))
 }
 
 fn has_role(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    privilege(cx, args, "member usage", |_, _| Ok(true))?;
+    privileges(&args[args.len() - 1], &["member usage"])?;
     let name = if let [user, _, _] = args { user.as_str()? } else { &cx.session.user };
     let role = match &args[args.len() - 2] {
         Value::Int(oid) => *oid as Oid,
         role => names::role_oid(cx, role.as_str()?)?,
     };
-    Ok(cluster::all_roles(cx).iter().any(|user| user.name == name && (user.is_superuser || user.oid == role)).into())
+    Ok((names::role_oid(cx, name)? == role || is_superuser(cx, name)?).into())
 }
 
 fn size(cx: &Context, wanted: &Value, with_itself: bool, with_indexes: bool) -> Result<Value> {

@@ -3,7 +3,7 @@
 use lc_sql_types::{Result, Type};
 
 use super::scan::Rows;
-use super::{definition, deparse, names, relations, types};
+use super::{built_in, definition, deparse, names, relations, types};
 use crate::schema::{Column, ColumnDefault, ConstraintKind, Relation, Sequence, Table};
 
 fn yes_or_no(condition: bool) -> &'static str {
@@ -13,6 +13,20 @@ fn yes_or_no(condition: bool) -> &'static str {
 pub(super) fn schemata(rows: &mut Rows) -> Result<()> {
     for (_, name, owner) in names::namespaces(&rows.cx.schema) {
         row! { rows; catalog_name: rows.database(), schema_name: name, schema_owner: owner }
+    }
+    Ok(())
+}
+
+pub(super) fn routines(rows: &mut Rows) -> Result<()> {
+    for (procedure, oid) in built_in::PROCEDURES.iter().zip(1..) {
+        let result = if procedure.result.category() == 'A' { "ARRAY".to_owned() } else { procedure.result.to_string() };
+        row! { rows;
+            specific_catalog: rows.database(), specific_schema: "pg_catalog",
+            specific_name: format!("{}_{oid}", procedure.name), routine_catalog: rows.database(),
+            routine_schema: "pg_catalog", routine_name: &*procedure.name,
+            routine_type: (!procedure.is_aggregate()).then_some("FUNCTION"), data_type: result,
+            routine_body: "EXTERNAL", external_language: "INTERNAL",
+        }
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! In:    bytes, found by libFuzzer, which watches the coverage they reach.
 //! Out:   nothing; a panic, an overflow, an allocation out of proportion or a hang is a finding.
-//! Never: sockets, real disks, real time; a second implementation of what it tests.
+//! Never: sockets, real disks; real time, except in SQL sessions; a second implementation of what it tests.
 //! Proof: `canary` has a mistake on purpose, and `cargo xtask fuzz` fails unless it is found; tests/seeds/main.rs reads every seed.
 //! Start: `run` in any module; each is one target.
 
@@ -30,6 +30,8 @@ pub mod resp_commands;
 pub mod resp_requests;
 pub mod script_libraries;
 pub mod session_tokens;
+pub mod sql_messages;
+pub mod sql_statements;
 
 /// Inputs are at most some kilobytes. Whoever needs this much for one believed a length that a stranger wrote.
 #[global_allocator]

@@ -7,6 +7,7 @@ mod entries;
 mod frames;
 mod rdb;
 mod sequences;
+mod sql;
 mod texts;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ const TARGETS: &[(&str, Target)] = &[
     ("resp_requests", lc_fuzz::resp_requests::run),
     ("script_libraries", lc_fuzz::script_libraries::run),
     ("session_tokens", lc_fuzz::session_tokens::run),
+    ("sql_messages", lc_fuzz::sql_messages::run),
+    ("sql_statements", lc_fuzz::sql_statements::run),
 ];
 
 fn seeds() -> Vec<Seed> {
@@ -46,6 +49,7 @@ fn seeds() -> Vec<Seed> {
         bytes_of_raft::seeds(),
         rdb::seeds(),
         documents::seeds(),
+        sql::seeds(),
     ]
     .concat()
 }

@@ -304,3 +304,41 @@ def test_workers_that_skip_locked_rows_take_each_job_once(clients):
 
     on_all(clients, work)
     assert sorted(taken) == list(range(1, 101))
+
+
+def begin_snapshot(client: Client) -> None:
+    client.begin("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; TABLE parent")
+
+
+@pytest.mark.parametrize(
+    ("change", "outcome"),
+    [
+        ("UPDATE cascading SET parent = 1", "40001"),
+        ("INSERT INTO cascading VALUES (1)", "40001"),
+        ("INSERT INTO cascading VALUES (2)", "DELETE 1"),
+        ("INSERT INTO child VALUES (1)", "23503"),
+    ],
+)
+def test_a_cascade_changes_only_rows_that_its_snapshot_shows(clients, change, outcome):
+    first, second, _ = clients
+    first.connection.execute("INSERT INTO cascading VALUES (1)")
+    begin_snapshot(first)
+    second.connection.execute(change)
+    assert first.run("DELETE FROM parent WHERE id = 1") == outcome
+
+
+def test_nextval_follows_each_change_of_its_sequence(clients):
+    first, second, _ = clients
+    begin_snapshot(first)
+    take = "SELECT nextval('numbers'), nextval('numbers')"
+    first.run("SAVEPOINT s")
+    assert first.run(take) == [(1, 2)]
+    first.run("ALTER SEQUENCE numbers RESTART 50")
+    assert first.run(take) == [(50, 51)]
+    first.run("ROLLBACK TO s")
+    assert first.run(take) == [(3, 4)]
+    first.run("COMMIT")
+    second.begin("ALTER SEQUENCE numbers RESTART 100")
+    waiting = first.wait_for(second, take)
+    second.run("COMMIT")
+    assert waiting.result() == [(100, 101)]

@@ -47,7 +47,6 @@ def test_an_empty_table_takes_a_large_load(either):
             copy.write(
                 "".join(f"{number % 19_999:01000}\n" for number in range(20_000))
             )
-        # The two equal values are in different batches of the index build.
         with pytest.raises(psycopg.errors.UniqueViolation):
             connection.execute("CREATE UNIQUE INDEX ON t (a)")
         connection.execute(

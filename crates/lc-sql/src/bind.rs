@@ -58,7 +58,6 @@ pub(crate) struct Dependencies {
 /// What a statement touches, also through views.
 #[derive(Default)]
 pub(crate) struct Effects {
-    pub reads: BTreeSet<Oid>,
     pub writes: BTreeSet<Oid>,
     /// The tables of `FOR UPDATE` and `FOR SHARE`.
     pub locks: BTreeSet<Oid>,

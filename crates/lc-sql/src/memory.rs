@@ -23,6 +23,10 @@ impl MemoryPool {
     pub fn new(limit: usize) -> MemoryPool {
         MemoryPool { limit, used: AtomicUsize::new(0) }
     }
+
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.limit - self.used.load(Ordering::Relaxed)
+    }
 }
 
 /// Memory that is counted against the pool until the reservation is dropped.

@@ -39,6 +39,8 @@ pub(crate) struct Program {
     pub caches: usize,
     /// The error of a constant expression. As in PostgreSQL, it is raised by each execution, even without rows.
     pub failure: Option<Error>,
+    /// The tables and indexes that an execution reads at its snapshot.
+    pub storages: BTreeSet<StorageId>,
     /// The row counts that the plan's choices rest on.
     sizes: BTreeMap<StorageId, f64>,
 }
@@ -55,8 +57,15 @@ struct Planner<'a, 'c> {
 impl Program {
     pub fn plan(cx: &mut Context, main: Subplan, subplans: Vec<Subplan>, slots: usize) -> Result<Program> {
         let wanted = (0..subplans.len()).filter(|id| subplans[*id].usage == Usage::Write).collect();
-        let program =
-            Program { main: Subplan::default(), subplans, slots, caches: 0, failure: None, sizes: BTreeMap::new() };
+        let program = Program {
+            main: Subplan::default(),
+            subplans,
+            slots,
+            caches: 0,
+            failure: None,
+            storages: BTreeSet::new(),
+            sizes: BTreeMap::new(),
+        };
         let mut planner = Planner { cx, program, spreads: BTreeMap::new(), effort: 0, wanted };
         planner.program.main = planner.subplan(main)?;
         let mut planned = BTreeSet::new();
@@ -90,9 +99,17 @@ impl Planner<'_, '_> {
         self.add_caches(&mut subplan);
         finish::prune(&mut subplan);
 
-        subplan
-            .node
-            .visit(&mut |node| self.wanted.extend(if let Step::Cte { id, .. } = node.step { Some(id) } else { None }));
+        subplan.node.visit(&mut |node| match &node.step {
+            Step::Cte { id, .. } => self.wanted.push(*id),
+            Step::Scan(scan) => {
+                let indexes = scan.paths.iter().map(|path| scan.table.indexes[path.index].storage);
+                self.program.storages.extend(indexes.chain([scan.table.storage]));
+            }
+            Step::Modify(modify) if modify.conflict.as_ref().is_some_and(|conflict| !conflict.values.is_empty()) => {
+                self.program.storages.insert(modify.table.storage);
+            }
+            _ => {}
+        });
         subplan.each_expr(&mut |expr| expr.visit(&mut |part| self.wanted.extend(part.subplan())));
         Ok(subplan)
     }

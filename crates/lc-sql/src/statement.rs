@@ -51,8 +51,7 @@ pub(crate) struct Plan {
     /// None if the statement returns no rows.
     pub columns: Option<Vec<ResultColumn>>,
     pub dependencies: Dependencies,
-    /// The relations whose rights the statement needs, also those behind views.
-    pub reads: BTreeSet<Oid>,
+    /// The tables that the statement changes.
     pub writes: BTreeSet<Oid>,
     /// The statement has `FOR UPDATE` or `FOR SHARE`.
     pub locks: bool,
@@ -110,7 +109,6 @@ impl Plan {
             parameters,
             columns: (command == Command::Select || !columns.is_empty()).then_some(columns),
             dependencies,
-            reads: effects.reads,
             writes: effects.writes,
             locks: !effects.locks.is_empty(),
             needs_primary: effects.calls_primary || !locked_tables.is_empty(),

@@ -54,10 +54,15 @@ pub(crate) fn check_interrupts_at(cx: &Context, row: u64) -> Result<()> {
     if row.is_multiple_of(32) { cx.check_interrupts() } else { Ok(()) }
 }
 
-/// Keeps DDL away from a table until the transaction ends. Returns the latest schema, which may lack the table.
+/// Keeps DDL away from a table until the transaction ends. The returned schema may lack the table.
 pub(crate) fn lock_table(cx: &mut Context, table: Oid) -> Result<Arc<Schema>> {
     cx.txn.lock(LockName::Object(table), LockMode::Shared, LockWait::Wait)?;
-    cx.session.schemas.latest(cx.txn)
+    locked_schema(cx)
+}
+
+/// A schema that is up to date for the objects that the transaction has locked.
+pub(crate) fn locked_schema(cx: &mut Context) -> Result<Arc<Schema>> {
+    cx.session.schemas.since_last_lock(cx.txn, &cx.snapshot)
 }
 
 pub(crate) fn lock_row(

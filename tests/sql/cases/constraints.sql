@@ -111,3 +111,14 @@ select * from g;
 alter table g drop z;
 alter table g drop z cascade;
 select * from g;
+
+-- An index shows whether its first column has NULLs, unless it is partial.
+CREATE TABLE gaps (a int, b int, c int);
+INSERT INTO gaps VALUES (1, 1, 1), (NULL, NULL, NULL);
+CREATE UNIQUE INDEX ON gaps (b DESC, a) NULLS NOT DISTINCT;
+CREATE INDEX ON gaps (c) WHERE c > 0;
+ALTER TABLE gaps ADD PRIMARY KEY (a);
+ALTER TABLE gaps ALTER b SET NOT NULL;
+ALTER TABLE gaps ALTER c SET NOT NULL;
+DELETE FROM gaps WHERE a IS NULL;
+ALTER TABLE gaps ADD PRIMARY KEY (a), ALTER b SET NOT NULL, ALTER c SET NOT NULL;

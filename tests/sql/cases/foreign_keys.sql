@@ -117,3 +117,13 @@ insert into book values (5, 5);
 rollback;
 select * from book;
 drop table author, book;
+
+-- An equal key with another scale counts as a change.
+CREATE TABLE scaled (id numeric PRIMARY KEY);
+CREATE TABLE scaled_child (a numeric REFERENCES scaled ON UPDATE CASCADE, b numeric REFERENCES scaled, c numeric REFERENCES scaled ON UPDATE SET NULL, d numeric REFERENCES scaled ON UPDATE RESTRICT);
+INSERT INTO scaled VALUES (1.0), (2.0);
+INSERT INTO scaled_child VALUES (1.0, 1.0, 1.0, 2.0);
+UPDATE scaled SET id = id + 0;
+UPDATE scaled SET id = 1.00 WHERE id = 1;
+UPDATE scaled SET id = 2.00 WHERE id = 2;
+TABLE scaled_child;

@@ -202,8 +202,8 @@ impl Binder<'_, '_> {
             if columns.iter().any(|column| column.name == *name) {
                 bail!(DUPLICATE_COLUMN, "column name \"{name}\" appears more than once in USING clause");
             }
-            let mut left = self.refer(take_common(&mut sides[0], name, "left")?, None, 0)?;
-            let mut right = self.refer(take_common(&mut sides[1], name, "right")?, None, 0)?;
+            let mut left = self.refer(take_common(&mut sides[0], name, "left")?, 0)?;
+            let mut right = self.refer(take_common(&mut sides[1], name, "right")?, 0)?;
             let operands = vec![left.expr.clone(), right.expr.clone()];
             let (ty, typmod) = self.unify(vec![&mut left.expr, &mut right.expr], "JOIN/USING")?;
             let mut merged = match kind {

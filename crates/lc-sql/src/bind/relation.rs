@@ -81,7 +81,7 @@ impl Binder<'_, '_> {
             return Ok((cte.node, Range::new(&name.name, cte.columns)));
         }
         let (schema, alias) = (self.cx.schema.clone(), alias.as_ref().map_or(&name.name, |alias| &alias.name));
-        let (node, range) = match self.look_up(&schema, name)? {
+        Ok(match self.look_up(&schema, name)? {
             Found::System(table, namespace) => {
                 let first = self.allocate(table.columns.len());
                 let column = |(index, &(name, ty)): (usize, &(&str, Type))| Output {
@@ -108,9 +108,7 @@ impl Binder<'_, '_> {
             Found::User(Relation::Index(..)) => {
                 return Err(error!(WRONG_OBJECT_TYPE, "\"{}\" is an index", name.name).at(name.pos.0));
             }
-        };
-        self.effects.reads.extend(range.relation);
-        Ok((node, range))
+        })
     }
 
     /// Within a view, the columns have the names that they had when the view was created.

@@ -179,15 +179,15 @@ pub(super) fn rename(columns: &mut [Output], names: &[String], kind: &str, name:
     Ok(())
 }
 
-/// The only column with this name, and its relation.
-fn find_column<'a>(ranges: impl Iterator<Item = &'a Range>, name: &str) -> Result<Option<(Output, Option<Oid>)>> {
+/// The only column with this name.
+fn find_column<'a>(ranges: impl Iterator<Item = &'a Range>, name: &str) -> Result<Option<Output>> {
     let columns = ranges.flat_map(|range| range.columns.iter().map(move |column| (range, column)));
     let mut found = columns.filter(|(_, column)| column.name == name);
     let Some((range, column)) = found.next() else { return Ok(None) };
     if found.next().is_some() {
         bail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous");
     }
-    Ok(Some((column.clone(), range.permitted()?.relation)))
+    range.permitted().map(|_| Some(column.clone()))
 }
 
 impl Level {
@@ -294,7 +294,7 @@ impl Binder<'_, '_> {
             [range @ .., name] => self.find_range(range).and_then(|range| find_column([range].into_iter(), name)),
         };
         match (found.map_err(|error| error.at(pos))?, names) {
-            (Some((column, relation)), _) => self.refer(column, relation, pos),
+            (Some(column), _) => self.refer(column, pos),
             (None, [name]) if self.find_range(names).is_ok() => Ok(Output::new(name, self.whole_row(names, pos)?)),
             (None, [.., name]) if SYSTEM_COLUMNS.contains(&name.as_str()) => {
                 Err(Error::unsupported(format!("system column \"{name}\"")).at(pos))
@@ -306,7 +306,7 @@ impl Binder<'_, '_> {
 
     pub(super) fn whole_row(&mut self, names: &[String], pos: u32) -> Result<Expr> {
         let range = self.find_range(names).map_err(|error| error.at(pos))?;
-        Ok(self.refer(Output::new("", range.whole_row()), range.relation, pos)?.expr)
+        Ok(self.refer(Output::new("", range.whole_row()), pos)?.expr)
     }
 
     /// The columns of `*` or `t.*`.
@@ -318,22 +318,18 @@ impl Binder<'_, '_> {
         if ranges.is_empty() {
             return Err(error!(SYNTAX_ERROR, "SELECT * with no tables specified is not valid").at(pos));
         }
-        let columns: Vec<_> = ranges
-            .iter()
-            .flat_map(|range| range.columns.iter().map(|column| (column.clone(), range.relation)))
-            .collect();
-        columns.into_iter().map(|(column, relation)| self.refer(column, relation, pos)).collect()
+        let columns: Vec<_> = ranges.iter().flat_map(|range| range.columns.iter().cloned()).collect();
+        columns.into_iter().map(|column| self.refer(column, pos)).collect()
     }
 
     /// Records the use of a column.
-    pub(super) fn refer(&mut self, mut column: Output, relation: Option<Oid>, pos: u32) -> Result<Output> {
+    pub(super) fn refer(&mut self, mut column: Output, pos: u32) -> Result<Output> {
         fn place(expr: &mut Expr, pos: u32) {
             expr.pos = pos;
             expr.args.iter_mut().for_each(|arg| place(arg, pos));
         }
         place(&mut column.expr, pos);
         self.charge(column.expr.size())?;
-        self.effects.reads.extend(relation);
         if let Some(dependencies) = self.own_dependencies() {
             dependencies.columns.extend(column.origin);
         }

@@ -8,7 +8,7 @@ use super::node::{Estimate, Scan, SortKey};
 use super::{Expr, Op, Planner, Program};
 
 /// Smaller tables are planned as if they had this size, so a plan for an empty table uses its indexes.
-const TABLE_ROWS_MIN: f64 = 100.0;
+const TABLE_ROWS_MIN: f64 = 250.0;
 
 /// A plan is made again when a table has grown or shrunk by this factor.
 const DRIFT_MAX: f64 = 4.0;
@@ -21,7 +21,7 @@ pub(super) const FEW: f64 = 10.0;
 
 /// Costs per row, relative to a sequential scan.
 pub(super) const FETCH_COST: f64 = 3.5;
-pub(super) const SEEK_COST: f64 = 6.0;
+pub(super) const SEEK_COST: f64 = 15.0;
 pub(super) const SORT_COST: f64 = 3.0;
 pub(super) const HASH_COST: f64 = 2.0;
 

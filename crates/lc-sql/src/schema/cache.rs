@@ -24,11 +24,13 @@ struct Loaded {
 pub(crate) struct SchemaReader {
     shared: Arc<SchemaCache>,
     last: Loaded,
+    /// A count of granted locks, and a version that was the latest after them.
+    checked: Option<(u64, SchemaVersion)>,
 }
 
 impl SchemaReader {
     pub fn new(shared: Arc<SchemaCache>) -> Self {
-        Self { shared, last: Loaded::default() }
+        Self { shared, last: Loaded::default(), checked: None }
     }
 
     /// The schema that a snapshot sees.
@@ -58,6 +60,17 @@ impl SchemaReader {
             return Ok(self.last.schema.clone());
         }
         self.load(txn, &txn.current()?)
+    }
+
+    /// Like `latest`, but asks the storage only once after each new lock: nobody else changes a locked object.
+    pub fn since_last_lock(&mut self, txn: &Transaction, snapshot: &Snapshot) -> Result<Arc<Schema>> {
+        let is_checked = self.checked == self.last.version.map(|version| (txn.object_grants(), version));
+        let own = txn.schema_version(&txn.refreshed(snapshot))?.own;
+        if !is_checked || self.last.version.is_none_or(|version| version.own != own) {
+            self.latest(txn)?;
+            self.checked = self.last.version.map(|version| (txn.object_grants(), version));
+        }
+        Ok(self.last.schema.clone())
     }
 
     /// Stores or removes an object that the transaction has locked or created, and brings `schema` up to date.

@@ -8,7 +8,7 @@ use lc_sql_types::{Result, Value, bail};
 use super::{Command, Plan};
 use crate::context::Context;
 use crate::exec::{Cursor, Machine, Rows, Variables};
-use crate::table::lock_table;
+use crate::table::{lock_table, locked_schema};
 
 /// A plain query computes each row when it is asked for. Any other statement completes in `start`, because a rerun
 /// could not take rows back from the client.
@@ -39,6 +39,7 @@ impl Execution {
             if let Some(error) = &plan.program.failure {
                 return Err(error.clone());
             }
+            plan.program.storages.iter().try_for_each(|storage| cx.txn.will_read(&cx.snapshot, *storage))?;
             let vars =
                 Variables::new(&plan.program, parameters, plan.explain.as_ref().is_some_and(|explain| explain.timing));
             let mut execution = Execution {
@@ -112,7 +113,7 @@ fn lock_tables(cx: &mut Context, mut plan: Arc<Plan>, mut is_stale: bool) -> Res
                 is_stale = true;
             }
         }
-        let latest = cx.session.schemas.latest(cx.txn)?;
+        let latest = locked_schema(cx)?;
         if is_stale || !plan.is_for(&latest) {
             cx.snapshot = cx.txn.snapshot(Freshness::Strong)?;
             cx.schema = cx.session.schemas.load(cx.txn, &cx.snapshot)?;

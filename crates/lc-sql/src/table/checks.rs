@@ -9,7 +9,7 @@ use lc_sql_types::{Result, Value, bail};
 use super::foreign_key::Links;
 use super::key::EntryKey;
 use super::writer::has_more_than;
-use super::{RowId, fetch, rules, violation};
+use super::{RowId, fetch, locked_schema, rules, violation};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Action, ConstraintKind, Object, Oid, Schema};
@@ -125,7 +125,7 @@ impl Modes {
 pub(super) fn end_statement(cx: &mut Context, mut queue: Queue) -> Result<()> {
     let mut links = Links::default();
     while let Some(check) = queue.checks.pop_front() {
-        let schema = cx.session.schemas.latest(cx.txn)?;
+        let schema = locked_schema(cx)?;
         if cx.session.deferred.modes.defers(&schema, &check) {
             let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
             let outcome = deferred.push(cx, check);
@@ -164,7 +164,7 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
     }
     let mut links = Links::default();
     for at in cx.session.deferred.pending() {
-        let (schema, check) = (cx.session.schemas.latest(cx.txn)?, cx.session.deferred.queue.checks[at].clone());
+        let (schema, check) = (locked_schema(cx)?, cx.session.deferred.queue.checks[at].clone());
         if !cx.session.deferred.modes.defers(&schema, &check) {
             run(cx, &schema, &mut links, &check, &mut Queue::default())?;
             cx.session.deferred.passed.push(at);

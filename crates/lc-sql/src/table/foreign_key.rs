@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use lc_sql_txn::{LockMode, LockName, LockWait, Snapshot};
+use lc_sql_txn::{Isolation, LockMode, LockName, LockWait, Snapshot, StorageId};
 use lc_sql_types::{Cast, Coercion, Error, Result, Type, Value, can_cast, error};
 
 use super::checks::Queue;
 use super::key::encode_prefix;
-use super::{Reader, RowId, Writer, fetch, lock_table, rules, violation};
+use super::{Reader, RowId, Writer, fetch, lock_table, locked_schema, rules, violation};
 use crate::context::Context;
 use crate::schema::{Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, Oid, Schema, Table};
 
@@ -70,7 +70,7 @@ impl Links {
 
 impl Link {
     pub fn open(cx: &mut Context, constraint: Oid) -> Result<Option<Self>> {
-        let before = cx.session.schemas.latest(cx.txn)?;
+        let before = locked_schema(cx)?;
         let Some((child, Constraint { kind: ConstraintKind::ForeignKey(key), .. })) = before.constraint(constraint)
         else {
             return Ok(None);
@@ -214,6 +214,14 @@ impl Link {
                 continue;
             }
             cx.txn.lock(LockName::key(table.storage, &id.to_be_bytes()), mode, LockWait::Wait)?;
+            if mode == LockMode::Exclusive
+                && cx.txn.isolation() != Isolation::ReadCommitted
+                && !cx.txn.is_new(table.storage)
+            {
+                // These fail if the snapshot shows another version of the table or the row.
+                cx.txn.has_changed(&cx.snapshot, StorageId::SCHEMA, &table.oid.to_be_bytes())?;
+                cx.txn.has_changed(&cx.snapshot, table.storage, &id.to_be_bytes())?;
+            }
             if let Some(row) = fetch(cx.txn, &Snapshot::latest(), table, id)?
                 && self.parent_values(cx, &row)? == parent
             {

@@ -2,19 +2,26 @@
 
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, KeyRange, LockMode, LockName, LockWait, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{
+    Direction, KEY_BYTES_MAX, KeyRange, LockMode, LockName, LockWait, Scan, Snapshot, StorageId, Transaction,
+};
 use lc_sql_types::{Result, Value, bail, encode_row, error};
 
+use super::build::move_to_new_storage;
 use super::checks::{self, Check, CheckKind, Queue};
 use super::foreign_key::{Links, values_of};
 use super::key::{EntryKey, row_id};
 use super::{RowId, Rules, fetch, rules, violation};
 use crate::context::Context;
+use crate::plan::identical;
 use crate::schema::{Schema, Table};
 
 /// A load into an empty table moves to new storage once its rows have this size, or this number.
 const BULK_BYTES: usize = 256 << 10;
 const BULK_ROWS: usize = 4096;
+
+/// The part of a commit that a load leaves for descriptors and the commit's own records.
+const SPARE_BYTES: usize = 64 << 10;
 
 /// Changes one table for one statement. The caller has locked the table, and the rows that it updates or deletes.
 pub(crate) struct Writer {
@@ -33,6 +40,8 @@ pub(crate) struct Writer {
 
 enum Bulk {
     No,
+    /// The table has other rows or other writers, so it moves only if the commit cannot take the load.
+    AtLimit,
     Allowed {
         rows: usize,
         bytes: usize,
@@ -71,7 +80,13 @@ impl Writer {
     pub fn insert(&mut self, cx: &mut Context, row: &mut [Value]) -> Result<RowId> {
         self.rules.complete(cx, &self.table, row)?;
         let id = cx.txn.next_row_id()?;
-        put_row(cx.txn, &self.table, id, row, &mut self.encoded)?;
+        encode(&self.table, row, &mut self.encoded);
+        if self.must_move(cx.txn)? {
+            cx.txn.lock(LockName::Object(self.table.oid), LockMode::Exclusive, LockWait::Wait)?;
+            self.move_table(cx)?;
+            self.bulk = self.active_bulk(cx)?;
+        }
+        cx.txn.put(self.table.storage, &id.to_be_bytes(), &self.encoded)?;
         for at in 0..self.table.indexes.len() {
             self.key.set(cx, &self.table.indexes[at], &self.rules.indexes[at], id, row)?;
             self.add_entry(cx, at, id, row)?;
@@ -87,7 +102,7 @@ impl Writer {
 
     pub fn update(&mut self, cx: &mut Context, id: RowId, old: &[Value], new: &mut [Value]) -> Result<()> {
         self.rules.complete(cx, &self.table, new)?;
-        put_row(cx.txn, &self.table, id, new, &mut self.encoded)?;
+        cx.txn.put(self.table.storage, &id.to_be_bytes(), encode(&self.table, new, &mut self.encoded))?;
         for at in 0..self.table.indexes.len() {
             let (index, rules) = (&self.table.indexes[at], &self.rules.indexes[at]);
             self.old_key.set(cx, index, rules, id, old)?;
@@ -143,7 +158,11 @@ impl Writer {
             if !for_update {
                 return Ok(Some((id, Vec::new())));
             }
-            if cx.txn.has_written(snapshot, self.table.storage, &id.to_be_bytes()) {
+            // The statement's inserts into new storage may have left the write buffer.
+            let (storage, key) = (self.table.storage, id.to_be_bytes());
+            if cx.txn.has_written(snapshot, storage, &key)
+                || cx.txn.is_new(storage) && cx.txn.get(snapshot, storage, &key)?.is_none()
+            {
                 bail!(CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time");
             }
             return Ok(fetch(cx.txn, &Snapshot::latest(), &self.table, id)?.map(|row| (id, row)));
@@ -219,7 +238,7 @@ impl Writer {
         for (_, constraint, key) in self.schema.references_to(self.table.oid) {
             let mut positions = key.parent_columns.iter().map(|column| self.table.position(*column));
             if positions.clone().any(|at| old[at].is_null())
-                || new.is_some_and(|new| positions.all(|at| old[at] == new[at]))
+                || new.is_some_and(|new| positions.all(|at| identical(&old[at], &new[at])))
             {
                 continue;
             }
@@ -233,20 +252,38 @@ impl Writer {
     /// Moves the table to new storage, whose size is not limited, if it holds only the `inserted` rows and nobody
     /// else writes to it.
     fn start_bulk(&mut self, cx: &mut Context, inserted: usize) -> Result<Bulk> {
-        let mut table = Table::clone(&self.table);
-        if !table.storages_mut().all(|storage| cx.txn.is_new(*storage)) {
-            if has_more_than(cx.txn, table.storage, &[], inserted)?
-                || !cx.txn.lock(LockName::Object(table.oid), LockMode::Exclusive, LockWait::NoWait)?
+        if !self.storages().all(|storage| cx.txn.is_new(storage)) {
+            if has_more_than(cx.txn, self.table.storage, &[], inserted)?
+                || !cx.txn.lock(LockName::Object(self.table.oid), LockMode::Exclusive, LockWait::NoWait)?
+                || cx.txn.is_outdated(self.table.storage)?
             {
-                return Ok(Bulk::No);
+                return Ok(Bulk::AtLimit);
             }
-            for storage in table.storages_mut() {
-                *storage = move_to_new_storage(cx.txn, *storage)?;
-            }
-            self.table = Arc::new(table.clone());
-            self.links = Links::default();
-            cx.session.schemas.write(cx.txn, &mut self.schema, table.oid, Some(table.into()))?;
+            self.move_table(cx)?;
         }
+        self.active_bulk(cx)
+    }
+
+    /// True if the encoded row may not fit into the commit, and moving the table would make space.
+    fn must_move(&self, txn: &Transaction) -> Result<bool> {
+        Ok(!matches!(self.bulk, Bulk::No)
+            && !txn.make_space(self.encoded.len() + self.table.indexes.len() * KEY_BYTES_MAX + SPARE_BYTES)?
+            && self.storages().map(|storage| txn.commit_bytes(storage)).sum::<usize>() >= BULK_BYTES)
+    }
+
+    fn storages(&self) -> impl Iterator<Item = StorageId> {
+        self.table.indexes.iter().map(|index| index.storage).chain([self.table.storage])
+    }
+
+    fn move_table(&mut self, cx: &mut Context) -> Result<()> {
+        let mut table = Table::clone(&self.table);
+        move_to_new_storage(cx.txn, &mut table)?;
+        self.table = Arc::new(table.clone());
+        self.links = Links::default();
+        cx.session.schemas.write(cx.txn, &mut self.schema, table.oid, Some(table.into()))
+    }
+
+    fn active_bulk(&self, cx: &Context) -> Result<Bulk> {
         let greatest = self.table.indexes.iter().map(|index| {
             let mut scan = Scan::new(&Snapshot::latest(), index.storage, KeyRange::all(), Direction::Backward);
             Ok(scan.next(cx.txn)?.map(|(key, _)| key.to_vec()).unwrap_or_default())
@@ -255,20 +292,10 @@ impl Writer {
     }
 }
 
-fn move_to_new_storage(txn: &Transaction, old: StorageId) -> Result<StorageId> {
-    let new = txn.create_storage()?;
-    let mut scan = Scan::new(&Snapshot::latest(), old, KeyRange::all(), Direction::Forward);
-    while let Some((key, value)) = scan.next(txn)? {
-        txn.put(new, key, value)?;
-    }
-    txn.drop_storage(old)?;
-    Ok(new)
-}
-
-pub(super) fn put_row(txn: &Transaction, table: &Table, id: RowId, row: &[Value], buffer: &mut Vec<u8>) -> Result<()> {
+pub(super) fn encode<'a>(table: &Table, row: &[Value], buffer: &'a mut Vec<u8>) -> &'a [u8] {
     buffer.clear();
     encode_row(table.columns.iter().map(|column| u32::from(column.id)).zip(row), buffer);
-    txn.put(table.storage, &id.to_be_bytes(), buffer)
+    buffer
 }
 
 fn remove_entry(txn: &Transaction, index: StorageId, key: &EntryKey) -> Result<()> {

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Rules, Selector, User};
+use crate::{Error, Rules, Selector, User, scram};
 
 /// The user of connections that name none. It always exists, and starts with every command, key and channel.
 pub const DEFAULT_USER: &str = "default";
@@ -68,6 +68,19 @@ impl UserChange {
     pub fn names_gateway_right(&self) -> bool {
         let mut words = self.rules().iter().flat_map(|rule| rule.split(' '));
         words.any(|word| word.trim_matches(['(', ')', '-']).eq_ignore_ascii_case("right:gateway"))
+    }
+
+    /// Whether a password comes with its verifier, which needs format level 14.
+    pub fn has_verifiers(&self) -> bool {
+        self.rules().iter().any(|rule| scram::split_rule(rule).is_some())
+    }
+
+    /// Undoes [`crate::with_verifiers`].
+    pub fn remove_verifiers(&mut self) {
+        let UserChange::SetUser { rules, .. } = self else { return };
+        for rule in rules {
+            rule.truncate(scram::split_rule(rule).map_or(rule.len(), |(hash, _)| 1 + hash.len()));
+        }
     }
 
     /// The change's rules.
@@ -141,7 +154,7 @@ impl Directory {
                  `lightcone user`"
             )));
         }
-        if after.users.len() > USERS_MAX || bytes_of(&after) > DIRECTORY_BYTES_MAX {
+        if after.is_too_large() {
             let kib = DIRECTORY_BYTES_MAX >> 10;
             return Err(Error::Change(format!("a cluster has at most {USERS_MAX} users, and {kib} KiB of rules")));
         }
@@ -151,7 +164,12 @@ impl Directory {
     fn set_user(&mut self, name: &str, rules: &[String]) -> Result<(), Error> {
         let mut user = self.user(name).cloned().unwrap_or_default();
         rules.iter().try_for_each(|rule| user.apply(rule))?;
-        check_size("user", name, &user)?;
+        user.verifiers.retain(|hash, _| user.passwords.contains(hash));
+        check_size("user", name, &User { verifiers: BTreeMap::new(), ..user.clone() })?;
+        let others = self.verifier_count() - self.user(name).map_or(0, |before| before.verifiers.len());
+        if others + user.verifiers.len() > VERIFIERS_MAX {
+            user.verifiers.clear();
+        }
         if let Some(role) = user.roles.iter().find(|role| !self.roles.contains_key(*role)) {
             return Err(Error::rule(
                 &format!("role:{role}"),
@@ -164,6 +182,16 @@ impl Directory {
             self.users.insert(name.to_owned(), user);
         }
         Ok(())
+    }
+
+    /// How many passwords have a verifier.
+    pub fn verifier_count(&self) -> usize {
+        self.users.values().map(|user| user.verifiers.len()).sum()
+    }
+
+    fn is_too_large(&self) -> bool {
+        let verifier_bytes = self.verifier_count().min(VERIFIERS_MAX) * VERIFIER_BYTES;
+        self.users.len() > USERS_MAX || bytes_of(self) > DIRECTORY_BYTES_MAX + verifier_bytes
     }
 
     /// Whether some user or role has `right:gateway`.
@@ -202,6 +230,9 @@ static INITIAL: LazyLock<User> = LazyLock::new(|| {
 
 const NAME_BYTES_MAX: usize = 64;
 const USERS_MAX: usize = 1000;
+/// Verifiers have space of their own, and the whole directory must fit into one command. Further users get none.
+const VERIFIERS_MAX: usize = 256;
+const VERIFIER_BYTES: usize = 212;
 /// One user or role, as JSON.
 const ENTRY_BYTES_MAX: usize = 8 << 10;
 /// The directory's share of a catalogue snapshot, as JSON.

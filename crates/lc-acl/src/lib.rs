@@ -9,11 +9,13 @@
 mod directory;
 mod error;
 mod password;
+mod scram;
 mod selector;
 mod user;
 
 pub use directory::{DEFAULT_USER, Directory, UserChange};
 pub use error::Error;
 pub use password::{hash_passwords, hex};
+pub use scram::{ScramKeys, with_verifiers};
 pub use selector::{KeyPattern, Right, Selector};
 pub use user::{Rules, User};

@@ -46,6 +46,10 @@ pub fn hash_passwords(words: &[impl AsRef<[u8]>]) -> Result<Vec<String>, Error> 
         is_open = stays_open;
     }
     for rule in &rules {
+        // Keys from a client could be those of another password than the hash.
+        if crate::scram::split_rule(rule).is_some() {
+            return Err(Error::rule(rule, "a password hash must be 64 lowercase hexadecimal digits"));
+        }
         // Refused here, so that a misplaced password never reaches the catalogue's log.
         if let Some(word) = rule.split(['(', ' ']).skip(1).find(|word| word.starts_with(['>', '<'])) {
             return Err(Error::rule(word, "a password must be a rule of its own, outside of any selector"));

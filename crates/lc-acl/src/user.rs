@@ -1,11 +1,11 @@
 //! A user, and the rules that users and roles have in common.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Selector, password};
+use crate::{Error, ScramKeys, Selector, password, scram};
 
 /// The permissions of a user or a role. The places of `root` limit all of them, including those of a user's roles.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -60,6 +60,9 @@ pub struct User {
     /// SHA-256 hashes, in hexadecimal.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub passwords: BTreeSet<String>,
+    /// [`ScramKeys`] in hexadecimal, by the password's hash.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub verifiers: BTreeMap<String, String>,
     /// The roles, whose selectors count as further selectors of the user.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub roles: BTreeSet<String>,
@@ -74,8 +77,17 @@ impl User {
         self.passwords.iter().any(|known| password::is_same(known, &hash))
     }
 
+    /// The verifiers of the user's passwords; `None` if some password has none.
+    pub fn scram_keys(&self) -> Option<Vec<ScramKeys>> {
+        self.passwords.iter().map(|hash| ScramKeys::parse(self.verifiers.get(hash)?)).collect()
+    }
+
     /// Applies a rule whose password, if any, is hashed.
     pub(crate) fn apply(&mut self, rule: &str) -> Result<(), Error> {
+        if let Some((hash, keys)) = scram::split_rule(rule) {
+            self.verifiers.insert(hash.to_owned(), keys.to_owned());
+            return self.apply(&format!("#{hash}"));
+        }
         let lower = rule.to_ascii_lowercase();
         match (lower.as_str(), rule.split_once(':'), rule.split_at_checked(1)) {
             ("on" | "off", ..) => self.on = lower == "on",

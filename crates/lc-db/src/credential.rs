@@ -19,6 +19,11 @@ impl Credential {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = secret;
     }
 
+    /// Computes a value from the secret, such as a verifier.
+    pub fn derive<T>(&self, compute: impl FnOnce(&str) -> T) -> T {
+        compute(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Whether `shown` is the secret. Compares every byte, so that the time taken reveals nothing about the secret.
     pub fn is(&self, shown: &[u8]) -> bool {
         let secret = self.0.read().unwrap_or_else(PoisonError::into_inner);

@@ -115,7 +115,8 @@ impl Principal {
         self.is_unrestricted
     }
 
-    pub(crate) fn is_superuser(&self) -> bool {
+    /// Whether the user has every command, key and channel, in every region.
+    pub fn is_superuser(&self) -> bool {
         self.is_superuser
     }
 
@@ -146,6 +147,11 @@ impl Principal {
     /// Like [`Principal::check`], for a command in a transaction or a script, where key listings are not filtered.
     pub(crate) fn check_nested(&self, command: &Command, args: Args<'_>, database: u8) -> Result<(), Error> {
         if self.is_unrestricted { Ok(()) } else { self.check_rules(command, args, database, false) }
+    }
+
+    /// The check that [`crate::Caller::read`] or [`crate::Caller::write`] would make.
+    pub fn check_access(&self, operation: Operation<'_>, writes: bool) -> Result<(), Error> {
+        self.check_operation(operation, if writes { Need::Both } else { Need::Read })
     }
 
     /// Checks an operation that is no Redis command. It needs its keys, `+@read`, and `+@write` if it writes.

@@ -1,6 +1,6 @@
 //! Moves the users and roles of a backup into a new cluster.
 
-use super::{DEFAULT_USER, DIRECTORY_BYTES_MAX, Directory, USERS_MAX, bytes_of};
+use super::{DEFAULT_USER, Directory, bytes_of};
 use crate::Rules;
 
 impl Directory {
@@ -29,7 +29,7 @@ impl Directory {
         let mut after = other.clone();
         after.users.extend(self.users.clone());
         after.roles.extend(self.roles.clone());
-        if after.users.len() <= USERS_MAX && bytes_of(&after) <= DIRECTORY_BYTES_MAX {
+        if !after.is_too_large() {
             *self = after;
         }
     }

@@ -19,6 +19,8 @@ pub(crate) struct Identity {
     /// The epoch of the policy that `principal` and `audited` are from.
     pub epoch: u64,
     pub principal: Option<Arc<Principal>>,
+    /// Whether `principal` is from [`Caller::set_principal`].
+    keeps_principal: bool,
     pub audited: Option<Audited>,
     /// Whether the reads are part of an access that an earlier caller has noted.
     are_reads_noted: bool,
@@ -36,6 +38,11 @@ impl Caller {
         let mut caller = Caller::user(name);
         caller.identity.is_trusted = true;
         caller
+    }
+
+    /// Uses these permissions, which may be those of another region. Call it again whenever the users change.
+    pub fn set_principal(&mut self, principal: Arc<Principal>) {
+        (self.identity.principal, self.identity.keeps_principal) = (Some(principal), true);
     }
 
     /// Leaves the caller's reads out of the audit log, unless they are refused. An HTTP request takes several commands
@@ -60,6 +67,9 @@ impl Identity {
     pub(crate) fn refresh(&mut self, host: &dyn Host) -> Option<Arc<Principal>> {
         let policy = host.access();
         (self.epoch, self.audited) = (policy.epoch, policy.audited.clone());
+        if self.keeps_principal {
+            return self.principal.clone();
+        }
         let principal = (!self.is_trusted).then(|| policy.principal(self.name()));
         std::mem::replace(&mut self.principal, principal)
     }

@@ -1,6 +1,6 @@
 //! Lists and changes users and roles.
 
-use lc_acl::{UserChange, hash_passwords, hex};
+use lc_acl::{UserChange, hash_passwords, hex, with_verifiers};
 use lc_api::users::{Deleted, Role, SetRole, SetUser, User, Users};
 use lc_catalogue::{AccessChange, Change};
 use lc_core::Level;
@@ -39,7 +39,8 @@ impl Node {
             hex(&bytes)
         });
         request.rules.extend(password.iter().map(|password| format!(">{password}")));
-        let change = UserChange::SetUser { name: name.to_owned(), rules: prepared(&request.rules)? };
+        let rules = with_verifiers(name, &request.rules, prepared(&request.rules)?);
+        let change = UserChange::SetUser { name: name.to_owned(), rules };
         self.change_access(by, AccessChange::Users { change, is_admin: true }).await?;
         let user = self.users().users.into_iter().find(|user| user.name == name);
         Ok(User { password, ..user.ok_or_else(not_applied_here)? })
@@ -84,11 +85,17 @@ impl Node {
     }
 
     /// Proposes a change, and waits until it is in force here. Returns whether it changed anything.
-    pub(crate) async fn change_access(&self, by: &str, change: AccessChange) -> Result<bool, Refusal> {
+    pub(crate) async fn change_access(&self, by: &str, mut change: AccessChange) -> Result<bool, Refusal> {
         if !self.reaches_level(Level::CONSENSUS).await {
             return Err(Refusal::unavailable(
                 "users and the audit log need every node to run a release that supports them",
             ));
+        }
+        // Other shards copy the users, and may be at an earlier level.
+        if let AccessChange::Users { change, .. } = &mut change
+            && (self.tables().level() < Level::LIFECYCLE || self.shard().is_some())
+        {
+            change.remove_verifiers();
         }
         if !self.reaches_level(change.level()).await {
             return Err(Refusal::unavailable("right:gateway needs every node to run a release that supports it"));

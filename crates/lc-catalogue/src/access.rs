@@ -23,6 +23,12 @@ impl Access {
         self.directory.is_empty() && self.audit.is_none()
     }
 
+    /// The level of a cluster whose members can all read this.
+    pub(crate) fn level(&self) -> Level {
+        let is_recent = self.directory.has_gateway_right() || self.directory.verifier_count() > 0;
+        if is_recent { Level::LIFECYCLE } else { Level::CONSENSUS }
+    }
+
     /// The audit log's settings while it is enabled.
     pub fn active_audit(&self) -> Option<&Audit> {
         self.audit.as_ref().filter(|audit| audit.enabled)
@@ -62,7 +68,9 @@ impl AccessChange {
     /// The level of a cluster whose members can all apply the change.
     pub fn level(&self) -> Level {
         match self {
-            AccessChange::Users { change, .. } if change.names_gateway_right() => Level::LIFECYCLE,
+            AccessChange::Users { change, .. } if change.names_gateway_right() || change.has_verifiers() => {
+                Level::LIFECYCLE
+            }
             _ => Level::CONSENSUS,
         }
     }

@@ -3,6 +3,7 @@
 mod access;
 mod admission;
 mod arrivals;
+mod databases;
 mod declarations;
 mod erasures;
 mod failovers;
@@ -76,6 +77,9 @@ pub struct Catalogue {
     /// The aggregate reports.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     reports: BTreeMap<String, crate::Report>,
+    /// The SQL databases, besides their tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    databases: BTreeMap<String, crate::Database>,
     /// Services, weights, drains, canaries and latencies.
     #[serde(default, skip_serializing_if = "Traffic::is_empty")]
     traffic: Traffic,
@@ -353,6 +357,7 @@ impl Catalogue {
             Change::Primary(step) => self.primary_step(command, step),
             Change::Erasure(change) => self.change_erasures(command, change),
             Change::Report(change) => self.change_reports(command, change),
+            Change::Database { name, oid, change } => self.change_database(command, name, *oid, change),
             Change::Restore(restore) => self.add_restore(command, restore),
             Change::Access(change) => self.change_access(change),
             Change::Shard(change) => self.change_sharding(change),

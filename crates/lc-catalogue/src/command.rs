@@ -251,6 +251,15 @@ pub enum Change {
     Erasure(crate::ErasureChange),
     /// Changes an aggregate report, or stores one of its results.
     Report(crate::ReportChange),
+    /// Creates, changes or drops a SQL database.
+    Database {
+        /// Its name.
+        name: String,
+        /// Its [`crate::Database::oid`]; for a new database, a random one.
+        oid: u32,
+        /// The change.
+        change: crate::DatabaseChange,
+    },
     /// Changes a service, a weight, a drain, a canary or the latencies.
     Traffic(TrafficChange),
     /// Changes users, roles or the audit log's settings.
@@ -318,13 +327,12 @@ impl Change {
                 Level::CONSENSUS
             }
             Change::InviteRemote { .. } => Level::CONSENSUS,
+            Change::Database { .. } => Level::LIFECYCLE,
             Change::Traffic(change) => change.level(),
             Change::Erasure(change) => change.level(),
             Change::Report(change) => change.level(),
             Change::Access(change) => change.level(),
-            Change::Shard(crate::ShardChange::Access(access)) if access.directory.has_gateway_right() => {
-                Level::LIFECYCLE
-            }
+            Change::Shard(crate::ShardChange::Access(access)) => access.level(),
             Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,

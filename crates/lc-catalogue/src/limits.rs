@@ -16,10 +16,14 @@ pub const JURISDICTIONS_MAX: usize = 16;
 pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 /// Declared tables, `default` among them. Each node keeps all of them in memory.
 pub const TABLES_MAX: usize = 1000;
+/// SQL databases. With their settings they take at most 200 KiB.
+pub const DATABASES_MAX: usize = 256;
+/// The defaults of one database's sessions, as JSON.
+pub const DATABASE_SETTINGS_BYTES_MAX: usize = 512;
 /// Versions kept of one table; older ones are counted.
 pub const VERSIONS_MAX: usize = 100;
 /// All versions of all tables, encoded. A snapshot must stay below the 8 MiB that one message carries, services, DNS records and latencies take at most
-/// 1.5 MiB, and the rest of the catalogue less than 256 KiB.
+/// 1.5 MiB, and the rest of the catalogue less than 512 KiB.
 pub const VERSIONS_BYTES_MAX: usize = 6 * 1024 * 1024;
 /// Nodes of one shard at a time. Every node exchanges heartbeats with every other one.
 pub const ACTIVE_NODES_MAX: usize = 127;

@@ -37,6 +37,19 @@ pub(crate) fn check_table(name: &str) -> Result<(), Refused> {
     Err(Refused::Name { what: "table".to_owned(), name: shown(name), right })
 }
 
+/// Like [`check_table`], and also accepts the table of a SQL database.
+pub(crate) fn check_any_table(table: &str) -> Result<(), Refused> {
+    let Some(name) = lc_policy::sql_database(table) else { return check_table(table) };
+    let bytes_max = limits::TABLE_NAME_BYTES_MAX - (table.len() - name.len());
+    if (1..=bytes_max).contains(&name.len())
+        && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.$".contains(&it))
+    {
+        return Ok(());
+    }
+    let right = format!("1 to {bytes_max} of A-Z, a-z, 0-9, - _ . and $");
+    Err(Refused::Name { what: "database name".to_owned(), name: shown(name), right })
+}
+
 /// Checks an address: `host:port`, in printable characters.
 pub(crate) fn check_address(address: &str) -> Result<(), Refused> {
     let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port);

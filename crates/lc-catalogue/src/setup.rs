@@ -6,7 +6,7 @@ use lc_core::Level;
 use lc_route::{Record, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::{Catalogue, Report, ReportDefinition, Traffic};
+use crate::{Catalogue, Database, DatabaseState, Report, ReportDefinition, Traffic};
 
 /// What operators have declared for good. Drains, weights, canaries, round trips and challenges describe a moment of the
 /// old cluster, and the results of reports may show erased people, so these are left out.
@@ -19,17 +19,26 @@ pub struct Setup {
     pub records: Vec<Record>,
     /// The aggregate reports, by name.
     pub reports: BTreeMap<String, ReportDefinition>,
+    /// The owners and settings of SQL databases. Dropped ones are left out, so that no restore deletes rows.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub databases: BTreeMap<String, Database>,
 }
 
 impl Setup {
     /// It is empty below level 14, because earlier releases cannot restore it.
-    pub(crate) fn of(level: Level, traffic: &Traffic, reports: &BTreeMap<String, Report>) -> Setup {
+    pub(crate) fn of(
+        level: Level,
+        traffic: &Traffic,
+        reports: &BTreeMap<String, Report>,
+        databases: &BTreeMap<String, Database>,
+    ) -> Setup {
         if level < Level::LIFECYCLE {
             return Setup::default();
         }
         let Traffic { services, records, weights: _, drains: _, canaries: _, latencies: _ } = traffic;
         Setup {
             services: services.clone(),
+            databases: databases.clone().into_iter().filter(|(_, it)| it.state == DatabaseState::Open).collect(),
             records: records.iter().filter(|record| record.expires_ms.is_none()).cloned().collect(),
             reports: reports.iter().map(|(name, report)| (name.clone(), report.definition.clone())).collect(),
         }
@@ -45,14 +54,21 @@ impl Setup {
         let services: Vec<(String, Service)> = self.services.clone().into_iter().collect();
         let of_services =
             |some: &[(String, Service)]| Setup { services: some.iter().cloned().collect(), ..Setup::default() };
-        let rest = Setup { services: BTreeMap::new(), ..self.clone() };
-        services.chunks(SERVICES_PER_PART).map(of_services).chain([rest]).filter(|part| !part.is_empty()).collect()
+        let databases = Setup { databases: self.databases.clone(), ..Setup::default() };
+        let rest = Setup { services: BTreeMap::new(), databases: BTreeMap::new(), ..self.clone() };
+        services
+            .chunks(SERVICES_PER_PART)
+            .map(of_services)
+            .chain([databases, rest])
+            .filter(|part| !part.is_empty())
+            .collect()
     }
 }
 
 impl Catalogue {
+    /// Without the databases: a mere connection can create one, which must not keep a backup's setup out.
     pub(crate) fn setup(&self) -> Setup {
-        Setup::of(self.level(), self.traffic(), self.reports())
+        Setup::of(self.level(), self.traffic(), self.reports(), &BTreeMap::new())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use lc_policy::{DEFAULT_TABLE, Drain, Placement, Policy, Topology};
 
-use super::{Catalogue, Done};
+use super::{Catalogue, Done, databases};
 use crate::placements::{Placed, check_dropped};
 use crate::{Alteration, Change, Command, Outcome, Refused, TableHistory, Version, dials, limits, names};
 
@@ -68,7 +68,19 @@ impl Catalogue {
         policy: &Policy,
         note: &str,
     ) -> Result<Done, Refused> {
+        databases::check_no_database(name, "CREATE DATABASE")?;
         names::check_table(name)?;
+        self.declare(command, name, policy, note)
+    }
+
+    /// Declares a table whose name has been checked.
+    pub(super) fn declare(
+        &mut self,
+        command: &Command,
+        name: &str,
+        policy: &Policy,
+        note: &str,
+    ) -> Result<Done, Refused> {
         if let Some(table) = self.history(name)
             && let Some(known) = table.placed()
         {
@@ -107,6 +119,7 @@ impl Catalogue {
         if new == old {
             return Ok(Done::unchanged(declared(table)));
         }
+        databases::check_dials(name, &new.wanted())?;
         self.check_hash_tags(name, &old, &new)?;
         let before = if old.policy.hash_tags == new.policy.hash_tags { old } else { self.default_placed() };
         self.check_not_widened(name, &before.policy.placement, &new)?;
@@ -121,6 +134,7 @@ impl Catalogue {
     }
 
     pub(super) fn drop_table(&mut self, command: &Command, name: &str, terms: &Terms<'_>) -> Result<Done, Refused> {
+        databases::check_no_database(name, "DROP DATABASE")?;
         if name == DEFAULT_TABLE {
             return Err(Refused::DefaultStays { table: name.to_owned() });
         }

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use super::{Catalogue, Cluster};
-use crate::{Access, Erasure, Provenance, Report, SessionKeys, Setup, Traffic};
+use crate::{Access, Database, Erasure, Provenance, Report, SessionKeys, Setup, Traffic};
 
 /// What a backup or an archive takes from the catalogue, besides [`Catalogue::tables`].
 pub struct BackupParts<'a> {
     /// Users, roles and the audit log's settings.
     pub access: &'a Access,
-    /// Services, DNS records and reports; empty below level 14.
+    /// Services, DNS records, reports and databases; empty below level 14.
     pub setup: Setup,
     /// The cluster's identity and history; `None` below level 14.
     pub provenance: Option<Provenance>,
@@ -22,6 +22,7 @@ pub(super) struct RestoredParts<'a> {
     pub access: &'a mut Access,
     pub traffic: &'a mut Traffic,
     pub reports: &'a mut BTreeMap<String, Report>,
+    pub databases: &'a mut BTreeMap<String, Database>,
 }
 
 /// What all shards have in common, besides the dials of [`Catalogue::tables`].
@@ -43,6 +44,7 @@ impl Catalogue {
             access,
             traffic,
             reports,
+            databases,
             // The backup has these as `Tables`.
             tables: _,
             primaries: _,
@@ -65,7 +67,11 @@ impl Catalogue {
             forgotten_version: _,
             versions_bytes: _,
         } = self;
-        BackupParts { access, setup: Setup::of(self.level(), traffic, reports), provenance: self.provenance() }
+        BackupParts {
+            access,
+            setup: Setup::of(self.level(), traffic, reports, databases),
+            provenance: self.provenance(),
+        }
     }
 
     pub(super) fn restored_parts(&mut self) -> RestoredParts<'_> {
@@ -73,6 +79,7 @@ impl Catalogue {
             access,
             traffic,
             reports,
+            databases,
             // `add_restore` merges these from all backups.
             tables: _,
             primaries: _,
@@ -94,7 +101,7 @@ impl Catalogue {
             forgotten_version: _,
             versions_bytes: _,
         } = self;
-        RestoredParts { access, traffic, reports }
+        RestoredParts { access, traffic, reports, databases }
     }
 
     /// The parts for other shards; `None` until the cluster is founded.
@@ -108,7 +115,8 @@ impl Catalogue {
             tables: _,
             forgotten_version: _,
             versions_bytes: _,
-            // Reports are refused with several shards.
+            // These are refused with several shards.
+            databases: _,
             reports: _,
             // Each shard is a cluster with its own nodes, primaries and operations.
             version: _,

@@ -111,9 +111,9 @@ pub(super) struct Restored {
     /// Whether users or audit settings were changed other than by a restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_access: bool,
-    /// Whether services, DNS records or reports were changed other than by a restore.
+    /// Whether services, DNS records, reports or a database's settings were changed other than by a restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    has_own_setup: bool,
+    pub has_own_setup: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origins: Option<Origins>,
 }
@@ -322,7 +322,10 @@ impl Catalogue {
                 let right = format!("at most {} tables can be declared", limits::TABLES_MAX);
                 return Err(Refused::Full { what: format!("table {:?}", names::shown(name)), right });
             }
-            None => names::check_table(name)?,
+            None if self.sharding.is_some() && lc_policy::sql_database(name).is_some() => {
+                return Err(super::sharding::refused("a backup with SQL databases needs a cluster without shards"));
+            }
+            None => names::check_any_table(name)?,
         }
         self.record_restored(command, name, policy)?;
         // The floor is empty, because the table waits until every node that stores it has the restored writes.

@@ -42,7 +42,11 @@ impl Catalogue {
 impl RestoredParts<'_> {
     /// A service may name regions that have not joined yet. They have no effect until they do.
     fn add_missing(&mut self, setup: &Setup, at_ms: u64) {
-        let Setup { services, records, reports } = setup;
+        let Setup { services, records, reports, databases } = setup;
+        for (name, database) in databases {
+            let known = self.databases.entry(name.clone()).or_insert_with(|| database.clone());
+            (known.owner, known.settings) = (database.owner.clone(), database.settings.clone());
+        }
         for (name, service) in services {
             self.traffic.services.entry(name.clone()).or_insert_with(|| service.clone());
         }

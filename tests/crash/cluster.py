@@ -79,6 +79,7 @@ class Node:
     def settings(self, sizes: Sizes, peers: list["Node"], alone: bool) -> dict[str, Any]:
         """The file that `lightcone dev` wrote, with our ports and sizes."""
         told = dict(self.usual)
+        told.pop("sql", None)
         told["resp"] = {"listen": f"127.0.0.1:{self.region.resp_port}"}
         told["http"] = {"listen": f"127.0.0.1:{self.region.http_port}"}
         told["link"] = {**self.usual["link"], "listen": f"127.0.0.1:{self.link_port}"}

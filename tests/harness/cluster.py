@@ -34,7 +34,10 @@ class Cluster:
         command = [str(program), "dev", "--regions", ",".join(regions), "--nodes-per-region", str(nodes_per_region)]
         command += ["--data", str(self.data), "--control-port", str(base_port), *options]
         command += ["--resp-base", str(base_port + 1), "--http-base", str(base_port + 51)]
-        self.command, self.environment = command, {**os.environ, **(environment or {})}
+        # Earlier releases would refuse the flag, but ignore the variable.
+        sql_base = "off" if any(str(it).startswith("--shards") for it in options) else str(base_port + 76)
+        self.command = command
+        self.environment = {**os.environ, "LIGHTCONE_DEV_SQL_BASE": sql_base, **(environment or {})}
         self.start()
 
     def start(self) -> None:
@@ -73,6 +76,9 @@ class Cluster:
     def resp_port(self, node: str) -> int:
         region, _, number = node.partition("/")
         return self.base_port + 1 + self.regions.index(region) + 100 * (int(number or 1) - 1)
+
+    def sql_port(self, node: str) -> int:
+        return self.resp_port(node) + 75
 
     def url(self, node: str) -> str:
         return f"http://127.0.0.1:{self.resp_port(node) + 50}"

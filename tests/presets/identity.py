@@ -28,7 +28,7 @@ class Identity(Scenario):
         home = self.scene.world.data.parent / name
         home.mkdir()
         original, keys = self.scene.world.data / endpoints.name, self.scene.world.data / certificate_of.name
-        text = (original / "node.toml").read_text()
+        text = re.sub(r"\[sql\]\nlisten = .*\n", "", (original / "node.toml").read_text())
         ports = spare_ports(3)
         for section, port in zip(("resp", "http", "link"), ports, strict=True):
             text = re.sub(rf'(\[{section}\]\nlisten = "127\.0\.0\.1:)\d+', rf"\g<1>{port}", text)

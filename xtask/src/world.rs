@@ -51,7 +51,7 @@ impl World {
         let mut command = process::command(workspace::program("lightcone"));
         command.args(["dev", "--regions", &regions.join(",")]).arg("--data").arg(dir.join("data"));
         command.args(["--resp-base", &resp_base.to_string(), "--http-base", &http_base.to_string()]);
-        command.args(["--control-port", &control_port.to_string()]).args(extra);
+        command.args(["--control-port", &control_port.to_string(), "--sql-base", "off"]).args(extra);
         let child = start_until_ready(&mut command, &dir.join("log.txt"), Duration::from_secs(60))?;
         let regions = (0_u16..).zip(regions).map(|(k, name)| Region {
             name: (*name).to_owned(),

@@ -53,7 +53,7 @@ pub use farewell::Farewell;
 pub use fingerprint::{Fingerprint, sha256};
 pub use inbox::Unread;
 pub use link::{Config, Limits, LinkEvent, Links, PeerAddress, Refusals};
-pub use listener_tls::{ListenerStream, ListenerTls, PublicTls, TlsFailure, VisitorStream, VisitorTls};
+pub use listener_tls::{BlockingStream, ListenerStream, ListenerTls, PublicTls, TlsFailure, VisitorStream, VisitorTls};
 pub use names::{Found, Names, SystemNames};
 pub use peer::PeerStats;
 pub use probe_tls::probe_tls;

@@ -26,6 +26,8 @@ pub use self::public::PublicTls;
 
 /// A listener's TLS stream at the node's end.
 pub type ListenerStream = tokio_rustls::server::TlsStream<TcpStream>;
+/// The same over a blocking socket.
+pub type BlockingStream<S> = rustls::StreamOwned<rustls::ServerConnection, S>;
 /// A listener's TLS stream at the end of an operator's command.
 pub type VisitorStream = tokio_rustls::client::TlsStream<TcpStream>;
 
@@ -107,6 +109,15 @@ impl ListenerTls {
     pub async fn accept(&self, stream: TcpStream) -> io::Result<ListenerStream> {
         let acceptor = self.shown.read().acceptor.clone();
         acceptor.accept(stream).await
+    }
+
+    /// Encrypts a blocking socket. The first reads perform the handshake.
+    ///
+    /// # Errors
+    /// The TLS library refuses its configuration.
+    pub fn accept_blocking<S: io::Read + io::Write>(&self, socket: S) -> io::Result<BlockingStream<S>> {
+        let connection = rustls::ServerConnection::new(self.shown.read().acceptor.config().clone());
+        Ok(BlockingStream::new(connection.map_err(io::Error::other)?, socket))
     }
 }
 

@@ -178,7 +178,7 @@ pub(crate) struct ControlPlane {
     publish: Arc<watch::Sender<Arc<Catalogue>>>,
     published: watch::Receiver<Arc<Catalogue>>,
     /// The version of the catalogue that is in force on this node.
-    followed: watch::Sender<u64>,
+    pub(crate) followed: watch::Sender<u64>,
     links: Arc<LinkCarrier>,
     /// Set while a peer reports a link with another process of this node's id.
     pub(crate) turned_away: AtomicBool,

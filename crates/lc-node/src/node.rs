@@ -74,6 +74,7 @@ pub struct Node {
     pub(crate) shards: crate::shards::Shards,
     pub(crate) peer_requests: crate::peers::PeerRequests,
     pub(crate) monitor: std::sync::OnceLock<crate::Monitor>,
+    pub(crate) sql_receiver: crate::sql::Receiver,
     pub(crate) glances: crate::monitoring::overview::Glances,
     pub(crate) size_count: crate::admin::table_sizes::SizeCount,
     pub(crate) relayed_commands: crate::peers::relayed_commands::RelayedCommands,
@@ -111,7 +112,7 @@ impl Node {
         let mut member = Member::open(settings(&config, &known), disk, store.clone())?;
         configure(&mut member, &config);
         member.raise_level(known.tables.level())?;
-        crate::shards::check_records(&config, &control_plane.catalogue(), &member)?;
+        crate::shards::check_records(&config, &control_plane.catalogue(), &known.tables, &member)?;
         await_cluster(&mut member, &control_plane, &config, is_clone);
         crate::monitoring::disk_repair_log::tell_put_aside(&member, &config.data_dir);
         let durable = Durable { position: member.durable(), ..Durable::default() };
@@ -155,6 +156,7 @@ impl Node {
             shards: crate::shards::Shards::default(),
             peer_requests: crate::peers::PeerRequests::new(RealRandom.u64()),
             monitor: Default::default(),
+            sql_receiver: Default::default(),
             glances: crate::monitoring::overview::Glances::default(),
             size_count: crate::admin::table_sizes::SizeCount::default(),
             relayed_commands: crate::peers::relayed_commands::RelayedCommands::default(),

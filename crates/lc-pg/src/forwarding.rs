@@ -25,8 +25,8 @@ pub trait Router {
 /// One end of a reliable, ordered stream of messages of up to 80 MiB. Dropping it disconnects the other end, after that
 /// has received what was sent.
 pub trait Channel {
-    /// Blocks while the other end is far behind. With `follows_commit`, the message is received only once that node's
-    /// local snapshots include all that is committed here.
+    /// Blocks while the other end is far behind. With `follows_commit`, that node's local snapshots after the
+    /// message include all that is committed here.
     fn send(&mut self, message: Bytes, follows_commit: bool) -> Result<(), Disconnected>;
     /// The next message, or `None` after `timeout`.
     fn receive(&mut self, timeout: Duration) -> Result<Option<Bytes>, Disconnected>;

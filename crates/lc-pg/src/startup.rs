@@ -71,7 +71,10 @@ pub fn serve(stream: &mut dyn Stream, server: &mut dyn Server) {
             it.replies.add(BackendKeyData::new(process.pid as i32, SecretKey::I32(process.secret as i32)));
             let mut backend = Backend::new(session, it.replies);
             backend.ready();
-            serve_session(backend, it.input, router);
+            // The client needs its key to cancel a statement that it has sent already.
+            if backend.replies.flush().is_ok() {
+                serve_session(backend, it.input, router);
+            }
         }
         Ok(None) => {}
         Err(error) => {

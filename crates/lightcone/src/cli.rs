@@ -249,6 +249,10 @@ pub struct DevOptions {
     /// First HTTP port. Region k, counted from 0, listens on this port + k.
     #[arg(long, value_name = "PORT", default_value_t = 8001)]
     pub http_base: u16,
+    /// First PostgreSQL port, or `off`. Region k, counted from 0, listens on this port + k. Default: --http-base + 1000,
+    /// or no SQL if one of those ports is taken.
+    #[arg(long, value_name = "PORT", env = "LIGHTCONE_DEV_SQL_BASE")]
+    pub sql_base: Option<String>,
     /// The dev cluster's control port, which `lightcone fault` connects to.
     #[arg(long, value_name = "PORT", default_value_t = CONTROL_PORT)]
     pub control_port: u16,

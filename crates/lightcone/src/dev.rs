@@ -72,6 +72,9 @@ async fn live(
     println!("{text}{}", remotes.start().await?);
     if let Some(first) = view.regions.first() {
         println!("Console: http://localhost:{}", first.http_port);
+        if let Some(port) = first.sql_port {
+            println!("SQL: psql -h 127.0.0.1 -p {port} -U default postgres");
+        }
     }
     println!("Data, certificates and logs: {}", directory.display());
     println!("ready");

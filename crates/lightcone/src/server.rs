@@ -1,4 +1,4 @@
-//! `lightcone server`: runs one node with its two listeners until it is told to stop.
+//! `lightcone server`: runs one node with its listeners until it is told to stop.
 
 pub(crate) mod alarms;
 pub(crate) mod archiver;
@@ -11,6 +11,7 @@ pub(crate) mod metrics;
 pub(crate) mod open_files;
 pub(crate) mod readiness;
 pub(crate) mod reload;
+pub(crate) mod sql;
 pub(crate) mod startup;
 pub(crate) mod stop_signal;
 pub(crate) mod traces;
@@ -51,7 +52,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     }
     let Prepared { webhooks, exporter, resp_tls, http_tls, dns } = startup::prepare(&mut config)?;
     let encryption = encryption::Encryption::start(&options.config, &mut config).await?;
-    let Config { node, resp, http, alarms, archive, budgets, world_port, .. } = config;
+    let Config { node, resp, http, sql, alarms, archive, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
     let node = lc_node::Config { only_copy: options.only_copy, has_archive: archive.target.is_some(), ..node };
     let certificates = [
@@ -60,6 +61,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     ];
     let password = secret("resp password", resp.password_file.as_deref(), node.password.clone());
     // The listeners' ports are bound first, so that a port in use is reported before the journal is replayed.
+    let sql_listener = sql::open(&sql, resp_tls.clone())?;
     let resp_listener = open_resp(&resp, resp_tls).await?;
     let http_listener = open_http(&http, http_tls).await?;
     let dns_listener = dns.as_ref().map(dns::Dns::bind).transpose()?;
@@ -81,6 +83,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     tokio::spawn(watcher.clone().run());
     let inside = Operated {
         node: node.clone(),
+        sql: lc_pg_server::SqlServer::start(node.clone(), sql),
         reloads,
         archiver: archiver.clone(),
         watcher: watcher.clone(),
@@ -96,7 +99,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
             node.hand_over().await;
         }
     };
-    serve(&node, resp_listener, (http_listener, inside), stop).await;
+    serve(&node, resp_listener, sql_listener, (http_listener, inside), stop).await;
     shut_down(&node, &watcher, archiver.as_deref(), is_alone).await;
     Ok(())
 }
@@ -118,6 +121,7 @@ async fn shut_down(node: &Arc<Node>, watcher: &Arc<Watcher>, archiver: Option<&A
 async fn serve(
     node: &Arc<Node>,
     resp: RespListeners,
+    sql: Option<lc_pg_server::Listener>,
     (http, inside): (lc_http::Listener, Operated),
     stop: impl Future<Output = ()>,
 ) {
@@ -130,12 +134,13 @@ async fn serve(
         }
     };
     let resp = resp.serve(node.clone(), Box::pin(stopped()));
+    let sql = sql::serve(inside.sql.clone(), sql, stopped());
     let http = http.with_database(Arc::new(node.clone())).serve(Arc::new(inside), stopped());
     let stop = async {
         stop.await;
         told.send_replace(true);
     };
-    tokio::join!(resp, http, stop);
+    tokio::join!(resp, sql, http, stop);
 }
 
 async fn open_resp(config: &RespConfig, tls: Option<ListenerTls>) -> Result<RespListeners, Error> {

@@ -14,6 +14,8 @@ ports:
   resp: 6379
   link: 7379
   http: 8379
+  # Set this to accept PostgreSQL clients.
+  # sql: 5432
 
 # With shards, each release is one node of one shard. See docs/operate/shards.md.
 shards:

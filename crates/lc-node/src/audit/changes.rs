@@ -1,7 +1,7 @@
 //! Describes changes of the catalogue for the audit log.
 
 use lc_audit::Event;
-use lc_catalogue::{AccessChange, Catalogue, Change, TrafficChange, decode_command};
+use lc_catalogue::{AccessChange, Catalogue, Change, DatabaseChange, TrafficChange, decode_command};
 use lc_policy::Policy;
 use serde_json::Value;
 
@@ -44,6 +44,12 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
         }
         Change::CreateTable { name, .. } => format!("create table {name}: {}", dials(name)),
         Change::AlterTable { name, .. } => format!("alter table {name}: {}", dials(name)),
+        Change::Database { name, change, .. } => match change {
+            DatabaseChange::Create { .. } => format!("create database {name}: {}", dials(&lc_policy::sql_table(name))),
+            DatabaseChange::Settings(_) => format!("change the settings of database {name}"),
+            DatabaseChange::Drop => format!("drop database {name}"),
+            DatabaseChange::Deleted { .. } => return None,
+        },
         Change::Access(AccessChange::Users { change, .. }) => change.describe(),
         Change::Access(AccessChange::Audit(audit)) if audit.enabled => {
             let keys = if audit.keys { "with" } else { "without" };

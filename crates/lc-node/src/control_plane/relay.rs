@@ -23,12 +23,15 @@ enum Step {
 
 /// Sends a frame of the control plane: through other nodes while this node does not hear `to` and they do.
 pub(super) fn send(node: &Node, to: u16, frame: Bytes) {
-    match relays_to(node, to) {
-        Some(relays) => {
-            send_relayed(node, relays[0], encode(&[&[node.config.node_id], &relays[..], &[to]].concat(), &frame))
-        }
+    match first_hop(node, to, &frame) {
+        Some((next, relayed)) => send_relayed(node, next, relayed),
         None => node.send(vec![Outgoing::metadata(NodeId(to), frame)]),
     }
+}
+
+/// The first relay and the frame for it, if frames for `to` go through other nodes.
+pub(crate) fn first_hop(node: &Node, to: u16, frame: &[u8]) -> Option<(u16, Bytes)> {
+    relays_to(node, to).map(|relays| (relays[0], encode(&[&[node.config.node_id], &relays[..], &[to]].concat(), frame)))
 }
 
 /// Whether frames for `to` go through other nodes at the moment.

@@ -54,11 +54,12 @@ fn dispatch(node: &Arc<Node>, peer: u16, tag: Tag, frame: &Bytes) -> Result<(), 
         Tag::Split => split::on_frame(node, peer, frame),
         Tag::Relay => {
             if let Some((origin, frame)) = relay::on_frame(node, peer, frame)
-                && Tag::of(&frame).is_some_and(|tag| tag.concerns_group() || tag == Tag::Split)
+                && Tag::of(&frame).is_some_and(|tag| tag.concerns_group() || matches!(tag, Tag::Split | Tag::Sql))
             {
                 on_frame(node, origin, &frame);
             }
         }
+        Tag::Sql => node.sql_receiver.get().into_iter().for_each(|receive| receive(peer, frame.slice(1..))),
         Tag::Drill => drill::on_frame(node, peer, frame),
         Tag::Remote => remote::on_frame(node, peer, frame),
         Tag::Message => messages::on_message(node, peer, frame)?,

@@ -47,8 +47,10 @@ tags! {
     QueryReply = 26,
     Health = 27,
     Split = 28,
-    /// A frame of the control plane on its way through other nodes.
+    /// A frame of the control plane, or of the SQL server, on its way through other nodes.
     Relay = 31,
+    /// A frame of the SQL server.
+    Sql = 32,
     Fetch = 60,
     FetchReply = 61,
     Remote = 70,

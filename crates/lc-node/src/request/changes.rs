@@ -75,6 +75,11 @@ impl Node {
     pub fn open_change_feed(self: &Arc<Node>, request: FeedRequest) -> Result<ChangeFeed, FeedError> {
         let FeedRequest { table, cursor, records, snapshot, user } = request;
         self.feed_reader(user.as_deref(), &table)?;
+        if lc_policy::sql_database(&table).is_some() {
+            return Err(
+                lc_db::Error::caller(format!("table {table} is a SQL database, which has no change feed")).into()
+            );
+        }
         let start = match cursor.map(|text| self.open_cursor(&text)).transpose()? {
             Some(cursor) if (records || snapshot) && !cursor.has_records() => {
                 return Err(FeedError::BadCursor("its feed was started without records".to_owned()));

@@ -11,8 +11,16 @@ use lc_member::Member;
 use crate::{Config, Error, Node};
 
 /// Refuses to start if the configuration would hide records, because they are outside the shard that it founds.
-pub(crate) fn check_records(config: &Config, catalogue: &Catalogue, member: &Member) -> Result<(), Error> {
+pub(crate) fn check_records(
+    config: &Config,
+    catalogue: &Catalogue,
+    tables: &lc_policy::Tables,
+    member: &Member,
+) -> Result<(), Error> {
     let Some(shard) = config.shard.founds.filter(|_| catalogue.shard().is_none()) else { return Ok(()) };
+    if let Some(database) = tables.iter().find_map(|table| lc_policy::sql_database(&table.name)) {
+        return Err(Error::ShardWithSql(database.to_owned()));
+    }
     // Keys are stored in the order of a hash, so the first ones are a random sample.
     let (mut examined, mut has_foreign) = (0, false);
     // Rows that cannot be read are reported elsewhere.

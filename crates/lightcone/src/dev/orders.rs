@@ -92,6 +92,9 @@ pub struct RegionView {
     pub resp_port: u16,
     /// Port of the HTTP listener.
     pub http_port: u16,
+    /// Port of the SQL listener; left out without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sql_port: Option<u16>,
     /// The directory with the node's data, certificates and log.
     pub directory: String,
 }

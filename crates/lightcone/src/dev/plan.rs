@@ -49,6 +49,8 @@ pub struct Member {
     pub resp_port: u16,
     /// Port of the HTTP listener.
     pub http_port: u16,
+    /// Port of the SQL listener, if there is one.
+    pub sql_port: Option<u16>,
     /// UDP port of the links.
     pub link_port: u16,
     /// The node's directory.
@@ -100,8 +102,8 @@ impl Plan {
                 "--shards: a region of a dev cluster has at most 9 nodes in all shards".to_owned(),
             ));
         }
-        let members = members(options, &places, directory)?;
-        let claimed = claim(options, &members)?;
+        let mut members = members(options, &places, directory)?;
+        let claimed = claim(options, &mut members)?;
         let control_port = options.control_port;
         let archive = options.archive.as_deref().map(std::path::absolute).transpose();
         Ok((
@@ -202,6 +204,7 @@ impl Plan {
             (self.memory_percent / self.members.len() as f64).max(MEMORY_PERCENT_MIN),
         );
         text += &self.routing.dns_toml(own.resp_port - self.members[0].resp_port);
+        text.extend(own.sql_port.map(|port| format!("\n[sql]\nlisten = \"127.0.0.1:{port}\"\n")));
         text += &self.shard_toml(own);
         if let Some(archive) = &self.archive {
             let url = toml::Value::from(archive.display().to_string());
@@ -243,9 +246,11 @@ impl Plan {
         let name = if self.nodes().is_empty() { "region" } else { "node" };
         let zone: &[&str] = if self.members[0].number.is_some() { &["zone"] } else { &[] };
         let shard: &[&str] = if self.members[0].shard.is_some() { &["slots", "cluster RESP"] } else { &[] };
-        let mut nodes = TextTable::new([&[name], zone, &["RESP", "HTTP"], shard, &["measured at"]].concat());
+        let sql: &[&str] = if self.members[0].sql_port.is_some() { &["SQL"] } else { &[] };
+        let mut nodes = TextTable::new([&[name], zone, &["RESP", "HTTP"], sql, shard, &["measured at"]].concat());
         for member in &self.members {
-            let ports = [member.resp_port, member.http_port].map(|port| port.to_string());
+            let ports =
+                [member.resp_port, member.http_port].into_iter().chain(member.sql_port).map(|port| port.to_string());
             let place = member.place.measured_at.clone();
             let shard =
                 member.shard.zip(member.cluster_port()).map(|(it, port)| [it.slots.to_string(), port.to_string()]);
@@ -320,6 +325,7 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
             node_id: n * regions + k + 1,
             resp_port: port(options.resp_base, "RESP", "--resp-base")?,
             http_port: port(options.http_base, "HTTP", "--http-base")?,
+            sql_port: None,
             link_port,
             directory: directory.join(own),
             place: place.clone(),
@@ -346,17 +352,47 @@ fn weather(options: &DevOptions) -> Result<Weather, Error> {
 }
 
 /// Occupies all TCP ports that the world needs, or reports the one that is in use.
-fn claim(options: &DevOptions, members: &[Member]) -> Result<Claimed, Error> {
+fn claim(options: &DevOptions, members: &mut [Member]) -> Result<Claimed, Error> {
     let control = take(options.control_port, "orders", "--control-port")?;
     let mut ports = Vec::new();
-    for member in members {
+    for member in &*members {
         ports.push(take(member.resp_port, &format!("RESP of {}", member.name()), "--resp-base")?);
         ports.push(take(member.http_port, &format!("HTTP of {}", member.name()), "--http-base")?);
         if let Some(port) = member.cluster_port() {
             ports.push(take(port, &format!("cluster RESP of {}", member.name()), "--resp-base")?);
         }
     }
+    match options.sql_base.as_deref() {
+        Some("off") => {}
+        Some(_) if options.shards > 1 => {
+            return Err(Error::Usage("--sql-base: a cluster with shards does not serve SQL".to_owned()));
+        }
+        None if options.shards > 1 => {}
+        Some(base) => {
+            let base = base.parse().map_err(|_| Error::Usage(format!("--sql-base {base}: must be a port, or off")))?;
+            ports.extend(claim_sql(base, members)?);
+        }
+        None => match claim_sql(options.http_base.saturating_add(SQL_PORT_OFFSET), members) {
+            Ok(sql) => ports.extend(sql),
+            Err(error) => println!("Starting without SQL: {error}"),
+        },
+    }
     Ok(Claimed { control, _listeners: ports })
+}
+
+/// Gives every node a SQL port, or none.
+fn claim_sql(base: u16, members: &mut [Member]) -> Result<Vec<TcpListener>, Error> {
+    let first = members[0].http_port;
+    let port_of = |member: &Member| base.checked_add(member.http_port - first);
+    let claim = |member: &Member| match port_of(member) {
+        Some(port) => take(port, &format!("SQL of {}", member.name()), "--sql-base"),
+        None => {
+            Err(Error::Usage(format!("the SQL port of {} is out of range; pass a smaller --sql-base", member.name())))
+        }
+    };
+    let listeners = members.iter().map(claim).collect::<Result<_, _>>()?;
+    members.iter_mut().for_each(|member| member.sql_port = port_of(member));
+    Ok(listeners)
 }
 
 fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
@@ -384,6 +420,8 @@ pub(super) fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
     Ok(ports)
 }
 
+/// Between a node's HTTP port and its default SQL port.
+const SQL_PORT_OFFSET: u16 = 1000;
 /// Between a node's two Redis ports.
 const CLUSTER_PORT_OFFSET: u16 = 25;
 /// The least that a node's configuration accepts.
@@ -405,7 +443,7 @@ mod tests {
     use crate::server::config;
 
     fn options(more: &[&str]) -> DevOptions {
-        match Cli::parse_from(["lightcone", "dev"].iter().chain(more)).command {
+        match Cli::parse_from(["lightcone", "dev", "--sql-base", "off"].iter().chain(more)).command {
             Command::Dev(options) => options,
             other => panic!("{other:?}"),
         }

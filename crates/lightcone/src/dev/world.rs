@@ -418,6 +418,7 @@ fn region_view(member: &Member, process: &mut Process) -> RegionView {
         pid,
         resp_port: member.resp_port,
         http_port: member.http_port,
+        sql_port: member.sql_port,
         directory: member.directory.display().to_string(),
     }
 }

@@ -12,6 +12,7 @@ pub mod page;
 mod reading;
 mod settings;
 mod shard;
+mod sql;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -43,6 +44,8 @@ pub struct Config {
     pub resp: RespConfig,
     /// The HTTP listener.
     pub http: HttpConfig,
+    /// The SQL server.
+    pub sql: lc_pg_server::Settings,
     /// The name server, if there is one.
     pub dns: Option<DnsConfig>,
     /// Where alarms are sent.
@@ -173,13 +176,14 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
     let bounds = bounds(&file.section("limits"))?;
     let resp = resp(&file.section("resp"), memory, &bounds)?;
     let password = secret(&file.section("resp"), "password_file")?;
-    guard_resp(&file.section("resp"), &resp)?;
+    guard_clients(&file.section("resp"), resp.listen, &resp)?;
     let http = http(&file.section("http"), memory)?;
     let node = node(&file, memory, &resp, bounds, password.map(Credential::new))?;
     guard_buffers(&file.section("resp"), &resp, &node.bounds)?;
     let world_port = file.section("").whole_if_any("world_port")?.map(|port| port as u16);
     let log_filter = file.section("log").text("filter")?;
     Ok(Config {
+        sql: sql::sql(&file.section("sql"), &resp, memory)?,
         node,
         resp,
         http,
@@ -493,8 +497,9 @@ fn http(http: &Reading<'_>, memory: Memory) -> Result<HttpConfig, Error> {
     Ok(config)
 }
 
-fn guard_resp(reading: &Reading<'_>, resp: &RespConfig) -> Result<(), Error> {
-    if resp.listen.ip().is_loopback() {
+/// Checks a listener that has the certificate and the password of `[resp]`.
+fn guard_clients(reading: &Reading<'_>, listen: SocketAddr, resp: &RespConfig) -> Result<(), Error> {
+    if listen.ip().is_loopback() {
         return Ok(());
     }
     let knows_clients =

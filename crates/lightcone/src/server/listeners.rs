@@ -19,6 +19,7 @@ use crate::client::http::Target;
 /// The node's state and links, for the HTTP API.
 pub struct Operated {
     pub node: Arc<Node>,
+    pub sql: Arc<lc_pg_server::SqlServer>,
     pub reloads: Reloads,
     pub watcher: Arc<Watcher>,
     /// `None` without continuous backup.
@@ -60,7 +61,8 @@ impl Inside for Operated {
         let spans = self.spans.as_deref().map(SpanCounts::samples).unwrap_or_default();
         let archive = self.archiver.as_deref().map(Archiver::samples).unwrap_or_default();
         let dns = self.dns.as_ref().map(super::dns::Dns::samples).unwrap_or_default();
-        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans, archive, dns].concat()
+        let sql = super::sql::samples(&self.sql);
+        [self.node.metrics(), self.reloads.samples(), self.watcher.samples(), spans, archive, dns, sql].concat()
     }
 
     fn watch(&self, request: WatchRequest) -> BoxFuture<'_, Result<Value, Problem>> {

@@ -56,7 +56,7 @@ const STOPPED_RAFT: [&str; 2] = ["openraft::raft::raft_inner", "openraft::core::
 const REPEATED: [&str; 3] =
     ["openraft::core::heartbeat", "openraft::replication", "openraft::engine::handler::replication_handler"];
 
-/// Makes a panic in any thread or task end the process at once.
+/// Makes a panic in any thread or task end the process at once, unless it concerns only one SQL session.
 ///
 /// A panic means a broken invariant, so half-changed state in memory must not be served or shipped. The journal holds every acknowledged write, so a restart
 /// loses nothing.
@@ -64,6 +64,9 @@ pub fn stop_on_panic() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |what| {
         report(what);
+        if lc_pg_server::is_panic_contained() {
+            return tracing::error!(%what, "invariant violated; ending the SQL session");
+        }
         tracing::error!(%what, "invariant violated; stopping the node");
         process::abort();
     }));

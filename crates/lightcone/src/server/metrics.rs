@@ -43,6 +43,10 @@ const OF_SERVER: &[Metric] = &[
     ARCHIVE_FAILURES,
     DNS_QUERIES,
     DNS_UNLOCATED,
+    SQL_SESSIONS,
+    SQL_REFUSED,
+    SQL_FORWARDED,
+    SQL_PANICS,
 ];
 
 pub const ALARM_ACTIVE: Metric = gauge(
@@ -111,12 +115,27 @@ pub const DNS_QUERIES: Metric = counter(
 );
 pub const DNS_UNLOCATED: Metric =
     counter("lightcone_dns_unlocated_total", "DNS address queries whose client has no known location.");
+pub const SQL_SESSIONS: Metric =
+    gauge("lightcone_sql_sessions", "Open SQL sessions by origin: `client`, or `forwarded` by another node.")
+        .of_clients();
+pub const SQL_REFUSED: Metric =
+    counter("lightcone_sql_refused_total", "SQL sessions that were refused because of sql.connections_max.")
+        .of_clients();
+pub const SQL_FORWARDED: Metric =
+    counter("lightcone_sql_forwarded_total", "SQL requests that were sent to a primary. Each is one round trip.")
+        .of_clients();
+pub const SQL_PANICS: Metric =
+    counter("lightcone_sql_panics_total", "SQL sessions that a bug has ended. The log has the details.").of_clients();
 
 impl Metric {
     /// One value of the metric.
     pub fn sample(&self, labels: &[(&'static str, &str)], value: f64) -> Sample {
         let labels = labels.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
         Sample { name: self.name, part: "", help: self.help, kind: self.kind, labels, value }
+    }
+
+    const fn of_clients(self) -> Metric {
+        Metric { section: Section::Clients, ..self }
     }
 
     const fn with(self, alert: Alert) -> Metric {

@@ -22,14 +22,28 @@ struct Shares {
 /// The limit is too low for any node.
 pub fn fit(config: &mut Config) -> Result<(), Error> {
     let open_files_max = lc_env::raise_open_files_max();
+    let configured = config.sql.connections_max;
+    if config.sql.sockets_max() as u64 > open_files_max / 8 {
+        let connections_max = configured.min(open_files_max as usize / 16);
+        tracing::warn!(
+            open_files_max,
+            connections_max,
+            configured,
+            "the open file limit allows few SQL clients; raise the hard limit"
+        );
+        config.sql.connections_max = connections_max;
+    }
+    // SQL clients come out of the share of the Redis clients.
+    let sql = config.sql.sockets_max();
     let (clients_max, connections_max) = (config.resp.clients_max, config.http.connections_max);
-    let shares = shares(open_files_max, clients_max, connections_max).ok_or_else(|| {
+    let shares = shares(open_files_max, clients_max + sql, connections_max).ok_or_else(|| {
         Error::Usage(format!(
             "the open file limit of this process is {open_files_max}, but a node needs at least \
              {OPEN_FILES_MIN}; raise the hard limit (`ulimit -Hn`, LimitNOFILE= in a systemd unit, or --ulimit \
              nofile= for a container)"
         ))
     })?;
+    let shares = Shares { clients: shares.clients - sql, ..shares };
     config.node.table_files_max = shares.tables;
     (config.resp.clients_max, config.node.clients_max, config.http.connections_max) =
         (shares.clients, shares.clients, shares.http);

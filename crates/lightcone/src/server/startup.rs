@@ -34,7 +34,11 @@ pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
     logging::parse_filter(&config.log_filter)?;
     open_files::fit(config)?;
     super::encryption::check(config)?;
-    check_ports(config.resp.listen, config.http.listen)?;
+    let (resp, http) = (("resp", config.resp.listen), ("http", config.http.listen));
+    check_ports(resp, http)?;
+    if let Some(sql) = config.sql.listen {
+        [resp, http].into_iter().try_for_each(|other| check_ports(other, ("sql", sql)))?;
+    }
     let link = &config.node.link;
     let identity = Identity::load(&link.certificate_file, &link.key_file, &link.authority_file)?;
     identity.check_usable(&NodeName::new(&config.node.region, config.node.node_id)?)?;
@@ -58,7 +62,8 @@ pub fn webhooks(config: &Config) -> Result<Vec<Arc<Webhook>>, Error> {
 /// running, so a port that is in use and a directory that is locked are no errors.
 pub fn check_machine(config: &Config) -> Result<(), Error> {
     let addresses = [("resp", config.resp.listen), ("http", config.http.listen), ("link", config.node.link.listen)];
-    for (section, mut address) in addresses.into_iter().chain(config.dns.as_ref().map(|dns| ("dns", dns.listen))) {
+    let addresses = addresses.into_iter().chain(config.sql.listen.map(|sql| ("sql", sql)));
+    for (section, mut address) in addresses.chain(config.dns.as_ref().map(|dns| ("dns", dns.listen))) {
         let shown = address.to_string();
         address.set_port(0);
         UdpSocket::bind(address).map_err(|error| {
@@ -69,11 +74,14 @@ pub fn check_machine(config: &Config) -> Result<(), Error> {
     Ok(lc_node::check_data_owner(&config.node)?)
 }
 
-fn check_ports(resp: SocketAddr, http: SocketAddr) -> Result<(), Error> {
+fn check_ports((first, one): (&str, SocketAddr), (second, other): (&str, SocketAddr)) -> Result<(), Error> {
     let covers = |one: SocketAddr, other: SocketAddr| one.ip().is_unspecified() && (one.is_ipv6() || other.is_ipv4());
-    let overlaps = resp.ip() == http.ip() || covers(resp, http) || covers(http, resp);
-    if overlaps && resp.port() == http.port() && resp.port() != 0 {
-        return Err(Error::Usage(format!("resp.listen and http.listen both use port {}; change one", resp.port())));
+    let overlaps = one.ip() == other.ip() || covers(one, other) || covers(other, one);
+    if overlaps && one.port() == other.port() && one.port() != 0 {
+        return Err(Error::Usage(format!(
+            "{first}.listen and {second}.listen both use port {}; change one",
+            one.port()
+        )));
     }
     Ok(())
 }

@@ -19,7 +19,9 @@ impl World {
         let base = free_ports();
         let ports = [("--resp-base", base), ("--http-base", base + 2), ("--control-port", base + 4)];
         let mut command = Command::new(LIGHTCONE);
-        command.args(["dev", "--regions", "us-east,eu-west", "--rtt-scale", "0.1", "--data"]).arg(data);
+        command
+            .args(["dev", "--sql-base", "off", "--regions", "us-east,eu-west", "--rtt-scale", "0.1", "--data"])
+            .arg(data);
         for (option, port) in ports {
             command.args([option, &port.to_string()]);
         }

@@ -53,6 +53,9 @@ spec:
             {{- with .Values.shards.clusterPort }}
             - { name: LIGHTCONE_CLUSTER_PORT, value: {{ . | quote }} }
             {{- end }}
+            {{- with .Values.ports.sql }}
+            - { name: LIGHTCONE_SQL_PORT, value: {{ . | quote }} }
+            {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - { name: resp, containerPort: {{ .Values.ports.resp }} }

@@ -9,6 +9,9 @@ spec:
   ports:
     - { name: resp, port: {{ .Values.ports.resp }}, targetPort: resp }
     - { name: https, port: {{ .Values.ports.http }}, targetPort: https }
+    {{- with .Values.ports.sql }}
+    - { name: sql, port: {{ . }}, targetPort: {{ . }} }
+    {{- end }}
 ---
 # For the other nodes.
 {{ include "lightcone.peerService" (list . "peers") }}

@@ -34,6 +34,11 @@ impl Memory {
         (self.own_bytes / 6).min(1 << 30).max(least)
     }
 
+    /// Sorts, joins and stored rows of SQL statements.
+    pub fn sql_bytes_max(self) -> u64 {
+        (self.own_bytes / 8).clamp(64 << 20, 4 << 30)
+    }
+
     /// Bodies over HTTP.
     pub fn http_bodies_bytes_max(self) -> u64 {
         (self.own_bytes / 24).clamp(32 << 20, 256 << 20)

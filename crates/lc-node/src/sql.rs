@@ -1,0 +1,129 @@
+//! What the SQL server needs from a node besides its connections. The node knows nothing of SQL itself.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use lc_catalogue::{Catalogue, Change};
+use lc_core::{Dot, Level, NodeId};
+use lc_db::{Caller, Principal};
+use lc_member::{Label, Outgoing};
+use lc_policy::{Ack, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, Read, SqlKey, Writers, sql_table};
+use tokio::sync::watch;
+
+use crate::Node;
+use crate::admin::{Refusal, RefusalKind};
+use crate::control_plane::relay;
+use crate::peers::Tag;
+
+/// Longer than for other tables, because one late acknowledgement fails all open transactions of a database.
+const ACK_TIMEOUT_MS: u64 = 15_000;
+
+/// Takes a peer's id and the body of its frame.
+pub(crate) type Receiver = OnceLock<Box<dyn Fn(u16, Bytes) + Send + Sync>>;
+
+/// A node's catalogue, users and links, for its SQL server.
+#[derive(Clone)]
+pub struct SqlNode(pub Arc<Node>);
+
+impl SqlNode {
+    /// Fails if this node cannot serve SQL. A cluster that has just started gets a moment. Safe to cancel.
+    pub async fn check_offered(&self) -> Result<(), Refusal> {
+        let (kind, why) = if self.0.config.remote.is_some() {
+            (RefusalKind::NotOffered, "a remote region does not serve SQL; connect to another region")
+        } else if self.0.shard().is_some() {
+            (RefusalKind::NotOffered, "a cluster with shards does not serve SQL")
+        } else if !self.0.reaches_level(Level::LIFECYCLE).await {
+            (RefusalKind::Unavailable, "SQL needs every node to run a release that supports it; see `lightcone status`")
+        } else if self.0.control_plane.restored.is_pending() {
+            (RefusalKind::Unavailable, "this node was restored, and has not declared its databases yet")
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::new(kind, why))
+    }
+
+    /// The catalogue as this node knows it.
+    pub fn catalogue(&self) -> Arc<Catalogue> {
+        self.0.control_plane.catalogue()
+    }
+
+    /// The version of the catalogue that is in force on this node.
+    pub fn version(&self) -> watch::Receiver<u64> {
+        self.0.control_plane.followed.subscribe()
+    }
+
+    /// Proposes a change, and returns the catalogue's version. If the future is dropped, it may still be committed.
+    pub async fn propose(&self, user: &str, change: Change) -> Result<u64, Refusal> {
+        let answer = self.0.control_plane.propose(self.0.right_ms(), user.to_owned(), change).await?;
+        self.0.control_plane.wait_for(answer.version).await;
+        Ok(answer.version)
+    }
+
+    /// The dials of a database that is created here. Failover is automatic only where it loses no commit.
+    pub fn new_policy(&self) -> Policy {
+        let writers = Some(Writers::Home(Home::Region(self.0.config.region.clone())));
+        let (regions, read) = (self.0.region_count(), Some(Read::Strong));
+        let dials =
+            PolicyChange { writers, read, consensus: regions >= REGIONS_FOR_FAILOVER, ..PolicyChange::default() };
+        let policy = dials.apply(&Policy { ack_timeout_ms: ACK_TIMEOUT_MS, ..Policy::default() });
+        match regions == 1 && self.0.zone_count() >= 3 {
+            true => Policy { ack: Ack::Zones(2), ..policy }.with_auto_failover(&self.catalogue().topology()),
+            false => policy,
+        }
+    }
+
+    /// The node that is a database's primary, if it has one now.
+    pub fn primary(&self, database: &str) -> Option<u16> {
+        match self.0.tables().primary(&SqlKey::Database.in_table(&sql_table(database))) {
+            Ok(Primary::Node(node, _)) => Some(node.0),
+            _ => None,
+        }
+    }
+
+    /// Whether a commit may never arrive: a failover has discarded it, or its node was removed or reinitialized.
+    pub fn may_be_lost(&self, database: &str, commit: Dot) -> bool {
+        let (known, node) = (self.0.known(), commit.replica.node());
+        known.tables.is_discarded(&SqlKey::Database.in_table(&sql_table(database)), commit)
+            || known.left.contains(&node)
+            || known.tables.homes().replica_of(node) != commit.replica
+    }
+
+    /// The permissions of a user whose client has connected in `region`.
+    pub fn principal(&self, user: &str, region: &str) -> Arc<Principal> {
+        let policy = self.0.access.policy();
+        if region == self.0.config.region {
+            return policy.principal(user);
+        }
+        let jurisdictions = self.catalogue().region(region).map(|it| it.jurisdictions.clone()).unwrap_or_default();
+        Arc::new(Principal::new(policy.directory(), user, region, &jurisdictions))
+    }
+
+    /// Moves a caller's notes to the audit log.
+    pub fn audit(&self, caller: &mut Caller) {
+        self.0.audit.collect(caller);
+    }
+
+    /// Sets the receiver of the peers' [`SqlNode::send`], once. It must not wait.
+    pub fn receive_with(&self, receiver: impl Fn(u16, Bytes) + Send + Sync + 'static) {
+        let _ = self.0.sql_receiver.set(Box::new(receiver));
+    }
+
+    /// Whether a peer is linked, or is reached through other nodes.
+    pub fn reaches(&self, peer: u16) -> bool {
+        relay::is_reachable(&self.0, peer)
+    }
+
+    /// Sends the parts as one frame, which may have the data of `database`. False if it has not left this node.
+    pub fn send(&self, to: u16, database: Option<&str>, parts: [&[u8]; 2]) -> bool {
+        let (node, frame) = (&*self.0, Bytes::from([&[Tag::Sql as u8], parts[0], parts[1]].concat()));
+        let key = database.map(|name| SqlKey::Database.in_table(&sql_table(name)));
+        // Relays do not check placements.
+        let is_restricted =
+            |key: &Vec<u8>| node.tables().of_key(key).policy.placement != lc_policy::Placement::Everywhere;
+        let relayed = relay::first_hop(node, to, &frame).filter(|_| !key.as_ref().is_some_and(is_restricted));
+        let (to, frame) = relayed.unwrap_or((to, frame));
+        let label = key.map_or(Label::Metadata, |key| Label::of_keys(&[key]));
+        let is_linked = !node.drills.away.is_away() && node.links.speaks(to, Level::LIFECYCLE);
+        is_linked && node.send_frame(Outgoing { to: NodeId(to), frame, label })
+    }
+}

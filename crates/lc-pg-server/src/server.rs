@@ -1,0 +1,159 @@
+//! The state that a node's sessions share, and the task that looks after them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+
+use lc_env::{Clock, RealClock};
+use lc_node::{Node, SqlNode};
+use lc_sql::Engine;
+use tokio::runtime::Handle;
+
+use crate::channel::Channels;
+use crate::deletion::Deletion;
+use crate::sessions::Sessions;
+use crate::sign_in::NodePassword;
+use crate::threads::{Origin, Threads};
+
+const TICK: Duration = Duration::from_millis(300);
+const POLL: Duration = Duration::from_millis(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The section `[sql]` of a node's configuration.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// The listener's address, if the node has one.
+    pub listen: Option<SocketAddr>,
+    /// The limit for this node's own clients.
+    pub connections_max: usize,
+    /// The memory of all running statements.
+    pub memory_bytes_max: usize,
+    /// A silent client is probed after this time, and disconnected after twice as long.
+    pub keepalive: Option<Duration>,
+}
+
+/// The server's metrics.
+pub struct Counts {
+    /// The open sessions of this node's clients.
+    pub client_sessions: usize,
+    /// The open sessions that other nodes forward to this one.
+    pub forwarded_sessions: usize,
+    /// Connections that exceeded the limit.
+    pub refused: u64,
+    /// Requests that were sent to a primary.
+    pub forwarded_requests: u64,
+    /// Sessions that a panic has ended.
+    pub panics: u64,
+}
+
+/// The SQL sessions of one node.
+pub struct SqlServer {
+    pub(crate) node: SqlNode,
+    pub(crate) settings: Settings,
+    pub(crate) runtime: Handle,
+    pub(crate) clock: RealClock,
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) sessions: Sessions,
+    pub(crate) channels: Channels,
+    pub(crate) threads: Threads,
+    pub(crate) deletion: Deletion,
+    pub(crate) password: NodePassword,
+    pub(crate) refused: AtomicU64,
+    pub(crate) forwarded_requests: AtomicU64,
+    is_stopping: AtomicBool,
+}
+
+impl SqlServer {
+    /// Begins to serve the other nodes. Call it on the node's runtime.
+    pub fn start(node: Arc<Node>, settings: Settings) -> Arc<SqlServer> {
+        let server = Arc::new(SqlServer {
+            node: SqlNode(node),
+            settings,
+            runtime: Handle::current(),
+            clock: RealClock::new(),
+            engine: Arc::new(Engine::new(settings.memory_bytes_max)),
+            sessions: Sessions::default(),
+            channels: Channels::default(),
+            threads: Threads::default(),
+            deletion: Deletion::default(),
+            password: NodePassword::default(),
+            refused: AtomicU64::new(0),
+            forwarded_requests: AtomicU64::new(0),
+            is_stopping: AtomicBool::new(false),
+        });
+        let weak = Arc::downgrade(&server);
+        server.node.receive_with(move |peer, frame| {
+            if let Some(server) = weak.upgrade() {
+                crate::channel::on_frame(&server, peer, frame);
+            }
+        });
+        tokio::spawn(server.clone().supervise());
+        server
+    }
+
+    /// Ends all sessions, and gives them a moment to tell their clients. Safe to cancel.
+    pub async fn stop(&self) {
+        self.is_stopping.store(true, SeqCst);
+        let deadline = self.now() + STOP_TIMEOUT;
+        while self.threads.are_running() && self.now() < deadline {
+            self.engine.processes().iter().for_each(|process| process.terminate());
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// The metrics at this moment.
+    pub fn counts(&self) -> Counts {
+        Counts {
+            client_sessions: self.sessions.count(|it| it.origin() == Origin::Client),
+            forwarded_sessions: self.sessions.count(|it| it.origin() == Origin::Peer),
+            refused: self.refused.load(Relaxed),
+            forwarded_requests: self.forwarded_requests.load(Relaxed),
+            panics: self.threads.panics.load(Relaxed),
+        }
+    }
+
+    /// In a cluster without databases, only a change of the catalogue wakes this task.
+    async fn supervise(self: Arc<Self>) {
+        let mut version = self.node.version();
+        while !self.is_stopping() {
+            crate::sessions::review(&self);
+            crate::channel::probe(&self);
+            crate::deletion::resume(&self);
+            let is_used = self.threads.are_running() || self.node.catalogue().databases().next().is_some();
+            tokio::select! {
+                _ = version.changed() => {}
+                () = tokio::time::sleep(TICK), if is_used => {}
+            }
+        }
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(SeqCst)
+    }
+
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.monotonic()
+    }
+
+    pub(crate) fn node_id(&self) -> u16 {
+        self.node.0.config().node_id
+    }
+
+    pub(crate) fn region(&self) -> &str {
+        &self.node.0.config().region
+    }
+
+    /// Blocks until a condition holds. False after the timeout, or when the node stops.
+    pub(crate) fn wait_until(&self, timeout: Duration, mut holds: impl FnMut() -> bool) -> bool {
+        let deadline = self.now() + timeout;
+        while !holds() {
+            if self.now() >= deadline || self.is_stopping() {
+                return false;
+            }
+            lc_env::pause(POLL);
+        }
+        true
+    }
+}

@@ -1,0 +1,174 @@
+//! A client's blocking socket, with or without TLS.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, IoSlice, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_env::{Clock, RealClock};
+use lc_net::{BlockingStream, ListenerTls};
+use parking_lot::Mutex;
+use socket2::{SockRef, TcpKeepalive};
+
+/// How soon an idle session notices that it must end.
+const IO_TIMEOUT: Duration = Duration::from_millis(500);
+/// `lc-pg` has a shorter limit, but cannot interrupt a slow TLS handshake.
+const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(35);
+/// A shorter request makes no system call to look for its client.
+const LONG_REQUEST: Duration = Duration::from_millis(100);
+const READ_AHEAD_BYTES: usize = 64 << 10;
+/// `ReadyForQuery` outside a transaction.
+const IDLE: &[u8] = b"Z\0\0\0\x05I";
+
+/// Clones share the socket. Only the session's thread reads and writes.
+#[derive(Clone)]
+pub(crate) struct Socket(Arc<Shared>);
+
+struct Shared {
+    tcp: TcpStream,
+    /// Counts from the moment of connecting.
+    clock: RealClock,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Bytes that [`Socket::is_closed`] has read.
+    ahead: VecDeque<u8>,
+    last_read: Duration,
+    idle_since: Option<Duration>,
+    is_signed_in: bool,
+}
+
+impl Socket {
+    pub fn new(tcp: TcpStream, keepalive: Option<Duration>) -> io::Result<Socket> {
+        tcp.set_nonblocking(false)?;
+        tcp.set_nodelay(true)?;
+        tcp.set_read_timeout(Some(IO_TIMEOUT))?;
+        tcp.set_write_timeout(Some(IO_TIMEOUT))?;
+        if let Some(after) = keepalive {
+            let [time, interval] = [after, after / 3].map(|it| it.max(Duration::from_secs(1)));
+            SockRef::from(&tcp)
+                .set_tcp_keepalive(&TcpKeepalive::new().with_time(time).with_interval(interval).with_retries(3))?;
+            // The system sends no probes while a reply is unacknowledged.
+            #[cfg(target_os = "linux")]
+            SockRef::from(&tcp).set_tcp_user_timeout(Some(2 * time))?;
+        }
+        Ok(Socket(Arc::new(Shared { tcp, clock: RealClock::new(), state: Mutex::default() })))
+    }
+
+    /// Lifts the time limit of a new connection.
+    pub fn set_signed_in(&self) {
+        self.0.state.lock().is_signed_in = true;
+    }
+
+    pub fn age(&self) -> Duration {
+        self.0.clock.monotonic()
+    }
+
+    /// The time since the client's last reply; zero during a request or a transaction.
+    pub fn idle_time(&self) -> Duration {
+        self.0.state.lock().idle_since.map_or(Duration::ZERO, |since| self.age() - since)
+    }
+
+    /// Whether the client has disconnected. Its last messages come before the end of the stream, so this reads ahead.
+    pub fn is_closed(&self) -> bool {
+        let (tcp, mut state, mut bytes) = (&self.0.tcp, self.0.state.lock(), Vec::new());
+        if self.age() < state.last_read + LONG_REQUEST {
+            return false;
+        }
+        let space = READ_AHEAD_BYTES - state.ahead.len();
+        let outcome = tcp.set_nonblocking(true).and_then(|()| tcp.take(space as u64).read_to_end(&mut bytes));
+        state.ahead.extend(bytes);
+        let is_broken = tcp.set_nonblocking(false).is_err() || !matches!(tcp.take_error(), Ok(None));
+        is_broken || outcome.map_or_else(|error| error.kind() != ErrorKind::WouldBlock, |count| count < space)
+    }
+}
+
+impl Read for Socket {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let ahead = self.0.state.lock().ahead.read(into)?;
+        let count = if ahead > 0 { ahead } else { (&self.0.tcp).read(into)? };
+        let mut state = self.0.state.lock();
+        (state.last_read, state.idle_since) = (self.age(), None);
+        if state.is_signed_in || state.last_read < SIGN_IN_TIMEOUT {
+            Ok(count)
+        } else {
+            Err(ErrorKind::ConnectionAborted.into())
+        }
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        (&self.0.tcp).write(bytes)
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        (&self.0.tcp).write_vectored(parts)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// The client's plain bytes.
+pub(crate) struct ClientStream {
+    socket: Socket,
+    offered: Option<ListenerTls>,
+    tls: Option<BlockingStream<Socket>>,
+}
+
+impl ClientStream {
+    pub fn new(socket: Socket, offered: Option<ListenerTls>) -> ClientStream {
+        ClientStream { socket, offered, tls: None }
+    }
+}
+
+impl lc_pg::Stream for ClientStream {
+    fn offers_tls(&self) -> bool {
+        self.offered.is_some()
+    }
+
+    fn start_tls(&mut self) -> io::Result<()> {
+        self.tls = Some(self.offered.take().ok_or(ErrorKind::Unsupported)?.accept_blocking(self.socket.clone())?);
+        Ok(())
+    }
+}
+
+impl Read for ClientStream {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        match &mut self.tls {
+            Some(tls) => tls.read(into),
+            None => self.socket.read(into),
+        }
+    }
+}
+
+impl Write for ClientStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = match &mut self.tls {
+            // A write would wait for the end of the handshake.
+            Some(tls) if tls.conn.is_handshaking() => Err(ErrorKind::NotConnected.into()),
+            Some(tls) => tls.write(bytes),
+            None => self.socket.write(bytes),
+        }?;
+        self.socket.0.state.lock().idle_since = bytes[..count].ends_with(IDLE).then(|| self.socket.age());
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.tls.as_mut().filter(|tls| !tls.conn.is_handshaking()).map_or(Ok(()), Write::flush)
+    }
+}
+
+impl Drop for ClientStream {
+    fn drop(&mut self) {
+        if let Some(tls) = &mut self.tls {
+            tls.conn.send_close_notify();
+            let _ = tls.conn.write_tls(&mut tls.sock);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! A session's storage. Local reads wait for the commits that this node has reported, and a primary waits for its lease.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_core::{Dot, ReplicaId};
+use lc_sql_storage::NodeStorage;
+use lc_sql_txn::{
+    At, Direction, Fault, Freshness, KeyRange, Page, PrimaryFault, Storage, StorageId, Term, Version, Write,
+};
+use parking_lot::Mutex;
+
+use crate::SqlServer;
+
+/// A primary that is without its lease for longer has probably been replaced.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The commits in one database that this node has reported to its clients, and that its snapshots may lack.
+#[derive(Default)]
+pub(crate) struct Reported(Mutex<BTreeMap<ReplicaId, u64>>);
+
+impl Reported {
+    pub fn add(&self, commit: Dot) {
+        self.0.lock().entry(commit.replica).and_modify(|seq| *seq = commit.seq.max(*seq)).or_insert(commit.seq);
+    }
+}
+
+/// Storage whose local snapshots include the reported commits. If those are late, the read is forwarded.
+pub(crate) struct SessionStorage {
+    pub inner: NodeStorage,
+    pub server: Arc<SqlServer>,
+    pub database: String,
+    pub reported: Arc<Reported>,
+}
+
+impl SessionStorage {
+    /// Repeats an access that the primary itself refuses, so that a late lease fails no open transaction.
+    fn retried<T>(&mut self, mut access: impl FnMut(&mut NodeStorage) -> Result<T, Fault>) -> Result<T, Fault> {
+        let SessionStorage { inner, server, database, .. } = self;
+        let is_final = |outcome: &Result<T, Fault>| {
+            !matches!(outcome, Err(Fault { primary: Some(PrimaryFault::NotPrimary), .. }))
+                || server.node.primary(database) != Some(server.node_id())
+        };
+        let mut outcome = access(inner);
+        if !is_final(&outcome) {
+            server.wait_until(LEASE_TIMEOUT, || {
+                outcome = access(inner);
+                is_final(&outcome)
+            });
+        }
+        outcome
+    }
+}
+
+impl Storage for SessionStorage {
+    fn version(&mut self, freshness: Freshness) -> Result<Version, Fault> {
+        let awaited = if freshness == Freshness::Local { self.reported.0.lock().clone() } else { BTreeMap::new() };
+        for commit in awaited.into_iter().map(|(replica, seq)| Dot::new(replica, seq)) {
+            if !self.server.node.may_be_lost(&self.database, commit) {
+                self.inner.wait_for(commit)?;
+            }
+            self.reported.0.lock().retain(|replica, seq| Dot::new(*replica, *seq) != commit);
+        }
+        self.retried(|inner| inner.version(freshness))
+    }
+
+    fn term(&mut self) -> Result<Term, Fault> {
+        self.inner.term()
+    }
+
+    fn settle(&mut self) -> Result<(), Fault> {
+        self.inner.settle()
+    }
+
+    fn oldest_version(&mut self) -> Result<u64, Fault> {
+        self.inner.oldest_version()
+    }
+
+    fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.inner.get(at, storage, key)
+    }
+
+    fn scan(
+        &mut self,
+        at: At,
+        storage: StorageId,
+        range: &KeyRange,
+        direction: Direction,
+        page: &mut Page,
+    ) -> Result<(), Fault> {
+        self.inner.scan(at, storage, range, direction, page)
+    }
+
+    fn count(&mut self, storage: StorageId) -> Result<u64, Fault> {
+        self.inner.count(storage)
+    }
+
+    fn has_changed(&mut self, since: u64, storage: StorageId, range: &KeyRange) -> Result<bool, Fault> {
+        self.inner.has_changed(since, storage, range)
+    }
+
+    fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
+        self.retried(|inner| inner.write(term, write))
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.inner.wall_ms()
+    }
+}

@@ -10,7 +10,7 @@ from uuid import uuid4
 
 import redis
 from deployment import Deployment
-from model import Canary, Command, Model, Record
+from model import Canary, Command, Model, Record, Table
 from server import Server
 
 CANARY = re.compile("Cnry[0-9a-f]{12}")
@@ -23,6 +23,8 @@ class Run:
         self.cluster, self.shell, self.until, self.model = cluster, cluster.shell, cluster.shell.until, Model()
         # Replaced before each step. Never draw from it in a retry loop or a thread, or the seed would not reproduce.
         self.random = random.Random(0)
+        # The same for SQL, so that its choices do not change a seed's other ones.
+        self.sql_random = random.Random(0)
         # Closing it heals all faults.
         self.faults = ExitStack()
         # For names of keys. The same rule applies.
@@ -31,6 +33,9 @@ class Run:
         self.alarms_seen: dict[tuple[str, str], float] = {}
         # The consumer of each shard's change feed. Like a real one, it keeps its cursor through a restore.
         self.consumers: dict[int, Any] = {}
+
+    def reseed(self, seed: str) -> None:
+        self.random, self.sql_random = random.Random(seed), random.Random(f"{seed} sql")
 
     def new_canary(self, table: str) -> str:
         text = f"Cnry{self.random.getrandbits(48):012x}"
@@ -43,13 +48,16 @@ class Run:
 
     def nodes_for(self, key: str) -> list[Server]:
         """The nodes that must serve a key under the present faults."""
-        table, nodes = self.model.table_of(key), self.cluster.serving
+        return self.nodes_for_table(self.model.table_of(key), self.cluster.shard_of(key))
+
+    def nodes_for_table(self, table: Table, shard: int) -> list[Server]:
+        nodes = self.cluster.serving
         if not self.cluster.is_healthy:
             # A primary with a wrong clock refuses writes but keeps its lease.
             has_wrong_clock = any(node.fault == "clock" for node in self.cluster.nodes)
             if table.home and (has_wrong_clock or not table.is_consensus):
                 return []
-            nodes = [node for node in nodes if node.shard == self.cluster.shard_of(key)]
+            nodes = [node for node in nodes if node.shard == shard]
         return [node for node in nodes if table.allows(node.region)]
 
     def send(self, node: Server, commands: Sequence[Command], user: str | None = None) -> list[Any]:

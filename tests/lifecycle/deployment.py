@@ -105,13 +105,15 @@ class Deployment:
         # wrong_clock.c finds a node's name below `cluster`.
         directory = self.shell.directory / "cluster" / f"{region}-{len(self.created) + 1}"
         directory.parent.mkdir(exist_ok=True)
-        port, options = self.base_port + 3 * len(self.created), ["--jurisdictions", region.partition("-")[0], *options]
+        port, options = self.base_port + 4 * len(self.created), ["--jurisdictions", region.partition("-")[0], *options]
         node = Server(self.shell, program, directory, port, region, options=options, **joining)
         node.environment = self.environment
         self.created.append(node)
         if region != REMOTE_REGION:
             self.storage(region, "archive").mkdir(parents=True, exist_ok=True)
             node.configure(archive_section(url=self.storage(region, "archive"), location=region, interval_ms=200))
+            if program == self.program:
+                node.serve_sql()
         if self.is_encrypted:
             node.configure(f'[encryption]\nprovider = "file"\nkey_file = "{self.region_key(region)}"')
         return node

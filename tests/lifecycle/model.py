@@ -14,6 +14,8 @@ REGIONS = (ANCHOR, "eu-central", "us-east", "ap-south")
 REMOTE_REGION = "mars"
 # One hash tag in each half of the slots, so that both shards of a split have every kind of data.
 TAGS = ("{bar}", "{foo}")
+# The tables of the SQL databases. `postgres` stays empty, and has the same home.
+SQL_TABLES = ("sql@bank", "sql@postgres")
 
 
 @dataclass
@@ -62,6 +64,12 @@ class Table:
 
 
 @dataclass
+class Database:
+    table: Table
+    ledger: Members
+
+
+@dataclass
 class Canary:
     """A unique string that stands for one person's data."""
 
@@ -79,6 +87,7 @@ class RestorePoint:
     tables: dict[str, Table]
     users: dict[str, bool]
     services: set[str]
+    bank: Database | None
     regions: list[str]
     shards: int
     is_upgraded: bool
@@ -91,10 +100,12 @@ class RestorePoint:
 
 @dataclass
 class Model:
-    """A restore rewinds `records` and `tables`. Restrictions, users, services and erasures never go back in time."""
+    """A restore rewinds `records`, `tables` and `bank`, but no restriction, user, service or erasure."""
 
     records: dict[str, Record] = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=lambda: {"default": Table()})
+    # The SQL database. There is none before an upgrade is complete, or with shards.
+    bank: Database | None = None
     canaries: dict[str, Canary] = field(default_factory=dict)
     # Whether each user is enabled. No user may read a canary.
     users: dict[str, bool] = field(default_factory=dict)
@@ -137,12 +148,13 @@ class Model:
             self.canaries[canary].is_erased = True
 
     def add_restore_point(self, **details: Any) -> None:
-        state = copy.deepcopy((self.records, self.tables, self.users, self.services))
+        state = copy.deepcopy((self.records, self.tables, self.users, self.services, self.bank))
         self.restore_points.append(RestorePoint(*state, **details))
 
     def rewind(self, point: RestorePoint, is_restored: Callable[[str], bool]) -> None:
         for key in filter(is_restored, self.records):
             self.records[key] = point.records.get(key) or absent(key)
+        self.bank = point.bank
         self.erase([text for text, canary in self.canaries.items() if canary.is_erased])
         for canary in self.canaries.values():
             canary.unpurged |= set() if canary.is_erased else canary.holders

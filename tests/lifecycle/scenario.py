@@ -61,12 +61,12 @@ def run_seed(options: Options) -> Outcome:
     with port_block() as base_port:
         run = Run(Deployment(shell, options.program, base_port, is_encrypted=dice.random() < ENCRYPTED_SHARE))
         try:
-            run.random = random.Random(f"{options.seed} start")
+            run.reseed(f"{options.seed} start")
             start(run, dice.choice(SHAPES), options.previous)
             for name in plan(run, dice, options.steps):
                 outcome.steps.append(name)
                 shell.note(f"# step {len(outcome.steps)}, after {time.monotonic() - began:.0f} s: {name}")
-                run.random = random.Random(f"{options.seed} step {len(outcome.steps)}")
+                run.reseed(f"{options.seed} step {len(outcome.steps)}")
                 take(run, name)
             invariants.no_alarm_lasts(run, grace_s=0)
         except Exception as error:  # noqa: BLE001 - any error fails this seed only

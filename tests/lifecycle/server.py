@@ -14,12 +14,17 @@ class Server(Node):
         self.shell, self.name, self.region, self.shard = shell, directory.name, region, 0
         # The active fault, such as "killed". Clients avoid a node that has one.
         self.fault: str | None = None
+        self.sql_port = port + 3
         super().__init__(program, directory, port, region, **options)
         self.id = tomllib.loads(self.config.read_text())["node_id"]
         self.config.write_text(f"emulation_allowed = true\n{self.config.read_text()}")
 
     def __repr__(self) -> str:
         return self.name
+
+    def serve_sql(self) -> None:
+        """Takes effect at the next start. Earlier releases refuse the section."""
+        self.configure(f'[sql]\nlisten = "127.0.0.1:{self.sql_port}"')
 
     def create_files(self, *arguments: str) -> None:
         self.shell.must(self.program, *arguments)

@@ -35,8 +35,8 @@ def background_load(run: Run) -> AbstractContextManager[None]:
 
         return attempt
 
-    requests = [kind.background_request for kind in KINDS if kind.background_request]
-    return repeating(*(client(request, random.Random(run.random.random())) for request in requests))
+    kinds = [kind for kind in KINDS if kind.background_request]
+    return repeating(*(client(kind.background_request, random.Random(kind.dice(run).random())) for kind in kinds))
 
 
 @contextmanager

@@ -1,5 +1,6 @@
 """The kinds of data. To add one, subclass `Kind` in a new file, and list it here."""
 
+from .bank import Bank
 from .data_types import DataTypes
 from .kind import Kind
 from .notes import Notes
@@ -25,4 +26,5 @@ KINDS: tuple[Kind, ...] = (
     Routes(),
     Pages(),
     RateLimits(),
+    Bank(),
 )

@@ -7,10 +7,14 @@ from context import Run
 
 
 class Kind:
-    """A kind keeps all its state in `run.model.records`, so that restores and erasures need not know it."""
+    """A kind keeps all its keys in `run.model.records`, so that restores and erasures need not know it."""
 
     # Sends one request. A background client repeats it during steps, and ignores connection errors.
     background_request: Callable[[Run, random.Random], None] | None = None
+
+    def dice(self, run: Run) -> random.Random:
+        """The source of the background client's seed."""
+        return run.random
 
     def create(self, run: Run) -> None:
         """Creates the kind's tables and first records."""

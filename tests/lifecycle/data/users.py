@@ -1,4 +1,4 @@
-"""Users who may write people's records, but not read them."""
+"""Users who may write people's records, but not read them. They may read the SQL database."""
 
 import redis
 from context import Run, password_of
@@ -29,7 +29,7 @@ def add_user(run: Run) -> None:
 
 
 def set_user(run: Run, user: str, is_enabled: bool) -> None:
-    rules = f"reset {'on' if is_enabled else 'off'} >{password_of(user)} +ping +hset %W~people:*"
+    rules = f"reset {'on' if is_enabled else 'off'} >{password_of(user)} +ping +hset %W~people:* (+@read ~sql@bank:*)"
     run.random.choice(run.cluster.serving).cli("user", "set", user, rules)
     run.model.users[user] = is_enabled
 

@@ -76,3 +76,6 @@ def move_home(run: Run) -> None:
     name = run.random.choice([name for name, table in run.model.tables.items() if table.home])
     others = [region for region in run.cluster.regions if region != run.model.tables[name].home]
     tables.move_home(run, name, run.random.choice(others), run.random.choice(run.cluster.nodes))
+    if run.model.bank:
+        others = [region for region in run.cluster.regions if region != run.model.bank.table.home]
+        tables.move_databases(run, run.sql_random.choice(others), run.sql_random.choice(run.cluster.nodes))

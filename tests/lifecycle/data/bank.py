@@ -1,0 +1,148 @@
+"""A SQL database of accounts and transfers, with an index, foreign keys and a sequence."""
+
+import random
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from uuid import uuid4
+
+import psycopg
+from context import Run, password_of
+from model import SQL_TABLES, Database, Table
+from server import Server
+
+from .kind import Kind
+from .transfers import ACCOUNTS, OPENING_BALANCE, Ledger
+
+SCHEMA = f"""
+CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL);
+CREATE TABLE transfers (
+    id serial PRIMARY KEY, name text, source int REFERENCES accounts, target int REFERENCES accounts, amount int
+);
+CREATE INDEX by_source ON transfers (source, id);
+INSERT INTO accounts SELECT generate_series(0, {len(ACCOUNTS) - 1}), {OPENING_BALANCE}
+"""
+INSERT = "INSERT INTO transfers (name, source, target, amount) VALUES (%s, %s, %s, %s)"
+TRANSFERS = "SELECT concat_ws(' ', name, source, target, amount) FROM transfers"
+
+
+class Bank(Kind):
+    """Its state is `run.model.bank`. No step may lose a commit, because only a consensus table fails over."""
+
+    def dice(self, run: Run) -> random.Random:
+        return run.sql_random
+
+    def write(self, run: Run) -> None:
+        if not run.model.bank and run.cluster.is_upgraded and run.cluster.shards == 1:
+            create_database(run, run.sql_random.choice(run.cluster.nodes))
+        for node in serving_nodes(run):
+            run.until(f"{node} commits a SQL transfer", new_transfer(run.model.bank, run.sql_random, node))
+
+    def background_request(self, run: Run, dice: random.Random) -> None:
+        if (bank := run.model.bank) and (nodes := run.cluster.serving):
+            with suppress(ConnectionError):
+                new_transfer(bank, dice, dice.choice(nodes))()
+
+    def check(self, run: Run) -> None:
+        for node in serving_nodes(run):
+            run.until(f"{node} answers a strong SQL read", lambda it=node: check_primary(run.model.bank, it))
+            run.until(f"the SQL rows of {node} match the model", lambda it=node: problem(run.model.bank, it, "session"))
+            run.until(f"exactly the enabled users can use SQL at {node}", lambda it=node: misjudged_users(run, it))
+
+
+def serving_nodes(run: Run) -> list[Server]:
+    return run.nodes_for_table(run.model.bank.table, shard=0) if run.model.bank else []
+
+
+@contextmanager
+def session(node: Server, database: str = "bank", user: str = "default") -> Iterator[psycopg.Connection]:
+    """Errors that a fault can cause become `ConnectionError`, which `run.until` retries. Any other fails the seed."""
+    url = f"postgresql://{user}:{password_of(user)}@127.0.0.1:{node.sql_port}/{database}"
+    try:
+        with psycopg.connect(url, autocommit=True, connect_timeout=5, options="-c statement_timeout=3s") as connection:
+            yield connection
+    except psycopg.OperationalError as error:
+        raise ConnectionError(f"{error.sqlstate}: {error}") from error
+
+
+def administer(run: Run, node: Server, database: str, statement: str) -> None:
+    def attempt() -> None:
+        # An attempt that timed out may have been committed.
+        with session(node, database) as connection, suppress(psycopg.errors.DuplicateDatabase, psycopg.errors.DuplicateTable):
+            connection.execute(statement)
+
+    run.shell.note(f"psql -h 127.0.0.1 -p {node.sql_port} -U default {database} -c '{' '.join(statement.split())}'")
+    run.until(f"{node} executes {statement}", attempt)
+
+
+def create_database(run: Run, node: Server) -> None:
+    assert not set(SQL_TABLES) & set(node.tables()), f"{node} has a database from after its restore point"
+    administer(run, node, "postgres", "CREATE DATABASE bank")
+    administer(run, node, "bank", SCHEMA)
+    run.model.bank = Database(Table(home=node.region, is_consensus=len(run.cluster.regions) >= 3), Ledger(read=()))
+
+
+def drop_databases(run: Run, node: Server) -> None:
+    run.model.bank = None
+    for name in ("bank", "postgres"):
+        administer(run, node, "postgres", f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
+    run.until("no node has a database", lambda: [it for it in run.cluster.nodes if set(SQL_TABLES) & set(it.tables())])
+
+
+def new_transfer(bank: Database, dice: random.Random, node: Server) -> Callable[[], None]:
+    """Each call of the result is an attempt with a name of its own, so no name may be stored twice."""
+    source, target, amount = (*dice.sample(range(len(ACCOUNTS)), 2), dice.randint(1, OPENING_BALANCE))
+
+    def attempt() -> None:
+        row = (uuid4().hex, source, target, amount)
+        member = " ".join(map(str, row))
+        with session(node) as connection, connection.transaction():
+            connection.execute(INSERT, row)
+            for account, change in ((source, -amount), (target, amount)):
+                connection.execute("UPDATE accounts SET balance = balance + %s WHERE id = %s", (change, account))
+            bank.ledger.attempted.add(member)
+        bank.ledger.acknowledged.add(member)
+
+    return attempt
+
+
+def check_primary(bank: Database, node: Server) -> None:
+    """A strong read must be right at once."""
+    found = problem(bank, node, "strong")
+    assert not found, f"a strong SQL read at {node}: {found}"
+    with session(node) as connection, suppress(psycopg.errors.ForeignKeyViolation):
+        connection.execute(INSERT, ("orphan", 0, len(ACCOUNTS), 1))
+        raise AssertionError(f"{node} accepts a transfer to an unknown account")
+
+
+def problem(bank: Database, node: Server, read: str) -> str | None:
+    """Compares one snapshot with the model. Even an old snapshot must be consistent."""
+    with session(node) as connection:
+
+        def column(query: str) -> list[str]:
+            return [value for (value,) in connection.execute(query)]
+
+        connection.execute(f"SET lightcone.read = '{read}'")
+        connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+        transfers, balances = column(TRANSFERS), column("SELECT balance::text FROM accounts ORDER BY id")
+        lookups = [f"{TRANSFERS} WHERE source = {account} ORDER BY id" for account in range(len(ACCOUNTS))]
+        assert "by_source" in str(column(f"EXPLAIN {lookups[0]}")), "the lookup does not use the index"
+        indexed = [transfer for lookup in lookups for transfer in column(lookup)]
+    assert sorted(indexed) == sorted(transfers), f"at {node}, the index has {indexed} and the table {transfers}"
+    assert len(set(transfers)) == len(transfers), f"{node} has a transfer twice: {transfers}"
+    assert sum(map(int, balances)) == OPENING_BALANCE * len(ACCOUNTS), f"{node} has the balances {balances}"
+    return bank.ledger.problem((transfers, balances))
+
+
+def misjudged_users(run: Run, node: Server) -> list[str]:
+    return [user for user, is_enabled in run.model.users.items() if can_sign_in(node, user) != is_enabled]
+
+
+def can_sign_in(node: Server, user: str) -> bool:
+    try:
+        with session(node, user=user):
+            return True
+    except ConnectionError as error:
+        # libpq does not report the SQLSTATE of a refused connection.
+        if "password authentication failed" in str(error):
+            return False
+        raise

@@ -143,3 +143,12 @@ def test_a_request_that_loses_its_primary_between_messages_gets_40001(two_region
         two_regions.fault("start", "us-east")
         wire.sendall(end + query(b"CREATE TABLE t ()") + message(b"X"))
         assert list(messages) == [(b"E", b"VERROR C40001"), (b"Z", b"I"), (b"C", b"CREATE TABLE\0"), (b"Z", b"I")]
+
+
+def test_copy_and_read_only_cursors_are_local_reads(two_regions, forwarded):
+    replies(forwarded, query(b"CREATE TABLE t AS SELECT 7") + message(b"X"))
+    reads = [b"COPY t TO STDOUT", b"COPY (TABLE t) TO STDOUT", b"BEGIN READ ONLY", b"DECLARE c CURSOR FOR TABLE t", b"FETCH c"]
+    two_regions.fault("cut", "us-west")
+    found = replies(forwarded, query(b"SET lightcone.read = session") + b"".join(map(query, reads)) + message(b"X"))
+    two_regions.fault("heal")
+    assert [body for kind, body in found if kind in b"dDE"] == [b"7\n", b"7\n", b"\0\1\0\0\0\0017"]

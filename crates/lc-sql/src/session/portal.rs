@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_syntax::ast::{Expr, Statement};
+use lc_sql_syntax::ast::{CopySource, Expr, Statement};
 use lc_sql_txn::Freshness;
 use lc_sql_types::{Error, Result, Type, Value, bail, error, utf8};
 
@@ -190,19 +190,42 @@ impl Session {
         Ok((columns, Stage::Bound(plan, values, Scope::of(cx))))
     }
 
-    /// This is the last point at which the session can move to the primary.
-    pub(super) fn add_portal(&mut self, name: &str, mut portal: Portal) -> Result<()> {
-        let stays = match &portal.stage {
-            Stage::Bound(..) if matches!(self.state.freshness, Freshness::Strong) => {
-                self.block.is_pinned = true;
-                true
+    /// Pins the transaction if the portal needs that. This is the last point at which the session can move to the primary.
+    fn pin_for(&mut self, name: &str, portal: &Portal) -> Result<()> {
+        let (needs_primary, is_cursor) = match (&portal.stage, &portal.parsed.statement) {
+            (Stage::Bound(plan, ..), _) => (plan.needs_primary, portal.columns.is_none() || !name.is_empty()),
+            (Stage::Unplanned, Some(Statement::Copy(copy))) if !copy.from_client => {
+                match (self.context()?, &copy.source) {
+                    (mut cx, CopySource::Statement(query)) => {
+                        (Plan::prepare(&mut cx, query, &[], false)?.needs_primary, false)
+                    }
+                    (_, CopySource::Table { .. }) => (false, false),
+                }
             }
-            Stage::Bound(plan, ..) => plan.needs_primary || portal.columns.is_none() || !name.is_empty(),
-            _ => !portal.parsed.runs_anywhere(),
+            _ if portal.parsed.runs_anywhere() => return Ok(()),
+            _ => return self.pin(),
         };
-        if stays {
-            self.pin()?;
+        let is_held = matches!(&portal.parsed.statement, Some(Statement::DeclareCursor(cursor)) if cursor.hold);
+        match self.state.freshness {
+            Freshness::Strong => self.block.is_pinned = true,
+            Freshness::Local if (needs_primary || is_held) && self.block.is_pinned => {
+                let error = error!(
+                    READ_ONLY_SQL_TRANSACTION,
+                    "a read-only transaction with a local snapshot cannot use the primary"
+                );
+                return Err(error.with_hint("For locks and held cursors, set lightcone.read to strong."));
+            }
+            // A cursor would keep a transaction that writes later from moving.
+            Freshness::Local if needs_primary || is_held || is_cursor && !self.state.settings.is_read_only => {
+                self.pin()?
+            }
+            Freshness::Local => self.block.is_pinned |= is_cursor,
         }
+        Ok(())
+    }
+
+    pub(super) fn add_portal(&mut self, name: &str, mut portal: Portal) -> Result<()> {
+        self.pin_for(name, &portal)?;
         if self.portals.contains_key(name) {
             bail!(DUPLICATE_CURSOR, "cursor \"{name}\" already exists");
         } else if !name.is_empty() && self.portals.len() >= PORTALS_MAX {

@@ -70,10 +70,11 @@ pub fn apply_to_map(rows: &mut dyn Rows, stamp: &Stamp<'_>, key: &[u8], ops: &[O
     rows.touched(Some(key));
     let stored = StoredHead::read(rows, key)?;
     let mut counted = stored.head.clone();
+    let are_new = ops.len() >= LOAD_OPS_MIN && are_all_new(rows, key, ops)?;
     for op in ops {
-        let (Op::Put { at, resets, .. } | Op::Remove { at, resets }) = op else { unreachable!("no op on an element") };
+        let (at, resets) = target_of(op);
         let row = element_row(key, Kind::Map, &at.field);
-        let old = rows.get(&row)?;
+        let old = if are_new { None } else { rows.get(&row)? };
         let (before, after) = change_cell(rows, at, row, old, |cell| match op {
             Op::Put { value, .. } => cell.put(stamp, value.clone(), None, resets),
             _ => cell.remove(stamp, resets),
@@ -88,6 +89,29 @@ pub fn apply_to_map(rows: &mut dyn Rows, stamp: &Stamp<'_>, key: &[u8], ops: &[O
     }
     Ok(())
 }
+
+fn target_of(op: &Op) -> (&Address, &[Reset]) {
+    let (Op::Put { at, resets, .. } | Op::Remove { at, resets }) = op else { unreachable!("no op on an element") };
+    (at, resets)
+}
+
+/// Whether ops name ascending elements in a range without any, as those of a bulk load do.
+fn are_all_new(rows: &dyn Rows, key: &[u8], ops: &[Op]) -> Result<bool, RowError> {
+    if !ops.is_sorted_by(|one, next| target_of(one).0.field < target_of(next).0.field) {
+        return Ok(false);
+    }
+    let [from, mut to] = [0, ops.len() - 1].map(|at| element_row(key, Kind::Map, &target_of(&ops[at]).0.field));
+    to.push(0);
+    let mut is_empty = true;
+    let stopped_at = rows.scan_within(&from..&to, false, &mut (LOAD_OPS_MIN as u64), &mut |_, _| {
+        is_empty = false;
+        false
+    })?;
+    Ok(is_empty && stopped_at.is_none())
+}
+
+/// From this many ops on, one scan costs less than a lookup for each.
+const LOAD_OPS_MIN: usize = 16;
 
 /// A key's head row, read once to execute a write and apply it.
 #[derive(Clone, Debug)]

@@ -592,6 +592,11 @@ impl<'a> Txn<'a> {
             }
             true
         })?;
+        // A database's first entries can arrive before the catalogue that makes a flush go key by key.
+        if keys.iter().any(|key| lc_policy::SqlKey::parse(key).is_some()) {
+            let why = "this flush would also delete a SQL database; it was not applied, retry outside a transaction";
+            return Err(Error::Unavailable(why.to_owned()));
+        }
         let mut resets = Vec::new();
         for key in keys {
             self.check_may_discard(&key, &self.view().stored_head(&key)?.unwrap_or_default())?;

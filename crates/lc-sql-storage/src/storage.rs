@@ -27,6 +27,8 @@ pub struct NodeStorage {
     keys: BTreeMap<StorageId, Vec<u8>>,
     /// [`Versions::term`], as of the last [`Storage::term`].
     term: Arc<AtomicU64>,
+    /// The size of the entries whose commit this session has not awaited.
+    bytes_in_flight: usize,
 }
 
 struct Link {
@@ -67,7 +69,7 @@ impl NodeStorage {
     pub fn new(driver: Box<dyn Driver>, database: &str) -> NodeStorage {
         let table = sql_table(database);
         let link = Link { driver, key: SqlKey::Database.in_table(&table) };
-        NodeStorage { link, table, keys: BTreeMap::new(), term: Arc::default() }
+        NodeStorage { link, table, keys: BTreeMap::new(), term: Arc::default(), bytes_in_flight: 0 }
     }
 
     /// The last entry that this node's snapshots include; `None` if it has seen no commit since it has caught up.
@@ -210,8 +212,8 @@ impl Storage for NodeStorage {
 
     fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
         match write {
-            Write::Commit(changes) => self.commit(term, changes, false),
-            Write::Note(changes) => self.change(term, Release::Skip, changes, false).map(drop),
+            Write::Commit(changes) => self.change(term, Release::Await, changes),
+            Write::Note(changes) => self.change(term, Release::Skip, changes),
             Write::Fill(changes) => self.fill(term, changes),
             Write::Clear(storage) => self.clear(term, Release::Skip, storage),
         }

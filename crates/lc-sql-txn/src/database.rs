@@ -102,7 +102,7 @@ impl Primary {
         self.has_ended.load(Ordering::SeqCst)
     }
 
-    fn end(&self) {
+    pub(crate) fn end(&self) {
         self.has_ended.store(true, Ordering::SeqCst);
     }
 

@@ -19,6 +19,7 @@ use crate::database::Primary;
 use crate::fault::not_serializable;
 use crate::locks::Owner;
 use crate::read_set::ReadSet;
+use crate::state::StateKey;
 use crate::{Database, Fault, PrimaryFault, Storage, StorageId, Version, Waiter, Write};
 use locking::HeldLocks;
 use writes::NewStorage;
@@ -55,6 +56,8 @@ pub struct Transaction {
     owner: Owner,
     lock_timeout: Cell<Option<Duration>>,
     fault: Cell<Option<PrimaryFault>>,
+    /// Whether a write of this session has succeeded. Others may lack the right to delete garbage.
+    is_writer: Cell<bool>,
     /// Set from the first lock or write until the transaction has ended, and the session has no locks.
     primary: RefCell<Option<Arc<Primary>>>,
     locks: RefCell<HeldLocks>,
@@ -76,6 +79,8 @@ struct Progress {
     created: BTreeMap<StorageId, NewStorage>,
     /// Each with the position of its drop.
     dropped: Vec<(StorageId, u64)>,
+    /// The size of the last block that this transaction has reserved of each sequence.
+    blocks: BTreeMap<StateKey, u64>,
     /// The buffer's memory after the last attempt to write new maps early.
     bytes_after_fill: usize,
 }
@@ -90,6 +95,7 @@ impl Transaction {
             waiter,
             lock_timeout: Cell::new(None),
             fault: Cell::new(None),
+            is_writer: Cell::new(false),
             primary: RefCell::default(),
             locks: RefCell::default(),
             buffer: RefCell::default(),
@@ -167,7 +173,9 @@ impl Transaction {
     /// Ends the transaction without its writes.
     pub fn rollback(&self) {
         self.end();
-        if let Some(primary) = self.database.active() {
+        if self.is_writer.get()
+            && let Some(primary) = self.database.active()
+        {
             // After a failure the maps stay listed, and the end of a later transaction deletes them.
             _ = primary.collect(&mut **self.storage.borrow_mut());
         }
@@ -200,8 +208,10 @@ impl Transaction {
     fn check_term(&self) -> Result<()> {
         let primary = self.primary.borrow();
         let Some(primary) = primary.as_ref() else { return Ok(()) };
-        let is_current = self.access(|storage| storage.term())? == primary.term && !primary.has_ended();
-        if is_current { Ok(()) } else { Err(self.report(Fault::lost())) }
+        if self.access(|storage| storage.term())? != primary.term {
+            primary.end();
+        }
+        if primary.has_ended() { Err(self.report(Fault::lost())) } else { Ok(()) }
     }
 
     /// A write that is not the transaction's commit. Whatever becomes of it, the transaction is not committed.
@@ -209,21 +219,23 @@ impl Transaction {
         let primary = self.join()?;
         self.access(|storage| match primary.write(storage, write) {
             Err(Fault { primary: Some(PrimaryFault::OutcomeUnknown), .. }) => Err(Fault::lost()),
-            outcome => outcome,
+            outcome => outcome.inspect(|()| self.is_writer.set(true)),
         })
     }
 
     fn access<T>(&self, run: impl FnOnce(&mut dyn Storage) -> std::result::Result<T, Fault>) -> Result<T> {
-        run(&mut **self.storage.borrow_mut()).map_err(|fault| self.report(fault))
+        let outcome = run(&mut **self.storage.borrow_mut());
+        outcome.map_err(|fault| self.report(fault))
     }
 
     fn report(&self, fault: Fault) -> Error {
-        match fault.primary {
-            Some(PrimaryFault::NotPrimary) if self.primary.borrow().is_some() => {
-                self.fault.set(Some(PrimaryFault::Lost));
-            }
-            Some(primary) => self.fault.set(Some(primary)),
-            None => {}
+        let is_current = |term| self.storage.borrow_mut().term().is_ok_and(|current| current == term);
+        match (fault.primary, &*self.primary.borrow()) {
+            (None, _) => {}
+            // An overloaded primary refuses a request, but still has the session's locks.
+            (Some(PrimaryFault::NotPrimary), Some(primary)) if !primary.has_ended() && is_current(primary.term) => {}
+            (Some(PrimaryFault::NotPrimary), Some(_)) => self.fault.set(Some(PrimaryFault::Lost)),
+            (other, _) => self.fault.set(other),
         }
         fault.error
     }

@@ -37,3 +37,24 @@ impl Txn<'_> {
         Ok(apply_to_map(self.rows, &self.stamp, &key, &self.ops[first..])?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use lc_core::Level;
+    use lc_policy::{SqlKey, Tables};
+
+    use crate::testing::Replica;
+    use crate::{RecordAccess, Reply};
+
+    #[test]
+    fn a_node_that_does_not_know_of_a_database_yet_neither_lists_nor_flushes_its_rows() {
+        let mut paris = Replica::new(1).under(Arc::new(Tables::default().at_level(Level::NEWEST)));
+        let (key, no_keys) = (SqlKey::Map(16).in_table("sql@shop"), paris.run("KEYS *"));
+        let row = [(&b"name"[..], Some(&b"value"[..]))];
+        RecordAccess::write(&mut paris, &mut |txn| txn.change_map(&key, row.into_iter()).map(|()| Reply::OK)).unwrap();
+        assert_eq!(paris.run("KEYS *"), no_keys);
+        assert!(paris.run("FLUSHALL").starts_with("UNAVAILABLE"));
+    }
+}

@@ -688,11 +688,14 @@ impl Member {
         let seed = self.settings.table.hash_seed;
         let (random, salt) = (self.state_transfer.draw(seed, now), self.state_transfer.draw(seed, now));
         (self.state_transfer.began, self.state_transfer.comes_since) = (now, None);
-        let empty = self.records.keys == 0;
+        // The maps of SQL databases are not counted. They are large, so few should share a leaf of the tree.
+        let may_have_maps = !self.records.histories.is_empty() && self.records.digest.0 != 0;
+        let keys = self.records.keys.max(if may_have_maps { 1 << 14 } else { 0 });
+        let empty = keys == 0;
         let mode = if empty || matches!(purpose, Purpose::RepairDisk(_)) {
             Mode::Whole
         } else {
-            Mode::Differences { salt, bits: MerkleTree::bits_for(self.records.keys) }
+            Mode::Differences { salt, bits: MerkleTree::bits_for(keys) }
         };
         if purpose == Purpose::CatchUp {
             self.state_transfer.paused = empty;

@@ -16,7 +16,9 @@ impl NodeStorage {
     /// Deletes everything in the database, on its primary. End its sessions first. The descriptors go first and the
     /// counters last, so an interruption leaves an empty database.
     pub fn delete_all(&mut self) -> Result<(), Fault> {
-        let term = self.term()?;
+        self.term()?;
+        // A new term keeps a transaction that is still running from writing into the next database of this name.
+        let term = Term(self.term.fetch_add(1, Ordering::Relaxed) + 1);
         self.clear(term, Release::Await, StorageId::SCHEMA)?;
         let mut maps = vec![StorageId::SCHEMA];
         while let Some(&StorageId(last)) = maps.last()
@@ -30,78 +32,81 @@ impl NodeStorage {
         Ok(())
     }
 
-    /// Returns once snapshots include the changes.
-    pub(super) fn commit(&mut self, term: Term, changes: &[Change<'_>], is_unpublished: bool) -> Result<(), Fault> {
-        let dot = self.change(term, Release::Await, changes, is_unpublished)?;
-        // The entry is committed. If this fails, it may not be visible yet, so its locks must not be passed on.
-        self.wait_for_entry(dot, APPLY_TIMEOUT)
-            .map_err(|_| Fault::of_primary(PrimaryFault::OutcomeUnknown, "the primary was interrupted"))
-    }
-
-    /// Writes entries that hold the node's lock only briefly. Waiting for the last one limits what is in flight.
+    /// Writes entries that hold the node's lock only briefly. Waiting for some of them limits what is in flight.
     pub(super) fn fill(&mut self, term: Term, mut changes: &[Change<'_>]) -> Result<(), Fault> {
-        loop {
-            let mut bytes = 0;
-            let fits = |change: &&Change<'_>| {
-                bytes += change.key.len() + change.value.map_or(0, <[u8]>::len);
-                bytes <= FILL_BYTES
-            };
-            let count = changes.iter().take(FILL_ROWS).take_while(fits).count().max(1);
-            if count >= changes.len() {
-                return self.commit(term, changes, true);
+        while !changes.is_empty() {
+            let (mut count, mut bytes) = (0, 0);
+            while let Some(change) = changes.get(count).filter(|_| count < FILL_ROWS && bytes < FILL_BYTES) {
+                (count, bytes) = (count + 1, bytes + change.key.len() + change.value.map_or(0, <[u8]>::len));
             }
-            self.change(term, Release::Skip, &changes[..count], true)?;
+            self.bytes_in_flight += bytes + count * self.link.key.len();
+            let release = if self.bytes_in_flight > IN_FLIGHT_BYTES { Release::Await } else { Release::Skip };
+            self.append(term, release, &|txn, table| {
+                txn.change_map(&SqlKey::Unpublished.in_table(table), [(&[][..], None)].into_iter())?;
+                apply(txn, table, &changes[..count])
+            })?;
             changes = &changes[count..];
         }
+        Ok(())
     }
 
-    pub(super) fn change(
-        &mut self,
-        term: Term,
-        release: Release,
-        changes: &[Change<'_>],
-        is_unpublished: bool,
-    ) -> Result<Dot, Fault> {
-        self.append(term, release, &|txn, table| {
-            if is_unpublished {
-                txn.change_map(&SqlKey::Unpublished.in_table(table), [(&[][..], None)].into_iter())?;
-            }
-            changes.chunk_by(|one, next| one.storage == next.storage).try_for_each(|of_map| {
-                let key = SqlKey::Map(of_map[0].storage.0).in_table(table);
-                txn.change_map(&key, of_map.iter().map(|change| (change.key, change.value)))
-            })
-        })
+    pub(super) fn change(&mut self, term: Term, release: Release, changes: &[Change<'_>]) -> Result<(), Fault> {
+        self.append(term, release, &|txn, table| apply(txn, table, changes))
     }
 
     pub(super) fn clear(&mut self, term: Term, release: Release, storage: StorageId) -> Result<(), Fault> {
         self.append(term, release, &|txn, table| txn.delete(&SqlKey::Map(storage.0).in_table(table)).map(drop))
-            .map(drop)
     }
 
-    /// Returns the entry, or a later one of this node.
-    fn append(&mut self, term: Term, release: Release, run: &Run<'_>) -> Result<Dot, Fault> {
+    /// Returns once the rows have the entry. With [`Release::Await`], new snapshots include it too.
+    fn append(&mut self, term: Term, release: Release, run: &Run<'_>) -> Result<(), Fault> {
         if self.term.load(Ordering::Relaxed) != term.0 {
             // A session can collect garbage without having asked for the term.
             self.term()?;
         }
         let (operation, mut appended) = (Operation { name: OPERATION, keys: &[&self.link.key] }, None);
         let outcome = self.link.driver.perform(release, &mut |caller, engine| {
-            let executed = caller.write(engine, operation, |txn| {
+            appended = caller.write(engine, operation, |txn| {
                 let is_current = self.term.load(Ordering::Relaxed) == term.0;
                 is_current.then(|| run(txn, &self.table).map(|()| txn.provisional_dot())).transpose()
             })?;
-            appended = executed.map(|(dot, is_final)| match is_final {
-                true => dot,
-                false => Dot::new(dot.replica, engine.applied().get(dot.replica)),
-            });
+            if let Some((dot, false)) = &mut appended {
+                dot.seq = engine.applied().get(dot.replica);
+            }
             Ok(())
         });
+        let Some((dot, is_in_rows)) = appended else {
+            return Err(outcome.map_or_else(|error| refused(&error), |()| Fault::lost()));
+        };
+        let is_visible = match &outcome {
+            Ok(()) if release == Release::Skip && is_in_rows => return Ok(()),
+            Ok(()) if release == Release::Await => self.wait_for_entry(dot, COMMIT_TIMEOUT).is_ok(),
+            // An unknown outcome aborts every transaction, so a slow link gets more time than a Redis write gives it.
+            Ok(()) | Err(Error::NoAck { .. }) => self.wait_in_term(dot, term).is_ok(),
+            Err(_) => false,
+        };
+        self.bytes_in_flight = 0;
         match outcome {
-            Ok(()) => appended.ok_or_else(Fault::lost),
-            Err(error) if appended.is_some() => Err(Fault::of_primary(PrimaryFault::OutcomeUnknown, error)),
-            Err(error) => Err(refused(&error)),
+            _ if is_visible => Ok(()),
+            Ok(()) => Err(Fault::of_primary(PrimaryFault::OutcomeUnknown, "the primary was interrupted")),
+            Err(error) => Err(Fault::of_primary(PrimaryFault::OutcomeUnknown, error)),
         }
     }
+
+    /// Waits for the commit of an own entry. None is discarded while its term lasts.
+    fn wait_in_term(&mut self, dot: Dot, term: Term) -> Result<(), Fault> {
+        self.poll(COMMIT_TIMEOUT, |storage| {
+            let is_pending = storage.link.read(Freshness::Local, |maps, _| maps.is_pending(&storage.table, dot))?;
+            if storage.term()? == term { Ok((!is_pending).then_some(())) } else { Err(Fault::lost()) }
+        })
+    }
+}
+
+fn apply(txn: &mut Txn<'_>, table: &str, changes: &[Change<'_>]) -> Result<(), Error> {
+    changes.chunk_by(|one, next| one.storage == next.storage).try_for_each(|of_map| {
+        let key = SqlKey::Map(of_map[0].storage.0).in_table(table);
+        txn.change_map(&key, of_map.iter().map(|change| (change.key, change.value)))
+    })
 }
 
 /// Writes to the table with this name.
@@ -110,5 +115,7 @@ type Run<'a> = dyn Fn(&mut Txn<'_>, &str) -> Result<(), Error> + 'a;
 /// About a millisecond under the node's lock.
 const FILL_ROWS: usize = 1024;
 const FILL_BYTES: usize = 512 << 10;
-/// A large entry is applied in slices, which can end after its commit.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Other transactions' commits are replicated after these bytes.
+const IN_FLIGHT_BYTES: usize = 8 << 20;
+/// A large entry takes a while to replicate, and is applied in slices.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);

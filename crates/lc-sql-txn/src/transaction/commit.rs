@@ -15,7 +15,12 @@ use crate::{CommitId, Direction, Fault, Freshness, KeyRange, LockMode, LockName,
 impl Transaction {
     /// Ends the transaction, even if this fails. If it has written, the id and the reply are stored with its writes.
     pub fn commit(&self, id: Option<(CommitId, &[u8])>) -> Result<()> {
-        let outcome = if self.has_writes() { self.commit_writes(id) } else { Ok(()) };
+        let has_locks = self.locks.borrow().transaction_count() > 0;
+        let outcome = match self.has_writes() {
+            true => self.commit_writes(id),
+            false if has_locks => self.check_term(),
+            false => Ok(()),
+        };
         self.rollback();
         outcome
     }
@@ -26,7 +31,7 @@ impl Transaction {
             return Err(not_serializable("a failed write"));
         }
         self.progress.borrow_mut().savepoints.clear();
-        // A small commit blocks the readers of its maps for less time.
+        // A small commit is applied at once, and needs fewer before-images.
         if self.buffer.borrow().size().commit_bytes > FILL_BEFORE_COMMIT_BYTES {
             self.fill()?;
         }
@@ -46,6 +51,7 @@ impl Transaction {
         }
         let mut progress = self.progress.borrow_mut();
         progress.created.clear();
+        self.is_writer.set(true);
         // If this fails, the next primary finds the markers.
         if !progress.dropped.is_empty()
             && let Ok(version) = self.storage.borrow_mut().version(Freshness::Local)

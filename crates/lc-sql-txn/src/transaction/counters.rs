@@ -131,7 +131,9 @@ impl Transaction {
             });
             let Some(first) = sequence.after(self.position_of(key)?) else { return Ok(None) };
             // A restart or failover skips the rest of the block, so blocks grow only with use.
-            let left = (used / 8).min(BLOCK_MAX).max(block_min).min(sequence.steps_left(first));
+            let previous = self.progress.borrow().blocks.get(&key).copied().unwrap_or(0);
+            let left = (used / 8).max(2 * previous).min(BLOCK_MAX).max(block_min).min(sequence.steps_left(first));
+            self.progress.borrow_mut().blocks.insert(key, left);
             let end = first.wrapping_add(sequence.increment.wrapping_mul(left as i64));
             self.store_position(key, SequenceState { value: end, is_called: true })?;
             primary.counters.lock().insert(key, Counter { sequence: *sequence, last: first, left, used: used + 1 });

@@ -16,6 +16,7 @@ pub(super) struct HeldLocks {
     transaction: Vec<(LockName, LockMode)>,
     /// With the number of times that each was taken.
     session: BTreeMap<(LockName, LockMode), u64>,
+    object_grants: u64,
     memory_bytes: usize,
 }
 
@@ -41,6 +42,11 @@ impl Transaction {
             self.locks.borrow_mut().transaction.push((name, mode));
         }
         Ok(requested != Requested::Refused)
+    }
+
+    /// How many locks on objects the session has ever been granted.
+    pub fn object_grants(&self) -> u64 {
+        self.locks.borrow().object_grants
     }
 
     /// Waits until no other transaction holds a lock exclusively, and does not keep it.
@@ -135,6 +141,7 @@ impl Transaction {
             primary.locks.lock().release(name, claim);
             return Err(self.report(Fault::lost()));
         }
+        self.locks.borrow_mut().object_grants += u64::from(matches!(name, LockName::Object(_)));
         self.locks.borrow_mut().memory_bytes += name.memory_bytes();
         Ok(Requested::Granted)
     }

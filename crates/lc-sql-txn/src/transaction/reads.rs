@@ -99,6 +99,7 @@ impl Transaction {
         if self.buffer.borrow().map(storage).is_some_and(|map| map.get(key, snapshot.position()).is_some()) {
             return Ok(false);
         }
+        self.note_read(At::Version(since), storage, || KeyRange::key(key));
         match self.access(|stored| stored.has_changed(since, storage, &KeyRange::key(key)))? {
             true if self.isolation() != Isolation::ReadCommitted => Err(not_serializable("concurrent update")),
             has_changed => Ok(has_changed),
@@ -109,6 +110,20 @@ impl Transaction {
     /// snapshot has read that map before the write.
     pub fn has_written(&self, snapshot: &Snapshot, storage: StorageId, key: &[u8]) -> bool {
         self.buffer.borrow().map(storage).is_some_and(|map| map.is_written_since(key, snapshot.position()))
+    }
+
+    /// Whether the transaction has one snapshot for all statements, and others have changed a map since.
+    pub fn is_outdated(&self, storage: StorageId) -> Result<bool> {
+        let since = self.progress.borrow().version.as_ref().map(|version| version.number);
+        let Some(since) = since.filter(|_| !self.progress.borrow().created.contains_key(&storage)) else {
+            return Ok(false);
+        };
+        self.access(|stored| stored.has_changed(since, storage, &KeyRange::all()))
+    }
+
+    /// Keeps a new map readable for a snapshot, however much is written before its first read.
+    pub fn will_read(&self, snapshot: &Snapshot, storage: StorageId) -> Result<()> {
+        self.source(snapshot, storage).map(drop)
     }
 
     /// Where a snapshot finds the rows that are not in the buffer; `None` if there are none.

@@ -79,8 +79,10 @@ impl Transaction {
             self.fill()?;
             if self.is_too_large() {
                 return Err(over_limit(format!(
-                    "the transaction changes more than {} MiB of existing tables; split it into smaller ones",
-                    COMMIT_BYTES_MAX >> 20
+                    "the transaction changes more than {} MiB of rows and index entries, or {} MiB with the \
+                     values that it has overwritten itself; split it into smaller ones",
+                    COMMIT_BYTES_MAX >> 20,
+                    MEMORY_BYTES_MAX >> 20
                 )));
             }
         }
@@ -88,10 +90,22 @@ impl Transaction {
     }
 
     fn is_too_large(&self) -> bool {
-        let (buffer, progress) = (self.buffer.borrow(), self.progress.borrow());
-        let dropped = progress.dropped.iter().filter_map(|&(id, _)| Some(buffer.map(id)?.commit_bytes()));
-        let excess = buffer.size().commit_bytes.saturating_sub(COMMIT_BYTES_MAX);
-        excess > 0 && excess > dropped.sum() || buffer.size().memory_bytes > MEMORY_BYTES_MAX
+        !self.has_space(0) || self.buffer.borrow().size().memory_bytes > MEMORY_BYTES_MAX
+    }
+
+    fn has_space(&self, bytes: usize) -> bool {
+        let excess = (self.buffer.borrow().size().commit_bytes + bytes).saturating_sub(COMMIT_BYTES_MAX);
+        excess == 0 || excess <= self.progress.borrow().dropped.iter().map(|&(id, _)| self.commit_bytes(id)).sum()
+    }
+
+    /// Whether the commit can take this many more bytes. Fills new maps if that is necessary.
+    pub fn make_space(&self, bytes: usize) -> Result<bool> {
+        Ok(self.has_space(bytes) || self.fill().map(|()| self.has_space(bytes))?)
+    }
+
+    /// What the buffered writes to a map add to the commit.
+    pub fn commit_bytes(&self, storage: StorageId) -> usize {
+        self.buffer.borrow().map(storage).map_or(0, |map| map.commit_bytes())
     }
 
     /// Whether a commit would change anything.

@@ -1,8 +1,8 @@
 //! Isolation, failovers and sequences.
 
-use lc_sql_txn::{CommitId, Isolation, PrimaryFault, Sequence, SequenceState};
+use lc_sql_txn::{CommitId, Direction, Isolation, KeyRange, PrimaryFault, Scan, Sequence, SequenceState, StorageId};
 
-use crate::{World, code, row_count, snapshot};
+use crate::{World, code, drain, row_count, snapshot};
 
 #[test]
 fn each_level_refuses_its_anomalies() {
@@ -26,6 +26,16 @@ fn each_level_refuses_its_anomalies() {
 }
 
 #[test]
+fn a_row_that_was_only_checked_for_changes_counts_as_read() {
+    let world = World::new();
+    let (session, other) = (world.session(1), world.session(2));
+    session.set_isolation(Isolation::Serializable);
+    assert_eq!(session.has_changed(&snapshot(&session), world.map, b"a"), Ok(false));
+    other.put(world.map, b"a", b"1").and_then(|()| other.commit(None)).unwrap();
+    assert_eq!(code(session.put(world.map, b"b", b"1").and_then(|()| session.commit(None))), "40001");
+}
+
+#[test]
 fn no_transaction_outlives_its_term() {
     let world = World::new();
     let session = world.session(1);
@@ -46,6 +56,24 @@ fn the_reported_outcome_of_a_commit_is_final() {
     assert_eq!(world.session(2).outcome(id(2)), Ok(Some((1, "done".into()))));
     world.storage.fail_over();
     assert_eq!([code(commit(2)), code(commit(3))], ["40001", "ok"]);
+}
+
+#[test]
+fn the_stored_records_have_the_documented_form() {
+    let world = World::new();
+    let (session, reader) = (world.session(1), world.session(2));
+    let _keeps_the_map = snapshot(&reader);
+    session.set_sequence(world.map, SequenceState { value: -2, is_called: false }).unwrap();
+    session.drop_storage(world.map).unwrap();
+    session.commit(Some((CommitId { session: 7, number: 9 }, b"ok"))).unwrap();
+    let expected: [(&[u8], &[u8]); 4] = [
+        (b"c\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x07", b"\x01\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x09ok"),
+        (b"g\0\0\0\0\0\0\0\x10", b"\x01"),
+        (b"i\0\0\0\0\0\0\0\x01", b"\x01\0\0\0\0\0\0\x01\x10\x01"),
+        (b"s\0\0\0\0\0\0\0\x10", b"\x01\xff\xff\xff\xff\xff\xff\xff\xfe\0"),
+    ];
+    let stored = drain(&session, Scan::new(&snapshot(&session), StorageId(1), KeyRange::all(), Direction::Forward));
+    assert_eq!(stored, expected.map(|(key, value)| (key.to_vec(), value.to_vec())));
 }
 
 #[test]

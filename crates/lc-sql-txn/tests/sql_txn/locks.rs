@@ -83,6 +83,7 @@ fn a_wait_ends_with_a_timeout_an_interrupt_or_the_term() {
     world.storage.fail_over();
     assert_eq!(code(waiter.lock(Object(1), Shared, Wait)), "40001");
     assert_eq!(waiter.take_primary_fault(), Some(PrimaryFault::Lost));
+    assert_eq!((world.database.locks(), code(holder.commit(None))), (Vec::new(), "40001"));
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn a_dropped_map_stays_until_its_last_reader_ends() {
     writer.drop_storage(world.map).and_then(|()| writer.commit(None)).unwrap();
     assert_eq!(row_count(&reader, &before, world.map), 1);
     drop(before);
-    reader.rollback();
+    writer.rollback();
     assert_eq!(world.storage.count(world.map).unwrap(), 0);
 }
 

@@ -4,7 +4,7 @@
 
 use lc_crdt::Op;
 use lc_db::Part;
-use lc_policy::KeyClass;
+use lc_policy::{KeyClass, SqlKey};
 use lc_repl::Time;
 
 use crate::Error;
@@ -177,7 +177,11 @@ impl Member {
 fn only_remove(ops: &[Op]) -> bool {
     let is_reply = |op: &Op| op.key().is_some_and(|key| KeyClass::of(key).may_accompany_deletion());
     let is_note = |op: &Op| is_reply(op) || lc_db::is_stream_total(op);
-    ops.iter().all(removes) || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)
+    // `DROP TABLE` frees space by changing a database's descriptors and counters, which are small.
+    let is_sql_metadata =
+        |op: &Op| matches!(op.key().and_then(|key| SqlKey::parse(key)), Some((_, SqlKey::Map(0 | 1))));
+    ops.iter().all(|op| removes(op) || is_sql_metadata(op))
+        || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)
 }
 
 /// Whether an op leaves less data to keep. Its own entry is small, and the journal drops it in time.

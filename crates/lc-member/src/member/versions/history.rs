@@ -146,7 +146,9 @@ impl History {
     }
 
     pub(super) fn element_changed(&mut self, writer: Option<Dot>, (key, row): (&[u8], &[u8]), old: Option<&Bytes>) {
-        let Some(&Pending { number, .. }) = self.pending.iter().rfind(|pending| Some(pending.dot) == writer) else {
+        // The writer is the newest entry, or one in the backlog, which is near the front.
+        let mut candidates = self.pending.back().into_iter().chain(&self.pending);
+        let Some(&Pending { number, .. }) = candidates.find(|pending| Some(pending.dot) == writer) else {
             return self.interrupt();
         };
         if self.replaced.get(key).is_none_or(|&replaced| replaced < number) {

@@ -77,7 +77,8 @@ impl VersionedMaps for Member {
     fn has_later_change(&self, map: MapAt<'_>, names: Names<'_>) -> Result<bool, MapError> {
         let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
         let version = history.resolve(map)?;
-        Ok(history.images.range(&from..&to).any(|(_, images)| images.at(version).is_some()))
+        let mut images = history.images.range(&from..&to);
+        Ok(version < history.versions()?.applied && images.any(|(_, images)| images.at(version).is_some()))
     }
 
     fn element_count(&self, key: &[u8]) -> Result<u64, MapError> {

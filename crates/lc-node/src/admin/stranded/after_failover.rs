@@ -14,23 +14,18 @@ use lc_policy::{Ack, KeyClass, Read, stranded_key};
 use serde_json::{Value, json};
 
 use super::removed_region::line;
-use crate::admin::Refusal;
+use crate::admin::{Refusal, RefusalKind};
 use crate::{Asked, ClientInfo, Connection, Node};
 
 impl Node {
     /// Executes a stranded write again, on the current primary. If it would replace a later value, nothing of it is done and it stays on the
     /// list, unless `body` has `"over": true`. With `"check": true` it only reports what would be left out.
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
-        let entry = self.stranded_write(table, id).await?;
+        let entry = self.stranded_write(table, id).await.and_then(replayable)?;
         let was_retried = self.read_records(|member| member.was_retried_by_client(&entry));
         if was_retried.map_err(Refusal::unavailable)? && body["check"] != true {
             self.drop_stranded(table, id).await?;
             return Ok(json!({ "id": id, "table": table, "replayed": 0, "left_out": [], "retried": true }));
-        }
-        if entry.ops.iter().filter_map(Op::key).any(|key| KeyClass::of(key) == KeyClass::Sql) {
-            let why = "a SQL transaction cannot be replayed, because that would bypass its indexes and constraints; \
-                run its statements again, and drop this write";
-            return Err(Refusal::new(RefusalKind::Conflict, why));
         }
         let over = body["over"].as_bool().unwrap_or(false);
         let (mut commands, mut left_out, mut client_id) = (Vec::new(), Vec::new(), None);
@@ -140,6 +135,15 @@ impl Node {
             reply => Ok(reply),
         }
     }
+}
+
+fn replayable(entry: Entry) -> Result<Entry, Refusal> {
+    if entry.ops.iter().filter_map(Op::key).any(|key| KeyClass::of(key) == KeyClass::Sql) {
+        let why = "a SQL transaction cannot be replayed, because that would bypass its indexes and constraints; \
+            run its statements again, and drop this write";
+        return Err(Refusal::new(RefusalKind::Conflict, why));
+    }
+    Ok(entry)
 }
 
 fn no_such_write(table: &str, id: &str) -> Refusal {

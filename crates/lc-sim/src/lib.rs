@@ -2,7 +2,7 @@
 //!
 //! In:    a seed and a scenario; optionally one seeded bug.
 //! Out:   a report: the violations, if there are any, and a trace that is the same at every run of the seed.
-//! Never: real time, threads, sockets, files; a second implementation of the member.
+//! Never: real time, concurrent threads, sockets, files; a second implementation of the member.
 //! Proof: tests/it/alarms.rs: every seeded bug is found, and one seed run twice is identical.
 //! Start: cluster.rs for the harness, then [`ReplicationScenario::run`] in scenarios/replication.rs.
 
@@ -36,7 +36,7 @@ pub use faults::{FaultKind, FaultKinds};
 pub use report::{Report, Violation};
 pub use scenarios::bundles::{BundleBug, BundleReport, BundleScenario};
 pub use scenarios::catalogue::{CatalogueBug, CatalogueReport, CatalogueScenario};
-pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, TransactionBug};
+pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, SqlBug, TransactionBug};
 pub use scenarios::placement::{PlacementBug, PlacementOptions, PlacementReport, PlacementScenario};
 pub use scenarios::quotas::{QuotaBug, QuotaOptions, QuotaReport, QuotaScenario};
 pub use scenarios::replication::{ReplicationOptions, ReplicationScenario};

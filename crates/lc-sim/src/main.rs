@@ -6,6 +6,7 @@ mod kind;
 mod placement;
 mod quotas;
 mod run;
+mod sql;
 mod sum;
 mod transactions;
 
@@ -72,6 +73,9 @@ struct Options {
     /// Run the quota scenario instead: a bounded counter and a rate limit. `--faults` is `all` or `none`.
     #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions"])]
     quotas: bool,
+    /// Run the failover scenario with SQL sessions, and check their snapshots, indexes and commits.
+    #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions", "quotas"])]
+    sql: bool,
     /// Simulate nothing: check a list-append history of real processes for strict serializability.
     #[arg(long, value_name = "FILE", exclusive = true)]
     history: Option<PathBuf>,
@@ -94,6 +98,9 @@ fn main() -> ExitCode {
     }
     if options.transactions {
         return kind::start(&options, transactions::Transactions::new(&options));
+    }
+    if options.sql {
+        return kind::start(&options, sql::Sql::new(&options));
     }
     if options.quotas {
         return kind::start(&options, quotas::Quotas::new(&options));

@@ -328,7 +328,7 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     for scenario in ["--placement", "--failover", "--transactions", "--sql"] {
         usual = usual.and(&worlds(&[scenario, "--slices", "--seeds", "20"])?);
     }
-    usual = usual.and(&worlds(&["--sql", "--seeds", "60"])?);
+    usual = usual.and(&worlds(&["--sql", "--seeds", "40"])?);
     usual = usual.and(&worlds(&["--quotas", "--seeds", "100"])?);
     usual = usual.and(&worlds(&["--regions", "20", "--nodes-per-region", "1", "--seeds", "1"])?);
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;

@@ -196,7 +196,7 @@ fn answer_ready(scenario: &mut impl Scenario, index: usize) {
     let ready = take(scenario, index, |call| call.is_done() && call.may_leave(upto));
     for call in ready {
         for error in call.errors() {
-            *scenario.harness_mut().refused.entry(error.code()).or_default() += 1;
+            scenario.harness_mut().count_refusal(error.code());
         }
         scenario.answer(index, call);
     }

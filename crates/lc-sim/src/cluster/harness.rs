@@ -24,7 +24,7 @@ pub(crate) struct Harness<Event, About> {
     pub calls: Vec<Vec<Call<About>>>,
     pub(super) timing: Timing,
     pub(super) schedule: Schedule<Planned<Event>>,
-    pub(super) refused: BTreeMap<&'static str, u64>,
+    refused: BTreeMap<&'static str, u64>,
     violations: Vec<Violation>,
     trace: Trace,
 }
@@ -98,6 +98,11 @@ impl<Event, About> Harness<Event, About> {
     /// Schedules a harness event at a random time within an interval.
     pub(crate) fn plan_within(&mut self, (least, most): (Duration, Duration), event: ClusterEvent) {
         self.plan(self.rng.between(least, most), event);
+    }
+
+    /// Counts an error that a client has received.
+    pub(crate) fn count_refusal(&mut self, code: &'static str) {
+        *self.refused.entry(code).or_default() += 1;
     }
 
     /// Adds a line to the trace.

@@ -35,12 +35,14 @@ mod outages;
 mod place;
 mod queues;
 mod settling;
+mod sql;
 mod stops;
 mod transactions;
 mod workload;
 mod writes;
 
 pub use bug::FailoverBug;
+pub use sql::SqlBug;
 pub use transactions::TransactionBug;
 
 use control::Control;
@@ -49,6 +51,7 @@ use fences::Fence;
 use moves::Move;
 use place::Place;
 use queues::Queues;
+use sql::Sql;
 use stops::Stop;
 use transactions::Transactions;
 use workload::About;
@@ -75,9 +78,9 @@ pub struct FailoverReport {
     pub transactions: u64,
     /// Of the transaction workload: list-append transactions over several primaries that succeeded.
     pub spanning: u64,
-    /// Of the transaction workload: transfers that succeeded.
+    /// Of the transaction and SQL workloads: transfers that succeeded.
     pub transfers: u64,
-    /// Of the transaction workload: reads of all accounts that were answered.
+    /// Of the transaction and SQL workloads: reads of all accounts that were answered.
     pub audits: u64,
     /// Writes that were forwarded while an earlier one of their connection had no reply yet.
     pub pipelined: u64,
@@ -165,6 +168,8 @@ pub struct FailoverScenario {
     queues: Queues,
     /// Set if the transaction workload runs instead of the scenario's own.
     transactions: Option<Transactions>,
+    /// Set if the SQL workload runs.
+    sql: Option<Sql>,
     /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
     shown: BTreeMap<String, Shown>,
     bug: Option<FailoverBug>,
@@ -250,7 +255,7 @@ impl Scenario for FailoverScenario {
 impl FailoverScenario {
     /// Runs a whole life: faults, healing, recovery, one more outage, and the final checks.
     pub fn run(seed: u64, options: FailoverOptions) -> FailoverReport {
-        let mut world = FailoverScenario::new(seed, options, None);
+        let mut world = FailoverScenario::new(seed, options, None, None);
         world.begin_life();
         world.advance_to(BUSY);
         world.heal();
@@ -260,7 +265,12 @@ impl FailoverScenario {
         world.finish()
     }
 
-    fn new(seed: u64, options: FailoverOptions, transactions: Option<Transactions>) -> FailoverScenario {
+    fn new(
+        seed: u64,
+        options: FailoverOptions,
+        transactions: Option<Transactions>,
+        sql: Option<Sql>,
+    ) -> FailoverScenario {
         let FailoverOptions { regions, nodes_per_region, bug, blocks, slices, keep_trace } = options;
         let rng = Rng::new(seed);
         let few = if rng.chance(50.0) { 3 } else { 5 };
@@ -268,7 +278,9 @@ impl FailoverScenario {
         let layout = Layout::drawn(seed, regions, nodes_per_region);
         let mut network = Network::new(&rng, layout.regions);
         network.add_neighbours(&rng, layout);
-        let control = Control::new(layout, |table| match &transactions {
+        let tables = [control::NEAR, control::FAR].into_iter().chain(sql.as_ref().map(|_| sql::TABLE));
+        let control = Control::new(layout, tables, |table| match &transactions {
+            _ if table == sql::TABLE => sql::dials(&rng, regions),
             Some(transactions) => transactions.dials(&rng, table, regions),
             None => control::dials(&rng, table, regions),
         });
@@ -292,6 +304,7 @@ impl FailoverScenario {
             pipelines: Vec::new(),
             queues: Queues::default(),
             transactions,
+            sql,
             shown: BTreeMap::new(),
             bug,
             blocks,

@@ -5,4 +5,5 @@ mod bundles;
 mod changes;
 mod failover;
 mod placement;
+mod sql;
 mod transactions;

@@ -7,7 +7,7 @@ use crate::consumer::{ConsumerBug, Consumers, FeedReport};
 impl FailoverScenario {
     /// Runs a seed while consumers follow its tables. `None` if the cluster does not settle.
     pub fn run_with_consumers(seed: u64, options: FailoverOptions, bug: Option<ConsumerBug>) -> Option<FeedReport> {
-        let mut world = FailoverScenario::new(seed, options, None);
+        let mut world = FailoverScenario::new(seed, options, None, None);
         let mut consumers = Consumers::new(seed, [NEAR, FAR].into_iter().map(str::to_owned), bug);
         world.begin_life();
         consumers.follow(&mut world, BUSY);

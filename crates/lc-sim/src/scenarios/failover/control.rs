@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_catalogue::{
-    Alteration, Catalogue, Change, ClusterId, Command, FencedAt, NodeClaim, Promotion, Refused, Secret,
+    Alteration, Catalogue, Change, ClusterId, Command, DatabaseChange, FencedAt, NodeClaim, Promotion, Refused, Secret,
 };
 use lc_core::{Level, NodeId};
 use lc_member::{FailoverStep, Member};
@@ -41,7 +41,11 @@ pub(super) fn dials(rng: &Rng, table: &str, regions: usize) -> Dials {
 }
 
 impl Control {
-    pub(super) fn new(layout: Layout, dials_of: impl Fn(&str) -> Dials) -> Control {
+    pub(super) fn new(
+        layout: Layout,
+        tables: impl Iterator<Item = &'static str>,
+        dials_of: impl Fn(&str) -> Dials,
+    ) -> Control {
         let mut control = Control { catalogue: Catalogue::default(), versions: Vec::new() };
         let nodes: Vec<NodeId> = (0..layout.node_count()).map(node).collect();
         let claim = |index: usize| {
@@ -54,10 +58,15 @@ impl Control {
             nodes: (0..layout.node_count()).map(claim).collect(),
         });
         control.must(Change::Level { level: Level::NEWEST.0, nodes: nodes.clone() });
-        for name in [NEAR, FAR] {
+        for name in tables {
             let dials = dials_of(name);
             let policy = Policy::from_words(dials.iter().map(|(dial, value)| (*dial, value.as_str())));
             let policy = policy.expect("dials of this world");
+            if let Some(database) = lc_policy::sql_database(name) {
+                let change = DatabaseChange::Create { owner: "default".to_owned(), policy: Box::new(policy) };
+                control.must(Change::Database { name: database.to_owned(), oid: 0, change });
+                continue;
+            }
             let create = Box::new(Change::CreateTable { name: name.to_owned(), policy, note: String::new() });
             control.must(Change::Prepare { change: create.clone() });
             let version = control.catalogue.version();

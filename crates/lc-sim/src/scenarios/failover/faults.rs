@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::control::{FAR, NEAR, primary_in};
 use super::place::DiskFault;
 use super::workload::About;
-use super::{BUSY, Event, FailoverScenario};
+use super::{BUSY, Event, FailoverScenario, sql};
 use crate::cluster::{ClusterEvent, EventLoop, Faults, Phase, ms};
 
 impl Faults for FailoverScenario {
@@ -24,7 +24,7 @@ impl Faults for FailoverScenario {
         if self.failback.is_none() && self.sim.now < BUSY / 2 && self.sim.rng.chance(if is_first { 40.0 } else { 10.0 })
         {
             self.report.faults += 1;
-            return self.begin_failback(if self.sim.rng.chance(50.0) { NEAR } else { FAR });
+            return self.begin_failback(self.a_table());
         }
         let first = if self.sim.rng.chance(60.0) { self.a_home() } else { self.any() };
         let lasts = self.sim.rng.between(ms(100), ms(7000));
@@ -57,10 +57,17 @@ impl FailoverScenario {
         self.sim.rng.below(self.places.len() as u64) as usize
     }
 
+    /// The table that a fault or a move concerns.
+    pub(super) fn a_table(&self) -> &'static str {
+        if self.sql.is_some() && self.sim.rng.chance(80.0) {
+            return sql::TABLE;
+        }
+        if self.sim.rng.chance(50.0) { NEAR } else { FAR }
+    }
+
     /// The home region of one of the tables, by the latest version of the catalogue.
     fn a_home(&self) -> usize {
-        let table = if self.sim.rng.chance(50.0) { NEAR } else { FAR };
-        self.primary_of(table).unwrap_or_else(|| self.any())
+        self.primary_of(self.a_table()).unwrap_or_else(|| self.any())
     }
 
     /// The primary of a table by the latest version of the catalogue.

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use lc_catalogue::Change;
 
-use super::control::{self, FAR, NEAR};
-use super::{Event, FailoverScenario};
+use super::{Event, FailoverScenario, control};
 use crate::cluster::ms;
 
 /// A planned move that waits until every node is ready for it.
@@ -21,7 +20,7 @@ impl FailoverScenario {
             return;
         }
         self.sim.after(self.sim.rng.between(ms(2000), ms(9000)), Event::Move);
-        let table = if self.sim.rng.chance(50.0) { NEAR } else { FAR };
+        let table = self.a_table();
         if self.failback.is_none() {
             self.begin_move(table, self.any());
         }

@@ -112,7 +112,7 @@ impl FailoverScenario {
     /// must be handling a frame of that client at this moment. That frame was in flight, so nobody could have known.
     pub(super) fn note_pop(&mut self, index: usize, entry: &Entry) {
         // The transaction workload has workers and a checker of its own.
-        if self.transactions.is_some() || removed_element(entry).is_none() {
+        if self.transactions.is_some() || self.sql.is_some() || removed_element(entry).is_none() {
             return;
         }
         let named = entry.ops.iter().filter_map(Op::key).find_map(|key| worker_of(key));

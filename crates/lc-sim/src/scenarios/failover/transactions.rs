@@ -67,7 +67,8 @@ impl FailoverScenario {
     /// Runs the transaction workload through faults and recovery, and checks its history.
     pub fn run_transactions(seed: u64, options: FailoverOptions, bug: Option<TransactionBug>) -> FailoverReport {
         let transactions = Transactions { bug, ..Transactions::default() };
-        let mut run = FailoverScenario::new(seed, FailoverOptions { blocks: true, ..options }, Some(transactions));
+        let mut run =
+            FailoverScenario::new(seed, FailoverOptions { blocks: true, ..options }, Some(transactions), None);
         // On slow links, few transactions finish between two faults.
         run.sim.network.speed_up([1, 4, 10][run.sim.rng.below(3) as usize]);
         run.transactions().appends.slots = 1 << run.sim.rng.below(3);

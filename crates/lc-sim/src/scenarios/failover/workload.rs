@@ -35,6 +35,8 @@ pub(crate) enum About {
     Any,
     /// A call of the transaction workload.
     Transactions(Purpose),
+    /// The write of a SQL session with this number.
+    Sql(u64),
 }
 
 impl About {
@@ -47,6 +49,9 @@ impl Workload for FailoverScenario {
     fn on_request(&mut self, index: usize) {
         if self.transactions.is_some() {
             return self.on_transaction_request(index);
+        }
+        if self.sql.is_some() && self.sim.rng.chance(80.0) {
+            return;
         }
         let table = if self.sim.rng.chance(65.0) { FAR } else { NEAR };
         if self.sim.rng.chance(70.0) {
@@ -106,6 +111,10 @@ impl Workload for FailoverScenario {
         if let About::Transactions(purpose) = &call.about {
             return self.on_transaction_answer(index, purpose.clone(), call);
         }
+        if let (About::Sql(number), Some(sql)) = (&call.about, &mut self.sql) {
+            sql.released.insert(*number, call.errors().next().cloned());
+            return;
+        }
         let last = call.replies.last().cloned().unwrap_or(Reply::Nil);
         match (call.about, last) {
             (About::Write(write), reply) => self.on_write_reply(write, &reply),
@@ -130,7 +139,7 @@ impl Workload for FailoverScenario {
 impl FailoverScenario {
     /// Starts a client with a transaction, a pipeline, a job, or a blocking pop.
     pub(super) fn on_batch(&mut self, index: usize) {
-        if !self.sim.is_busy() || self.transactions.is_some() {
+        if !self.sim.is_busy() || self.transactions.is_some() || self.sql.is_some() {
             return;
         }
         self.sim.after(self.sim.rng.between(ms(5), ms(300)), Event::Batch { region: index });

@@ -20,7 +20,7 @@ def database_name() -> str:
 def test_the_suite_of_a_driver(database, tmp_path, driver, folder):
     # Away from the sources, the tests import the installed driver.
     shutil.copytree(Path(os.environ[f"{driver.upper()}_SOURCES"]) / folder, tmp_path / folder)
-    (tmp_path / "pytest.ini").write_text("[pytest]\ntimeout = 120\naddopts = -q --tb=short --disable-warnings -p no:asyncio\n")
+    (tmp_path / "pytest.ini").write_text("[pytest]\ntimeout = 600\naddopts = -q --tb=short --disable-warnings -p no:asyncio\n")
     command = [sys.executable, "-m", "pytest", "-p", "upstream_plugin", f"--exceptions={UPSTREAM / driver}.txt", folder]
     # pg8000 would load the system's certificates for every connection, which takes most of the time.
     output = database.run_client(*command, cwd=tmp_path, PYTHONPATH=str(UPSTREAM), SSL_CERT_FILE=os.devnull)

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import psycopg
-from psycopg.pq import DiagnosticField, ExecStatus
 from databases import Database, unique_name
+from psycopg.pq import DiagnosticField, ExecStatus
 
 FIRST_USER_OID = 16_384
 

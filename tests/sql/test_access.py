@@ -9,7 +9,17 @@ import pytest
 from databases import Database
 from harness import wait_until
 from restoring import Node, lightcone
-from sessions import EU, NEARBY, US, at, create_shop, failure, refusal, value, wait_closed
+from sessions import (
+    EU,
+    NEARBY,
+    US,
+    at,
+    create_shop,
+    failure,
+    refusal,
+    value,
+    wait_closed,
+)
 
 SCRAM = {"require_auth": "scram-sha-256"}
 WRONG = "password authentication failed"

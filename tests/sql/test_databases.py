@@ -8,7 +8,18 @@ from databases import Database
 from harness import Cluster, wait_until
 from harness.ports import port_block
 from restoring import Node, lightcone, moment, restore_cluster, utc
-from sessions import AP, EU, NEARBY, US, at, create_shop, failure, refusal, value, wait_closed
+from sessions import (
+    AP,
+    EU,
+    NEARBY,
+    US,
+    at,
+    create_shop,
+    failure,
+    refusal,
+    value,
+    wait_closed,
+)
 
 
 def tables(cluster: Cluster, node: str = US) -> list[str]:

@@ -7,7 +7,19 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import Cluster, wait_until
-from sessions import AP, EU, NEARBY, US, at, create_shop, failure, refusal, value, wait_closed, wait_running
+from sessions import (
+    AP,
+    EU,
+    NEARBY,
+    US,
+    at,
+    create_shop,
+    failure,
+    refusal,
+    value,
+    wait_closed,
+    wait_running,
+)
 
 INCREMENT = "UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n"
 SLEEP = "SELECT pg_sleep(600) FROM t"

@@ -85,6 +85,7 @@ impl Process {
     /// Ignores the cancel requests that arrived while the session was idle.
     pub(super) fn begin_request(&self) {
         self.is_cancelled.store(false, Relaxed);
+        self.set_timeout(None);
     }
 
     pub(super) fn set_timeout(&self, timeout: Option<Duration>) {

@@ -107,7 +107,10 @@ impl Parser<'_> {
                     return Err(syntax_error("number of columns does not match number of values", source.pos));
                 }
                 _ => {
-                    return Err(unsupported("assigning to several columns without a subquery or ROW()", source.start()));
+                    return Err(unsupported(
+                        "assigning to several columns without a subquery or ROW()",
+                        source.start(),
+                    ));
                 }
             }
             Ok(())

@@ -80,7 +80,7 @@ def test_features_that_do_not_cover_sql_refuse_it(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     client = create_shop(at(cluster, US, "postgres"))
     dials = ["--writers any --read session", f"--placement {US}", "--read eventual", "--home hash", "--hash-tags on"]
-    others = ["table create sql@other", "table drop sql@shop", "changes sql@shop", "erase sql@shop:1", "shard enable"]
+    others = ["table create sql@other", "table drop sql@shop", "changes sql@shop", "shard enable"]
     for command in [f"table alter sql@shop {it}" for it in dials] + others:
         done = cluster.run(*command.split())
         assert done.returncode != 0 and "SQL database" in done.stderr, command
@@ -92,7 +92,7 @@ def test_features_that_do_not_cover_sql_refuse_it(start_cluster):
     assert "shards does not serve SQL" in refusal(at(cluster, US, "postgres"))
 
 
-def test_a_backup_has_rows_indexes_and_settings(start_cluster, tmp_path):
+def test_a_backup_has_rows_indexes_and_settings(start_cluster, nodes, tmp_path):
     cluster = start_cluster(options=NEARBY)
     create_shop(at(cluster, US, "postgres")).execute("ALTER DATABASE shop SET TimeZone = 'Asia/Tokyo'")
     cluster.wait_converged()
@@ -103,6 +103,22 @@ def test_a_backup_has_rows_indexes_and_settings(start_cluster, tmp_path):
     assert failure(client, "INSERT INTO t VALUES (1, 1)") == "23505"
     assert value(client, "UPDATE t SET n = n + 1 RETURNING n") == 1
     assert value(client, "SHOW TimeZone") == "Asia/Tokyo"
+    (alone := nodes.init(US)).restore("--from", tmp_path / "backup", "--wait-for", "none")
+    client = Database(start_with_sql(alone).port, "shop").connect()
+    with pytest.raises(psycopg.errors.CannotConnectNow) as caught:
+        client.execute("SELECT n FROM t")
+    alone.cli(*caught.value.diag.message_hint.split("`")[1].split()[1:])
+    assert value(client, "UPDATE t SET n = n + 1 RETURNING n") == 1
+
+
+def test_a_removed_node_ends_its_sessions_and_refuses_new_ones(start_cluster):
+    cluster = start_cluster(regions=[US, EU], options=NEARBY)
+    create_shop(at(cluster, US, "postgres")).close()
+    client = at(cluster, EU).connect()
+    cluster.wait_converged()
+    cluster.cli("region", "remove", EU)
+    wait_closed(client)
+    assert "was removed" in refusal(at(cluster, EU))
 
 
 def test_a_restore_to_a_time_undoes_drop_table_and_drop_database(nodes, tmp_path):

@@ -30,6 +30,8 @@ impl SqlNode {
     pub async fn check_offered(&self) -> Result<(), Refusal> {
         let (kind, why) = if self.0.config.remote.is_some() {
             (RefusalKind::NotOffered, "a remote region does not serve SQL; connect to another region")
+        } else if self.is_removed() {
+            (RefusalKind::Unavailable, "this node was removed from its cluster; connect to another node")
         } else if self.0.shard().is_some() {
             (RefusalKind::NotOffered, "a cluster with shards does not serve SQL")
         } else if !self.0.reaches_level(Level::LIFECYCLE).await {
@@ -40,6 +42,11 @@ impl SqlNode {
             return Ok(());
         };
         Err(Refusal::new(kind, why))
+    }
+
+    /// Whether this node was removed from its cluster.
+    pub fn is_removed(&self) -> bool {
+        self.0.control_plane.removal.why().is_some()
     }
 
     /// The catalogue as this node knows it.
@@ -126,4 +133,13 @@ impl SqlNode {
         let is_linked = !node.drills.away.is_away() && node.links.speaks(to, Level::LIFECYCLE);
         is_linked && node.send_frame(Outgoing { to: NodeId(to), frame, label })
     }
+}
+
+/// The catalogue refuses these dials too. This comes first, because the other checks would suggest useless remedies.
+pub(crate) fn check_dials(table: &str, policy: &Policy) -> Result<(), Refusal> {
+    let Some(dial) = lc_policy::sql_database(table).and_then(|_| policy.unfit_for_sql()) else { return Ok(()) };
+    Err(Refusal::new(
+        RefusalKind::Policy,
+        format!("table {table:?}: a SQL database cannot have {dial}={}", policy.setting(dial)),
+    ))
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_pg::{Disconnected, Router};
+use lc_policy::{REGIONS_FOR_FAILOVER, sql_table};
 use lc_sql::Process;
 use lc_sql_storage::NodeStorage;
-use lc_sql_types::Result;
+use lc_sql_types::{Result, error};
 
 use crate::channel::Channel;
 use crate::peers::{self, Request};
@@ -25,11 +26,27 @@ pub(crate) struct PrimaryRouter {
 impl Router for PrimaryRouter {
     fn open(&mut self) -> Result<Option<Box<dyn lc_pg::Channel>>> {
         let PrimaryRouter { server, identity, process } = self;
+        check_regions(server, &identity.database)?;
         let request = Request::Session { version: server.node.catalogue().version(), identity: identity.clone() };
         let primary = server.node.primary(&identity.database).filter(|primary| *primary != server.node_id());
         let Some(channel) = primary.and_then(|primary| peers::send(server, primary, &request)) else { return Ok(None) };
         Ok(Some(Box::new(SessionChannel::new(server, channel, identity, Some(process)))))
     }
+}
+
+/// A database that was restored into too few regions gets no primary, however long its client waits.
+fn check_regions(server: &SqlServer, database: &str) -> Result<()> {
+    let (catalogue, table) = (server.node.catalogue(), sql_table(database));
+    let is_consensus = catalogue.history(&table).and_then(|it| it.policy()).is_some_and(|policy| policy.consensus);
+    if !is_consensus || catalogue.regions().len() >= REGIONS_FOR_FAILOVER {
+        return Ok(());
+    }
+    let hint = format!("Add regions, or run `lightcone table alter {table} --writers home --failover manual`.");
+    Err(error!(
+        CANNOT_CONNECT_NOW,
+        "database \"{database}\" has no primary until the cluster has {REGIONS_FOR_FAILOVER} regions"
+    )
+    .with_hint(hint))
 }
 
 /// Either end of a forwarded session.

@@ -49,9 +49,14 @@ impl Identity {
     pub fn require(&self, server: &SqlServer, action: &str, database: &str, writes: bool) -> Result<()> {
         self.check(server, database, writes).map_err(|refusal| {
             server.node.0.audit_refusal(&self.user, action, refusal.code());
+            let verb = if writes { "change" } else { "read" };
+            let why = match server.node.principal(&self.user, &self.region).check_enabled() {
+                Ok(()) => format!("No rule lets user {} {verb} it in {}", self.user, self.region),
+                Err(barred) => barred.to_string(),
+            };
             let rules = if writes { "+@read +@write" } else { "+@read" };
             error!(INSUFFICIENT_PRIVILEGE, "permission denied for database \"{database}\"")
-                .with_detail(format!("{refusal}."))
+                .with_detail(format!("{why}."))
                 .with_hint(format!("The user needs the rules {rules} ~{}:*", sql_table(database)))
         })
     }
@@ -179,8 +184,9 @@ pub(crate) fn review(server: &SqlServer) {
     let dns_expires_ms = server.node.catalogue().traffic().drains.get(server.region()).map(|it| it.dns_expires_ms);
     for entry in server.sessions.all() {
         let Identity { database, oid, .. } = &*entry.identity;
-        let mut must_end =
-            !databases::is_open(server, database, *oid) || entry.identity.check(server, database, false).is_err();
+        let mut must_end = server.node.is_removed()
+            || !databases::is_open(server, database, *oid)
+            || entry.identity.check(server, database, false).is_err();
         if let (Some(dns_expires_ms), Client::Own(socket)) = (dns_expires_ms, &entry.client) {
             // A client that connects after DNS has changed has chosen this region, and would only come back.
             let expired = server.clock.wall_ms().checked_sub(dns_expires_ms).map(Duration::from_millis);

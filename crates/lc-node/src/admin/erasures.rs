@@ -27,10 +27,6 @@ impl Node {
     /// Like [`Node::erase`], with the id that the erasure has in every shard.
     pub async fn erase_as(self: &Arc<Node>, id: u64, request: NewErasure) -> Result<api::Erasure, Refusal> {
         let keys = decoded(request.keys)?;
-        let tables = self.tables();
-        if keys.iter().any(|key| lc_policy::sql_database(&tables.of_key(key).name).is_some()) {
-            return Err(Refusal::invalid("the rows of a SQL database have no keys to erase; use DELETE"));
-        }
         if !self.reaches_level(Level::CONSENSUS).await {
             return Err(Refusal::unavailable("keys can be erased once every node runs a release that supports it"));
         }

@@ -230,6 +230,7 @@ impl Node {
         let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
         let topology = self.topology();
         let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, &topology);
+        crate::sql::check_dials(name, &policy)?;
         policy.check(&topology)?;
         check_function(&policy)?;
         let to = from.towards(&policy.placement, &topology);

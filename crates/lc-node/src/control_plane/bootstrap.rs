@@ -182,13 +182,18 @@ pub(crate) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
     if directory_in(frame) != Some(node.control_plane.instance()) {
         return;
     }
+    let is_restored = node.control_plane.restored.is_pending();
+    let remedy = if is_restored { restored_tables::RESTORED_TWICE } else { AMENDS };
     let why = format!(
         "{} reports that node id {} belongs to a different data directory than this one ({:016x}); start the \
-         node on that directory; {AMENDS}",
+         node on that directory; {remedy}",
         node.region_of(from),
         node.config.node_id,
         node.control_plane.instance()
     );
+    if is_restored {
+        restored_tables::refuse_clients(node, why.clone());
+    }
     // An empty directory has committed no write, and waits for the catalogue anyway, so it need not be started again once its data may be reinitialized.
     let control_plane = &node.control_plane;
     let waits = control_plane.catalogue().cluster().is_none() && !control_plane.founds_alone(&node.config);

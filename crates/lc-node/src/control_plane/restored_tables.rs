@@ -26,6 +26,10 @@ const ACCEPTED: &str = "the catalogue has accepted this node's backup (`lightcon
 /// The reason of a cluster's first node that was restored in place, while it knows no other node.
 pub(super) const ALONE: &str = "it was restored from a backup, and no other node of its cluster has connected; if none \
      is left, move its data directory away and run `lightcone restore --new-cluster`";
+/// The remedy for a restored node whose id belongs to another data directory.
+pub(super) const RESTORED_TWICE: &str = "if that directory is lost and the other nodes still wait for its backup, stop \
+     all nodes and restore each of them again; if they serve clients, run `lightcone region reinitialize-node`, and \
+     start this node with an empty data directory";
 
 /// The tables of a restore that the catalogue may not have yet.
 #[derive(Default)]
@@ -34,8 +38,8 @@ pub(crate) struct RestoredTables {
     tables: Arc<Tables>,
     /// The version from which the catalogue has the tables; 0 if this node was not restored, or has declared them.
     declared_at: AtomicU64,
-    /// Why the catalogue has rejected the backup. The node keeps trying.
-    rejection: Mutex<Option<String>>,
+    /// A rejection of the backup, or a peer that is awaited. The node keeps trying.
+    obstacle: Mutex<Option<String>>,
 }
 
 impl RestoredTables {
@@ -50,7 +54,7 @@ impl RestoredTables {
         let waiting = restore.tables.iter().map(|table| (table.name.clone(), ACCEPTED.to_owned())).collect();
         let tables = RestoredTable::tables(&restore.tables);
         let tables = Arc::new(tables.with_homes(Homes { waiting, ..Homes::default() }));
-        Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX), rejection: Mutex::default() })
+        Ok(RestoredTables { restore, tables, declared_at: AtomicU64::new(u64::MAX), obstacle: Mutex::default() })
     }
 
     /// The tables that are in force on this node.
@@ -71,8 +75,7 @@ impl RestoredTables {
 
     /// Why the node has not declared the tables yet.
     pub(super) fn why_pending(&self) -> String {
-        let rejection = self.rejection.lock();
-        rejection.as_ref().map_or(DECLARING.to_owned(), |why| format!("the catalogue rejected its restore: {why}"))
+        self.obstacle.lock().clone().unwrap_or_else(|| DECLARING.to_owned())
     }
 
     /// Whether the node has yet to declare the tables.
@@ -105,12 +108,10 @@ pub(super) async fn declare(node: &Node) -> bool {
     let version = match propose(node, &restored.restore).await {
         Ok(version) => version,
         Err(refusal) => {
-            if refusal.is_final() && restored.rejection.lock().replace(refusal.text.clone()).is_none() {
+            // Its records and users may be ones that the cluster has erased or revoked.
+            let why = format!("the catalogue rejected its restore: {}", refusal.text);
+            if refusal.is_final() && refuse_clients(node, why) {
                 tracing::error!(%refusal, "the catalogue rejected this node's backup");
-                // Its records and users may be ones that the cluster has erased or revoked.
-                let mut member = node.member.write();
-                member.wait_with_writes(Some(restored.why_pending()));
-                member.wait_with_reads();
             }
             return false;
         }
@@ -129,6 +130,17 @@ pub(super) async fn declare(node: &Node) -> bool {
     restored.declared_at.store(0, Ordering::SeqCst);
     tracing::info!(tables = restored.restore.tables.len(), "the catalogue has the tables of the backup");
     true
+}
+
+/// Sets the reason for which a node that has yet to declare its tables refuses clients. Returns whether it is new.
+pub(super) fn refuse_clients(node: &Node, why: String) -> bool {
+    let is_new = node.control_plane.restored.obstacle.lock().replace(why.clone()).as_ref() != Some(&why);
+    if is_new {
+        let mut member = node.member.write();
+        member.wait_with_writes(Some(why));
+        member.wait_with_reads();
+    }
+    is_new
 }
 
 /// Reports this node's restored writes while a table or a node waits for them, until the node stops.
@@ -160,11 +172,38 @@ async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
         }
         // Founders start together, and another one may be about to report a later backup.
         if node.control_plane.newcomer.founds {
-            node.control_plane.wait_until(FOUNDERS_TIMEOUT, Catalogue::knows_all_backups).await;
+            node.control_plane.wait_for(version).await;
+            wait_for_peers(node, restore).await?;
             version = version.max(node.control_plane.catalogue().version());
         }
     }
     Ok(version)
+}
+
+/// Waits until the configured peers in the awaited regions have reported or were removed, and briefly for other nodes.
+async fn wait_for_peers(node: &Node, restore: &Restore) -> Result<(), Refusal> {
+    let control_plane = &node.control_plane;
+    let is_awaited = |other: &&lc_catalogue::Node| {
+        node.config.peers.iter().any(|peer| peer.node_id == other.id.0)
+            && restore.origin.as_ref().is_some_and(|origin| origin.awaited.contains(&other.region))
+    };
+    let awaited =
+        |catalogue: &Catalogue| catalogue.unreported_nodes().find(is_awaited).map(|it| (it.id.0, it.region.clone()));
+    loop {
+        let Some((id, region)) = awaited(&control_plane.catalogue()) else { break };
+        let why = format!(
+            "it was restored from a backup, and waits for that of node {id} in {region}, which may have later writes \
+             and erasures; start that node, or see its alarms; to do without them, run `lightcone region remove-node \
+             {id}`, or restore all nodes again with --wait-for none"
+        );
+        if node.is_stopping() {
+            return Err(Refusal::unavailable(why));
+        }
+        refuse_clients(node, why);
+        control_plane.wait_until(IDLE_INTERVAL, |catalogue| awaited(catalogue).is_none()).await;
+    }
+    control_plane.wait_until(FOUNDERS_TIMEOUT, |catalogue| catalogue.unreported_nodes().next().is_none()).await;
+    Ok(())
 }
 
 /// Splits a restore into parts that each fit into a command.

@@ -164,7 +164,7 @@ async fn restore(
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
     check_jurisdictions(&declared, node, in_place_of)?;
     let mut awaited = awaited_regions(node, &options.wait_for, &latest.provenance.regions)?;
-    awaited.retain(|region| region != in_place_of && *region != node.region);
+    awaited.retain(|region| has_founder_in(node, region) || region != in_place_of && *region != node.region);
     let target = Target {
         cluster: &node.cluster,
         node_id: node.node_id,
@@ -228,6 +228,11 @@ fn begins_cluster(node: &lc_node::Config, options: &RestoreOptions, latest: &Lat
     Ok(is_first_node(node) && (options.new_cluster || latest.provenance.nodes == 1))
 }
 
+/// Whether the node begins its cluster together with a peer in this region.
+fn has_founder_in(node: &lc_node::Config, region: &str) -> bool {
+    !node.joined && node.peers.iter().any(|peer| peer.region == region)
+}
+
 /// The regions that `--wait-for` names, or else those of the old cluster. Backups of earlier releases record none.
 fn awaited_regions(
     node: &lc_node::Config,
@@ -237,8 +242,8 @@ fn awaited_regions(
     let is_wrong =
         |name: &&String| !config::is_label(name) || *name == "none" || !old.is_empty() && !old.contains(*name);
     match (named, named.iter().find(is_wrong)) {
-        // The configuration names all nodes of the new cluster, and the tables wait for those anyway.
-        ([], _) if !node.joined => Ok(BTreeSet::new()),
+        // The configuration names all nodes of the new cluster.
+        ([], _) if !node.joined => Ok(node.peers.iter().map(|peer| peer.region.clone()).collect()),
         ([], _) => Ok(old.clone()),
         ([only], _) if only == "none" => Ok(BTreeSet::new()),
         (_, None) => Ok(named.iter().cloned().collect()),
@@ -320,7 +325,7 @@ fn warn_of_waits(node: &lc_node::Config, begins_cluster: bool, awaited: &[String
             "warning: this node accepts no writes until the other nodes of its cluster connect to it; if none is left, \
              move its data directory away and restore it again with --new-cluster"
         );
-    } else if !awaited.is_empty() && (begins_cluster || !node.joined) {
+    } else if awaited.iter().any(|region| !has_founder_in(node, region)) && (begins_cluster || !node.joined) {
         eprintln!(
             "warning: tables with a home accept no writes until these regions have joined: {}; to do without them, \
              restore with --wait-for none, or run `lightcone region remove` for each",

@@ -54,9 +54,29 @@ pub(in crate::catalogue) struct Origins {
     /// For each node whose backup was accepted, the editions of its records and of its restrictions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     editions: BTreeMap<u16, (Edition, Edition)>,
+    /// The erasures that all accepted backups obey.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    obeyed: BTreeSet<u64>,
+    /// The node, the number of erasures and the writes of each backup that obeys any. They outlive the node's data.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    erasing: BTreeSet<(u16, usize, Vector)>,
 }
 
 impl Origins {
+    /// Notes the erasures of an accepted backup, before its editions.
+    fn add_erasures(&mut self, Origin { erasures, writes, .. }: &Origin) {
+        self.obeyed = if self.editions.is_empty() { erasures.clone() } else { &self.obeyed & erasures };
+        if !erasures.is_empty() {
+            self.erasing.insert((writes.node, erasures.len(), writes.vector.clone()));
+        }
+    }
+
+    /// The node and the writes of each backup with an erasure that another backup does not obey.
+    fn with_newer_erasures(&self) -> impl Iterator<Item = (u16, &Vector)> {
+        let newer = self.erasing.iter().filter(|(_, count, _)| *count > self.obeyed.len());
+        newer.map(|(node, _, vector)| (*node, vector))
+    }
+
     /// Refuses a backup if it, or an earlier one, has a write that the other one's failover has discarded.
     fn check_same_failovers(&self, origin: &Origin) -> Result<(), Refused> {
         let (is, right) = if self.has_discarded_writes(origin) {
@@ -134,9 +154,9 @@ impl Catalogue {
             || !self.unmerged_writes().is_empty()
     }
 
-    /// Whether every node has reported its backup, or has started without one.
-    pub fn knows_all_backups(&self) -> bool {
-        self.active_nodes().all(|node| self.has_records(node))
+    /// The nodes that have neither reported a backup nor started without one.
+    pub fn unreported_nodes(&self) -> impl Iterator<Item = &Node> {
+        self.active_nodes().filter(|node| !self.has_records(node))
     }
 
     /// If two backups differ, one that a table still waits for may be from after an erasure.
@@ -145,21 +165,43 @@ impl Catalogue {
     }
 
     /// Each node's restored writes, until all nodes have reported them. A node without them lacks request ids and
-    /// erasures, so it refuses clients for the given reason.
+    /// erasures, so it refuses clients for the given reason. Newer erasures stay required after their node is gone.
     pub(in crate::catalogue) fn unmerged_writes(&self) -> Vec<(VersionVector, String)> {
         let Some(origins) = self.origins().filter(|origins| origins.are_different) else { return Vec::new() };
         let reported = |node: &Node| origins.vectors.get(&node.id.0);
         let is_merged = |vector| self.active_nodes().all(|node| reported(node).is_some_and(|own| covers(own, vector)));
         let unmerged = |node: &Node| {
             let vector = reported(node).filter(|vector| !is_merged(*vector))?;
-            let (id, region) = (node.id.0, &node.region);
+            let (id, region, remedy) = (node.id.0, &node.region, self.remedy_for_loss(origins, node.id));
             let why = format!(
                 "this node has not merged the backup of node {id} in {region} yet; retry shortly, or see `lightcone \
-                 alarms` (if that node is lost, run `lightcone region remove-node {id}`)"
+                 alarms` (if that node is lost, {remedy})"
             );
-            Some((vector.iter().map(|(replica, seq)| (ReplicaId(*replica), *seq)).collect(), why))
+            Some((version_vector(vector), why))
         };
-        self.active_nodes().filter_map(unmerged).collect()
+        let lost = origins.with_newer_erasures().filter(|(_, vector)| self.nodes_with(origins, vector).is_empty());
+        let lost = lost.map(|(id, vector)| {
+            let why = format!(
+                "this node may have erased values: the backup of node {id} has newer erasures, and that node was \
+                 removed or reinitialized before the merge; {RESTORE_AGAIN}"
+            );
+            (version_vector(vector), why)
+        });
+        lost.chain(self.active_nodes().filter_map(unmerged)).collect()
+    }
+
+    /// The active nodes that have reported these writes.
+    fn nodes_with(&self, origins: &Origins, writes: &Vector) -> Vec<NodeId> {
+        let has_writes = |id: &NodeId| origins.vectors.get(&id.0).is_some_and(|own| covers(own, writes));
+        self.active_nodes().map(|node| node.id).filter(has_writes).collect()
+    }
+
+    /// The operator's next step if this node is lost before the others have merged its backup.
+    fn remedy_for_loss(&self, origins: &Origins, id: NodeId) -> String {
+        if origins.with_newer_erasures().any(|(_, vector)| self.nodes_with(origins, vector) == [id]) {
+            return RESTORE_AGAIN.to_owned();
+        }
+        format!("restore all nodes again, or give up its writes with `lightcone region remove-node {}`", id.0)
     }
 
     /// Whether a node that has applied these entries has merged all backups; `None` if they are from the same moment.
@@ -172,7 +214,8 @@ impl Catalogue {
     pub fn merge_report(&self, node: NodeId, applied: &VersionVector) -> Option<Restore> {
         let origins = self.origins()?;
         // Entries of the new cluster are left out, or the reports would never end.
-        let restored = union(origins.vectors.values()).into_iter();
+        let required = origins.with_newer_erasures().map(|(_, vector)| vector);
+        let restored = union(origins.vectors.values().chain(required)).into_iter();
         let held = restored.map(|(replica, seq)| (replica, seq.min(applied.get(ReplicaId(replica)))));
         let vector: Vector = held.filter(|(_, seq)| *seq > 0).collect();
         let is_new = origins.vectors.get(&node.0) != Some(&vector);
@@ -232,6 +275,7 @@ impl Catalogue {
             }
             origins.are_different |= !origins.vectors.is_empty() && union(origins.vectors.values()) != *vector;
             origins.vectors.insert(*node, vector.clone());
+            origins.add_erasures(origin);
             origins.editions.insert(*node, (origin.records_edition.unwrap_or(*edition), *edition));
             origins.discarded.extend(&origin.discarded);
             if !origin.uncommitted.is_empty() {
@@ -329,6 +373,17 @@ impl Catalogue {
         let all = union(holders().filter_map(|node| origins.vectors.get(&node.id.0)));
         let lagging = holders().find(|node| origins.vectors.get(&node.id.0).is_none_or(|own| !covers(own, &all)))?;
         let (id, region) = (lagging.id.0, &lagging.region);
+        let has_more = |node: &&Node| {
+            let vectors = origins.vectors.get(&id).zip(origins.vectors.get(&node.id.0));
+            vectors.is_some_and(|(own, other)| !covers(own, other))
+        };
+        if let Some(source) = holders().find(has_more) {
+            let (from, from_region, remedy) = (source.id.0, &source.region, self.remedy_for_loss(origins, source.id));
+            return Some(format!(
+                "node {id} in {region} has merged the backup of node {from} in {from_region} (if both run, their \
+                 alarms say what they need; if node {from} is lost, {remedy}; remove any other lost node)"
+            ));
+        }
         Some(format!(
             "node {id} in {region} has started and has the writes of all backups (if it runs, its alarms say what \
              it needs; if it is lost, run `lightcone region remove-node {id}`)"
@@ -345,6 +400,10 @@ fn union<'a>(vectors: impl Iterator<Item = &'a Vector>) -> Vector {
     all
 }
 
+fn version_vector(vector: &Vector) -> VersionVector {
+    vector.iter().map(|(replica, seq)| (ReplicaId(*replica), *seq)).collect()
+}
+
 fn is_in(ranges: &BTreeSet<DiscardedEntries>, replica: u16, seq: u64) -> bool {
     ranges.iter().any(|entries| entries.include(replica, seq))
 }
@@ -353,6 +412,8 @@ fn covers(vector: &Vector, other: &Vector) -> bool {
     other.iter().all(|(replica, seq)| vector.get(replica).unwrap_or(&0) >= seq)
 }
 
+const RESTORE_AGAIN: &str = "restore all nodes again, and either include that backup or pass its erasures.json to each \
+    restore with --erasures";
 const START_EMPTY: &str = "stop this node, move its data directory away, and start it empty or from an earlier backup";
 pub(super) const SEE_CONFLICTS: &str = "leaving a backup out loses the writes that only it has, in every table: to salvage them, \
     restore it as a separate cluster, as \"A rejected backup\" describes in docs/operate/disaster-recovery.md";

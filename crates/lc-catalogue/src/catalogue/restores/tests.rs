@@ -157,7 +157,8 @@ fn a_table_opens_once_every_node_has_the_writes_of_every_backup() {
     join(&mut catalogue, 2, "kyiv");
     join(&mut catalogue, 3, "paris");
     submit(&mut catalogue, report(2, "kyiv", 12, &[], bank())).expect("in time");
-    assert!(catalogue.waits()["bank"].starts_with("node 1 in oslo"));
+    assert!(catalogue.waits()["bank"].starts_with("node 1 in oslo has merged the backup of node 2 in kyiv"));
+    assert!(catalogue.waits()["bank"].contains("remove-node 2"));
     merge(&mut catalogue, 1, 12);
     assert_eq!(primary(&catalogue, "bank:ann"), None, "node 3 could become the primary");
     merge(&mut catalogue, 3, 12);
@@ -443,6 +444,32 @@ fn a_later_backup_is_required_until_it_is_merged_or_its_node_is_removed() {
     apply(&mut lost, 30, Change::RemoveRegion { region: "kyiv".to_owned() }).expect("present");
     merge(&mut catalogue, 1, 12);
     assert!(!catalogue.is_merging_backups() && !lost.is_merging_backups());
+}
+
+#[test]
+fn newer_erasures_stay_required_after_the_loss_of_their_node() {
+    for (obeyed, is_merged, stays_closed) in [(1, false, true), (2, false, false), (1, true, false)] {
+        let backup = |node, region, writes, erasures: u64| {
+            let mut restore = report(node, region, writes, &["kyiv"], bank());
+            restore.origin.as_mut().expect("set").erasures.extend(0..erasures);
+            restore
+        };
+        let mut removed = founded_by(backup(1, "oslo", 10, obeyed));
+        join(&mut removed, 2, "kyiv");
+        submit(&mut removed, backup(2, "kyiv", 12, 2)).expect("in time");
+        assert_eq!(removed.waits()["bank"].contains("remove-node"), obeyed == 2);
+        if is_merged {
+            merge(&mut removed, 1, 12);
+        }
+        let mut emptied = removed.clone();
+        merge(&mut emptied, 2, 10);
+        apply(&mut removed, 30, Change::RemoveNode { node: NodeId(2) }).expect("present");
+        for catalogue in [removed, emptied] {
+            let required = catalogue.unmerged_writes();
+            let lost = required.iter().find(|(_, why)| why.contains("may have erased values"));
+            assert_eq!(lost.map(|(writes, _)| writes.get(ReplicaId(1))), stays_closed.then_some(12));
+        }
+    }
 }
 
 #[test]

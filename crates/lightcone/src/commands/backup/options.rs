@@ -75,7 +75,8 @@ pub struct RestoreOptions {
     pub roll_back: Vec<RollBack>,
     /// The regions that will be restored from their own backups, or `none`. Tables with a home accept no writes until
     /// those regions have merged. Only the first node's value counts. Default: all regions of the old cluster, or none
-    /// if the archive is complete until --to-time or the configuration names the peers.
+    /// if the archive is complete until --to-time. A node whose configuration names its peers serves no clients until
+    /// those in these regions have started, by default all.
     #[arg(long, value_name = "REGIONS", value_delimiter = ',')]
     pub wait_for: Vec<String>,
     /// Begin a new cluster with the configuration of the old cluster's first node. Stop all old nodes first. Not needed

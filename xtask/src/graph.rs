@@ -121,6 +121,7 @@ const CRATES: &[Crate] = &[
             "lc-policy",
             "lc-sql",
             "lc-sql-storage",
+            "lc-sql-txn",
             "lc-sql-types",
         ],
     },

@@ -197,7 +197,13 @@ impl Parser<'_> {
         if self.sees("(") && self.kind() != Kind::OpenQuery {
             return self.tuple(Self::utility_option);
         }
-        flags.iter().filter_map(|flag| self.sees(flag).then(|| self.flag())).collect()
+        let mut options = Vec::new();
+        for flag in flags {
+            if self.sees(flag) {
+                options.push(self.flag()?);
+            }
+        }
+        Ok(options)
     }
 
     fn explain(&mut self) -> Result<Statement> {

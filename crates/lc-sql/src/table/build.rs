@@ -77,7 +77,7 @@ struct Batch<'a> {
 }
 
 struct Entry {
-    /// The key's first bytes, which decide most comparisons.
+    /// The key's first bytes, which settle most comparisons.
     prefix: u128,
     start: u32,
     end: usize,

@@ -32,7 +32,8 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     }
     // Tests and programs are built the same way, so that what both use is built once.
     workspace::build_as(cargo::CHECK_PROFILE);
-    let progress = Progress::open(&options)?;
+    options.binary.clone().into_iter().for_each(workspace::use_server);
+    let progress = if options.binary.is_some() { None } else { Progress::open(&options)? };
     disk_space::warn_if_scarce();
     debian::cxx()?;
     let dependencies = Dependencies::of(cargo::CHECK_PROFILE);

@@ -337,8 +337,11 @@ impl Suite {
         // The default SQL ports of a dev cluster would lie among the ports of other tests.
         command.env("LIGHTCONE_DEV_SQL_BASE", "off");
         let data = workspace::target().join("worlds").join(world);
-        let server =
-            if self.needs_release_build { cargo::build_release_server()? } else { workspace::program("lightcone") };
+        let server = if self.needs_release_build && workspace::chosen_server().is_none() {
+            cargo::build_release_server()?
+        } else {
+            workspace::program("lightcone")
+        };
         if self.is_pytest {
             std::fs::create_dir_all(&data).during(format!("create {}", workspace::shown(&data)))?;
             (self.prepare)(arguments, &mut command)?;

@@ -40,6 +40,11 @@ pub fn program(name: &str) -> PathBuf {
     SERVER.get().filter(|_| name == "lightcone").cloned().unwrap_or_else(|| programs().join(name))
 }
 
+/// The build of `lightcone` that [`use_server`] has chosen.
+pub fn chosen_server() -> Option<PathBuf> {
+    SERVER.get().cloned()
+}
+
 /// Makes this process run another build of `lightcone`.
 pub fn use_server(program: PathBuf) {
     assert!(SERVER.set(program).is_ok(), "the program is chosen once");

@@ -1,5 +1,6 @@
 //! The command line of `cargo xtask check`, and the steps that it selects.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::steps::{self, BUILD, Long, STEPS, Step};
@@ -7,7 +8,7 @@ use super::summary::Outcome;
 use crate::failure::Failure;
 use crate::form::Form;
 
-const USAGE: &str = "usage: check [--long [--resume] [--minutes N]] [--list] [STEP…]";
+const USAGE: &str = "usage: check [--long [--resume] [--minutes N]] [--binary FILE] [--list] [STEP…]";
 
 pub(super) struct Options {
     pub form: Form,
@@ -16,20 +17,32 @@ pub(super) struct Options {
     pub resume: bool,
     /// No step starts later than this.
     pub start_within: Option<Duration>,
+    /// The suites test this `lightcone`. No build precedes them, and no outcome is saved.
+    pub binary: Option<PathBuf>,
     /// A named step runs even if the short form leaves it out.
     named: Vec<&'static str>,
 }
 
 impl Options {
     pub fn parse(arguments: &[String]) -> Result<Options, Failure> {
-        let mut options =
-            Options { form: Form::Short, list: false, resume: false, start_within: None, named: Vec::new() };
+        let mut options = Options {
+            form: Form::Short,
+            list: false,
+            resume: false,
+            start_within: None,
+            binary: None,
+            named: Vec::new(),
+        };
         let mut words = arguments.iter().map(String::as_str);
         while let Some(word) = words.next() {
             match word {
                 "--long" => options.form = Form::Long,
                 "--list" => options.list = true,
                 "--resume" => options.resume = true,
+                "--binary" => {
+                    let file = words.next().and_then(|path| std::fs::canonicalize(path).ok());
+                    options.binary = Some(file.ok_or_else(|| Failure::new("--binary needs an existing file"))?);
+                }
                 "--minutes" => {
                     let minutes = words.next().and_then(|number| number.parse::<u32>().ok()).filter(|it| *it > 0);
                     let minutes = minutes.ok_or_else(|| Failure::new("--minutes needs a whole number above 0"))?;
@@ -45,6 +58,9 @@ impl Options {
         if options.form == Form::Short && (options.resume || options.start_within.is_some()) {
             return Err(Failure::new("--resume and --minutes need --long"));
         }
+        if options.resume && options.binary.is_some() {
+            return Err(Failure::new("--binary saves no outcomes, so it excludes --resume"));
+        }
         Ok(options)
     }
 
@@ -59,7 +75,7 @@ impl Options {
             true => self.is_in_form(step) && !earlier.iter().any(|outcome| outcome.step == step.name),
             false => self.named.contains(&step.name),
         };
-        let needs_build = STEPS.iter().any(|step| step.needs_programs && is_due(step));
+        let needs_build = self.binary.is_none() && STEPS.iter().any(|step| step.needs_programs && is_due(step));
         STEPS.iter().filter(|step| is_due(step) || (needs_build && step.name == BUILD)).collect()
     }
 
@@ -95,6 +111,7 @@ mod tests {
     #[test]
     fn a_named_step_gets_a_build_only_if_it_runs_the_programs() {
         assert_eq!(to_run("quotas", &[]), ["build", "quotas"]);
+        assert_eq!(to_run("--binary /bin/sh quotas", &[]), ["quotas"]);
         assert_eq!(to_run("clippy format", &[]), ["format", "clippy"]);
     }
 

@@ -80,6 +80,7 @@ fn every_way_to_grow_a_tree_is_limited_and_the_highest_tree_can_be_stored() {
             assert_eq!(round_trip(&text(levels)), 1);
         }
     };
+    #[allow(clippy::disallowed_methods, reason = "the test needs the stack of a session")]
     std::thread::Builder::new().stack_size(64 << 20).spawn(check).unwrap().join().unwrap();
 }
 

@@ -39,8 +39,11 @@ class Bank(Kind):
 
     def background_request(self, run: Run, dice: random.Random) -> None:
         if (bank := run.model.bank) and (nodes := run.cluster.serving):
-            with suppress(ConnectionError):
-                new_transfer(bank, dice, dice.choice(nodes))()
+            try:
+                with suppress(ConnectionError):
+                    new_transfer(bank, dice, dice.choice(nodes))()
+            except psycopg.errors.InvalidCatalogName:
+                assert run.model.bank is not bank, "the database is missing, but no step has dropped it"
 
     def check(self, run: Run) -> None:
         for node in serving_nodes(run):

@@ -177,3 +177,19 @@ def test_a_drain_moves_the_primary_and_closes_idle_connections(shop):
     wait_closed(idle)
     assert value(at(shop, EU).connect(), INCREMENT) == 1
     assert refusal(at(shop, US)) == ""
+
+
+def test_the_primary_of_two_regions_keeps_serving_without_the_other(start_cluster):
+    cluster = start_cluster(regions=[US, EU])
+    connection = create_shop(at(cluster, US, "postgres"))
+    before = value(connection, INCREMENT)
+    cluster.fault("kill", EU)
+
+    def has_lost_its_lease() -> bool:
+        (reply,) = cluster.redis(US).pipeline(transaction=False).get("sql@shop:key").execute(raise_on_error=False)
+        return "lease" in str(reply)
+
+    wait_until(has_lost_its_lease, "the lease expires")
+    assert value(connection, INCREMENT) == before + 1
+    cluster.fault("start", EU)
+    assert value(at(cluster, EU).connect(), INCREMENT) == before + 2

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::RowError;
 use lc_db::{MapAt, MapError, Operation, VersionedMaps, Versions};
-use lc_policy::{Read, SqlKey, sql_table};
+use lc_policy::{REGIONS_FOR_FAILOVER, Read, SqlKey, sql_table};
 use lc_sql_txn::{
     At, Direction, Fault, Freshness, KeyRange, Page, PrimaryFault, Storage, StorageId, Term, Version, Write,
 };
@@ -115,6 +115,19 @@ impl NodeStorage {
         })
     }
 
+    /// Of two regions, neither is a majority, so the primary loses its lease with the other one. If its failover is manual
+    /// it still executes writes. Every SQL write needs a snapshot, so it gives those too.
+    fn version_without_lease(&mut self) -> Option<Version> {
+        let mut regions = REGIONS_FOR_FAILOVER;
+        let count = self.link.driver.perform(Release::Skip, &mut |_, engine| {
+            regions = engine.region_count();
+            Ok(())
+        });
+        let term = (count.is_ok() && regions < REGIONS_FOR_FAILOVER).then(|| self.term())?.ok()?;
+        let version = self.version_with(Freshness::Local, |versions| versions.shown_elsewhere).ok()?;
+        (self.term().ok()? == term).then_some(version)
+    }
+
     /// The first attempt nearly always succeeds, so polling keeps these waits out of the write path.
     fn poll<T>(
         &mut self,
@@ -172,7 +185,9 @@ impl Storage for NodeStorage {
 
     fn version(&mut self, freshness: Freshness) -> Result<Version, Fault> {
         match freshness {
-            Freshness::Strong => self.version_with(freshness, |versions| versions.shown_elsewhere),
+            Freshness::Strong => self
+                .version_with(freshness, |versions| versions.shown_elsewhere)
+                .or_else(|fault| self.version_without_lease().ok_or(fault)),
             Freshness::Local => self.version_with(freshness, |_| 0),
         }
     }

@@ -127,6 +127,8 @@ def test_a_restore_to_a_time_undoes_drop_table_and_drop_database(nodes, tmp_path
     old.wait_archived(1)
     client = create_shop(server)
     create_shop(server, "other").close()
+    old.wait_archived()
+    # The drops usually fall into the same segment of the archive as this time.
     before = moment()
     client.execute("DROP TABLE t")
     client.execute("DROP DATABASE other")

@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from databases import unique_name
+from databases import Database
+from restoring import running_nodes
 
 pytestmark = pytest.mark.short
 
@@ -65,10 +66,15 @@ UNINDEXED = [
 
 
 @pytest.fixture(scope="module")
-def shop(lightcone) -> Iterator[psycopg.Connection]:
-    with lightcone.temporary(unique_name()) as database, database.connect(cursor_factory=psycopg.RawCursor) as connection:
-        connection.execute(SCHEMA)
-        yield connection
+def shop(tmp_path_factory) -> Iterator[psycopg.Connection]:
+    """On a node of its own, because the default limit of memory depends on the machine."""
+    with running_nodes(tmp_path_factory.mktemp("n")) as nodes:
+        node = nodes.init("us-east")
+        section = f'[sql]\nlisten = "127.0.0.1:{node.port + 3}"\nmemory_bytes_max = {256 << 20}'
+        node.config.write_text(f'{node.config.read_text()}\n{section}\n')
+        with Database(node.start().port + 3).connect(cursor_factory=psycopg.RawCursor) as connection:
+            connection.execute(SCHEMA)
+            yield connection
 
 
 def analyze(connection: psycopg.Connection, query: str) -> dict:

@@ -6,9 +6,11 @@ mod cte;
 mod expr;
 mod from;
 mod group;
+mod hashes;
 mod modify;
 mod operator;
 mod query;
+mod region;
 mod relation;
 mod row;
 mod scope;
@@ -23,10 +25,12 @@ use lc_sql_syntax::ast;
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 pub(crate) use coerce::resolve_type;
+pub(crate) use region::ROUTINES;
 pub(crate) use row::RowExpr;
 pub(crate) use scope::Clause;
 use scope::{Level, Lockable};
 
+use crate::access::Privileges;
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::plan::node::{Node, Subplan};
@@ -62,6 +66,11 @@ pub(crate) struct Effects {
     /// The tables of `FOR UPDATE` and `FOR SHARE`.
     pub locks: BTreeSet<Oid>,
     pub calls_primary: bool,
+    pub calls_main: bool,
+    /// It calls a function with side effects.
+    pub calls_volatile: bool,
+    /// The privileges that the user needs. A view needs none on its tables.
+    pub accesses: BTreeSet<(Oid, Privileges)>,
 }
 
 /// A named column of a relation.
@@ -71,6 +80,8 @@ pub(crate) struct Output {
     pub expr: Expr,
     /// The column of a table or view that this one repeats.
     pub origin: Option<(Oid, ColumnId)>,
+    /// Only its name selects it: `*`, whole rows, `NATURAL` and lists of aliases skip it.
+    is_hidden: bool,
 }
 
 /// A bound query. Its columns are expressions over the slots of its node.
@@ -105,7 +116,7 @@ pub(crate) struct Binder<'a, 'c> {
 
 impl Output {
     fn new(name: impl Into<String>, expr: Expr) -> Output {
-        Output { name: name.into(), expr, origin: None }
+        Output { name: name.into(), expr, origin: None, is_hidden: false }
     }
 }
 
@@ -219,6 +230,12 @@ impl<'a, 'c> Binder<'a, 'c> {
     /// The dependencies, unless the text that is being bound is that of a view.
     fn own_dependencies(&mut self) -> Option<&mut Dependencies> {
         self.views.is_empty().then_some(&mut self.dependencies)
+    }
+
+    fn need(&mut self, relation: Oid, privilege: Privileges) {
+        if self.views.is_empty() && self.cx.schema.object(relation).is_some() {
+            self.effects.accesses.insert((relation, privilege));
+        }
     }
 
     fn type_name(&self, ty: Type) -> String {

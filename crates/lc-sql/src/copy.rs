@@ -19,10 +19,12 @@ const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 /// The control characters that the text format writes as a backslash and a letter.
 const ESCAPES: [(u8, u8); 6] = [(8, b'b'), (12, b'f'), (b'\n', b'n'), (b'\r', b'r'), (b'\t', b't'), (11, b'v')];
 
-/// The positions of the listed columns, or else of all that are not generated.
+/// The positions of the listed columns, or else of all that are neither generated nor hidden.
 fn positions(table: &Table, names: &[String]) -> Result<Vec<usize>> {
     if names.is_empty() {
-        return Ok((0..table.columns.len()).filter(|at| !table.columns[*at].is_generated()).collect());
+        return Ok((0..table.columns.len())
+            .filter(|at| !table.columns[*at].is_generated() && !table.columns[*at].hidden)
+            .collect());
     }
     let mut positions = Vec::new();
     for name in names {

@@ -6,6 +6,7 @@
 mod aggregate;
 mod combine;
 mod eval;
+mod footprint;
 mod join;
 mod modify;
 mod rows;
@@ -14,19 +15,21 @@ mod sort;
 mod subplan;
 mod window;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use lc_sql_txn::Snapshot;
+use lc_sql_txn::{Partition, Snapshot};
 use lc_sql_types::{Result, Value};
 
+pub(crate) use footprint::Footprint;
 pub(crate) use rows::Rows;
 
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::plan::node::{Node, Step, Subplan};
 use crate::plan::{Expr, Program, Slot};
+use crate::schema::Oid;
 use crate::table::Writer;
 
 /// The steps of work between two checks for interrupts.
@@ -46,8 +49,10 @@ pub(crate) struct Variables {
     writers: Vec<Writer>,
     pub parameters: Vec<Value>,
     pub subplans: Vec<subplan::State>,
-    /// A row had changed by the time it was locked. The statement has failed, and can be run on a new snapshot.
-    pub must_rerun: bool,
+    /// The tables that were locked for the sake of row locks.
+    entered: BTreeSet<(Oid, Partition)>,
+    /// A lookup must not return a row that a commit in progress has moved to an unread partition.
+    pub checks_moves: bool,
     /// Cursors measure their time.
     pub timed: bool,
 }

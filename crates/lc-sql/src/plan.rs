@@ -11,12 +11,13 @@ mod join;
 mod logic;
 mod merge;
 pub(crate) mod node;
+pub(crate) mod regions;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use lc_sql_txn::StorageId;
+use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Error, Result};
 
 pub(crate) use access::IndexShape;
@@ -24,8 +25,10 @@ use estimate::{Goal, Spread};
 pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots, identical};
 pub(crate) use logic::simplify;
 use node::{Node, Step, Subplan, Usage};
+use regions::{TableUse, Write};
 
 use crate::context::Context;
+use crate::table::rules;
 
 /// The nodes and expressions that the planner may copy to try alternatives. Then it takes the first plan it finds.
 const EFFORT_MAX: usize = 300_000;
@@ -41,8 +44,10 @@ pub(crate) struct Program {
     pub failure: Option<Error>,
     /// The tables and indexes that an execution reads at its snapshot.
     pub storages: BTreeSet<StorageId>,
+    /// Empty in a database without regions.
+    pub uses: Vec<TableUse>,
     /// The row counts that the plan's choices rest on.
-    sizes: BTreeMap<StorageId, f64>,
+    sizes: BTreeMap<StorageId, (Partitions, f64)>,
 }
 
 struct Planner<'a, 'c> {
@@ -64,6 +69,7 @@ impl Program {
             caches: 0,
             failure: None,
             storages: BTreeSet::new(),
+            uses: vec![],
             sizes: BTreeMap::new(),
         };
         let mut planner = Planner { cx, program, spreads: BTreeMap::new(), effort: 0, wanted };
@@ -111,7 +117,20 @@ impl Planner<'_, '_> {
             _ => {}
         });
         subplan.each_expr(&mut |expr| expr.visit(&mut |part| self.wanted.extend(part.subplan())));
+        if self.cx.schema.regions().is_some() {
+            self.note_uses(&subplan.node, &regions::locked_rows(&subplan.node))?;
+        }
         Ok(subplan)
+    }
+
+    fn note_uses(&mut self, node: &Node, locked: &Slots) -> Result<()> {
+        node.inputs.iter().try_for_each(|input| self.note_uses(input, locked))?;
+        self.program.uses.push(match &node.step {
+            Step::Scan(scan) => TableUse::Read { scan: scan.clone(), is_locked: locked.contains(&scan.row_id()) },
+            Step::Modify(it) => TableUse::Write(Write::new(it, &node.inputs[0], &*rules(self.cx, &it.table)?)),
+            _ => return Ok(()),
+        });
+        Ok(())
     }
 
     /// A copy for trying an alternative, unless too many have been tried.

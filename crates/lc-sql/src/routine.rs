@@ -19,13 +19,24 @@ pub(crate) struct Routine {
     /// A NULL argument gives NULL without a call.
     pub strict: bool,
     pub needs_primary: bool,
+    /// It works only at the primary of the main partition.
+    pub needs_main: bool,
     pub call: Body,
 }
 
 impl Routine {
     /// A strict and stable function that any node can evaluate.
     pub const fn new(name: &'static str, arguments: &'static [Type], result: Type, call: Body) -> Routine {
-        Routine { name, arguments, result, volatility: Volatility::Stable, strict: true, needs_primary: false, call }
+        Routine {
+            name,
+            arguments,
+            result,
+            volatility: Volatility::Stable,
+            strict: true,
+            needs_primary: false,
+            needs_main: false,
+            call,
+        }
     }
 
     pub const fn volatile(self) -> Routine {
@@ -36,13 +47,21 @@ impl Routine {
         Routine { needs_primary: true, ..self }
     }
 
+    pub const fn at_main(self) -> Routine {
+        Routine { needs_main: true, ..self.at_primary() }
+    }
+
     /// The function is also called with NULL arguments.
     pub const fn lax(self) -> Routine {
         Routine { strict: false, ..self }
     }
 
     pub fn all() -> impl Iterator<Item = &'static Routine> {
-        crate::system::ROUTINES.iter().chain(crate::session::ROUTINES).chain(crate::sequence::ROUTINES)
+        crate::system::ROUTINES
+            .iter()
+            .chain(crate::session::ROUTINES)
+            .chain(crate::sequence::ROUTINES)
+            .chain(crate::bind::ROUTINES)
     }
 
     /// The overloads of a name.

@@ -5,21 +5,25 @@
 mod describe;
 mod execution;
 mod explain;
+mod route;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
-use lc_sql_syntax::ast::{Query, Statement};
-use lc_sql_types::{Result, Type};
+use lc_sql_syntax::ast::{AsOf, Query, Statement};
+use lc_sql_types::{Error, Result, Type};
 
 pub(crate) use execution::Execution;
 use explain::Explain;
+pub(crate) use route::{Route, freshness_of};
 
+use crate::access::Privileges;
 use crate::bind::{Binder, Dependencies, Output};
 use crate::context::Context;
 use crate::plan::Program;
 use crate::plan::node::{Subplan, Usage};
 use crate::schema::{Oid, Schema};
+use crate::table::Attempt;
 
 /// The description of a column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,17 +60,22 @@ pub(crate) struct Plan {
     /// The statement has `FOR UPDATE` or `FOR SHARE`.
     pub locks: bool,
     pub needs_primary: bool,
+    pub needs_main: bool,
+    pub as_of: Option<AsOf>,
+    accesses: BTreeSet<(Oid, Privileges)>,
+    /// It calls a function with side effects.
+    calls_volatile: bool,
     program: Program,
     explain: Option<Explain>,
     schema: Weak<Schema>,
     /// The tables in which an execution changes or locks rows.
     locked_tables: BTreeSet<Oid>,
-    /// With `locked_tables`, the statement. It is planned again if DDL commits before the locks are granted.
+    /// The statement, if an execution can take another snapshot and find another schema there.
     source: Option<Statement>,
 }
 
 impl From<&Output> for ResultColumn {
-    fn from(Output { name, expr, origin }: &Output) -> ResultColumn {
+    fn from(Output { name, expr, origin, .. }: &Output) -> ResultColumn {
         let (table, attribute) = origin.unwrap_or_default();
         ResultColumn { name: name.clone(), ty: expr.ty, typmod: expr.typmod, table, attribute: attribute as i16 }
     }
@@ -91,6 +100,7 @@ impl Plan {
             Statement::Explain { .. } => Command::Explain,
             _ => Command::Select,
         };
+        cx.session.attempt = Attempt::default();
         let mut binder = Binder::new(cx, declared, more_parameters);
         let relation = binder.statement(subject)?;
         binder.check_parameters()?;
@@ -104,6 +114,11 @@ impl Plan {
         let main = Subplan { usage: Usage::Rows, node: relation.node, inputs: vec![], outputs };
         let runs = explain.as_ref().is_none_or(|explain| explain.analyze);
         let locked_tables = if runs { &effects.writes | &effects.locks } else { BTreeSet::new() };
+        let (as_of, needs_primary) = (statement.as_of(), effects.calls_primary || !locked_tables.is_empty());
+        if as_of.is_some() && needs_primary {
+            return Err(Error::unsupported("AS OF SYSTEM TIME in a statement that writes or locks"));
+        }
+        let takes_snapshot = !locked_tables.is_empty() || as_of.is_some() || cx.schema.regions().is_some();
         Ok(Arc::new(Plan {
             command,
             parameters,
@@ -111,11 +126,15 @@ impl Plan {
             dependencies,
             writes: effects.writes,
             locks: !effects.locks.is_empty(),
-            needs_primary: effects.calls_primary || !locked_tables.is_empty(),
+            needs_primary,
+            needs_main: effects.calls_main,
+            as_of,
+            accesses: effects.accesses,
+            calls_volatile: effects.calls_volatile,
             program: Program::plan(cx, main, subplans, slots)?,
             explain,
             schema: Arc::downgrade(&cx.schema),
-            source: (!locked_tables.is_empty()).then(|| statement.clone()),
+            source: takes_snapshot.then(|| statement.clone()),
             locked_tables,
         }))
     }
@@ -127,7 +146,13 @@ impl Plan {
 
     /// False if the schema has changed, or the size of a table has changed so much that another plan may be better.
     pub fn is_current(&self, cx: &mut Context) -> Result<bool> {
-        Ok(self.is_for(&cx.schema) && self.program.fits(cx.txn)?)
+        cx.session.attempt = Attempt::default();
+        Ok(self.is_for(&cx.schema) && self.program.fits(cx)?)
+    }
+
+    /// False for `EXPLAIN` without `ANALYZE`.
+    fn runs(&self) -> bool {
+        self.explain.as_ref().is_none_or(|explain| explain.analyze)
     }
 
     fn is_for(&self, schema: &Arc<Schema>) -> bool {

@@ -130,6 +130,8 @@ impl Binder<'_, '_> {
             Candidate::Window(function) => return self.window_call(call, function.clone(), args, result),
             Candidate::Routine(routine) => {
                 self.effects.calls_primary |= routine.needs_primary;
+                self.effects.calls_main |= routine.needs_main;
+                self.effects.calls_volatile |= routine.volatility == lc_sql_types::Volatility::Volatile;
                 Op::Routine(routine)
             }
             Candidate::Function(function) => match (function.body, Callee { function, types }) {

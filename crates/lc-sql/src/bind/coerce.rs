@@ -139,6 +139,7 @@ impl Binder<'_, '_> {
 
     /// Converts a value for storing. `target` is the name of the column, if there is one.
     pub(super) fn assign(&mut self, expr: Expr, (ty, typmod): (Type, i32), target: Option<&str>) -> Result<Expr> {
+        let expr = self.as_region(expr, ty)?;
         if !can_cast(expr.ty, ty, Coercion::Assignment) {
             let target = target.map_or("the target".to_owned(), |name| format!("column \"{name}\""));
             let (expected, found) = (self.type_name(ty), self.type_name(expr.ty));

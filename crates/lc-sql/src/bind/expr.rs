@@ -199,6 +199,10 @@ impl Binder<'_, '_> {
     pub(super) fn subscript(&mut self, operand: Expr, subscripts: &[Subscript]) -> Result<Expr> {
         let Expr { ty, typmod, pos, .. } = operand;
         let mut args = vec![operand];
+        if let (Type::NAME, [Subscript::Index(index)]) = (ty, subscripts) {
+            args.push(self.typed(index, Type::INT4, "a subscript")?);
+            return Ok(Expr::new(Op::Routine(&crate::system::NAME_BYTE), args, Type::CHAR));
+        }
         if ty == Type::JSONB {
             for subscript in subscripts {
                 let Subscript::Index(key) = subscript else {

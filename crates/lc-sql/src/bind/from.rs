@@ -112,6 +112,9 @@ impl Binder<'_, '_> {
 
     /// For `json_to_record` and its relatives, returns the source of the JSON objects and the fields to take from them.
     fn table_function(&mut self, written: &ast::Expr, from: &ast::FromFunction) -> Result<(Expr, Option<Fields>)> {
+        if let Some(call) = self.redis_hashes(written, from)? {
+            return Ok((call, None));
+        }
         if let ExprKind::Call(call) = &written.kind
             && let Some((json @ ("json" | "jsonb"), shape @ ("record" | "recordset"))) =
                 call.name.name.split_once("_to_")
@@ -162,7 +165,9 @@ impl Binder<'_, '_> {
             JoinCondition::On(on) => (vec![], self.hiding(first, |binder| binder.condition(Some(on), Clause::On))?),
             JoinCondition::Using(names) => self.using(names, join.kind, &mut sides)?,
             JoinCondition::Natural => {
-                let common = sides[0].iter().filter(|column| sides[1].iter().any(|other| other.name == column.name));
+                let common = sides[0].iter().filter(|column| {
+                    !column.is_hidden && sides[1].iter().any(|other| !other.is_hidden && other.name == column.name)
+                });
                 self.using(&common.map(|column| column.name.clone()).collect::<Vec<_>>(), join.kind, &mut sides)?
             }
         };

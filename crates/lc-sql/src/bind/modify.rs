@@ -7,12 +7,14 @@ use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::expr::record;
 use super::query::{check_row_length, has_tail};
+use super::region::random_columns;
 use super::relation::scan;
 use super::{Binder, Clause, Relation};
+use crate::access::Privileges;
 use crate::plan::node::{Change, Conflict, Modify, Node, Step, Usage};
 use crate::plan::{Expr, IndexShape, Op, Slot, simplify};
 use crate::schema::{Column, ColumnDefault, Table};
-use crate::table::{self, Rules};
+use crate::table::{self, Random, Rules};
 
 /// New values by position in the row.
 type Values = Vec<(usize, Expr)>;
@@ -30,6 +32,13 @@ impl Target {
             error!(UNDEFINED_COLUMN, "column \"{}\" of relation \"{}\" does not exist", column.name, self.table.name)
                 .at(column.pos.0)
         })
+    }
+
+    fn modify(self, change: Change, input: &Node, values: Values, conflict: Option<Conflict>) -> Modify {
+        let random = |values| random_columns(&self.table, values, input);
+        let updated = random(conflict.as_ref().map_or(&values, |conflict| &conflict.values));
+        let random = Random { inserted: random(&values), updated };
+        Modify { table: self.table, first: self.first, change, values, conflict, random }
     }
 
     fn default(&self, position: usize) -> Expr {
@@ -54,10 +63,11 @@ fn check_assignable(column: &Column, overriding: Option<Overriding>) -> Result<(
 
 impl Binder<'_, '_> {
     /// Finds the table, and makes it the level's first range.
-    fn open_target(&mut self, reference: &ast::TableRef) -> Result<Target> {
+    fn open_target(&mut self, reference: &ast::TableRef, privilege: Privileges) -> Result<Target> {
         let table = self.writable_table(&reference.name)?;
         let (first, range) = self.table_range(&table);
         self.level.add_range(range.aliased(reference.alias.as_ref())?)?;
+        self.need(table.oid, privilege);
         self.effects.writes.insert(table.oid);
         Ok(Target { rules: table::rules(self.cx, &table)?, table, first })
     }
@@ -77,19 +87,17 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Relation> {
-        let target = self.open_target(&delete.table)?;
+        let target = self.open_target(&delete.table, Privileges::DELETE)?;
         let input = self.matching_rows(&target, &delete.using, delete.filter.as_ref())?;
-        let modify =
-            Modify { table: target.table, first: target.first, change: Change::Delete, values: vec![], conflict: None };
+        let modify = target.modify(Change::Delete, &input, vec![], None);
         self.returning(input, modify, &delete.returning)
     }
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Relation> {
-        let target = self.open_target(&update.table)?;
+        let target = self.open_target(&update.table, Privileges::UPDATE)?;
         let input = self.matching_rows(&target, &update.from, update.filter.as_ref())?;
         let values = self.assignments(&target, &update.assignments)?;
-        let modify =
-            Modify { table: target.table, first: target.first, change: Change::Update, values, conflict: None };
+        let modify = target.modify(Change::Update, &input, values, None);
         self.returning(input, modify, &update.returning)
     }
 
@@ -155,9 +163,10 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Relation> {
-        let target = self.open_target(&insert.table)?;
+        let target = self.open_target(&insert.table, Privileges::INSERT)?;
         let width = target.table.columns.len();
-        let mut positions = if insert.columns.is_empty() { (0..width).collect() } else { Vec::new() };
+        let visible = (0..width).filter(|position| !target.table.columns[*position].hidden);
+        let mut positions = if insert.columns.is_empty() { visible.collect() } else { Vec::new() };
         for column in &insert.columns {
             let position = target.position(column)?;
             if positions.contains(&position) {
@@ -171,7 +180,7 @@ impl Binder<'_, '_> {
         let mut values: Values = (0..width).map(|position| (position, target.default(position))).collect();
         positions.iter().zip(given).for_each(|(position, value)| values[*position].1 = value);
         let conflict = insert.on_conflict.as_ref().map(|clause| self.on_conflict(&target, clause)).transpose()?;
-        let modify = Modify { table: target.table, first: target.first, change: Change::Insert, values, conflict };
+        let modify = target.modify(Change::Insert, &input, values, conflict);
         self.returning(input, modify, &insert.returning)
     }
 
@@ -248,6 +257,7 @@ impl Binder<'_, '_> {
         let mut conflict = Conflict { arbiters, excluded, values: vec![], filter: vec![] };
         if let ConflictAction::Update { assignments, filter } = &clause.action {
             (range.name, range.namespace) = ("excluded".to_owned(), None);
+            self.need(target.table.oid, Privileges::UPDATE);
             self.level.ranges.push(range);
             conflict.values = self.assignments(target, assignments)?;
             conflict.filter = self.condition(filter.as_ref(), Clause::Where)?;

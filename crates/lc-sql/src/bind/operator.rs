@@ -51,6 +51,8 @@ impl Binder<'_, '_> {
         if is_row(left) && is_row(right) {
             self.compare_rows(symbol, a.args, b.args, pos)
         } else {
+            let a = self.as_region(a, b.ty)?;
+            let b = self.as_region(b, a.ty)?;
             self.operator(symbol, vec![a, b], pos)
         }
     }

@@ -3,12 +3,13 @@
 use std::mem;
 use std::sync::Arc;
 
-use lc_sql_syntax::{ast, parse_query};
+use lc_sql_syntax::{ast, parse_query_within};
 use lc_sql_types::{Error, Result, Type, Value, error};
 
 use super::coerce::check_database;
 use super::scope::{Level, Range};
 use super::{Binder, Output};
+use crate::access::Privileges;
 use crate::context::Context;
 use crate::plan::node::{Node, Scan, Step, SystemScan};
 use crate::plan::{Expr, Fields, Op, Slot};
@@ -36,6 +37,8 @@ pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot) -> Node {
             first,
             needed: vec![],
             paths: vec![],
+            is_lookup: false,
+            regions: vec![],
         })),
         vec![],
     )
@@ -81,11 +84,16 @@ impl Binder<'_, '_> {
             return Ok((cte.node, Range::new(&name.name, cte.columns)));
         }
         let (schema, alias) = (self.cx.schema.clone(), alias.as_ref().map_or(&name.name, |alias| &alias.name));
-        Ok(match self.look_up(&schema, name)? {
+        let found = self.look_up(&schema, name)?;
+        if let Found::User(relation) = found {
+            self.need(relation.oid(), Privileges::SELECT);
+        }
+        Ok(match found {
             Found::System(table, namespace) => {
                 let first = self.allocate(table.columns.len());
                 let column = |(index, &(name, ty)): (usize, &(&str, Type))| Output {
                     origin: Some((table.oid, index as u16 + 1)),
+                    is_hidden: name == "tableoid",
                     ..Output::new(name, Expr::slot(first + index, ty))
                 };
                 let mut range = Range::new(&name.name, table.columns.iter().enumerate().map(column).collect());
@@ -124,7 +132,11 @@ impl Binder<'_, '_> {
             let name =
                 self.views.last().map_or(Some(&*column.name), |view| view.source_name(relation.oid, column.id))?;
             let expr = Expr::new(op, vec![], column.ty).with_typmod(column.typmod);
-            Some(Output { origin: Some((relation.oid, column.id)), ..Output::new(name, expr) })
+            Some(Output {
+                origin: Some((relation.oid, column.id)),
+                is_hidden: column.hidden,
+                ..Output::new(name, expr)
+            })
         };
         let namespace = self.cx.schema.namespace(relation.namespace).map(|namespace| namespace.name.clone());
         Range {
@@ -150,7 +162,8 @@ impl Binder<'_, '_> {
         }
         let surroundings = (mem::take(&mut self.level), mem::replace(&mut self.outer, vec![Level::default()]));
         self.views.push(view.clone());
-        let bound = parse_query(&view.query.sql).and_then(|query| self.derived_table(&query));
+        let bound = parse_query_within(&view.query.sql, &mut |bytes| self.memory.grow(bytes))
+            .and_then(|query| self.derived_table(&query));
         self.views.pop();
         (self.level, self.outer) = surroundings;
         let (node, inner) = bound.map_err(|mut error| {

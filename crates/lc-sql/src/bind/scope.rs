@@ -8,6 +8,7 @@ use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::cte::Cte;
 use super::{Binder, Output};
+use crate::access::Privileges;
 use crate::plan::node::{AggregateCall, Window};
 use crate::plan::{Expr, Op, Slot};
 use crate::schema::{Oid, Table};
@@ -144,13 +145,16 @@ impl Range {
         Ok(self)
     }
 
+    fn visible(&self) -> impl Iterator<Item = &Output> {
+        self.columns.iter().filter(|column| !column.is_hidden)
+    }
+
     fn whole_row(&self) -> Expr {
         if self.scalar {
             return self.columns[0].expr.clone();
         }
-        let fields = self.columns.iter().map(|column| (column.name.clone(), column.expr.ty)).collect();
-        let row =
-            Expr::new(Op::Row(fields), self.columns.iter().map(|column| column.expr.clone()).collect(), Type::RECORD);
+        let fields = self.visible().map(|column| (column.name.clone(), column.expr.ty)).collect();
+        let row = Expr::new(Op::Row(fields), self.visible().map(|column| column.expr.clone()).collect(), Type::RECORD);
         let Some(marker) = self.marker else { return row };
         Expr::new(
             Op::Case,
@@ -168,14 +172,18 @@ impl Range {
 }
 
 pub(super) fn rename(columns: &mut [Output], names: &[String], kind: &str, name: &str) -> Result<()> {
-    let (available, specified) = (columns.len(), names.len());
+    let (available, specified) = (columns.iter().filter(|column| !column.is_hidden).count(), names.len());
     if specified > available {
         bail!(
             INVALID_COLUMN_REFERENCE,
             "{kind} \"{name}\" has {available} columns available but {specified} columns specified"
         );
     }
-    columns.iter_mut().zip(names).for_each(|(column, name)| column.name.clone_from(name));
+    columns
+        .iter_mut()
+        .filter(|column| !column.is_hidden)
+        .zip(names)
+        .for_each(|(column, name)| column.name.clone_from(name));
     Ok(())
 }
 
@@ -306,7 +314,9 @@ impl Binder<'_, '_> {
 
     pub(super) fn whole_row(&mut self, names: &[String], pos: u32) -> Result<Expr> {
         let range = self.find_range(names).map_err(|error| error.at(pos))?;
-        Ok(self.refer(Output::new("", range.whole_row()), pos)?.expr)
+        let (relation, row) = (range.relation, range.whole_row());
+        relation.into_iter().for_each(|relation| self.need(relation, Privileges::SELECT));
+        Ok(self.refer(Output::new("", row), pos)?.expr)
     }
 
     /// The columns of `*` or `t.*`.
@@ -318,7 +328,7 @@ impl Binder<'_, '_> {
         if ranges.is_empty() {
             return Err(error!(SYNTAX_ERROR, "SELECT * with no tables specified is not valid").at(pos));
         }
-        let columns: Vec<_> = ranges.iter().flat_map(|range| range.columns.iter().cloned()).collect();
+        let columns: Vec<_> = ranges.iter().flat_map(|range| range.visible().cloned()).collect();
         columns.into_iter().map(|column| self.refer(column, pos)).collect()
     }
 
@@ -333,6 +343,7 @@ impl Binder<'_, '_> {
         if let Some(dependencies) = self.own_dependencies() {
             dependencies.columns.extend(column.origin);
         }
-        Ok(column)
+        column.origin.iter().for_each(|(relation, _)| self.need(*relation, Privileges::SELECT));
+        Ok(Output { is_hidden: false, ..column })
     }
 }

@@ -9,6 +9,7 @@ use lc_sql_types::{KeyOrder, Result, Type, bail, error};
 use super::call::key_order;
 use super::scope::Lockable;
 use super::{Binder, COLUMNS_MAX, Clause, Output, Relation};
+use crate::access::Privileges;
 use crate::plan::node::{Functions, Limit, Node, RowLock, SortKey, Step, Window};
 use crate::plan::{Expr, Slot};
 
@@ -299,6 +300,7 @@ impl Binder<'_, '_> {
             }
             for (table, row_id) in tables {
                 self.effects.locks.insert(table.oid);
+                self.need(table.oid, Privileges::UPDATE);
                 match locks.iter_mut().find(|lock| lock.row_id == row_id) {
                     Some(lock) => (lock.mode, lock.wait) = (lock.mode.max(mode), lock.wait.max(clause.wait)),
                     None => locks.push(RowLock { table, row_id, mode, wait: clause.wait }),

@@ -2,23 +2,28 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Copy, CopySource};
-use lc_sql_txn::LockMode;
+use lc_sql_syntax::ast::{Copy, CopySource, Name};
+use lc_sql_txn::{LockMode, LockName, LockWait, Partition};
 use lc_sql_types::{Result, Value, bail, utf8};
 
 use super::options::{Format, Header, Options};
 use super::records::{Fields, Records};
+use crate::access::{self, Privileges};
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
-use crate::ddl::{clip, open_table};
+use crate::ddl::{clip, find_relation};
 use crate::memory::Reservation;
-use crate::schema::{Column, Table};
-use crate::table::{Writer, check_interrupts_at, rules};
+use crate::schema::{Column, Relation, Table};
+use crate::statement::Route;
+use crate::table::{Attempt, Writer, check_interrupts_at, locked_schema, nearest, row_count, rules};
 
 /// How much of a bad value an error shows.
 const SHOWN_BYTES_MAX: usize = 100;
 
-/// A running `COPY FROM`. It buffers only the incomplete record at the end of a chunk.
+/// The memory of the rows whose locks are requested together.
+const BATCH_BYTES: usize = 2 << 20;
+
+/// A running `COPY FROM`. It buffers the incomplete record at the end of a chunk, and at most one batch of rows.
 pub(crate) struct CopyIn {
     records: Records,
     target: Target,
@@ -40,17 +45,58 @@ struct Target {
     row: Vec<Value>,
     line: u64,
     count: u64,
+    /// In a database with regions, the rows that are not inserted yet, with their lines.
+    batch: Option<Vec<(u64, Vec<Value>)>>,
+    batch_bytes: usize,
+    batch_memory: Reservation,
+}
+
+fn find_table(cx: &Context, name: &Name) -> Result<Arc<Table>> {
+    let Relation::Table(table) = find_relation(cx, name)? else {
+        bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a table", name.name);
+    };
+    access::require(cx, table.oid, Privileges::INSERT).map(|()| table.clone())
+}
+
+/// Finds a table, and locks it in one of its partitions.
+fn open_table(cx: &mut Context, name: &Name) -> Result<Arc<Table>> {
+    loop {
+        cx.session.attempt = Attempt::default();
+        let table = find_table(cx, name)?;
+        let partition = nearest(cx, table.partitions)?.unwrap_or(Partition::MAIN);
+        cx.txn.lock_in(partition, LockName::Object(table.oid), LockMode::Shared, LockWait::Wait)?;
+        cx.schema = locked_schema(cx)?;
+        if Arc::ptr_eq(&table, &find_table(cx, name)?) {
+            return Ok(table);
+        }
+        cx.check_interrupts()?;
+    }
 }
 
 impl CopyIn {
+    /// The first load of a table may be large, and only the main primary can make new storage for it.
+    pub fn route(cx: &mut Context, copy: &Copy) -> Result<Route> {
+        let (CopySource::Table { name, .. }, Some(regions)) = (&copy.source, cx.schema.regions()) else {
+            return Ok(Route { home: None });
+        };
+        let table = find_table(cx, name)?;
+        if table.partitions.iter().all(|partition| regions.placement_of(partition).is_none())
+            && row_count(cx.txn, table.storage, table.partitions)? == 0
+        {
+            return Ok(Route { home: Some(Partition::MAIN) });
+        }
+        cx.session.attempt = Attempt::default();
+        Ok(Route { home: nearest(cx, table.partitions)? })
+    }
+
     pub fn start(cx: &mut Context, copy: &Copy) -> Result<Self> {
         let CopySource::Table { name, columns } = &copy.source else { bail!(SYNTAX_ERROR, "COPY FROM needs a table") };
-        let table = Arc::new(open_table(cx, name, LockMode::Shared)?);
+        let table = open_table(cx, name)?;
         let positions = super::positions(&table, columns)?;
         let names: Vec<_> = positions.iter().map(|at| &*table.columns[*at].name).collect();
         let options = Options::new(copy, Some(&table), &names)?;
         let defaults = rules(cx, &table)?.defaults.clone().into_iter().enumerate();
-        let defaults = defaults
+        let defaults: Vec<_> = defaults
             .filter_map(|(at, default)| Some((at, default?)))
             .filter(|(at, _)| !positions.contains(at))
             .collect();
@@ -58,10 +104,26 @@ impl CopyIn {
             copy.filter.as_ref().map(|it| RowExpr::bind(cx, it, Some(&table), Clause::Check, None)).transpose()?;
         let mut writer = Writer::new(cx, &table)?;
         writer.allow_bulk();
+        let random = defaults.iter().filter(|(_, default)| default.expr().is_random_uuid());
+        writer.random.inserted = random.map(|(at, _)| table.columns[*at].id).collect();
         let (is_binary, header, row) =
             (options.format == Format::Binary, options.header, vec![Value::Null; table.columns.len()]);
         let records = Records::new(options, positions.len());
-        let target = Target { table, writer, positions, defaults, filter, is_binary, header, row, line: 1, count: 0 };
+        let target = Target {
+            table,
+            writer,
+            positions,
+            defaults,
+            filter,
+            is_binary,
+            header,
+            row,
+            line: 1,
+            count: 0,
+            batch: cx.schema.regions().map(|_| Vec::new()),
+            batch_bytes: 0,
+            batch_memory: cx.reserve(),
+        };
         Ok(Self { records, target, memory: cx.reserve(), reserved_bytes: 0 })
     }
 
@@ -83,6 +145,7 @@ impl CopyIn {
     /// Ends the statement, and returns the number of inserted rows.
     pub fn finish(mut self, cx: &mut Context) -> Result<u64> {
         self.load(cx, true)?;
+        self.target.flush(cx)?;
         self.target.writer.finish(cx)?;
         Ok(self.target.count)
     }
@@ -90,7 +153,7 @@ impl CopyIn {
     fn load(&mut self, cx: &mut Context, is_last: bool) -> Result<()> {
         while let Some(fields) = self.records.next(is_last).transpose() {
             fields.and_then(|fields| self.target.add(cx, fields)).map_err(|mut error| {
-                error.context.get_or_insert_with(|| self.target.place());
+                error.context.get_or_insert_with(|| place(&self.target.table, self.target.line));
                 error
             })?;
             self.target.line += 1;
@@ -99,11 +162,11 @@ impl CopyIn {
     }
 }
 
-impl Target {
-    fn place(&self) -> String {
-        format!("COPY {}, line {}", self.table.name, self.line)
-    }
+fn place(table: &Table, line: u64) -> String {
+    format!("COPY {}, line {line}", table.name)
+}
 
+impl Target {
     fn add(&mut self, cx: &mut Context, fields: &Fields) -> Result<()> {
         check_interrupts_at(cx, self.line)?;
         if self.line == 1 && self.header != Header::Absent {
@@ -132,13 +195,30 @@ impl Target {
         {
             return Ok(());
         }
-        self.writer.insert(cx, &mut self.row)?;
         self.count += 1;
+        let Some(batch) = &mut self.batch else { return self.writer.insert(cx, &mut self.row).map(drop) };
+        let bytes = size_of::<(u64, Vec<Value>)>() + self.row.iter().map(Value::memory_bytes).sum::<usize>();
+        self.batch_memory.grow(bytes)?;
+        self.batch_bytes += bytes;
+        batch.push((self.line, self.row.clone()));
+        if self.batch_bytes < BATCH_BYTES { Ok(()) } else { self.flush(cx) }
+    }
+
+    fn flush(&mut self, cx: &mut Context) -> Result<()> {
+        let Some(batch) = &mut self.batch else { return Ok(()) };
+        self.writer.in_batch(cx, |cx, writer| {
+            batch.iter_mut().try_for_each(|(line, row)| {
+                check_interrupts_at(cx, *line)?;
+                writer.insert(cx, row).map(drop).map_err(|error| error.with_context(place(&self.table, *line)))
+            })
+        })?;
+        batch.clear();
+        self.batch_memory.shrink(std::mem::take(&mut self.batch_bytes));
         Ok(())
     }
 
     fn value(&self, cx: &Context, column: &Column, field: &[u8]) -> Result<Value> {
-        let place = || format!("{}, column {}", self.place(), column.name);
+        let place = || format!("{}, column {}", place(&self.table, self.line), column.name);
         if self.is_binary {
             let value = Value::from_binary(field, column.ty, cx)
                 .and_then(|it| it.apply_typmod(column.ty, column.typmod, false));

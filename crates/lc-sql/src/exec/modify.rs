@@ -1,23 +1,22 @@
 //! Locks and changes rows.
 
 use lc_sql_syntax::ast::LockWait;
-use lc_sql_txn::LockMode;
-use lc_sql_types::{Result, Value, bail};
+use lc_sql_txn::{LockMode, Partition};
+use lc_sql_types::{Result, Value};
 
 use super::{Inputs, Machine};
 use crate::plan::node::{self, Change, Conflict, Modify, Usage};
 use crate::plan::{Expr, Slot};
 use crate::schema::Table;
-use crate::table::{RowId, RowLock, Writer, lock_row};
+use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun};
 
-fn lock(table: &Table, row_id: Slot, mode: LockMode, wait: LockWait, m: &Machine) -> Result<(RowId, RowLock)> {
+fn lock(table: &Table, row_id: Slot, mode: LockMode, wait: LockWait, m: &mut Machine) -> Result<(RowId, RowLock)> {
     let id = m.vars.slots[row_id].as_int()? as RowId;
+    let partition = Partition::of_row(id);
+    if m.cx.schema.regions().is_some() && m.vars.entered.insert((table.oid, partition)) {
+        enter(m.cx, &m.cx.schema.clone(), table.oid, partition)?;
+    }
     Ok((id, lock_row(m.cx.txn, m.snapshot, table, id, mode, wait)?))
-}
-
-fn request_rerun(m: &mut Machine) -> Result<bool> {
-    m.vars.must_rerun = true;
-    bail!(SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
 }
 
 pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
@@ -26,7 +25,7 @@ pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut 
             match lock(&wanted.table, wanted.row_id, wanted.mode, wanted.wait, m)?.1 {
                 RowLock::Locked => {}
                 RowLock::Skipped | RowLock::Written => continue 'rows,
-                RowLock::Changed => return request_rerun(m),
+                RowLock::Changed => return Err(request_rerun(m.cx)),
             }
         }
         return Ok(true);
@@ -45,6 +44,7 @@ impl State {
     pub fn next(&mut self, modify: &Modify, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         if inputs.starting {
             let mut writer = Writer::new(m.cx, &modify.table)?;
+            writer.random = modify.random.clone();
             let only_inserts = modify.change == Change::Insert
                 && modify.conflict.as_ref().is_none_or(|conflict| conflict.values.is_empty());
             if only_inserts && m.subplans.iter().all(|subplan| subplan.usage != Usage::Write) {
@@ -74,7 +74,7 @@ impl State {
                 _ => {}
             }
         }
-        if is_stale { request_rerun(m) } else { Ok(false) }
+        if is_stale { Err(request_rerun(m.cx)) } else { Ok(false) }
     }
 
     /// False if a conflict has left the table as it was.

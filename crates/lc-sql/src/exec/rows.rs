@@ -27,6 +27,10 @@ impl Rows {
         self.len
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     #[inline]
     pub fn get(&self, index: usize) -> &[Value] {
         &self.values[index * self.width..][..self.width]

@@ -2,16 +2,17 @@
 
 use std::ops::Bound;
 
-use lc_sql_txn::Direction;
+use lc_sql_txn::{Direction, Partitions};
 use lc_sql_types::{Body, Result, Value};
 use smallvec::SmallVec;
 
 use super::eval::sorted_set;
 use super::rows::RowSet;
 use super::{Inputs, Machine, Rows};
+use crate::access::{self, Use};
 use crate::plan::node::{Functions, IndexPath, Probe, Scan, SystemScan};
 use crate::plan::{Expr, Op};
-use crate::table::{Reader, index_range};
+use crate::table::{Reader, index_range, likely_partition, readable, request_rerun, require_readable, row_storage};
 
 /// The values to look up in one key, in ascending order.
 type Choices = SmallVec<[Value; 1]>;
@@ -72,11 +73,28 @@ struct Lookups {
     started_paths: usize,
     choices: SmallVec<[Choices; 2]>,
     combinations: std::ops::Range<usize>,
+    /// The partitions that may have rows, but are not in the snapshot.
+    unread: Partitions,
+    /// If there are any, the current unique key until its row is found.
+    unfound: Option<Vec<Value>>,
+}
+
+/// Fails, either to run again with more partitions or because the session may not read them.
+fn widen<T>(scan: &Scan, partitions: Partitions, m: &mut Machine) -> Result<T> {
+    require_readable(m.cx, &scan.table, partitions)?;
+    m.cx.session.attempt.missing |= partitions;
+    Err(request_rerun(m.cx))
 }
 
 impl Lookups {
     /// Starts the reader on the next range. False if there is none.
     fn open_next(&mut self, scan: &Scan, reader: &mut Reader, m: &mut Machine) -> Result<bool> {
+        if let Some(key) = self.unfound.take() {
+            let index = &scan.table.indexes[scan.paths[self.started_paths - 1].index];
+            let others = readable(m.cx, self.unread)?;
+            let likely = likely_partition(m.cx.txn, index, others, &key)?.map_or(others, Partitions::from);
+            return widen(scan, if likely.is_empty() { self.unread } else { likely }, m);
+        }
         loop {
             m.tick()?;
             let Some(mut combination) = self.combinations.next() else {
@@ -115,6 +133,7 @@ impl Lookups {
                     );
                 }
             }
+            self.unfound = (!self.unread.is_empty()).then(|| equal.to_vec());
             return Ok(true);
         }
     }
@@ -125,6 +144,14 @@ impl TableState {
         let reader = self.reader.get_or_insert_with(|| Reader::new(&scan.table, &scan.needed));
         if starting {
             (self.lookups.started_paths, self.lookups.combinations) = (0, 0..0);
+            let wanted = m.scanned_partitions(scan, false)?;
+            let read = wanted & m.snapshot.partitions();
+            (self.lookups.unread, self.lookups.unfound) = (wanted - read, None);
+            if read != wanted && !scan.is_lookup {
+                return widen(scan, wanted - read, m);
+            }
+            access::note(m.cx, &scan.table, read, Use::Read);
+            reader.within(read);
             if scan.paths.len() > 1 {
                 self.seen.get_or_insert_default().clear(m);
             }
@@ -137,6 +164,12 @@ impl TableState {
         loop {
             while let Some(id) = reader.next(m.cx.txn, &mut m.vars.slots[scan.first..scan.row_id()])? {
                 m.vars.slots[scan.row_id()] = Value::Int(id as i64);
+                if self.lookups.unfound.take().is_some() && m.vars.checks_moves {
+                    let others = readable(m.cx, self.lookups.unread)?;
+                    if !others.is_empty() && m.cx.txn.may_have_moved(row_storage(&scan.table, id), &id.to_be_bytes())? {
+                        return widen(scan, others, m);
+                    }
+                }
                 let Some(seen) = &mut self.seen else { return Ok(true) };
                 seen.key.clear();
                 seen.key.push(Value::Int(id as i64));

@@ -83,11 +83,16 @@ impl Machine<'_, '_> {
         Ok(self.vars.subplans[id].rows.load(position, slots, &mut self.vars.slots))
     }
 
-    /// Completes the CTEs that change rows, and then checks the constraints of all changes.
+    /// Completes the CTEs that change rows.
     pub fn finish_writes(&mut self) -> Result<()> {
         for id in (0..self.subplans.len()).rev() {
             while self.subplans[id].usage == Usage::Write && self.pull(id)? {}
         }
+        Ok(())
+    }
+
+    /// Runs the checks and cascades of all changes.
+    pub fn check_writes(&mut self) -> Result<()> {
         mem::take(&mut self.vars.writers).iter_mut().try_for_each(|writer| writer.finish(self.cx))
     }
 }

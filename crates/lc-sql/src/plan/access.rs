@@ -8,6 +8,7 @@ use lc_sql_types::{Comparison, Result, Type, Value, like_prefix, regex_prefix};
 use super::estimate::{FETCH_COST, FEW, Goal, SEEK_COST, Spread, array_length, table_rows};
 use super::logic::implies;
 use super::node::{Estimate, IndexPath, Node, PatternKind, Probe, Scan, Step, SystemScan};
+use super::regions::generated_region;
 use super::{Expr, Op, Planner, Slot};
 use crate::bind::RowExpr;
 use crate::schema::Table;
@@ -114,6 +115,23 @@ impl Search<'_> {
         found.map_or(Bound::Unbounded, |(_, bound)| bound)
     }
 
+    /// The conditions that select partitions.
+    fn regions(&self, scan: &Scan, rules: &Rules) -> Vec<Expr> {
+        let Some(region) = scan.region() else { return vec![] };
+        let column = |position: usize| Expr::slot(scan.first + position, scan.table.columns[position].ty);
+        let fixed = |position| self.compared(&column(position), Comparison::Eq).map(|(_, value)| value);
+        let generated = generated_region(&scan.table, rules, fixed)
+            .filter(|value| !value.has_subquery())
+            .map(|value| Expr::boolean(Op::Compare(Comparison::Eq), vec![column(region - scan.first), value]));
+        let selects = |condition: &&Expr| {
+            condition.reads(&|slot| slot == region)
+                && !condition.reads(&|slot| slot != region && self.own.contains(&slot))
+                && condition.find(&|part| part.subplan().is_some() && !part.args.is_empty()).is_none()
+                && !condition.is_volatile()
+        };
+        self.conditions.iter().filter(selects).cloned().chain(generated).collect()
+    }
+
     fn pattern(&self, key: &Expr) -> Option<(usize, (PatternKind, Expr))> {
         self.find(|condition| {
             let (Op::Call(callee), [subject, pattern]) = (&condition.op, &condition.args[..]) else { return None };
@@ -138,6 +156,7 @@ struct Access {
     ordered: bool,
     /// At most one row is read, whatever the size of the table.
     single: bool,
+    is_lookup: bool,
 }
 
 /// A table that is being planned.
@@ -172,7 +191,8 @@ impl Source<'_> {
 
 impl Planner<'_, '_> {
     pub(super) fn scan(&mut self, mut scan: Box<Scan>, conditions: Vec<Expr>, goal: &Goal) -> Result<Node> {
-        let (rules, rows) = (table::rules(self.cx, &scan.table)?, table_rows(self.cx.txn, scan.table.storage)?);
+        let (rules, rows) =
+            (table::rules(self.cx, &scan.table)?, table_rows(self.cx, scan.table.storage, scan.table.partitions)?);
         self.note_spreads(&scan, rows);
         let shapes = (0..scan.table.indexes.len())
             .map(|index| IndexShape::new(&scan.table, &rules, index, scan.first))
@@ -189,13 +209,16 @@ impl Planner<'_, '_> {
         let indexed = (0..source.shapes.len()).filter_map(|index| self.index_access(&source, index, &search, goal));
         let united = conditions.iter().filter_map(|condition| self.union_access(&source, condition, goal));
         let mut best = Access { cost: rows, ordered: goal.order.is_empty(), ..Access::default() };
+        let regions = search.regions(&scan, &rules);
+        let is_wide = scan.table.partitions.len() > 1 && regions.is_empty();
+        let rank = |access: &Access| (!access.single, is_wide && !access.is_lookup, goal.cost(estimate(access)));
         for access in indexed.chain(united) {
-            if (!access.single, goal.cost(estimate(&access))) < (!best.single, goal.cost(estimate(&best))) {
+            if rank(&access) < rank(&best) {
                 best = access;
             }
         }
         if !best.single {
-            self.program.sizes.insert(scan.table.storage, rows);
+            self.program.sizes.insert(scan.table.storage, (scan.table.partitions, rows));
         }
         let estimate = estimate(&best);
         let filter = conditions
@@ -204,7 +227,7 @@ impl Planner<'_, '_> {
             .filter(|(index, _)| !best.used.contains(index))
             .map(|(_, condition)| condition)
             .collect();
-        scan.paths = best.paths;
+        (scan.paths, scan.is_lookup, scan.regions) = (best.paths, best.is_lookup, regions);
         Ok(Node { step: Step::Scan(scan), inputs: vec![], filter, estimate })
     }
 
@@ -254,13 +277,23 @@ impl Planner<'_, '_> {
             fetched = fetched.min(seeks * FEW);
         }
         let cost = seeks * SEEK_COST + if is_unique { 0.0 } else { fetched * FETCH_COST };
-        Some(Access { paths: vec![path], used, cost, ordered: single || direction.is_some(), single })
+        Some(Access {
+            paths: vec![path],
+            used,
+            cost,
+            ordered: single || direction.is_some(),
+            single,
+            is_lookup: is_unique,
+        })
     }
 
     /// Looks up each alternative of an `OR` in an index.
     fn union_access(&self, source: &Source, condition: &Expr, goal: &Goal) -> Option<Access> {
-        let mut union =
-            (condition.op == Op::Or).then(|| Access { ordered: goal.order.is_empty(), ..Access::default() })?;
+        let mut union = (condition.op == Op::Or).then(|| Access {
+            ordered: goal.order.is_empty(),
+            is_lookup: true,
+            ..Access::default()
+        })?;
         for alternative in &condition.args {
             let conditions =
                 if alternative.op == Op::And { &alternative.args } else { std::slice::from_ref(alternative) };
@@ -268,6 +301,7 @@ impl Planner<'_, '_> {
             let all = (0..source.shapes.len())
                 .filter_map(|index| self.index_access(source, index, &search, &Goal::default()));
             let best = all.min_by(|a, b| a.cost.total_cmp(&b.cost))?;
+            union.is_lookup &= best.is_lookup;
             union.cost += best.cost;
             union.paths.extend(best.paths);
         }

@@ -1,11 +1,13 @@
 //! Guesses of row counts and costs. The only facts are the sizes of tables and their indexes.
 
 use lc_sql_syntax::ast::IsTest;
-use lc_sql_txn::{StorageId, Transaction};
+use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Comparison, Result, Type, Value};
 
 use super::node::{Estimate, Scan, SortKey};
 use super::{Expr, Op, Planner, Program};
+use crate::context::Context;
+use crate::table::{readable, row_count};
 
 /// Smaller tables are planned as if they had this size, so a plan for an empty table uses its indexes.
 const TABLE_ROWS_MIN: f64 = 250.0;
@@ -55,8 +57,8 @@ impl Goal {
     }
 }
 
-pub(super) fn table_rows(txn: &Transaction, storage: StorageId) -> Result<f64> {
-    Ok((txn.count(storage)? as f64).max(TABLE_ROWS_MIN))
+pub(super) fn table_rows(cx: &mut Context, storage: StorageId, partitions: Partitions) -> Result<f64> {
+    Ok((row_count(cx.txn, storage, readable(cx, partitions)?)? as f64).max(TABLE_ROWS_MIN))
 }
 
 pub(super) fn array_length(array: &Expr) -> f64 {
@@ -81,9 +83,9 @@ pub(super) fn evaluation_cost(expr: &Expr) -> usize {
 
 impl Program {
     /// True while the tables have roughly the sizes that the plan was made for.
-    pub fn fits(&self, txn: &Transaction) -> Result<bool> {
-        for (storage, planned) in &self.sizes {
-            if !(planned / DRIFT_MAX..planned * DRIFT_MAX).contains(&table_rows(txn, *storage)?) {
+    pub fn fits(&self, cx: &mut Context) -> Result<bool> {
+        for (storage, (partitions, planned)) in &self.sizes {
+            if !(planned / DRIFT_MAX..planned * DRIFT_MAX).contains(&table_rows(cx, *storage, *partitions)?) {
                 return Ok(false);
             }
         }

@@ -275,6 +275,10 @@ impl Expr {
         matches!(&self.op, Op::Call(callee) if matches!(callee.function.body, Body::Set(_)))
     }
 
+    pub fn is_random_uuid(&self) -> bool {
+        matches!(&self.op, Op::Call(callee) if callee.function.signature.name == "gen_random_uuid")
+    }
+
     pub fn volatility(&self) -> Volatility {
         self.args.iter().map(Expr::volatility).fold(self.op.volatility(), Ord::max)
     }

@@ -7,15 +7,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use lc_sql_types::Result;
+use lc_sql_types::{Result, Type};
 
 use super::estimate::{Goal, HASH_COST, SORT_COST};
 use super::logic::rejects_null;
 use super::node::{Estimate, Hash, Node, Step};
+use super::regions::{distance_cost, is_known_early};
 use super::{Expr, Planner, Slot, Slots};
 
 /// The number of first leaves that are tried, times the number of leaves.
 const SEARCH_STEPS_MAX: usize = 100;
+
+/// Conditions on regions are no longer derived once a join has this many conditions.
+const CONDITIONS_MAX: usize = 256;
 
 /// The cost of testing a pair of stored rows.
 const PAIR_COST: f64 = 0.3;
@@ -36,6 +40,8 @@ struct Leaf {
     optional: bool,
     lateral: bool,
     volatile: bool,
+    /// The cost of reading all regions, if `plain` does.
+    distance: f64,
 }
 
 struct Condition {
@@ -151,6 +157,34 @@ impl Graph {
         leaves
     }
 
+    /// From `a.region = b.region` and a condition on `a.region`, derives the same condition on `b.region`.
+    fn derive_regions(&mut self, region: Type) {
+        let mut next = 0;
+        while let Some(source) = self.conditions.get(next).filter(|_| self.conditions.len() < CONDITIONS_MAX) {
+            let derive = |on: Option<usize>, (a, b): (&Expr, &Expr)| {
+                let slot = a.as_slot().filter(|_| a.ty == region)?;
+                let (from, to) = (*self.owners.get(&slot)?, *self.owners.get(&b.as_slot()?)?);
+                // The `ON` of a left join restricts only its right side.
+                let applies = from != to && source.on.is_none_or(|on| on == from) && on.is_none_or(|on| on == to);
+                (applies && source.expr.reads(&|it| it == slot) && is_known_early(&source.expr, Some(slot))).then(
+                    || {
+                        let mut expr = source.expr.clone();
+                        expr.substitute(&[(slot, b.clone())]);
+                        (expr, on)
+                    },
+                )
+            };
+            let all =
+                self.conditions.iter().flat_map(|it| it.expr.equalities().filter_map(|sides| derive(it.on, sides)));
+            for (expr, on) in all.collect::<Vec<_>>() {
+                if !self.conditions.iter().any(|known| known.on == on && known.expr == expr) {
+                    self.add_conditions(vec![expr], on);
+                }
+            }
+            next += 1;
+        }
+    }
+
     /// Attaches the conditions to their leaves. Returns the volatile ones, which are tested on the complete rows.
     fn distribute(&mut self) -> Vec<Expr> {
         let mut last = Vec::new();
@@ -204,6 +238,9 @@ impl Planner<'_, '_> {
         let mut graph = Graph::default();
         graph.add_conditions(conditions, None);
         graph.flatten(node);
+        if let Some(regions) = self.cx.schema.regions() {
+            graph.derive_regions(Type::enumeration(regions.enum_type));
+        }
         let last = graph.distribute();
         for leaf in &mut graph.leaves {
             let sources: Vec<_> = leaf.plain.free().iter().filter_map(|slot| graph.owners.get(slot)).collect();
@@ -211,6 +248,7 @@ impl Planner<'_, '_> {
             leaf.after.extend(sources);
             leaf.bound = self.duplicate(&mut leaf.plain);
             leaf.plain = self.choose(mem::take(&mut leaf.plain), vec![], &Goal::default())?;
+            leaf.distance = distance_cost(&leaf.plain);
         }
         let mut tree = self.search(graph, goal)?;
         tree.filter.extend(last);
@@ -277,6 +315,7 @@ impl Planner<'_, '_> {
         mut estimate: Estimate,
         in_order: bool,
     ) -> Result<(Vec<Addition>, Estimate)> {
+        estimate.cost += graph.leaves[first].distance;
         let (mut placed, mut additions) = (BTreeSet::from([first]), Vec::new());
         loop {
             self.cx.check_interrupts()?;
@@ -323,11 +362,13 @@ impl Planner<'_, '_> {
         let is_outer = |slot| graph.owners.get(&slot).is_some_and(|owner| *owner != index);
         let has_keys = graph.exprs(&joining).any(|condition| hash_sides(condition, &leaf.defined, &is_outer).is_some());
         let probe_cost = if has_keys { 1.0 } else { inner.rows * PAIR_COST };
+        let inner = Estimate { cost: inner.cost + leaf.distance, ..inner };
         let methods = [
             (
                 Method::Loop,
                 leaf.lateral || !leaf.volatile,
-                outer.rows * leaf.probed.get(&joining).unwrap_or(&leaf.plain).estimate.cost,
+                outer.rows * leaf.probed.get(&joining).unwrap_or(&leaf.plain).estimate.cost
+                    + leaf.probed.get(&joining).filter(|_| leaf.distance > 0.0).map_or(leaf.distance, distance_cost),
             ),
             (Method::HashLeaf, !leaf.lateral, inner.cost + inner.rows * HASH_COST + outer.rows * probe_cost),
             (

@@ -13,6 +13,7 @@ use lc_sql_types::{KeyOrder, Type};
 use super::expr::{Callee, Expr, Slot};
 use crate::schema::Table;
 use crate::system::SystemTable;
+use crate::table::Random;
 
 #[derive(Clone, Default)]
 pub(crate) struct Node {
@@ -81,6 +82,10 @@ pub(crate) struct Scan {
     pub needed: Vec<bool>,
     /// Empty for a sequential scan. The rows of several paths are united.
     pub paths: Vec<IndexPath>,
+    /// The paths read only complete unique keys, so a hit in one partition is the whole result for its key.
+    pub is_lookup: bool,
+    /// Conditions that read no column but the region. A partition whose region fails one is not read.
+    pub regions: Vec<Expr>,
 }
 
 #[derive(Clone)]
@@ -277,6 +282,7 @@ pub(crate) struct Modify {
     /// New values by position.
     pub values: Vec<(usize, Expr)>,
     pub conflict: Option<Conflict>,
+    pub random: Random,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

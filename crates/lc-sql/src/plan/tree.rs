@@ -10,6 +10,10 @@ use super::node::{
 use super::{Expr, Slot, Slots};
 
 impl Scan {
+    pub fn region(&self) -> Option<Slot> {
+        self.table.region_column().map(|column| self.first + self.table.position(column))
+    }
+
     pub fn row_id(&self) -> Slot {
         self.first + self.table.columns.len()
     }
@@ -66,6 +70,7 @@ impl Step {
                 all.extend(rows.iter_mut().flatten())
             }
             Step::Scan(scan) => {
+                all.extend(&mut scan.regions);
                 for path in &mut scan.paths {
                     all.extend(path.equal.iter_mut().filter_map(Probe::expr));
                     all.extend(path.pattern.as_mut().map(|(_, pattern)| pattern));

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use lc_sql_syntax::ast::SetOperator;
 use lc_sql_types::{Comparison, Result, Value, quote_literal};
 
+use super::route::home_regions;
 use crate::exec::{Cursor, Machine};
 use crate::plan::node::{Combine, Estimate, Hash, Join, Node, Scan, SortKey, Step, Subplan, Usage, WindowFunction};
-use crate::plan::{Expr, Op, Slot};
+use crate::plan::regions::TableUse;
+use crate::plan::{Expr, Op, Program, Slot};
 
 /// A computed value is shown as its expression up to this length, and otherwise by its number.
 const NAME_BYTES_MAX: usize = 200;
@@ -29,13 +31,27 @@ pub(super) struct Entry<'a> {
 struct Describer<'a, 'c> {
     m: &'a Machine<'a, 'c>,
     names: BTreeMap<Slot, String>,
+    /// The regions that each scan may read, by its first slot.
+    regions: BTreeMap<Slot, Vec<String>>,
     /// The subplans that the current node mentions, with their names, and all that have been described.
     mentioned: Vec<(usize, String)>,
     described: BTreeSet<usize>,
 }
 
-pub(super) fn describe<'a>(main: &Subplan, cursor: &'a Cursor, m: &'a Machine, verbose: bool) -> Result<Entry<'a>> {
-    let mut describer = Describer { m, names: BTreeMap::new(), mentioned: vec![], described: BTreeSet::new() };
+pub(super) fn describe<'a>(
+    program: &Program,
+    cursor: &'a Cursor,
+    m: &'a mut Machine,
+    verbose: bool,
+) -> Result<Entry<'a>> {
+    let (main, mut regions) = (&program.main, BTreeMap::new());
+    for used in &program.uses {
+        if let TableUse::Read { scan, .. } = used {
+            let partitions = m.scanned_partitions(scan, true)?;
+            regions.insert(scan.first, home_regions(&m.cx.schema, partitions));
+        }
+    }
+    let mut describer = Describer { m, regions, names: BTreeMap::new(), mentioned: vec![], described: BTreeSet::new() };
     let mut root = describer.subplan(main, cursor)?;
     if verbose {
         root.detail("Output", describer.list(&main.outputs));
@@ -247,7 +263,9 @@ impl<'a> Describer<'a, '_> {
                 scan.paths.iter().map(|path| scan.table.indexes[path.index].name.clone()).collect(),
             ),
         };
-        entry.on("Relation Name", &scan.table.name, &scan.alias)
+        let regions = self.regions.get(&scan.first).cloned().unwrap_or_default();
+        let label = if regions.len() > 1 && scan.is_narrowed_late() { "Partitions If Needed" } else { "Partitions" };
+        entry.on("Relation Name", &scan.table.name, &scan.alias).with(label, regions)
     }
 
     fn join(&mut self, join: &Join, inner: &Step) -> Entry<'a> {

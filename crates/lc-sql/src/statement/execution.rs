@@ -1,100 +1,158 @@
-//! One run of a plan, with its table locks and the reruns of READ COMMITTED.
+//! One run of a plan: its snapshot, its table locks, and its reruns.
 
 use std::sync::Arc;
 
-use lc_sql_txn::{Freshness, Isolation, LockMode, LockName, LockWait, Snapshot};
+use lc_sql_txn::{Freshness, Isolation, LockMode, LockName, LockWait, Partition, Partitions, Snapshot};
 use lc_sql_types::{Result, Value, bail};
 
 use super::{Command, Plan};
+use crate::access;
 use crate::context::Context;
-use crate::exec::{Cursor, Machine, Rows, Variables};
-use crate::table::{lock_table, locked_schema};
+use crate::exec::{Cursor, Footprint, Machine, Rows, Variables};
+use crate::schema::Oid;
+use crate::table::{
+    Attempt, batched, local, locked_schema, readable, request_rerun, require_readable, require_same_table, rerunnable,
+};
 
-/// A plain query computes each row when it is asked for. Any other statement completes in `start`, because a rerun
-/// could not take rows back from the client.
+/// A query that may need more partitions holds back this much of its result. Then it runs again with all of them.
+const HELD_BYTES_MAX: usize = 16 << 20;
+
+/// A query computes each row when it is asked for. A statement that may have to run again completes in `start`,
+/// because it could not take rows back from the client.
 pub(crate) struct Execution {
     plan: Arc<Plan>,
     snapshot: Snapshot,
     vars: Variables,
     cursor: Cursor,
     row: Vec<Value>,
-    /// The rows of a completed statement, and the number of those returned.
-    completed: Option<(Rows, usize)>,
+    /// The rows that `start` has computed, and the number of those returned.
+    held: Rows,
+    returned: usize,
+    is_complete: bool,
+}
+
+/// What the attempts of a statement hand on to each other.
+struct Start {
+    plan: Arc<Plan>,
+    freshness: Freshness,
+    /// The context's snapshot will not do.
+    is_stale: bool,
+    /// The partitions that earlier attempts have missed.
+    missed: Partitions,
+    /// All that the scans can need.
+    possible: Partitions,
 }
 
 impl Execution {
-    /// A statement that writes or locks may move the context on to a newer snapshot and schema.
+    /// May move the context on to a newer snapshot and schema.
     pub fn start(cx: &mut Context, plan: &Arc<Plan>, mut parameters: Vec<Value>) -> Result<Execution> {
-        let (mut plan, mut is_rerun) = (plan.clone(), false);
+        if !plan.locked_tables.is_empty() {
+            cx.session.check_read_write(match plan.command {
+                Command::Insert => "INSERT",
+                Command::Update => "UPDATE",
+                Command::Delete => "DELETE",
+                _ => "a statement that changes or locks rows",
+            })?;
+        }
+        let (freshness, is_stale, none) = (plan.freshness(cx)?, plan.as_of.is_some(), Partitions::NONE);
+        let mut start = Start { plan: plan.clone(), freshness, is_stale, missed: none, possible: none };
+        let expected = plan.explain.as_ref().filter(|_| cx.schema.regions().is_some());
+        let expected = expected.map(|_| plan.expected_distance(cx, &parameters)).transpose()?;
+        let began = plan.explain.as_ref().map(|_| (cx.session.now(), cx.txn.round_trips()));
+        let deferred = cx.session.deferred.mark();
         loop {
-            if !plan.locked_tables.is_empty() {
-                cx.session.check_writable(match plan.command {
-                    Command::Insert => "INSERT",
-                    Command::Update => "UPDATE",
-                    Command::Delete => "DELETE",
-                    _ => "a statement that changes or locks rows",
-                })?;
-                plan = lock_tables(cx, plan, is_rerun)?;
-            }
-            if let Some(error) = &plan.program.failure {
-                return Err(error.clone());
-            }
-            plan.program.storages.iter().try_for_each(|storage| cx.txn.will_read(&cx.snapshot, *storage))?;
-            let vars =
-                Variables::new(&plan.program, parameters, plan.explain.as_ref().is_some_and(|explain| explain.timing));
-            let mut execution = Execution {
-                plan,
-                snapshot: cx.snapshot.clone(),
-                vars,
-                cursor: Cursor::default(),
-                row: vec![],
-                completed: None,
-            };
-            if execution.plan.locked_tables.is_empty() && execution.plan.explain.is_none() {
+            start.prepare(cx, &parameters)?;
+            let mut execution = Execution::new(cx, start.plan.clone(), parameters)?;
+            execution.vars.checks_moves = freshness == Freshness::Strong
+                && plan.locked_tables.is_empty()
+                && cx.txn.isolation() == Isolation::ReadCommitted;
+            let unread = start.possible - cx.snapshot.partitions();
+            if rerunnable(cx, |cx| execution.run_ahead(cx, unread))?.is_some() {
+                if let Some((explain, began)) = plan.explain.as_ref().zip(began) {
+                    let (plan, cursor, rows, m) = &mut execution.parts(cx);
+                    let lines = explain.lines(&plan.program, cursor, m, began, expected)?;
+                    lines.into_iter().try_for_each(|line| rows.push(&[line.into()], &[], m))?;
+                }
                 return Ok(execution);
             }
-            match execution.complete(cx) {
-                Err(_) if execution.vars.must_rerun => cx.txn.undo_statement(&execution.snapshot)?,
-                outcome => return outcome.map(|()| execution),
-            }
+            cx.txn.undo_statement(&execution.snapshot)?;
+            cx.session.deferred.rollback_to(&deferred);
             cx.check_interrupts()?;
-            (plan, parameters, is_rerun) = (execution.plan, execution.vars.parameters, true);
+            // The second miss is the last one.
+            let missing = cx.session.attempt.missing;
+            start.missed |= if start.missed.is_empty() || missing.is_empty() { missing } else { missing | unread };
+            (parameters, start.is_stale) = (execution.vars.parameters, true);
         }
     }
 
-    fn complete(&mut self, cx: &mut Context) -> Result<()> {
-        let Plan { program, explain, columns, .. } = &*self.plan;
-        let started = explain.as_ref().map(|_| cx.session.now()).unwrap_or_default();
-        let m =
-            &mut Machine { cx, snapshot: &self.snapshot, subplans: &program.subplans, vars: &mut self.vars, row: &[] };
-        let (rows, _) = self.completed.insert(Default::default());
-        if explain.as_ref().is_none_or(|explain| explain.analyze) {
-            while self.cursor.next(&program.main.node, m)? {
-                m.eval_into(&program.main.outputs, &mut self.row)?;
-                if columns.is_some() && explain.is_none() {
-                    rows.push(&self.row, &[], m)?;
-                }
-            }
-            m.finish_writes()?;
+    fn new(cx: &Context, plan: Arc<Plan>, parameters: Vec<Value>) -> Result<Execution> {
+        if let Some(error) = &plan.program.failure {
+            return Err(error.clone());
         }
-        let Some(explain) = explain else { return Ok(()) };
-        let lines = explain.lines(&program.main, &self.cursor, m, m.cx.session.now().saturating_sub(started))?;
-        lines.into_iter().try_for_each(|line| rows.push(&[line.into()], &[], m))
+        plan.program.storages.iter().try_for_each(|storage| cx.txn.will_read(&cx.snapshot, *storage))?;
+        let vars = Variables::new(&plan.program, parameters, plan.explain.as_ref().is_some_and(|it| it.timing));
+        let (cursor, row, held) = Default::default();
+        Ok(Execution { plan, snapshot: cx.snapshot.clone(), vars, cursor, row, held, returned: 0, is_complete: false })
+    }
+
+    fn parts<'a, 'c>(
+        &'a mut self,
+        cx: &'a mut Context<'c>,
+    ) -> (&'a Plan, &'a mut Cursor, &'a mut Rows, Machine<'a, 'c>) {
+        let Execution { plan, snapshot, vars, cursor, held, .. } = self;
+        (plan, cursor, held, Machine { cx, snapshot, subplans: &plan.program.subplans, vars, row: &[] })
+    }
+
+    /// Does the work that must precede the first row. The scans may turn out to need the `unread` partitions.
+    fn run_ahead(&mut self, cx: &mut Context, unread: Partitions) -> Result<()> {
+        if !self.plan.locked_tables.is_empty() {
+            batched(cx, |cx| self.hold_rows(cx, usize::MAX).and_then(|()| self.parts(cx).3.finish_writes()))?;
+            return self.parts(cx).3.check_writes();
+        }
+        self.is_complete = !self.plan.runs();
+        if !unread.is_empty() || self.plan.explain.is_some() {
+            self.hold_rows(cx, HELD_BYTES_MAX)?;
+            if !self.is_complete && !readable(cx, unread)?.is_empty() {
+                cx.session.attempt.missing |= unread;
+                return Err(request_rerun(cx));
+            }
+        }
+        Ok(())
+    }
+
+    fn hold_rows(&mut self, cx: &mut Context, bytes_max: usize) -> Result<()> {
+        let mut row = Vec::new();
+        while self.held.bytes() < bytes_max && self.compute(cx, &mut row)? {
+            let (plan, _, held, m) = &mut self.parts(cx);
+            if plan.columns.is_some() && plan.explain.is_none() {
+                held.push(&row, &[], m)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// False after the last row.
+    #[inline]
+    fn compute(&mut self, cx: &mut Context, row: &mut Vec<Value>) -> Result<bool> {
+        if !self.is_complete {
+            let (plan, cursor, _, m) = &mut self.parts(cx);
+            if cursor.next(&plan.program.main.node, m)? {
+                return m.eval_into(&plan.program.main.outputs, row).map(|()| true);
+            }
+        }
+        self.is_complete = true;
+        Ok(false)
     }
 
     pub fn next(&mut self, cx: &mut Context) -> Result<Option<&[Value]>> {
-        if let Some((rows, returned)) = &mut self.completed {
-            *returned += 1;
-            return Ok((*returned <= rows.len()).then(|| rows.get(*returned - 1)));
+        if self.returned < self.held.len() {
+            self.returned += 1;
+            return Ok(Some(self.held.get(self.returned - 1)));
         }
-        let program = &self.plan.program;
-        let m =
-            &mut Machine { cx, snapshot: &self.snapshot, subplans: &program.subplans, vars: &mut self.vars, row: &[] };
-        if !self.cursor.next(&program.main.node, m)? {
-            return Ok(None);
-        }
-        m.eval_into(&program.main.outputs, &mut self.row)?;
-        Ok(Some(&self.row))
+        let mut row = std::mem::take(&mut self.row);
+        let is_found = self.compute(cx, &mut row)?;
+        self.row = row;
+        Ok(is_found.then_some(&self.row))
     }
 
     /// The rows that the statement has changed, or that the query has computed so far.
@@ -103,43 +161,64 @@ impl Execution {
     }
 }
 
-/// Locks the plan's tables against DDL. Returns a plan for the tables as they are then.
-fn lock_tables(cx: &mut Context, mut plan: Arc<Plan>, mut is_stale: bool) -> Result<Arc<Plan>> {
-    loop {
-        for &table in &plan.locked_tables {
-            if !cx.txn.lock(LockName::Object(table), LockMode::Shared, LockWait::NoWait)? {
-                // The statement must see what the holder of the lock commits.
-                lock_table(cx, table)?;
-                is_stale = true;
+impl Start {
+    /// Locks the tables against DDL, takes a snapshot, and makes the plan fit the snapshot's schema.
+    fn prepare(&mut self, cx: &mut Context, parameters: &[Value]) -> Result<()> {
+        let mut is_replanned = false;
+        loop {
+            cx.session.attempt = Attempt::default();
+            let plan = self.plan.clone();
+            plan.accesses.iter().try_for_each(|&(oid, privilege)| access::require(cx, oid, privilege))?;
+            let Some(source) = plan.source.as_ref().filter(|_| plan.runs()) else { return Ok(()) };
+            let partitions = self.lock_tables(cx, parameters)?;
+            let latest = (!plan.locked_tables.is_empty()).then(|| locked_schema(cx)).transpose()?;
+            if self.is_stale || latest.as_ref().is_some_and(|latest| !plan.is_for(latest)) {
+                let before = std::mem::replace(&mut cx.snapshot, cx.txn.snapshot_in(partitions, self.freshness)?);
+                // An old version of the schema is not cached, so loading it again would outdate the plan again.
+                if !is_replanned || cx.txn.schema_version(&before)? != cx.txn.schema_version(&cx.snapshot)? {
+                    cx.schema = cx.session.schemas.load(cx.txn, &cx.snapshot)?;
+                }
             }
-        }
-        let latest = locked_schema(cx)?;
-        if is_stale || !plan.is_for(&latest) {
-            cx.snapshot = cx.txn.snapshot(Freshness::Strong)?;
-            cx.schema = cx.session.schemas.load(cx.txn, &cx.snapshot)?;
-        }
-        if let Some(source) = plan.source.as_ref().filter(|_| !plan.is_for(&cx.schema)) {
-            let old = plan.clone();
-            plan = Plan::prepare(cx, source, &old.parameters, false)?;
-            if !plan.columns.iter().flatten().map(|it| it.ty).eq(old.columns.iter().flatten().map(|it| it.ty)) {
+            if plan.is_for(&cx.schema) {
+                if let Some(latest) = latest.filter(|_| cx.txn.isolation() != Isolation::ReadCommitted) {
+                    plan.locked_tables.iter().try_for_each(|oid| require_same_table(&cx.schema, &latest, *oid))?;
+                    cx.schema = latest;
+                }
+                return Ok(());
+            }
+            cx.check_interrupts()?;
+            (self.plan, is_replanned) = (Plan::prepare(cx, source, &plan.parameters, false)?, true);
+            if !self.plan.columns.iter().flatten().map(|it| it.ty).eq(plan.columns.iter().flatten().map(|it| it.ty)) {
                 bail!(FEATURE_NOT_SUPPORTED, "cached plan must not change result type");
-            } else if plan.locked_tables != old.locked_tables {
-                continue;
             }
         }
-        if cx.txn.isolation() != Isolation::ReadCommitted {
-            if plan
-                .locked_tables
-                .iter()
-                .any(|oid| cx.schema.table(*oid).map(Arc::as_ptr) != latest.table(*oid).map(Arc::as_ptr))
-            {
-                bail!(
-                    SERIALIZATION_FAILURE,
-                    "could not serialize access due to a concurrent change of the table's definition"
-                );
-            }
-            cx.schema = latest;
+    }
+
+    /// Returns the partitions for the snapshot. The locks of other primaries are left to the statement's batch.
+    fn lock_tables(&mut self, cx: &mut Context, parameters: &[Value]) -> Result<Partitions> {
+        let plan = self.plan.clone();
+        if cx.schema.regions().is_none() {
+            plan.locked_tables.iter().try_for_each(|table| self.lock_table(cx, *table, Partition::MAIN))?;
+            return Ok(Partitions::MAIN);
         }
-        return Ok(plan);
+        let footprint = Footprint::of(cx, &plan.program, parameters, false)?;
+        footprint.certain.iter().try_for_each(|(table, partitions)| require_readable(cx, table, *partitions))?;
+        for (table, partitions) in &footprint.locked {
+            local(cx, *partitions)?.iter().try_for_each(|partition| self.lock_table(cx, *table, partition))?;
+        }
+        (self.possible, self.is_stale) = (footprint.possible, true);
+        // A query must not repeat its side effects.
+        let runs_once = plan.calls_volatile && plan.locked_tables.is_empty();
+        let read = self.missed | if runs_once { footprint.possible } else { footprint.first };
+        readable(cx, if cx.txn.isolation() == Isolation::ReadCommitted { read } else { read | footprint.all_locked() })
+    }
+
+    fn lock_table(&mut self, cx: &Context, table: Oid, partition: Partition) -> Result<()> {
+        let lock = |wait| cx.txn.lock_in(partition, LockName::Object(table), LockMode::Shared, wait);
+        if !lock(LockWait::NoWait)? {
+            // The statement must see what the holder of the lock commits.
+            self.is_stale |= lock(LockWait::Wait)?;
+        }
+        Ok(())
     }
 }

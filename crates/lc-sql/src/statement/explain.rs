@@ -8,8 +8,9 @@ use serde_json::{Map, Value as Json, json};
 
 use super::ResultColumn;
 use super::describe::{Entry, describe};
+use super::route::{Distance, is_forwarded};
 use crate::exec::{Cursor, Machine};
-use crate::plan::node::Subplan;
+use crate::plan::Program;
 
 /// Keeps the text of a very deep plan from growing quadratically.
 const INDENT_MAX: usize = 600;
@@ -73,16 +74,33 @@ impl Explain {
         }
     }
 
-    pub fn lines(&self, main: &Subplan, cursor: &Cursor, m: &Machine, elapsed: Duration) -> Result<Vec<String>> {
-        let (root, elapsed) =
-            (describe(main, cursor, m, self.verbose)?, self.summary.then(|| milliseconds(elapsed, 1)));
+    /// The statement began at the time `started`, after `earlier_trips` round trips of the session.
+    pub fn lines(
+        &self,
+        program: &Program,
+        cursor: &Cursor,
+        m: &mut Machine,
+        (started, earlier_trips): (Duration, u64),
+        expected: Option<Distance>,
+    ) -> Result<Vec<String>> {
+        let elapsed = self.summary.then(|| milliseconds(m.cx.session.now().saturating_sub(started), 1));
+        let mut totals = Vec::new();
+        if let Some(Distance { regions, round_trips }) = expected {
+            let actual = m.cx.txn.round_trips() - earlier_trips + u64::from(is_forwarded(m.cx)?);
+            totals.extend([("Regions", json!(regions.join(", "))), ("Round Trips", json!(round_trips))]);
+            totals.extend(self.analyze.then(|| ("Actual Round Trips", json!(actual))));
+        }
+        let root = describe(program, cursor, m, self.verbose)?;
         if self.json {
             let mut document = json!([{ "Plan": self.object(root) }]);
             elapsed.iter().for_each(|elapsed| document[0]["Execution Time"] = json!(elapsed));
+            totals.into_iter().for_each(|(name, value)| document[0][name] = value);
             return Ok(vec![document.to_string()]);
         }
         let mut lines = Vec::new();
         self.text(&root, 0, &mut lines);
+        let text = |value: &Json| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        lines.extend(totals.iter().map(|(name, value)| format!("{name}: {}", text(value))));
         lines.extend(elapsed.map(|elapsed| format!("Execution Time: {elapsed:.3} ms")));
         Ok(lines)
     }

@@ -1,15 +1,16 @@
 //! The checks and cascades that run at the end of a statement or of the transaction.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use lc_sql_syntax::ast::Name;
-use lc_sql_txn::Snapshot;
+use lc_sql_txn::{Partition, Snapshot};
 use lc_sql_types::{Result, Value, bail};
 
+use super::children::{Removal, Unseen};
 use super::foreign_key::Links;
 use super::key::EntryKey;
-use super::writer::has_more_than;
-use super::{RowId, fetch, locked_schema, rules, violation};
+use super::unique::UniqueKey;
+use super::{Attempt, RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, violation};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Action, ConstraintKind, Object, Oid, Schema};
@@ -26,14 +27,13 @@ pub(super) enum CheckKind {
     Unique(RowId),
     /// The row's parent was missing or locked.
     Child(RowId),
-    /// A referenced key was deleted, or changed to `new`.
-    Parent { old: Vec<Value>, new: Option<Vec<Value>> },
+    Parent(Removal),
 }
 
 /// Checks, which count against the memory of queries.
 #[derive(Default)]
 pub(super) struct Queue {
-    checks: VecDeque<Check>,
+    checks: Vec<Check>,
     memory: Option<Reservation>,
 }
 
@@ -62,13 +62,23 @@ pub(crate) struct DeferredMark {
 }
 
 impl Queue {
+    pub fn len(&self) -> usize {
+        self.checks.len()
+    }
+
+    pub fn truncate(&mut self, len: usize) {
+        self.checks.truncate(len);
+    }
+
     pub fn push(&mut self, cx: &mut Context, check: Check) -> Result<()> {
         let values = match &check.kind {
-            CheckKind::Parent { old, new } => old.iter().chain(new.iter().flatten()).map(Value::memory_bytes).sum(),
+            CheckKind::Parent(Removal { old, new, .. }) => {
+                old.iter().chain(new.iter().flatten()).map(Value::memory_bytes).sum()
+            }
             CheckKind::Unique(_) | CheckKind::Child(_) => 0,
         };
         self.memory.get_or_insert_with(|| cx.reserve()).grow(size_of::<Check>() + values)?;
-        self.checks.push_back(check);
+        self.checks.push(check);
         Ok(())
     }
 }
@@ -93,7 +103,7 @@ impl Deferred {
         self.pending().map(|at| &self.queue.checks[at]).any(|check| {
             schema.constraint(check.constraint).is_some_and(|(owner, constraint)| {
                 match (&check.kind, &constraint.kind) {
-                    (CheckKind::Parent { .. }, ConstraintKind::ForeignKey(key)) => key.parent == table,
+                    (CheckKind::Parent(_), ConstraintKind::ForeignKey(key)) => key.parent == table,
                     _ => owner.oid == table,
                 }
             })
@@ -110,29 +120,35 @@ impl Deferred {
 impl Modes {
     fn defers(&self, schema: &Schema, check: &Check) -> bool {
         let Some((_, constraint)) = schema.constraint(check.constraint) else { return false };
-        if let (CheckKind::Parent { new, .. }, ConstraintKind::ForeignKey(key)) = (&check.kind, &constraint.kind) {
-            let action = if new.is_some() { key.on_update } else { key.on_delete };
-            if action != Action::Check {
-                return false;
-            }
+        if let (CheckKind::Parent(removal), ConstraintKind::ForeignKey(key)) = (&check.kind, &constraint.kind)
+            && removal.action(key) != Action::Check
+        {
+            return false;
         }
         let chosen = self.deferred.get(&constraint.oid).copied().or(self.all_deferred);
         constraint.deferrable && chosen.unwrap_or(constraint.initially_deferred)
     }
 }
 
-/// Works through the queue. Cascades append to it, so a long chain of rows needs no deep stack.
+/// Works through the queue, one level of cascades at a time. So a long chain of rows needs no deep stack, and each
+/// level sends one batch of locks.
 pub(super) fn end_statement(cx: &mut Context, mut queue: Queue) -> Result<()> {
-    let mut links = Links::default();
-    while let Some(check) = queue.checks.pop_front() {
-        let schema = locked_schema(cx)?;
-        if cx.session.deferred.modes.defers(&schema, &check) {
-            let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
-            let outcome = deferred.push(cx, check);
-            cx.session.deferred.queue = deferred;
-            outcome?;
+    while !queue.checks.is_empty() {
+        let (schema, mut due) = (locked_schema(cx)?, Vec::new());
+        for check in std::mem::take(&mut queue.checks) {
+            if cx.session.deferred.modes.defers(&schema, &check) {
+                let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
+                let outcome = deferred.push(cx, check);
+                cx.session.deferred.queue = deferred;
+                outcome?;
+            } else {
+                due.push(check);
+            }
+        }
+        if due.iter().any(|check| matches!(check.kind, CheckKind::Parent(_))) {
+            run_all(cx, &due, &mut queue)?;
         } else {
-            run(cx, &schema, &mut links, &check, &mut queue)?;
+            verify(cx, &due)?;
         }
     }
     Ok(())
@@ -162,37 +178,57 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
         }
         cx.session.deferred.modes.deferred.extend(found.iter().map(|constraint| (constraint.oid, deferred)));
     }
-    let mut links = Links::default();
-    for at in cx.session.deferred.pending() {
-        let (schema, check) = (locked_schema(cx)?, cx.session.deferred.queue.checks[at].clone());
-        if !cx.session.deferred.modes.defers(&schema, &check) {
-            run(cx, &schema, &mut links, &check, &mut Queue::default())?;
-            cx.session.deferred.passed.push(at);
-        }
+    cx.session.attempt = Attempt::default();
+    let (schema, deferred) = (locked_schema(cx)?, &cx.session.deferred);
+    let pending = deferred.pending().map(|at| (at, deferred.queue.checks[at].clone()));
+    let (positions, due): (Vec<_>, Vec<_>) = pending.filter(|(_, it)| !deferred.modes.defers(&schema, it)).unzip();
+    verify(cx, &due)?;
+    cx.session.deferred.passed.extend(positions);
+    Ok(())
+}
+
+/// Runs checks that write nothing, and so can run again without their statement.
+fn verify(cx: &mut Context, checks: &[Check]) -> Result<()> {
+    while rerunnable(cx, |cx| run_all(cx, checks, &mut Queue::default()))?.is_none() {
+        cx.check_interrupts()?;
     }
     Ok(())
 }
 
-fn run(cx: &mut Context, schema: &Schema, links: &mut Links, check: &Check, queue: &mut Queue) -> Result<()> {
-    cx.check_interrupts()?;
-    match (&check.kind, links.open(cx, check.constraint)?) {
-        (CheckKind::Unique(id), _) => require_unique(cx, schema, check.constraint, *id),
-        (CheckKind::Child(id), Some(link)) => {
-            fetch(cx.txn, &Snapshot::latest(), &link.child, *id)?.map_or(Ok(()), |row| link.require_parent(cx, &row))
-        }
-        (CheckKind::Parent { old, new }, Some(link)) => link.act(cx, old, new.as_deref(), queue),
-        (_, None) => Ok(()),
-    }
+fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> {
+    let (mut links, mut unseen) = (Links::default(), Unseen::default());
+    batched(cx, |cx| {
+        checks.iter().try_for_each(|&Check { constraint, ref kind }| {
+            cx.check_interrupts()?;
+            match kind {
+                CheckKind::Unique(id) => require_unique(cx, constraint, *id),
+                CheckKind::Child(id) => require_parent(cx, &mut links, constraint, *id),
+                CheckKind::Parent(removal) => {
+                    let link = links.open_removal(cx, constraint, removal)?;
+                    link.map_or(Ok(()), |link| link.act(cx, removal, queue, &mut unseen))
+                }
+            }
+        })
+    })?;
+    unseen.require_none(cx)
 }
 
-fn require_unique(cx: &mut Context, schema: &Schema, constraint: Oid, id: RowId) -> Result<()> {
+fn require_parent(cx: &mut Context, links: &mut Links, constraint: Oid, id: RowId) -> Result<()> {
+    let partition = Partition::of_row(id);
+    let Some(link) = links.open(cx, constraint, |_| partition.into())? else { return Ok(()) };
+    fetch(cx.txn, &Snapshot::latest(), &link.child, id)?.map_or(Ok(()), |row| link.require_parent(cx, partition, &row))
+}
+
+fn require_unique(cx: &mut Context, constraint: Oid, id: RowId) -> Result<()> {
+    let schema = locked_schema(cx)?;
     let Some((table, constraint)) = schema.constraint(constraint) else { return Ok(()) };
     let at = table.indexes.iter().position(|index| constraint.index() == Some(index.oid));
     let Some((at, row)) = at.zip(fetch(cx.txn, &Snapshot::latest(), table, id)?) else { return Ok(()) };
     let (index, rules, mut key) = (&table.indexes[at], rules(cx, table)?, EntryKey::default());
     key.set(cx, index, &rules.indexes[at], id, &row)?;
-    match key.unique() {
-        Some(key) if has_more_than(cx.txn, index.storage, key, 1)? => {
+    let (partition, is_wide) = (Partition::of_row(id), is_wide(table, index, &[]));
+    match key.unique().map(|key| UniqueKey { table, index, key, partition, is_wide }) {
+        Some(unique) if unique.has_duplicate(cx, id)? => {
             Err(violation::unique(cx, table, index, &rules.indexes[at], &row)?)
         }
         _ => Ok(()),

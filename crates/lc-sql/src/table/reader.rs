@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, KeyRange, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{Direction, KeyRange, Partition, Partitions, Scan, Snapshot, StorageId, Transaction};
 use lc_sql_types::{Result, Value, bail, decode_row};
 
-use super::RowId;
 use super::key::{encode_prefix, row_id};
+use super::unique::find_entry;
+use super::{RowId, row_storage};
 use crate::schema::{Index, Table};
 
 /// A restartable cursor that decodes only the needed columns.
@@ -14,6 +15,7 @@ pub(crate) struct Reader {
     table: Arc<Table>,
     /// The id and position of each needed column.
     wanted: Vec<(u32, usize)>,
+    partitions: Partitions,
     source: Source,
     snapshot: Snapshot,
     key: Vec<u8>,
@@ -21,27 +23,81 @@ pub(crate) struct Reader {
 
 enum Source {
     Finished,
-    Rows(Scan),
+    /// With the partitions that follow.
+    Rows(Scan, Partitions),
     Entries(Scan),
+    Merged(Merge),
     /// The entry of `Reader::key` in a unique index.
     Entry(StorageId),
+}
+
+/// The entries of an index in several partitions, in the order of their keys.
+struct Merge {
+    direction: Direction,
+    heads: Vec<Head>,
+}
+
+struct Head {
+    scan: Scan,
+    key: Vec<u8>,
+    /// `None` if the entry was returned, or the scan has ended.
+    id: Option<RowId>,
+}
+
+impl Merge {
+    fn next(&mut self, txn: &Transaction) -> Result<Option<RowId>> {
+        for head in self.heads.iter_mut().filter(|head| head.id.is_none()) {
+            if let Some((key, id)) = head.scan.next(txn)? {
+                key.clone_into(&mut head.key);
+                head.id = Some(row_id(id)?);
+            }
+        }
+        self.heads.retain(|head| head.id.is_some());
+        let first = match self.direction {
+            Direction::Forward => self.heads.iter_mut().min_by(|a, b| a.key.cmp(&b.key)),
+            Direction::Backward => self.heads.iter_mut().max_by(|a, b| a.key.cmp(&b.key)),
+        };
+        Ok(first.and_then(|head| head.id.take()))
+    }
 }
 
 impl Reader {
     pub fn new(table: &Arc<Table>, needed: &[bool]) -> Self {
         let wanted = all_columns(table).filter(|(_, position)| needed[*position]).collect();
-        Self { table: table.clone(), wanted, source: Source::Finished, snapshot: Snapshot::latest(), key: Vec::new() }
+        let (partitions, snapshot) = (table.partitions, Snapshot::latest());
+        Self { table: table.clone(), wanted, partitions, source: Source::Finished, snapshot, key: Vec::new() }
+    }
+
+    /// Limits the later scans and lookups to some of the table's partitions.
+    pub fn within(&mut self, partitions: Partitions) {
+        self.partitions = partitions;
     }
 
     /// Starts to read all rows, in the order of their ids.
     pub fn scan(&mut self, snapshot: &Snapshot) {
-        self.source = Source::Rows(Scan::new(snapshot, self.table.storage, KeyRange::all(), Direction::Forward));
+        self.snapshot = snapshot.clone();
+        self.scan_rows(self.partitions);
+    }
+
+    fn scan_rows(&mut self, partitions: Partitions) {
+        self.source = partitions.first().map_or(Source::Finished, |first| {
+            let storage = self.table.storage.in_partition(first);
+            let scan = Scan::new(&self.snapshot, storage, KeyRange::all(), Direction::Forward);
+            Source::Rows(scan, partitions - first)
+        });
     }
 
     /// Starts to read the rows in a range of an index.
     pub fn scan_index(&mut self, snapshot: &Snapshot, index: &Index, range: KeyRange, direction: Direction) {
         self.snapshot = snapshot.clone();
-        self.source = Source::Entries(Scan::new(snapshot, index.storage, range, direction));
+        let scan = |partition, range| Scan::new(snapshot, index.storage.in_partition(partition), range, direction);
+        self.source = match self.partitions.only() {
+            Some(only) => Source::Entries(scan(only, range)),
+            None => {
+                let head = |partition| Head { scan: scan(partition, range.clone()), key: Vec::new(), id: None };
+                Source::Merged(Merge { direction, heads: self.partitions.iter().map(head).collect() })
+            }
+        };
     }
 
     /// Starts to read the rows whose first keys are not distinct from `equal`.
@@ -60,21 +116,25 @@ impl Reader {
     pub fn next(&mut self, txn: &Transaction, row: &mut [Value]) -> Result<Option<RowId>> {
         let id = match &mut self.source {
             Source::Finished => None,
-            Source::Rows(scan) => {
-                let Some((key, stored)) = scan.next(txn)? else { return Ok(None) };
+            Source::Rows(scan, rest) => {
+                let Some((key, stored)) = scan.next(txn)? else {
+                    let rest = *rest;
+                    self.scan_rows(rest);
+                    return self.next(txn, row);
+                };
                 decode(&self.table, stored, &self.wanted, row)?;
                 return row_id(key).map(Some);
             }
-            Source::Entries(scan) => scan.next(txn)?.map(|(_, id)| row_id(id)),
-            Source::Entry(storage) => {
-                let entry = txn.get(&self.snapshot, *storage, &self.key)?;
+            Source::Entries(scan) => scan.next(txn)?.map(|(_, id)| row_id(id)).transpose()?,
+            Source::Merged(merge) => merge.next(txn)?,
+            &mut Source::Entry(index) => {
                 self.source = Source::Finished;
-                entry.map(|id| row_id(&id))
+                find_entry(txn, &self.snapshot, index, self.partitions, &self.key)?
             }
         };
-        let Some(id) = id.transpose()? else { return Ok(None) };
+        let Some(id) = id else { return Ok(None) };
         if !self.wanted.is_empty() {
-            let Some(stored) = txn.get(&self.snapshot, self.table.storage, &id.to_be_bytes())? else {
+            let Some(stored) = txn.get(&self.snapshot, row_storage(&self.table, id), &id.to_be_bytes())? else {
                 bail!(INDEX_CORRUPTED, "an index of table \"{}\" refers to a missing row", self.table.name);
             };
             decode(&self.table, &stored, &self.wanted, row)?;
@@ -83,9 +143,21 @@ impl Reader {
     }
 }
 
+/// The candidate whose local replica has a unique key. The replica may be outdated, so this is a hint.
+pub(crate) fn likely_partition(
+    txn: &Transaction,
+    index: &Index,
+    candidates: Partitions,
+    values: &[Value],
+) -> Result<Option<Partition>> {
+    let mut key = Vec::new();
+    encode_prefix(index, values, &mut key);
+    Ok(find_entry(txn, &Snapshot::latest(), index.storage, candidates, &key)?.map(Partition::of_row))
+}
+
 /// Reads a complete row.
 pub(crate) fn fetch(txn: &Transaction, snapshot: &Snapshot, table: &Table, id: RowId) -> Result<Option<Vec<Value>>> {
-    let Some(stored) = txn.get(snapshot, table.storage, &id.to_be_bytes())? else { return Ok(None) };
+    let Some(stored) = txn.get(snapshot, row_storage(table, id), &id.to_be_bytes())? else { return Ok(None) };
     let mut row = vec![Value::Null; table.columns.len()];
     decode(table, &stored, &all_columns(table).collect::<Vec<_>>(), &mut row)?;
     Ok(Some(row))

@@ -72,6 +72,11 @@ impl Rules {
         Ok(rules)
     }
 
+    /// The expression of a generated column.
+    pub fn generation(&self, position: usize) -> Option<&RowExpr> {
+        self.generated.iter().find(|it| it.0 == position).map(|it| &it.1)
+    }
+
     /// Computes the generated columns of a row, and checks its `NOT NULL` and `CHECK` constraints.
     pub(super) fn complete(&self, cx: &mut Context, table: &Table, row: &mut [Value]) -> Result<()> {
         for (position, value) in &self.generated {

@@ -4,15 +4,17 @@ use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Error, Result, Type, Value, error};
 
 use super::rules::IndexRules;
+use crate::access::{self, Privileges};
 use crate::context::Context;
 use crate::schema::{Column, ColumnId, Index, KeySource, Table};
 
 /// The longest text of one value in "Failing row contains".
 const VALUE_BYTES_MAX: usize = 64;
 
-/// Adds the names of a table and of its namespace.
+/// Adds the names of a table and of its namespace. Removes the values unless the user may read the table.
 pub(super) fn in_table(cx: &Context, table: &Table, mut error: Error) -> Error {
     error.schema = cx.schema.namespace(table.namespace).map(|namespace| namespace.name.clone());
+    error.detail.take_if(|_| !access::holds(cx, table.oid, Privileges::SELECT));
     error.with_table(&table.name)
 }
 

@@ -48,7 +48,7 @@ const CRATES: &[Crate] = &[
     Crate { name: "lc-sql-types", ring: Ring::Pure, below: &[] },
     Crate { name: "lc-sql-syntax", ring: Ring::Pure, below: &["lc-sql-types"] },
     Crate { name: "lc-sql-txn", ring: Ring::Pure, below: &["lc-sql-types"] },
-    Crate { name: "lc-sql", ring: Ring::Pure, below: &["lc-sql-syntax", "lc-sql-txn", "lc-sql-types"] },
+    Crate { name: "lc-sql", ring: Ring::Pure, below: &["lc-acl", "lc-sql-syntax", "lc-sql-txn", "lc-sql-types"] },
     Crate {
         name: "lc-sql-storage",
         ring: Ring::Pure,

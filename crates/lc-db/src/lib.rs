@@ -92,7 +92,7 @@ pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use monitoring::{Call, Excerpt, Monitoring, SlowEntry};
 pub use notices::{Event, Keys, Notices};
 pub use patches::{command_of_patch, is_bookkeeping};
-pub use permissions::{AccessPolicy, Audited, Principal, check_command_rules};
+pub use permissions::{AccessPolicy, Audited, Principal, SqlRights, check_command_rules};
 pub use proxying::{Access, database_prefix, matches_pattern};
 pub use receipt::{Receipt, Source};
 pub use record_access::RecordAccess;
@@ -114,6 +114,6 @@ pub use streams::{is_total as is_stream_total, readable as readable_stream_op, u
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};
 pub use txn::{CopyMarker, Expiry, KeyUses, Part, Removable, Txn};
-pub use versioned_maps::{MapAt, MapError, Names, VersionedMaps, Versions};
+pub use versioned_maps::{MapAt, MapError, MapVersion, Names, PinnedVersion, VersionedMaps, Versions};
 pub use view::unmerged::UnmergedString;
 pub use view::{Beyond, Lookups, ScoreSpan, View};

@@ -154,7 +154,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Makes the failover of a key's table keep or discard the whole entry.
-    pub(crate) fn anchor_at(&mut self, key: &[u8]) {
+    pub fn anchor_at(&mut self, key: &[u8]) {
         if let Some(tables) = self.catalogue {
             self.ops.insert(0, Op::Anchor { table: tables.of_key(key).name.clone().into() });
         }

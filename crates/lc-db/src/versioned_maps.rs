@@ -7,10 +7,16 @@ use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::RowError;
 
-/// The databases of a node. `table` is the name of a database's table, and a key is a [`lc_policy::SqlKey`] in it.
+/// The databases of a node. `table` is the name of a partition's table, and a key is a [`lc_policy::SqlKey`] in it.
 pub trait VersionedMaps {
-    /// The versions of a database.
+    /// The versions of a partition.
     fn versions(&self, table: &str) -> Result<Versions<'_>, MapError>;
+
+    /// The state after the entries up to this number, or the latest committed one if that is later.
+    fn pin(&self, table: &str, number: u64) -> Result<PinnedVersion<'_>, MapError>;
+
+    /// Whether this node has the primary's lease or a read lease for a key.
+    fn has_lease(&self, key: &[u8]) -> bool;
 
     /// Whether an applied entry, or an earlier one of its replica, is missing from the latest version.
     fn is_pending(&self, table: &str, dot: Dot) -> Result<bool, MapError>;
@@ -47,15 +53,36 @@ pub type Names<'a> = (&'a [u8], Option<&'a [u8]>);
 /// One map at one version.
 #[derive(Clone, Copy)]
 pub struct MapAt<'a> {
-    /// The database's table.
+    /// The partition's table.
     pub table: &'a str,
     /// The map's key.
     pub key: &'a [u8],
-    /// `None`: the latest committed one. `u64::MAX` includes uncommitted entries.
-    pub version: Option<u64>,
+    /// The state to read.
+    pub version: MapVersion,
 }
 
-/// A node numbers a database's entries as it applies them. A version is the state after the entry with that number.
+/// Chooses a version of a map.
+#[derive(Clone, Copy)]
+pub enum MapVersion {
+    /// One that the reader keeps readable. `u64::MAX` includes uncommitted entries.
+    Exactly(u64),
+    /// This one, or the latest committed one if that is later.
+    AtLeast(u64),
+    /// The latest committed one, unless it lacks [`Versions::anchored`].
+    Committed,
+}
+
+/// A version that may not be committed yet.
+pub struct PinnedVersion<'a> {
+    /// Its last entry.
+    pub number: u64,
+    /// Its last entry that has changed the descriptors.
+    pub schema: u64,
+    /// A clone of this keeps it readable.
+    pub pin: &'a Arc<()>,
+}
+
+/// A node numbers the entries of all partitions as it applies them. A version is a partition's state after one of its entries.
 pub struct Versions<'a> {
     /// The last entry.
     pub applied: u64,
@@ -63,12 +90,14 @@ pub struct Versions<'a> {
     pub committed: u64,
     /// The entry `committed`, unless it was applied before the numbering began.
     pub committed_dot: Option<Dot>,
-    /// A clone of this keeps the version `committed` readable.
-    pub pin: &'a Arc<()>,
     /// The oldest version that is kept readable.
     pub oldest: u64,
-    /// The last committed entry that has changed the descriptors.
+    /// The last change of the descriptors that is committed, or that counts as `anchored`.
     pub schema: u64,
+    /// The last entry with an anchor whose locks may be released before this partition knows of its commit.
+    pub anchored: u64,
+    /// Whether all uncommitted entries are this node's own changes of rows, without an anchor, and completely applied.
+    pub has_plain_tail: bool,
     /// The last entry that a client may have seen on another node, before this one knows of its commit.
     pub shown_elsewhere: u64,
     /// Grows whenever another node has written, or may have been the primary. A write reads it under the node's lock.
@@ -84,6 +113,9 @@ pub enum MapError {
     /// The rows are incomplete, or it is not known yet whether they are committed.
     #[error("this node is still catching up with the database")]
     NotReady,
+    /// The read must wait for the commit of the entry with this number.
+    #[error("the outcome of a transaction over several regions is not known yet")]
+    Behind(u64),
     /// Rows have changed in a way that keeps no earlier values.
     #[error("the snapshot's rows were replaced by a failover, a state transfer or a change of the table")]
     Replaced,

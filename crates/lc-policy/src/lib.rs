@@ -78,7 +78,7 @@ pub use remotes::{RemoteCutoff, RemoteNode, Remotes};
 pub use residency::{Outside, Residency, ResidencyChange};
 pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, slot_of};
 pub use splits::{SplitPause, Splits};
-pub use sql::{SqlKey, sql_database, sql_table};
+pub use sql::{SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 pub use suggestion::suggestion;
 pub use tables::{
     DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, mark_of, mark_of_question, stranded_key,

@@ -47,7 +47,7 @@ pub fn slot_of(key: &[u8]) -> Option<u16> {
     if !key.contains(&0) {
         return KeyClass::of_text(key).has_slot().then(|| Slot::of(key).number());
     }
-    let record = SqlKey::parse(key).map_or_else(|| record_key(key), |(table, _)| table);
+    let record = SqlKey::parse(key).map_or_else(|| record_key(key), |_| crate::table_of(key));
     (KeyClass::of(key).has_slot() && record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
 }
 

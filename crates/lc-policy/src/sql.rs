@@ -7,9 +7,21 @@ pub fn sql_table(database: &str) -> String {
     format!("{PREFIX}{database}")
 }
 
-/// The database that a table stores, if it stores one.
+/// The name of a partition's table. Partition 0 is the database's own.
+pub fn sql_partition_table(database: &str, partition: u8) -> String {
+    if partition == 0 { sql_table(database) } else { format!("{PREFIX}{database}:{partition}") }
+}
+
+/// The inverse of [`sql_partition_table`].
+pub fn sql_partition(table: &str) -> Option<(&str, u8)> {
+    let name = table.strip_prefix(PREFIX)?;
+    let Some((database, number)) = name.split_once(':') else { return Some((name, 0)) };
+    Some((database, number.parse().ok().filter(|_| !number.starts_with(['0', '+']))?))
+}
+
+/// The database of which a table stores a partition, if it stores one.
 pub fn sql_database(table: &str) -> Option<&str> {
-    table.strip_prefix(PREFIX)
+    table.strip_prefix(PREFIX)?.split(':').next()
 }
 
 /// A key of a database's table. No client can name it.
@@ -86,6 +98,7 @@ mod tests {
             let stored = key.in_table("sql@shop");
             assert_eq!(SqlKey::parse(&stored), Some((&b"sql@shop"[..], key)));
             assert_eq!((KeyClass::of(&stored), slot_of(&stored)), (KeyClass::Sql, slot_of(b"sql@shop")));
+            assert_eq!(slot_of(&key.in_table("sql@shop:3")), slot_of(&stored));
             let of_client = stored_key(&stored);
             assert_eq!((KeyClass::of(&of_client), &*client_key(&of_client)), (KeyClass::Record, &*stored));
         }

@@ -25,6 +25,11 @@ pub trait Driver {
     /// Lets time pass.
     fn pause(&mut self, duration: Duration);
 
+    /// Fails if the session's statement was cancelled or has timed out.
+    fn check_interrupt(&self) -> lc_sql_types::Result<()> {
+        Ok(())
+    }
+
     /// Unix milliseconds.
     fn wall_ms(&self) -> u64;
 }

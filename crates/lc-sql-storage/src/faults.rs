@@ -24,7 +24,9 @@ pub(crate) fn refused(error: &Error) -> Fault {
 
 pub(crate) fn unreadable(error: MapError) -> Fault {
     let state = match error {
-        MapError::NoDatabase | MapError::NotReady => return Fault::of_primary(PrimaryFault::NotPrimary, error),
+        MapError::NoDatabase | MapError::NotReady | MapError::Behind(_) => {
+            return Fault::of_primary(PrimaryFault::NotPrimary, error);
+        }
         MapError::Rows(error) => return refused(&error.into()),
         MapError::Replaced => SqlState::SERIALIZATION_FAILURE,
         MapError::TooOld => SqlState::SNAPSHOT_TOO_OLD,

@@ -1,5 +1,6 @@
-//! [`Storage`] over a node's request path. Every operation declares the key that stands for the whole database.
+//! [`Storage`] over a node's request path. Every operation declares the key that stands for its whole partition.
 
+mod versions;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -8,48 +9,125 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::Dot;
+use lc_core::wire::Reader;
+use lc_core::{Dot, VersionVector};
 use lc_crdt::RowError;
-use lc_db::{MapAt, MapError, Operation, VersionedMaps, Versions};
-use lc_policy::{REGIONS_FOR_FAILOVER, Read, SqlKey, sql_table};
+use lc_db::{MapAt, MapError, MapVersion, Operation, RecordAccess, VersionedMaps};
+use lc_policy::{Ack, Placement, Primary, Read, SqlKey, sql_partition, sql_partition_table};
 use lc_sql_txn::{
-    At, Direction, Fault, Freshness, KeyRange, Page, PrimaryFault, Storage, StorageId, Term, Version, Write,
+    At, Direction, Fault, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Term,
+    Version, Wanted, Write,
 };
+use lc_sql_types::error;
 
 use crate::faults::{refused, unreadable};
 use crate::{Driver, Release};
 
 /// One session's access to one database on this node.
 pub struct NodeStorage {
-    link: Link,
-    table: String,
+    driver: Box<dyn Driver>,
+    database: String,
+    client_region: Option<String>,
+    /// With the version of the catalogue that has them.
+    partitions: Option<(u64, Partitions)>,
+    /// By the partition's number, up to the highest one that was used.
+    tables: Vec<Arc<Table>>,
     /// The keys of recently used maps.
-    keys: BTreeMap<StorageId, Vec<u8>>,
-    /// [`Versions::term`], as of the last [`Storage::term`].
-    term: Arc<AtomicU64>,
+    keys: BTreeMap<StorageId, Arc<[u8]>>,
+    /// [`lc_db::Versions::term`], as of the last [`Storage::term`].
+    terms: BTreeMap<Partition, Arc<AtomicU64>>,
     /// The size of the entries whose commit this session has not awaited.
     bytes_in_flight: usize,
 }
 
-struct Link {
-    driver: Box<dyn Driver>,
+/// A partition's table.
+struct Table {
+    name: String,
     /// [`SqlKey::Database`].
     key: Vec<u8>,
 }
 
-impl Link {
-    /// A version has only durable and committed writes, so the result waits for nothing.
+impl NodeStorage {
+    /// The driver's caller needs read access to the keys of the database's tables, and write access for writes.
+    pub fn new(driver: Box<dyn Driver>, database: &str) -> NodeStorage {
+        let (tables, keys, terms) = Default::default();
+        NodeStorage {
+            driver,
+            database: database.to_owned(),
+            client_region: None,
+            partitions: None,
+            tables,
+            keys,
+            terms,
+            bytes_in_flight: 0,
+        }
+    }
+
+    /// Refuses to read the rows that this region may not have.
+    pub fn for_client(self, region: &str) -> NodeStorage {
+        NodeStorage { client_region: Some(region.to_owned()), ..self }
+    }
+
+    /// The last entry that this node's snapshots include; `None` if it has seen no commit since it has caught up.
+    pub fn last_commit(&mut self, partition: Partition) -> Result<Option<Dot>, Fault> {
+        self.versions(partition, Read::Eventual, |versions| versions.committed_dot)
+    }
+
+    /// Waits until this node's snapshots include another node's [`NodeStorage::last_commit`].
+    pub fn wait_for(&mut self, partition: Partition, commit: Dot) -> Result<(), Fault> {
+        self.wait_for_applied(0, &[(commit.replica, commit.seq)].into_iter().collect())?;
+        self.wait_for_entry(partition, commit, CATCH_UP_TIMEOUT)
+    }
+
+    /// A vector covers the entries that its node knows to be discarded, so this node must know of the same failovers.
+    fn wait_for_applied(&mut self, placement_version: u64, vector: &VersionVector) -> Result<(), Fault> {
+        self.poll(CATCH_UP_TIMEOUT, |storage| {
+            storage.inspect(|node| {
+                (node.tables().placement_version() >= placement_version && node.has_applied(vector)).then_some(())
+            })
+        })
+    }
+
+    /// Waits until an applied entry is part of the latest version, unless it was discarded.
+    fn wait_for_entry(&mut self, partition: Partition, dot: Dot, timeout: Duration) -> Result<(), Fault> {
+        self.poll(timeout, |storage| Ok((!storage.is_pending(partition, dot)?).then_some(())))
+    }
+
+    fn is_pending(&mut self, partition: Partition, dot: Dot) -> Result<bool, Fault> {
+        self.read(partition, Read::Eventual, |maps, table| maps.is_pending(&table.name, dot))
+    }
+
+    fn table(&mut self, partition: Partition) -> Arc<Table> {
+        for number in self.tables.len() as u8..=partition.0 {
+            let name = sql_partition_table(&self.database, number);
+            self.tables.push(Arc::new(Table { key: SqlKey::Database.in_table(&name), name }));
+        }
+        self.tables[usize::from(partition.0)].clone()
+    }
+
+    /// Looks at the node without reading rows.
+    fn inspect<T>(&mut self, look: impl Fn(&dyn RecordAccess) -> T) -> Result<T, Fault> {
+        let mut result = None;
+        let outcome = self.driver.perform(Release::Skip, &mut |_, engine| {
+            result = Some(look(engine));
+            Ok(())
+        });
+        outcome.map(|()| result.expect("the work has run")).map_err(|error| refused(&error))
+    }
+
+    /// The transaction awaits the commit of whatever it reads, so the result waits for nothing.
     fn read<T>(
         &mut self,
-        freshness: Freshness,
-        mut run: impl FnMut(&dyn VersionedMaps, &[u8]) -> Result<T, MapError>,
+        partition: Partition,
+        level: Read,
+        mut run: impl FnMut(&dyn VersionedMaps, &Table) -> Result<T, MapError>,
     ) -> Result<T, Fault> {
-        let (operation, mut result) = (Operation { name: OPERATION, keys: &[&self.key] }, None);
+        let table = self.table(partition);
+        let (operation, mut result) = (Operation { name: OPERATION, keys: &[&table.key] }, None);
         for _ in 0..READ_ATTEMPTS {
             let outcome = self.driver.perform(Release::Skip, &mut |caller, engine| {
-                caller.overrides.read =
-                    Some(if freshness == Freshness::Strong { Read::Strong } else { Read::Eventual });
-                result = caller.read(engine, operation, |view| match view.maps().map(|maps| run(maps, &self.key)) {
+                caller.overrides.read = Some(level);
+                result = caller.read(engine, operation, |view| match view.maps().map(|maps| run(maps, &table)) {
                     Some(Err(MapError::Rows(error))) => Err(error.into()),
                     outcome => Ok(outcome),
                 })?;
@@ -62,70 +140,23 @@ impl Link {
         }
         Err(refused(&RowError::Unreachable.into()))
     }
-}
 
-impl NodeStorage {
-    /// The driver's caller needs read access to the keys of the database's table, and write access for writes.
-    pub fn new(driver: Box<dyn Driver>, database: &str) -> NodeStorage {
-        let table = sql_table(database);
-        let link = Link { driver, key: SqlKey::Database.in_table(&table) };
-        NodeStorage { link, table, keys: BTreeMap::new(), term: Arc::default(), bytes_in_flight: 0 }
-    }
-
-    /// The last entry that this node's snapshots include; `None` if it has seen no commit since it has caught up.
-    pub fn last_commit(&mut self) -> Result<Option<Dot>, Fault> {
-        self.versions(Freshness::Local, |versions| versions.committed_dot)
-    }
-
-    /// Waits until this node's snapshots include another node's [`NodeStorage::last_commit`].
-    pub fn wait_for(&mut self, commit: Dot) -> Result<(), Fault> {
-        let vector = [(commit.replica, commit.seq)].into_iter().collect();
-        self.poll(CATCH_UP_TIMEOUT, |storage| {
-            let mut is_applied = false;
-            let outcome = storage.link.driver.perform(Release::Skip, &mut |_, engine| {
-                is_applied = engine.has_applied(&vector);
-                Ok(())
-            });
-            outcome.map(|()| is_applied.then_some(())).map_err(|error| refused(&error))
-        })?;
-        self.wait_for_entry(commit, CATCH_UP_TIMEOUT)
-    }
-
-    /// Waits until an applied entry is part of the latest version, unless it was discarded.
-    fn wait_for_entry(&mut self, dot: Dot, timeout: Duration) -> Result<(), Fault> {
-        self.poll(timeout, |NodeStorage { link, table, .. }| {
-            link.read(Freshness::Local, |maps, _| Ok((!maps.is_pending(table, dot)?).then_some(())))
-        })
-    }
-
-    fn versions<T>(&mut self, freshness: Freshness, read: impl Fn(Versions<'_>) -> T) -> Result<T, Fault> {
-        self.link.read(freshness, |maps, _| maps.versions(&self.table).map(&read))
-    }
-
-    /// The latest version, once it includes the entry that `needed` names now.
-    fn version_with(&mut self, freshness: Freshness, needed: fn(&Versions<'_>) -> u64) -> Result<Version, Fault> {
-        let mut target = None;
-        self.poll(CATCH_UP_TIMEOUT, |storage| {
-            let (needed, version) = storage.versions(freshness, |versions| {
-                let version =
-                    Version { number: versions.committed, schema: versions.schema, pin: versions.pin.clone() };
-                (needed(&versions), version)
-            })?;
-            Ok((version.number >= *target.get_or_insert(needed)).then_some(version))
-        })
-    }
-
-    /// Of two regions, neither is a majority, so the primary loses its lease with the other one. If its failover is manual
-    /// it still executes writes. Every SQL write needs a snapshot, so it gives those too.
-    fn version_without_lease(&mut self) -> Option<Version> {
-        let mut regions = REGIONS_FOR_FAILOVER;
-        let count = self.link.driver.perform(Release::Skip, &mut |_, engine| {
-            regions = engine.region_count();
-            Ok(())
+    fn is_readable(&mut self, partition: Partition) -> Result<bool, Fault> {
+        let (table, client) = (self.table(partition), self.client_region.take());
+        let is_readable = self.inspect(|node| {
+            let tables = node.tables();
+            client.as_deref().into_iter().chain([node.region()]).all(|region| tables.may_hold(region, &table.key))
         });
-        let term = (count.is_ok() && regions < REGIONS_FOR_FAILOVER).then(|| self.term())?.ok()?;
-        let version = self.version_with(Freshness::Local, |versions| versions.shown_elsewhere).ok()?;
-        (self.term().ok()? == term).then_some(version)
+        self.client_region = client;
+        is_readable
+    }
+
+    /// The main partition is stored everywhere.
+    fn check_readable(&mut self, partition: Partition) -> Result<(), Fault> {
+        if partition == Partition::MAIN || self.is_readable(partition)? {
+            return Ok(());
+        }
+        Err(self.place(partition)?.refusal().into())
     }
 
     /// The first attempt nearly always succeeds, so polling keeps these waits out of the write path.
@@ -139,8 +170,8 @@ impl NodeStorage {
             if let Some(result) = attempt(self)? {
                 return Ok(result);
             }
-            let pause = (waited / 8).clamp(Duration::from_millis(1), Duration::from_millis(20));
-            self.link.driver.pause(pause);
+            let pause = (waited / 32).clamp(Duration::from_millis(1), Duration::from_millis(20));
+            self.driver.pause(pause);
             waited += pause;
         }
         Err(unreadable(MapError::NotReady))
@@ -155,45 +186,122 @@ impl NodeStorage {
         if self.keys.len() > KEYS_KEPT {
             self.keys.clear();
         }
-        let key = self.keys.entry(storage).or_insert_with(|| SqlKey::Map(storage.0).in_table(&self.table));
-        let version = match at {
-            At::Version(number) => Some(number),
-            At::Committed => None,
-            At::Applied => Some(u64::MAX),
+        let partition = storage.partition();
+        if storage.base() > StorageId::PREPARED {
+            self.check_readable(partition)?;
+        }
+        let table = self.table(partition);
+        let key = self.keys.entry(storage).or_insert_with(|| map_key(storage, &table.name).into()).clone();
+        let mut version = match at {
+            At::Version(number) => MapVersion::Exactly(number),
+            At::Committed => MapVersion::Committed,
+            At::AtLeast(number) => MapVersion::AtLeast(number),
+            At::Applied => MapVersion::Exactly(u64::MAX),
         };
-        self.link.read(Freshness::Local, |maps, _| run(maps, MapAt { table: &self.table, key, version }))
+        loop {
+            let map = MapAt { table: &table.name, key: &key, version };
+            let outcome = self.read(partition, Read::Eventual, |maps, _| match run(maps, map) {
+                Err(MapError::Behind(number)) => Ok(Err(number)),
+                outcome => outcome.map(Ok),
+            })?;
+            match outcome {
+                Ok(result) => return Ok(result),
+                Err(number) => self.wait_for_number(partition, number, true)?,
+            }
+            version = MapVersion::AtLeast(0);
+        }
     }
 }
 
+fn map_key(storage: StorageId, table: &str) -> Vec<u8> {
+    SqlKey::Map(storage.base().0).in_table(table)
+}
+
 impl Storage for NodeStorage {
-    fn term(&mut self) -> Result<Term, Fault> {
-        let term = self.link.read(Freshness::Local, |maps, key| {
-            let term = maps.versions(&self.table)?.term;
-            if !Arc::ptr_eq(term, &self.term) {
-                self.term = term.clone();
-            }
-            Ok(maps.is_sole_writer(key).then(|| Term(term.load(Ordering::Relaxed))))
+    fn partitions(&mut self) -> Result<Partitions, Fault> {
+        let tables = self.inspect(|node| node.tables())?;
+        if let Some((_, partitions)) = self.partitions.filter(|&(version, _)| version == tables.version) {
+            return Ok(partitions);
+        }
+        let own =
+            tables.iter().filter_map(|table| sql_partition(&table.name)).filter(|(name, _)| *name == self.database);
+        let partitions = own.map(|(_, number)| Partition(number)).chain([Partition::MAIN]).collect();
+        Ok(self.partitions.insert((tables.version, partitions)).1)
+    }
+
+    fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
+        let Table { name, key } = &*self.table(partition);
+        let found = self.inspect(|node| {
+            let tables = node.tables();
+            let table = tables.named(name)?;
+            let primary = if let Ok(Primary::Node(_, region)) = tables.primary(key) { Some(region) } else { None };
+            let regions =
+                if let Placement::Regions(names) = &table.policy.placement { Some(names.clone()) } else { None };
+            let has_one_node = regions.as_ref().map_or(node.region_count(), Vec::len) == 1 && !node.has_neighbours();
+            Some(Place {
+                is_near: primary == Some(node.region()),
+                is_lossy: table.policy.ack == Ack::Local && !has_one_node,
+                primary_region: primary.map(str::to_owned),
+                is_readable: table.is_held_in(node.region()),
+                regions,
+                ..Place::default()
+            })
         })?;
-        term.ok_or_else(|| {
-            Fault::of_primary(PrimaryFault::NotPrimary, "this node is not the database's active primary")
+        let mut place = found.ok_or_else(|| unreadable(MapError::NoDatabase))?;
+        if place.is_readable {
+            (place.is_primary, place.has_lease) =
+                self.read(partition, Read::Eventual, |maps, _| Ok((maps.is_sole_writer(key), maps.has_lease(key))))?;
+            place.is_readable = self.is_readable(partition)?;
+        }
+        Ok(place)
+    }
+
+    fn term(&mut self, partition: Partition) -> Result<Term, Fault> {
+        let current = self.read(partition, Read::Eventual, |maps, table| {
+            let term = maps.versions(&table.name)?.term;
+            Ok(maps.is_sole_writer(&table.key).then(|| (term.load(Ordering::Relaxed), term.clone())))
+        })?;
+        let (number, term) = current
+            .ok_or_else(|| Fault::of_primary(PrimaryFault::NotPrimary, "this node is not the active primary"))?;
+        self.terms.insert(partition, term);
+        Ok(Term(partition, number))
+    }
+
+    fn settle(&mut self, partition: Partition, number: Option<u64>) -> Result<(), Fault> {
+        let number =
+            number.map_or_else(|| self.versions(partition, Read::Eventual, |versions| versions.applied), Ok)?;
+        self.wait_for_number(partition, number, false)
+    }
+
+    fn own_applied(&mut self, partition: Partition) -> Result<Option<u64>, Fault> {
+        self.versions(partition, Read::Eventual, |versions| versions.has_plain_tail.then_some(versions.applied))
+    }
+
+    fn position(&mut self) -> Result<Bytes, Fault> {
+        self.inspect(|node| {
+            let mut vector = Vec::new();
+            node.applied().encode(&mut vector);
+            [&node.tables().placement_version().to_be_bytes(), &vector[..]].concat().into()
         })
     }
 
-    fn settle(&mut self) -> Result<(), Fault> {
-        self.version_with(Freshness::Local, |versions| versions.applied).map(drop)
+    fn await_position(&mut self, position: &Bytes) -> Result<(), Fault> {
+        let decoded = position.first_chunk().and_then(|version| {
+            let vector = VersionVector::decode(&mut Reader::new(position.slice(version.len()..)));
+            Some((u64::from_be_bytes(*version), vector.ok()?))
+        });
+        let (version, vector) =
+            decoded.ok_or_else(|| error!(PROTOCOL_VIOLATION, "another node has sent an invalid position"))?;
+        self.wait_for_applied(version, &vector)
     }
 
-    fn version(&mut self, freshness: Freshness) -> Result<Version, Fault> {
-        match freshness {
-            Freshness::Strong => self
-                .version_with(freshness, |versions| versions.shown_elsewhere)
-                .or_else(|fault| self.version_without_lease().ok_or(fault)),
-            Freshness::Local => self.version_with(freshness, |_| 0),
-        }
+    fn version(&mut self, wanted: Wanted) -> Result<Version, Fault> {
+        wanted.partitions.iter().try_for_each(|partition| self.check_readable(partition))?;
+        self.consistent_version(wanted).or_else(|fault| self.version_without_lease(wanted).ok_or(fault))
     }
 
     fn oldest_version(&mut self) -> Result<u64, Fault> {
-        self.versions(Freshness::Local, |versions| versions.oldest)
+        self.versions(Partition::MAIN, Read::Eventual, |versions| versions.oldest)
     }
 
     fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
@@ -217,6 +325,9 @@ impl Storage for NodeStorage {
     }
 
     fn count(&mut self, storage: StorageId) -> Result<u64, Fault> {
+        if storage.partition() != Partition::MAIN && !self.is_readable(storage.partition())? {
+            return Ok(0);
+        }
         self.read_map(At::Applied, storage, |maps, map| maps.element_count(map.key))
     }
 
@@ -227,15 +338,17 @@ impl Storage for NodeStorage {
 
     fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
         match write {
-            Write::Commit(changes) => self.change(term, Release::Await, changes),
-            Write::Note(changes) => self.change(term, Release::Skip, changes),
+            Write::Commit(changes) => self.change(term, Release::Await, changes, &|| ()),
+            Write::Announced(changes, when_applied) => self.change(term, Release::Await, changes, when_applied),
+            Write::Anchored(changes) => self.change_anchored(term, changes),
+            Write::Note(changes) => self.change(term, Release::Skip, changes, &|| ()),
             Write::Fill(changes) => self.fill(term, changes),
             Write::Clear(storage) => self.clear(term, Release::Skip, storage),
         }
     }
 
     fn wall_ms(&self) -> u64 {
-        self.link.driver.wall_ms()
+        self.driver.wall_ms()
     }
 }
 

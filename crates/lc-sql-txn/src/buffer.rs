@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
 
-use crate::{Change, KeyRange, StorageId};
+use crate::{Change, KeyRange, Partitions, StorageId};
 
 /// Row ids and most index keys need no allocation.
 pub(crate) type Key = SmallVec<[u8; 24]>;
@@ -42,13 +42,14 @@ struct Logged {
     /// Where the key begins, the value begins, and the value ends.
     offsets: [usize; 3],
     is_removal: bool,
+    overhead_bytes: u8,
     /// The write of the same key that this one replaces.
     previous: Option<usize>,
 }
 
 impl Logged {
     fn commit_bytes(&self) -> usize {
-        self.offsets[2] - self.offsets[0] + CHANGE_OVERHEAD_BYTES
+        self.offsets[2] - self.offsets[0] + usize::from(self.overhead_bytes)
     }
 
     fn memory_bytes(&self) -> usize {
@@ -79,6 +80,27 @@ impl Buffer {
         self.maps.get(&storage)
     }
 
+    pub(crate) fn storages(&self) -> impl Iterator<Item = StorageId> {
+        self.maps.keys().copied()
+    }
+
+    pub(crate) fn partitions(&self) -> Partitions {
+        self.storages().map(StorageId::partition).collect()
+    }
+
+    /// The maps of one table or index in all partitions.
+    pub(crate) fn maps_of(&self, id: StorageId) -> impl Iterator<Item = (StorageId, &MapBuffer)> {
+        let next = |id: &StorageId| self.maps.range(StorageId(id.partition().row(u64::MAX))..).next().map(|it| *it.0);
+        let ids = std::iter::successors(self.maps.keys().next().copied(), next);
+        ids.map(move |first| id.in_partition(first.partition())).filter_map(|id| Some((id, self.maps.get(&id)?)))
+    }
+
+    /// Takes the writes to one table or index.
+    pub(crate) fn take_maps_of(&mut self, id: StorageId) -> Vec<(StorageId, MapBuffer)> {
+        let ids: Vec<StorageId> = self.maps_of(id).map(|(id, _)| id).collect();
+        ids.into_iter().filter_map(|id| Some((id, self.take(id)?))).collect()
+    }
+
     pub(crate) fn write(&mut self, Change { storage, key, value }: Change<'_>) {
         let position = self.advance();
         let map = self.maps.entry(storage).or_default();
@@ -87,7 +109,9 @@ impl Buffer {
         map.bytes.extend_from_slice(value.unwrap_or_default());
         let previous = map.latest.insert(Key::from_slice(key), map.log.len());
         let offsets = [start, start + key.len(), map.bytes.len()];
-        let logged = Logged { position, offsets, is_removal: value.is_none(), previous };
+        // Previous values are packed, with only a length each.
+        let overhead_bytes = if storage.base() == StorageId::PREVIOUS { 4 } else { CHANGE_OVERHEAD_BYTES };
+        let logged = Logged { position, offsets, overhead_bytes, is_removal: value.is_none(), previous };
         let replaced = previous.map_or(0, |at| map.log[at].commit_bytes());
         for total in [&mut self.size.commit_bytes, &mut map.commit_bytes] {
             *total = *total + logged.commit_bytes() - replaced;
@@ -116,7 +140,6 @@ impl Buffer {
         });
     }
 
-    /// Takes the writes to one map.
     pub(crate) fn take(&mut self, storage: StorageId) -> Option<MapBuffer> {
         let map = self.maps.remove(&storage)?;
         self.size.commit_bytes -= map.commit_bytes;
@@ -187,4 +210,4 @@ impl MapBuffer {
 }
 
 /// About what the name of the map and the lengths add to a stored change.
-const CHANGE_OVERHEAD_BYTES: usize = 32;
+const CHANGE_OVERHEAD_BYTES: u8 = 32;

@@ -5,35 +5,57 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::locks::{LockTable, Owner};
+use crate::locks::{Claim, LockTable, Owner};
+use crate::peers::{Encoding, Lock};
 use crate::read_set::Footprint;
 use crate::state::{self, StateKey};
 use crate::transaction::Counter;
 use crate::{
-    At, Direction, Fault, Freshness, KeyRange, LockInfo, Page, PrimaryFault, Storage, StorageId, Term, Waiter, Write,
+    At, Direction, Fault, Freshness, KeyRange, LockInfo, Page, Partition, Partitions, PrimaryFault, Storage, StorageId,
+    Term, Waiter, Wanted, Write,
 };
 
 /// The locks and counters of one database. A node has exactly one for each database that its sessions use.
 #[derive(Default)]
 pub struct Database {
-    primary: Mutex<Option<Arc<Primary>>>,
+    primaries: Mutex<BTreeMap<Partition, Arc<Primary>>>,
+    /// Blocks of sequences from the main partition's primary, each with the record of the sequence's last move.
+    pub(crate) borrowed: Mutex<BTreeMap<StorageId, (Counter, Option<Bytes>)>>,
     sessions: AtomicU64,
 }
 
-/// The memory of a primary. It is replaced as a whole, which aborts its transactions, when the term changes or the
-/// outcome of a write is unknown.
+/// The memory of a partition's primary. It is replaced as a whole, which aborts its transactions, when the term changes
+/// or the outcome of a write is unknown.
 pub(crate) struct Primary {
     pub term: Term,
     has_ended: AtomicBool,
     running_writes: AtomicUsize,
     pub locks: Mutex<LockTable>,
     pub counters: Mutex<BTreeMap<StateKey, Counter>>,
-    /// Maps to delete, each with the first version that does not need it.
-    pub garbage: Mutex<Vec<(StorageId, u64)>>,
+    /// Only the main partition has any.
+    pub garbage: Mutex<Vec<Garbage>>,
+    /// By the id of their attempt.
+    pub prepared: Mutex<BTreeMap<Bytes, Prepared>>,
     /// The serializable transactions between their validation and their commit.
     pub committing: Mutex<Vec<Arc<Footprint>>>,
+}
+
+/// A table or index to delete.
+pub(crate) struct Garbage {
+    pub id: StorageId,
+    /// The first version that does not need it.
+    pub unused_from: u64,
+    pub cleared: Partitions,
+}
+
+/// Locks that stay until their transaction's outcome is final, whatever becomes of its session.
+pub(crate) struct Prepared {
+    pub owner: Owner,
+    pub locks: Vec<Lock>,
+    pub wall_ms: u64,
 }
 
 impl Database {
@@ -44,7 +66,8 @@ impl Database {
 
     /// The locks that are held or awaited, by name.
     pub fn locks(&self) -> Vec<LockInfo> {
-        let mut locks = self.active().map(|primary| primary.locks.lock().list()).unwrap_or_default();
+        let primaries = self.primaries.lock().clone().into_values().filter(|primary| !primary.has_ended());
+        let mut locks: Vec<_> = primaries.flat_map(|primary| primary.locks.lock().list()).collect();
         locks.sort_unstable();
         locks.dedup();
         locks
@@ -54,16 +77,21 @@ impl Database {
         Owner { id: self.sessions.fetch_add(1, Ordering::Relaxed), session }
     }
 
-    pub(crate) fn active(&self) -> Option<Arc<Primary>> {
-        self.primary.lock().clone().filter(|primary| !primary.has_ended())
+    pub(crate) fn active(&self, partition: Partition) -> Option<Arc<Primary>> {
+        self.primaries.lock().get(&partition).cloned().filter(|primary| !primary.has_ended())
     }
 
     /// The primary of the current term. A new one begins once all writes of earlier ones are committed or discarded,
     /// because it does not have the locks that protected them.
-    pub(crate) fn primary(&self, storage: &mut dyn Storage, waiter: &dyn Waiter) -> Result<Arc<Primary>, Fault> {
+    pub(crate) fn primary(
+        &self,
+        partition: Partition,
+        storage: &mut dyn Storage,
+        waiter: &dyn Waiter,
+    ) -> Result<Arc<Primary>, Fault> {
         loop {
-            let previous = self.primary.lock().clone();
-            let term = storage.term()?;
+            let previous = self.primaries.lock().get(&partition).cloned();
+            let term = storage.term(partition)?;
             if let Some(previous) = &previous {
                 if previous.term == term && !previous.has_ended() {
                     return Ok(previous.clone());
@@ -75,29 +103,43 @@ impl Database {
                     continue;
                 }
             }
-            storage.settle()?;
-            let next = Primary::new(term, stored_garbage(storage)?);
-            let mut current = self.primary.lock();
-            if current.as_ref().map(Arc::as_ptr) == previous.as_ref().map(Arc::as_ptr) {
-                *current = Some(Arc::new(next));
+            storage.settle(partition, None)?;
+            let next = self.load_primary(term, storage)?;
+            let mut primaries = self.primaries.lock();
+            if primaries.get(&partition).map(Arc::as_ptr) == previous.as_ref().map(Arc::as_ptr) {
+                primaries.insert(partition, Arc::new(next));
             }
         }
     }
-}
 
-impl Primary {
-    fn new(term: Term, garbage: Vec<(StorageId, u64)>) -> Primary {
-        Primary {
+    fn load_primary(&self, term: Term, storage: &mut dyn Storage) -> Result<Primary, Fault> {
+        let primary = Primary {
             term,
             has_ended: AtomicBool::new(false),
             running_writes: AtomicUsize::new(0),
             locks: Mutex::default(),
             counters: Mutex::default(),
-            garbage: Mutex::new(garbage),
+            garbage: Mutex::default(),
+            prepared: Mutex::default(),
             committing: Mutex::default(),
+        };
+        // A transaction with new maps is anchored in the main partition, and so does not outlive its primary.
+        for (key, _) in records(storage, At::Committed, StorageId::STATE.in_partition(term.0), &[state::GARBAGE])? {
+            let latest = storage.version(Wanted::new(Partitions::NONE, Freshness::Local))?;
+            primary.add_garbage(StorageId(state::number_of(&key)?), latest.number(Partition::MAIN));
         }
+        for (attempt, value) in records(storage, At::Committed, StorageId::PREPARED.in_partition(term.0), &[])? {
+            let (owner, locks) = (self.new_owner(0), Vec::<Lock>::decode(value)?);
+            for (name, mode) in &locks {
+                primary.locks.lock().request(name, Claim { owner, mode: *mode, outlasts_transaction: false }, None)?;
+            }
+            primary.prepared.lock().insert(attempt, Prepared { owner, locks, wall_ms: 0 });
+        }
+        Ok(primary)
     }
+}
 
+impl Primary {
     pub(crate) fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::SeqCst)
     }
@@ -117,37 +159,30 @@ impl Primary {
         outcome
     }
 
-    /// Deletes the maps that were dropped or abandoned, unless a snapshot may still read them.
-    pub(crate) fn collect(&self, storage: &mut dyn Storage) -> Result<(), Fault> {
-        if self.garbage.lock().is_empty() {
-            return Ok(());
+    pub(crate) fn add_garbage(&self, id: StorageId, unused_from: u64) {
+        self.garbage.lock().push(Garbage { id, unused_from, cleared: Partitions::NONE });
+    }
+
+    pub(crate) fn release_prepared(&self, attempt: &[u8]) {
+        let Some(Prepared { owner, locks, .. }) = self.prepared.lock().remove(attempt) else { return };
+        for (name, mode) in locks {
+            self.locks.lock().release(&name, Claim { owner, mode, outlasts_transaction: false });
         }
-        let oldest = storage.oldest_version()?;
-        let mut due: Vec<_> = self.garbage.lock().extract_if(.., |(_, version)| *version <= oldest).collect();
-        while let Some(&(id, _)) = due.last() {
-            let keys = [state::GARBAGE, state::SEQUENCE].map(|tag| state::key(tag, id.0));
-            let removals = [state::change(&keys[0], None), state::change(&keys[1], None)];
-            self.write(storage, Write::Clear(id))
-                .and_then(|()| self.write(storage, Write::Note(&removals)))
-                .inspect_err(|_| self.garbage.lock().append(&mut due))?;
-            self.counters.lock().remove(&keys[1]);
-            due.pop();
-        }
-        Ok(())
     }
 }
 
-/// No transaction outlives its primary, so a new primary may delete every map that has a marker.
-fn stored_garbage(storage: &mut dyn Storage) -> Result<Vec<(StorageId, u64)>, Fault> {
-    let version = storage.version(Freshness::Local)?;
-    let (mut range, mut page, mut garbage) = (KeyRange::prefix(&[state::GARBAGE]), Page::default(), Vec::new());
+pub(crate) fn records(
+    storage: &mut dyn Storage,
+    at: At,
+    id: StorageId,
+    prefix: &[u8],
+) -> Result<Vec<(Bytes, Bytes)>, Fault> {
+    let (mut range, mut page, mut records) = (KeyRange::prefix(prefix), Page::default(), Vec::new());
     while !range.is_empty() {
         page.reset(256);
-        storage.scan(At::Version(version.number), StorageId::STATE, &range, Direction::Forward, &mut page)?;
-        for (key, _) in page.rows() {
-            garbage.push((StorageId(state::number_of(key)?), version.number));
-        }
+        storage.scan(at, id, &range, Direction::Forward, &mut page)?;
+        records.extend(page.rows().map(|(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))));
         range.advance(page.edge.take(), Direction::Forward);
     }
-    Ok(garbage)
+    Ok(records)
 }

@@ -1,7 +1,8 @@
 //! SQL transactions over ordered maps of bytes: snapshots, buffered writes, savepoints, locks and counters.
 //!
 //! In:    reads, writes and lock requests of one session, through [`Transaction`].
-//! Out:   reads of committed versions, and one atomic write for each commit, through [`Storage`].
+//! Out:   reads of committed versions, and one atomic write for each commit, through [`Storage`]; requests to
+//!        other primaries, through [`Peers`].
 //! Never: the meaning of a key or value; a clock or a blocked thread, except through [`Waiter`] and [`Storage`].
 //! Proof: tests/sql_txn, and the SQL scenario of `lc-sim`.
 //! Start: [`Transaction`] in transaction.rs, then storage.rs. docs/internals/sql-storage.md has the reasons.
@@ -11,6 +12,8 @@ mod database;
 mod fault;
 mod locks;
 mod memory;
+mod partition;
+mod peers;
 mod range;
 mod read_set;
 mod state;
@@ -21,7 +24,9 @@ pub use database::Database;
 pub use fault::{Fault, PrimaryFault};
 pub use locks::{LockInfo, LockMode, LockName, LockWait, Waiter};
 pub use memory::MemoryStorage;
+pub use partition::{Partition, Partitions, Place};
+pub use peers::{PeerLink, Peers};
 pub use range::{Direction, KeyRange, Page, after_prefix};
 pub use state::{CommitId, SequenceState};
-pub use storage::{At, Change, Freshness, KEY_BYTES_MAX, Storage, StorageId, Term, Version, Write};
-pub use transaction::{Isolation, Savepoint, Scan, SchemaVersion, Sequence, Snapshot, Transaction};
+pub use storage::{At, Change, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write};
+pub use transaction::{Isolation, Savepoint, Scan, SchemaVersion, Sequence, Served, Snapshot, Transaction};

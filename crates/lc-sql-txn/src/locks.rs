@@ -1,6 +1,6 @@
 //! Shared and exclusive locks with fair queues. A deadlock is found by the request that would complete it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use lc_sql_types::{Error, Result, SqlState};
 use smallvec::SmallVec;
 
-use crate::StorageId;
+use crate::{Partition, StorageId};
 
 /// How one session's thread waits.
 pub trait Waiter: Send + Sync {
@@ -45,6 +45,11 @@ impl LockName {
     /// The lock of a key.
     pub fn key(storage: StorageId, key: &[u8]) -> LockName {
         LockName::Key(storage, SmallVec::from_slice(key))
+    }
+
+    /// The partition in which it is locked, unless the request names one.
+    pub(crate) fn partition(&self) -> Partition {
+        if let LockName::Key(storage, _) = self { storage.partition() } else { Partition::MAIN }
     }
 
     /// The lock's entry in the table, and its name in its holder's list.
@@ -115,9 +120,21 @@ struct Lock {
 }
 
 impl Lock {
-    fn admits(&self, claim: Claim) -> bool {
-        let shares = |holder: &Claim| holder.mode == LockMode::Shared && claim.mode == LockMode::Shared;
-        self.holders.iter().all(|holder| holder.owner == claim.owner || shares(holder))
+    fn conflicts(&self, claim: Claim) -> impl Iterator<Item = &Claim> {
+        let excludes = move |holder: &Claim| holder.mode == LockMode::Exclusive || claim.mode == LockMode::Exclusive;
+        self.holders.iter().filter(move |holder| holder.owner != claim.owner && excludes(holder))
+    }
+
+    fn admits(&self, claim: Claim, applied: &BTreeSet<Owner>) -> bool {
+        self.conflicts(claim).all(|holder| !holder.outlasts_transaction && applied.contains(&holder.owner))
+    }
+
+    fn grant_queued(&mut self, applied: &BTreeSet<Owner>, waiting: &mut BTreeMap<Owner, Waiting>) {
+        while let Some(&next) = self.queue.front().filter(|&&next| self.admits(next, applied)) {
+            self.queue.pop_front();
+            self.holders.push(next);
+            waiting.remove(&next.owner).inspect(|waiting| waiting.waiter.unpark());
+        }
     }
 }
 
@@ -131,6 +148,8 @@ struct Waiting {
 pub(crate) struct LockTable {
     locks: HashMap<LockName, Lock, foldhash::fast::RandomState>,
     waiting: BTreeMap<Owner, Waiting>,
+    /// The transactions whose entry is applied. They keep their locks until it is committed, but block nobody.
+    applied: BTreeSet<Owner>,
     memory_bytes: usize,
 }
 
@@ -152,7 +171,7 @@ impl LockTable {
         }
         // A holder goes first, because the queue waits for it anyway.
         let is_holder = lock.holders.iter().any(|holder| holder.owner == claim.owner);
-        if lock.admits(claim) && (is_holder || lock.queue.is_empty()) {
+        if lock.admits(claim, &self.applied) && (is_holder || lock.queue.is_empty()) {
             lock.holders.push(claim);
             return Ok(Requested::Granted);
         }
@@ -166,6 +185,33 @@ impl LockTable {
             }
         }
         Ok(Requested::Queued)
+    }
+
+    /// Passes a transaction's locks on, because its entry is applied.
+    pub(crate) fn begin_commit_wait(&mut self, owner: Owner) {
+        self.applied.insert(owner);
+        let awaited: BTreeSet<LockName> = self.waiting.values().map(|waiting| waiting.name.clone()).collect();
+        for name in awaited {
+            self.locks.get_mut(&name).into_iter().for_each(|lock| lock.grant_queued(&self.applied, &mut self.waiting));
+        }
+    }
+
+    /// Call this once that transaction has released its locks.
+    pub(crate) fn end_commit_wait(&mut self, owner: Owner) {
+        self.applied.remove(&owner);
+    }
+
+    /// Whether a granted claim has passed a holder that still waits for its commit.
+    pub(crate) fn follows_uncommitted(&self, name: &LockName, claim: Claim) -> bool {
+        !self.applied.is_empty() && self.locks.get(name).is_some_and(|lock| lock.conflicts(claim).next().is_some())
+    }
+
+    /// Gives a transaction's claims of a lock to another owner.
+    pub(crate) fn transfer(&mut self, name: &LockName, from: Owner, to: Owner) {
+        let holders = self.locks.get_mut(name).into_iter().flat_map(|lock| &mut lock.holders);
+        holders
+            .filter(|holder| holder.owner == from && !holder.outlasts_transaction)
+            .for_each(|holder| holder.owner = to);
     }
 
     pub(crate) fn is_waiting(&self, owner: Owner) -> bool {
@@ -183,11 +229,7 @@ impl LockTable {
         if self.waiting.remove(&claim.owner).is_some() {
             lock.queue.retain(|queued| *queued != claim);
         }
-        while let Some(&next) = lock.queue.front().filter(|&&next| lock.admits(next)) {
-            lock.queue.pop_front();
-            lock.holders.push(next);
-            self.waiting.remove(&next.owner).inspect(|waiting| waiting.waiter.unpark());
-        }
+        lock.grant_queued(&self.applied, &mut self.waiting);
         if lock.holders.is_empty() {
             self.locks.remove(name);
             self.memory_bytes -= name.memory_bytes();
@@ -218,7 +260,9 @@ impl LockTable {
     /// Grants a request that only the queue holds back. This breaks a cycle without aborting a transaction.
     fn grant_out_of_turn(&mut self, owner: Owner) -> bool {
         let Waiting { name, claim, waiter } = &self.waiting[&owner];
-        let Some(lock) = self.locks.get_mut(name).filter(|lock| lock.admits(*claim)) else { return false };
+        let Some(lock) = self.locks.get_mut(name).filter(|lock| lock.admits(*claim, &self.applied)) else {
+            return false;
+        };
         lock.queue.retain(|queued| queued != claim);
         lock.holders.push(*claim);
         waiter.unpark();

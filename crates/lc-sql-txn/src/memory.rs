@@ -6,11 +6,17 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use crate::{At, Change, Direction, Fault, Freshness, KeyRange, Page, Storage, StorageId, Term, Version, Write};
+use crate::{
+    At, Change, Direction, Fault, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Term,
+    Version, Wanted, Write,
+};
 
-/// A [`Storage`] whose node is always the primary. Its clones share their rows.
+/// A [`Storage`] with every possible partition. Its clones share their rows.
 #[derive(Clone, Default)]
-pub struct MemoryStorage(Arc<RwLock<Maps>>);
+pub struct MemoryStorage(Arc<RwLock<Maps>>, Elsewhere);
+
+/// The partitions whose primary is another node.
+type Elsewhere = Partitions;
 
 /// A key's values, each with the number of its write, in order.
 type Values = Vec<(u64, Option<Bytes>)>;
@@ -29,9 +35,14 @@ struct Maps {
 }
 
 impl MemoryStorage {
-    /// An empty database.
+    /// An empty database whose primaries are all on this node.
     pub fn new() -> MemoryStorage {
         MemoryStorage::default()
+    }
+
+    /// The same rows, on a node that is the primary of only these partitions.
+    pub fn primary_of(&self, partitions: Partitions) -> MemoryStorage {
+        MemoryStorage(self.0.clone(), Partitions::ALL - partitions)
     }
 
     /// Begins a new term, as a failover does.
@@ -57,7 +68,9 @@ impl Maps {
             if values.len() > 1 || value.is_none() {
                 self.overwritten.push_back((self.number, storage, key.to_vec()));
             }
-            self.schema += u64::from(storage == StorageId::SCHEMA);
+            if storage == StorageId::SCHEMA {
+                self.schema = self.number;
+            }
         }
         let oldest = self.oldest();
         let unused = self.overwritten.partition_point(|&(number, ..)| number <= oldest);
@@ -82,17 +95,42 @@ fn visible(values: &Values, at: At) -> Option<&Bytes> {
 }
 
 impl Storage for MemoryStorage {
-    fn term(&mut self) -> Result<Term, Fault> {
-        Ok(Term(self.0.read().term))
+    fn partitions(&mut self) -> Result<Partitions, Fault> {
+        Ok(Partitions::ALL)
     }
 
-    fn settle(&mut self) -> Result<(), Fault> {
+    fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
+        let is_primary = !self.1.contains(partition);
+        Ok(Place { is_primary, has_lease: is_primary, is_readable: true, is_near: true, ..Place::default() })
+    }
+
+    fn term(&mut self, partition: Partition) -> Result<Term, Fault> {
+        if self.1.contains(partition) {
+            return Err(Fault::of_primary(PrimaryFault::NotPrimary, "its primary is another node"));
+        }
+        Ok(Term(partition, self.0.read().term))
+    }
+
+    fn settle(&mut self, _: Partition, _: Option<u64>) -> Result<(), Fault> {
         Ok(())
     }
 
-    fn version(&mut self, _: Freshness) -> Result<Version, Fault> {
+    fn own_applied(&mut self, _: Partition) -> Result<Option<u64>, Fault> {
+        Ok(Some(self.0.read().number))
+    }
+
+    fn position(&mut self) -> Result<Bytes, Fault> {
+        Ok(Bytes::new())
+    }
+
+    fn await_position(&mut self, _: &Bytes) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    fn version(&mut self, Wanted { partitions, .. }: Wanted) -> Result<Version, Fault> {
         let maps = self.0.read();
-        Ok(Version { number: maps.number, schema: maps.schema, pin: maps.pin.clone() })
+        let pins = (partitions | Partition::MAIN).iter().map(|_| (maps.number, maps.pin.clone())).collect();
+        Ok(Version { partitions, schema: maps.schema, pins })
     }
 
     fn oldest_version(&mut self) -> Result<u64, Fault> {
@@ -131,8 +169,12 @@ impl Storage for MemoryStorage {
     fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
         let mut maps = self.0.write();
         match write {
-            _ if term.0 != maps.term => return Err(Fault::lost()),
-            Write::Commit(changes) | Write::Note(changes) | Write::Fill(changes) => maps.apply(changes),
+            _ if term.1 != maps.term => return Err(Fault::lost()),
+            Write::Commit(changes)
+            | Write::Announced(changes, _)
+            | Write::Anchored(changes)
+            | Write::Note(changes)
+            | Write::Fill(changes) => maps.apply(changes),
             Write::Clear(storage) => _ = maps.maps.remove(&storage),
         }
         Ok(())

@@ -1,9 +1,9 @@
-//! What a serializable transaction has read.
+//! The ranges that a transaction has read, and must find unchanged later.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::buffer::Buffer;
-use crate::{KeyRange, StorageId};
+use crate::{KeyRange, Partitions, StorageId};
 
 #[derive(Default)]
 pub(crate) struct ReadSet {
@@ -12,15 +12,20 @@ pub(crate) struct ReadSet {
 }
 
 impl ReadSet {
-    pub(crate) fn add(&mut self, storage: StorageId, range: KeyRange) {
+    /// Beyond the limit, a further read counts as reading its whole map.
+    pub(crate) fn add(&mut self, storage: StorageId, range: KeyRange, bytes_max: usize) {
         let (ranges, bytes) = (self.ranges.entry(storage).or_default(), bytes_of(&range));
         if !ranges.contains(&KeyRange::all()) && ranges.insert(range) {
             self.bytes += bytes;
-            if self.bytes > BYTES_MAX {
+            if self.bytes > bytes_max {
                 self.bytes -= ranges.iter().map(bytes_of).sum::<usize>();
                 *ranges = BTreeSet::from([KeyRange::all()]);
             }
         }
+    }
+
+    pub(crate) fn partitions(&self) -> Partitions {
+        self.ranges.keys().map(|id| id.partition()).collect()
     }
 
     pub(crate) fn ranges(&self) -> impl Iterator<Item = (StorageId, &KeyRange)> {
@@ -45,6 +50,3 @@ impl Footprint {
 fn bytes_of(range: &KeyRange) -> usize {
     size_of::<KeyRange>() + range.start.len() + range.end.as_ref().map_or(0, Vec::len)
 }
-
-/// Beyond this, a further read counts as reading its whole map.
-const BYTES_MAX: usize = 512 << 10;

@@ -3,12 +3,13 @@
 use bytes::{Buf, BufMut, Bytes};
 use lc_sql_types::{Error, Result, SqlState};
 
-use crate::{Change, StorageId};
+use crate::{Change, LockName, Partition, StorageId};
 
 /// The first bytes of keys.
 pub(crate) const COMMIT: u8 = b'c';
 pub(crate) const GARBAGE: u8 = b'g';
 pub(crate) const ID_COUNTER: u8 = b'i';
+pub(crate) const SEQUENCE_MOVE: u8 = b'm';
 pub(crate) const SEQUENCE: u8 = b's';
 
 /// The first byte of each value.
@@ -28,8 +29,22 @@ pub(crate) fn number_of(key: &[u8]) -> Result<u64> {
     StateKey::try_from(key).map(|[_, number @ ..]| u64::from_be_bytes(number)).map_err(|_| unreadable())
 }
 
-pub(crate) fn change<'a>(key: &'a [u8], value: Option<&'a [u8]>) -> Change<'a> {
-    Change { storage: StorageId::STATE, key, value }
+pub(crate) fn change<'a>(partition: Partition, key: &'a [u8], value: Option<&'a [u8]>) -> Change<'a> {
+    Change { storage: StorageId::STATE.in_partition(partition), key, value }
+}
+
+pub(crate) fn lock(partition: Partition, key: &[u8]) -> LockName {
+    LockName::key(StorageId::STATE.in_partition(partition), key)
+}
+
+/// Makes a partition take part in the commit of a transaction that may have no other lock there.
+pub(crate) fn writer_lock(partition: Partition) -> LockName {
+    lock(partition, b"w")
+}
+
+/// Orders the serializable transactions of a partition with those of several.
+pub(crate) fn validation_lock(partition: Partition) -> LockName {
+    lock(partition, b"v")
 }
 
 /// The position of a sequence.
@@ -100,6 +115,6 @@ fn fields_of(mut bytes: Bytes, length_min: usize) -> Result<Bytes> {
     if bytes.len() > length_min && bytes.get_u8() == FORMAT { Ok(bytes) } else { Err(unreadable()) }
 }
 
-fn unreadable() -> Error {
+pub(crate) fn unreadable() -> Error {
     Error::new(SqlState::DATA_CORRUPTED, "an internal record of the database is corrupt, or from a later release")
 }

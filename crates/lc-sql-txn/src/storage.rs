@@ -1,11 +1,12 @@
 //! What transactions need from the place where a database's rows are.
 
-use std::any::Any;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
-use crate::{Direction, Fault, KeyRange, Page};
+use crate::{Direction, Fault, KeyRange, Page, Partition, Partitions, Place};
 
 /// The longest key of a map.
 pub const KEY_BYTES_MAX: usize = 8192;
@@ -19,6 +20,8 @@ impl StorageId {
     pub const SCHEMA: StorageId = StorageId(0);
     /// This crate's own records: see state.rs.
     pub(crate) const STATE: StorageId = StorageId(1);
+    /// The locks of the transactions that a partition has prepared.
+    pub const PREPARED: StorageId = StorageId(2);
 }
 
 /// How new a snapshot must be.
@@ -28,17 +31,52 @@ pub enum Freshness {
     Strong,
     /// It includes the commits that this node knows of.
     Local,
+    /// It includes the commits that were acknowledged this long ago.
+    Bounded(Duration),
 }
 
-/// A committed state of the whole database. It stays readable while a clone of it exists, unless memory runs short.
+/// A request for a [`Version`].
+#[derive(Clone, Copy, Debug)]
+pub struct Wanted {
+    /// The partitions whose rows will be read.
+    pub partitions: Partitions,
+    /// Except with [`Freshness::Local`], the version includes their applied entries that have an anchor.
+    pub freshness: Freshness,
+    /// Those for which this node must prove the freshness.
+    pub checked: Partitions,
+    /// A result of [`Storage::own_applied`], or 0. The version includes that entry, even if it is not committed.
+    pub at_least: u64,
+}
+
+impl Wanted {
+    /// A committed version, with this freshness in all of its partitions.
+    pub fn new(partitions: Partitions, freshness: Freshness) -> Wanted {
+        Wanted { partitions, freshness, checked: partitions, at_least: 0 }
+    }
+}
+
+/// A consistent state of some partitions and the schema. It stays readable while a clone of it exists, unless memory
+/// runs short.
 #[derive(Clone, Debug)]
 pub struct Version {
-    /// Grows with each write. It has a meaning only in this process.
-    pub number: u64,
-    /// Grows with each write to [`StorageId::SCHEMA`].
+    /// The partitions whose rows it has.
+    pub partitions: Partitions,
+    /// The number of the last write to [`StorageId::SCHEMA`].
     pub schema: u64,
-    /// Tells the storage that the version is in use.
-    pub pin: Arc<dyn Any + Send + Sync>,
+    /// For the main partition, and then for each other one in order.
+    pub pins: SmallVec<[Pinned; 2]>,
+}
+
+/// The number of a partition's last write, and a handle that keeps that state. Numbers grow, and have a meaning only in
+/// this process.
+pub type Pinned = (u64, Arc<()>);
+
+impl Version {
+    /// Its number in the main partition, or in one of its own.
+    pub fn number(&self, partition: Partition) -> u64 {
+        let lower = Partitions(Partitions::from(partition).0 - 1);
+        self.pins[((self.partitions | Partition::MAIN) & lower).len()].0
+    }
 }
 
 /// The state that a read sees.
@@ -46,15 +84,17 @@ pub struct Version {
 pub enum At {
     /// The version with this number, which the reader holds.
     Version(u64),
-    /// The latest committed version.
+    /// The latest committed version, once it has the applied entries with an anchor.
     Committed,
+    /// A result of [`Storage::own_applied`], or the latest committed version if that is later.
+    AtLeast(u64),
     /// Every write so far, committed or not. Only for maps that no other transaction writes.
     Applied,
 }
 
-/// A period in which this node is the database's only writer. A later one has a higher number.
+/// A period in which this node is a partition's primary. A later one has a higher number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Term(pub u64);
+pub struct Term(pub Partition, pub u64);
 
 /// The new state of one key.
 #[derive(Clone, Copy, Debug)]
@@ -67,11 +107,15 @@ pub struct Change<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-/// A write. A crash or failover that loses one also loses all later ones.
-#[derive(Clone, Copy, Debug)]
+/// A write. A crash or failover that loses one also loses all later ones of its partition.
+#[derive(Clone, Copy)]
 pub enum Write<'a> {
     /// Atomic. It returns once it is committed, and new snapshots include it.
     Commit(&'a [Change<'a>]),
+    /// A commit that may call the function as soon as it is applied.
+    Announced(&'a [Change<'a>], &'a dyn Fn()),
+    /// A commit that may also change other partitions. They have prepared its locks.
+    Anchored(&'a [Change<'a>]),
     /// Atomic, but it need not wait for its commit.
     Note(&'a [Change<'a>]),
     /// Changes maps that no earlier version will be asked for. It need not be atomic or wait for its commit.
@@ -82,16 +126,31 @@ pub enum Write<'a> {
 
 /// One session's access to one database. Every method may block.
 pub trait Storage {
+    /// The partitions that exist.
+    fn partitions(&mut self) -> Result<Partitions, Fault>;
+
+    /// Where one of them is.
+    fn place(&mut self, partition: Partition) -> Result<Place, Fault>;
+
     /// The current term. Fails with [`crate::PrimaryFault::NotPrimary`] unless this node is the active primary.
-    fn term(&mut self) -> Result<Term, Fault>;
+    fn term(&mut self, partition: Partition) -> Result<Term, Fault>;
 
-    /// Waits until every write that this node has applied is committed.
-    fn settle(&mut self) -> Result<(), Fault>;
+    /// Waits until the writes up to a number, or else all applied ones, are committed or discarded.
+    fn settle(&mut self, partition: Partition, number: Option<u64>) -> Result<(), Fault>;
 
-    /// The latest committed version.
-    fn version(&mut self, freshness: Freshness) -> Result<Version, Fault>;
+    /// The number of the last applied write, if all uncommitted ones are this node's ordinary changes of rows.
+    fn own_applied(&mut self, partition: Partition) -> Result<Option<u64>, Fault>;
 
-    /// The number of the oldest version that is in use, or of the latest one.
+    /// Names everything that this node has applied, for another node.
+    fn position(&mut self) -> Result<Bytes, Fault>;
+
+    /// Waits until this node has applied as much.
+    fn await_position(&mut self, position: &Bytes) -> Result<(), Fault>;
+
+    /// The latest version.
+    fn version(&mut self, wanted: Wanted) -> Result<Version, Fault>;
+
+    /// The main partition's number in the oldest version that is in use, or in the latest one.
     fn oldest_version(&mut self) -> Result<u64, Fault>;
 
     /// The value of a key.
@@ -108,7 +167,7 @@ pub trait Storage {
         page: &mut Page,
     ) -> Result<(), Fault>;
 
-    /// About how many keys a map has.
+    /// About how many keys a map has; 0 if it is not readable.
     fn count(&mut self, storage: StorageId) -> Result<u64, Fault>;
 
     /// Whether a write after that version, committed or not, has changed a key in the range.

@@ -1,10 +1,17 @@
-//! One session's transactions: their state, savepoints, and their tie to a primary.
+//! One session's transactions: their state, savepoints, and their ties to primaries.
 
 mod commit;
 mod counters;
 mod locking;
+mod participant;
+mod previous;
 mod reads;
+mod remote;
+mod remote_locks;
 mod scan;
+mod snapshots;
+mod two_phase;
+mod upkeep;
 mod writes;
 
 use std::cell::{Cell, RefCell};
@@ -12,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_sql_types::{Error, Result};
+use lc_sql_types::{Error, Result, error};
 
 use crate::buffer::Buffer;
 use crate::database::Primary;
@@ -20,14 +27,17 @@ use crate::fault::not_serializable;
 use crate::locks::Owner;
 use crate::read_set::ReadSet;
 use crate::state::StateKey;
-use crate::{Database, Fault, PrimaryFault, Storage, StorageId, Version, Waiter, Write};
+use crate::{Database, Fault, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Version, Waiter, Write};
 use locking::HeldLocks;
+use remote::Links;
+use remote_locks::Deferred;
 use writes::NewStorage;
 
 pub(crate) use counters::Counter;
 pub use counters::Sequence;
-pub use reads::{SchemaVersion, Snapshot};
+pub use participant::Served;
 pub use scan::Scan;
+pub use snapshots::{SchemaVersion, Snapshot};
 
 /// What a transaction sees of concurrent ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -58,8 +68,15 @@ pub struct Transaction {
     fault: Cell<Option<PrimaryFault>>,
     /// Whether a write of this session has succeeded. Others may lack the right to delete garbage.
     is_writer: Cell<bool>,
-    /// Set from the first lock or write until the transaction has ended, and the session has no locks.
-    primary: RefCell<Option<Arc<Primary>>>,
+    home: Cell<Partition>,
+    needs_main: Cell<bool>,
+    missing: Cell<Partitions>,
+    /// The partitions of the last transaction that failed because its snapshot lacked some of them.
+    retry_partitions: Cell<Partitions>,
+    /// Those on this node, from their first lock or write until the transaction has ended. The main one stays while the
+    /// session has locks.
+    primaries: RefCell<Vec<Arc<Primary>>>,
+    links: RefCell<Links>,
     locks: RefCell<HeldLocks>,
     buffer: RefCell<Buffer>,
     progress: RefCell<Progress>,
@@ -72,8 +89,18 @@ struct Progress {
     /// The only version that is read above READ COMMITTED.
     version: Option<Version>,
     reads: ReadSet,
-    /// Whether this transaction has checked the term of `Transaction::primary`.
-    has_joined: bool,
+    /// The partitions whose term this transaction has checked.
+    joined: Partitions,
+    /// The partitions whose primary was found to be another node.
+    remote: Partitions,
+    /// The partitions that it may write to.
+    writable: Partitions,
+    deferred: Option<Deferred>,
+    /// The number of an entry that reads include, although it may not be committed yet.
+    uncommitted: Option<(Partition, u64)>,
+    /// Set if it serves another node: the number of its locks before the current request.
+    participant_locks: Option<usize>,
+    is_committed: bool,
     /// Their positions, in order.
     savepoints: Vec<u64>,
     created: BTreeMap<StorageId, NewStorage>,
@@ -96,7 +123,12 @@ impl Transaction {
             lock_timeout: Cell::new(None),
             fault: Cell::new(None),
             is_writer: Cell::new(false),
-            primary: RefCell::default(),
+            home: Cell::default(),
+            needs_main: Cell::default(),
+            missing: Cell::default(),
+            retry_partitions: Cell::default(),
+            primaries: RefCell::default(),
+            links: RefCell::default(),
             locks: RefCell::default(),
             buffer: RefCell::default(),
             progress: RefCell::default(),
@@ -113,9 +145,43 @@ impl Transaction {
         self.progress.borrow().isolation
     }
 
-    /// Whether this node is the database's active primary at this moment.
+    /// Chooses the partition whose primary this node must be to write. It stores the records of the session's commits.
+    pub fn set_home(&self, home: Partition) {
+        self.home.set(home);
+    }
+
+    /// The main partition, until another one is chosen.
+    pub fn home(&self) -> Partition {
+        self.home.get()
+    }
+
+    /// Whether this node is the active primary of the home partition at this moment.
     pub fn is_primary(&self) -> bool {
-        !matches!(self.storage.borrow_mut().term(), Err(Fault { primary: Some(_), .. }))
+        !matches!(self.storage.borrow_mut().term(self.home()), Err(Fault { primary: Some(_), .. }))
+    }
+
+    /// The partitions that exist.
+    pub fn partitions(&self) -> Result<Partitions> {
+        self.access(|storage| storage.partitions())
+    }
+
+    fn has_localities(&self) -> bool {
+        self.storage.borrow_mut().partitions().is_ok_and(|all| all.len() > 1)
+    }
+
+    /// Where a partition is.
+    pub fn place(&self, partition: Partition) -> Result<Place> {
+        self.access(|storage| storage.place(partition))
+    }
+
+    /// Whether something has failed since the last call because it runs only at the main partition's primary.
+    pub fn take_needs_main(&self) -> bool {
+        self.needs_main.take()
+    }
+
+    /// The partitions that reads have not found in their snapshots since the last call.
+    pub fn take_missing(&self) -> Partitions {
+        self.missing.take()
     }
 
     /// Takes what the errors since the last call have said about the primary.
@@ -127,7 +193,7 @@ impl Transaction {
     pub fn savepoint(&self) -> Savepoint {
         let position = self.buffer.borrow_mut().advance();
         self.progress.borrow_mut().savepoints.push(position);
-        Savepoint { position, locks: self.locks.borrow().transaction_count() }
+        Savepoint { position, locks: self.locks.borrow().transaction.len() }
     }
 
     /// Undoes the later writes, and releases the later locks and savepoints.
@@ -162,61 +228,104 @@ impl Transaction {
         progress.dropped.retain(|&(_, dropped_at)| dropped_at < position);
         progress.created.retain(|&id, new| {
             let is_kept = new.created_at < position;
-            if let Some(primary) = self.primary.borrow().as_ref().filter(|_| !is_kept && new.has_marker) {
-                primary.garbage.lock().push((id, 0));
+            if !is_kept && new.has_marker {
+                self.joined(Partition::MAIN).inspect(|main| main.add_garbage(id, 0));
             }
             is_kept
         });
-        progress.bytes_after_fill = 0;
+        (progress.bytes_after_fill, progress.deferred) = (0, None);
     }
 
     /// Ends the transaction without its writes.
     pub fn rollback(&self) {
+        let uncommitted = self.progress.borrow().uncommitted;
         self.end();
-        if self.is_writer.get()
-            && let Some(primary) = self.database.active()
-        {
-            // After a failure the maps stay listed, and the end of a later transaction deletes them.
-            _ = primary.collect(&mut **self.storage.borrow_mut());
+        if let Some((partition, number)) = uncommitted {
+            // The client has seen row counts that depend on these entries, and its next transaction must not precede them.
+            _ = self.storage.borrow_mut().settle(partition, Some(number));
+        }
+        if self.is_writer.get() {
+            self.collect(false);
         }
     }
 
     fn end(&self) {
         self.buffer.borrow_mut().take_all();
         self.undo(0);
-        self.progress.take();
         self.release_locks(0);
-        if !self.has_session_locks() {
-            self.primary.take();
-        }
+        self.progress.take();
+        self.primaries.borrow_mut().retain(|primary| primary.term.0 == Partition::MAIN && self.has_session_locks());
     }
 
-    /// Ties the transaction to the current primary.
-    fn join(&self) -> Result<Arc<Primary>> {
-        if !self.progress.borrow().has_joined {
-            let current = self.access(|storage| self.database.primary(storage, &*self.waiter))?;
-            if !self.has_session_locks() {
-                self.primary.replace(Some(current));
+    fn joined(&self, partition: Partition) -> Option<Arc<Primary>> {
+        self.primaries.borrow().iter().find(|primary| primary.term.0 == partition).cloned()
+    }
+
+    /// Ties the transaction to the current primary of a partition, which must be this node.
+    fn join(&self, partition: Partition) -> Result<Arc<Primary>> {
+        if !self.progress.borrow().joined.contains(partition) {
+            let current = self.access(|storage| self.database.primary(partition, storage, &*self.waiter))?;
+            if partition != Partition::MAIN || !self.has_session_locks() {
+                self.primaries.borrow_mut().retain(|primary| primary.term.0 != partition);
+                self.primaries.borrow_mut().push(current);
             }
-            self.progress.borrow_mut().has_joined = true;
+            self.progress.borrow_mut().joined |= partition;
         }
-        let primary = self.primary.borrow().clone();
-        primary.filter(|primary| !primary.has_ended()).ok_or_else(|| self.report(Fault::lost()))
+        self.joined(partition).filter(|primary| !primary.has_ended()).ok_or_else(|| self.report(Fault::lost()))
     }
 
-    /// Fails if the transaction or the session has locks of a term that is over.
-    fn check_term(&self) -> Result<()> {
-        let primary = self.primary.borrow();
-        let Some(primary) = primary.as_ref() else { return Ok(()) };
-        if self.access(|storage| storage.term())? != primary.term {
-            primary.end();
+    /// Joins a partition's primary; `None` if requests for it go to another node.
+    fn local(&self, partition: Partition) -> Result<Option<Arc<Primary>>> {
+        if self.progress.borrow().remote.contains(partition) {
+            return Ok(None);
         }
-        if primary.has_ended() { Err(self.report(Fault::lost())) } else { Ok(()) }
+        let (fault, was_joined) = (self.fault.get(), self.joined(partition).is_some());
+        match self.join(partition) {
+            Err(_) if !was_joined && self.has_localities() && !self.place(partition)?.is_primary => {
+                self.fault.set(fault);
+                self.progress.borrow_mut().remote |= partition;
+                Ok(None)
+            }
+            outcome => outcome.map(Some),
+        }
+    }
+
+    /// Joins the main partition's primary, for what cannot be requested from another node.
+    fn join_main(&self) -> Result<Arc<Primary>> {
+        if self.home() == Partition::MAIN && !self.has_remote_locks(Partition::MAIN) {
+            return self.join(Partition::MAIN);
+        }
+        self.local(Partition::MAIN)?.ok_or_else(|| {
+            self.needs_main.set(true);
+            error!(
+                FEATURE_NOT_SUPPORTED,
+                "this statement needs the primary region, but its transaction runs in another"
+            )
+            .with_hint("Make it the first statement of its transaction, or connect to the primary region.")
+        })
+    }
+
+    /// Fails if the transaction or the session has locks of a term on this node that is over.
+    fn check_term(&self) -> Result<()> {
+        for primary in self.primaries.borrow().iter() {
+            if self.access(|storage| storage.term(primary.term.0))? != primary.term {
+                primary.end();
+            }
+            if primary.has_ended() {
+                return Err(self.report(Fault::lost()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the commit of a joined partition's entries. None is discarded while the term lasts.
+    fn await_commits(&self, partition: Partition, number: Option<u64>) -> Result<()> {
+        self.access(|storage| storage.settle(partition, number)).and_then(|()| self.check_term())
     }
 
     /// A write that is not the transaction's commit. Whatever becomes of it, the transaction is not committed.
-    fn write_early(&self, write: Write<'_>) -> Result<()> {
-        let primary = self.join()?;
+    fn write_early(&self, partition: Partition, write: Write<'_>) -> Result<()> {
+        let primary = self.join(partition)?;
         self.access(|storage| match primary.write(storage, write) {
             Err(Fault { primary: Some(PrimaryFault::OutcomeUnknown), .. }) => Err(Fault::lost()),
             outcome => outcome.inspect(|()| self.is_writer.set(true)),
@@ -229,13 +338,18 @@ impl Transaction {
     }
 
     fn report(&self, fault: Fault) -> Error {
-        let is_current = |term| self.storage.borrow_mut().term().is_ok_and(|current| current == term);
-        match (fault.primary, &*self.primary.borrow()) {
-            (None, _) => {}
+        let primaries = self.primaries.borrow();
+        let is_current = |primary: &Arc<Primary>| {
+            !primary.has_ended()
+                && self.storage.borrow_mut().term(primary.term.0).is_ok_and(|term| term == primary.term)
+        };
+        match fault.primary {
+            None => {}
+            Some(PrimaryFault::NotPrimary) if primaries.is_empty() => self.fault.set(fault.primary),
             // An overloaded primary refuses a request, but still has the session's locks.
-            (Some(PrimaryFault::NotPrimary), Some(primary)) if !primary.has_ended() && is_current(primary.term) => {}
-            (Some(PrimaryFault::NotPrimary), Some(_)) => self.fault.set(Some(PrimaryFault::Lost)),
-            (other, _) => self.fault.set(other),
+            Some(PrimaryFault::NotPrimary) if primaries.iter().all(is_current) => {}
+            Some(PrimaryFault::NotPrimary) => self.fault.set(Some(PrimaryFault::Lost)),
+            other => self.fault.set(other),
         }
         fault.error
     }

@@ -1,6 +1,6 @@
 //! Committed versions of SQL databases, for readers that must not wait for writers.
 //!
-//! The rows always have the latest values. Each database's history numbers its entries (history.rs), and keeps the
+//! The rows always have the latest values. Each partition's history numbers its entries (history.rs), and keeps the
 //! values that they have replaced (images.rs). A read combines both (reads.rs). docs/internals/sql-storage.md has the
 //! reasons.
 
@@ -8,7 +8,7 @@ mod history;
 mod images;
 mod reads;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use lc_core::Dot;
@@ -16,14 +16,15 @@ use lc_crdt::{Entry, Op, key_of_row};
 use lc_policy::{SqlKey, Tables, sql_database};
 
 use super::Member;
+use super::commit::inherited_writes;
 use history::History;
 
-/// The histories of the databases that this node stores. Without any, each entry point costs one branch.
+/// The histories of the partitions that this node stores. Without any, each entry point costs one branch.
 #[derive(Default)]
 pub(crate) struct Histories {
     /// By the name of the table.
-    databases: BTreeMap<Vec<u8>, History>,
-    /// The highest number of any dropped history. A database with the same name continues above it.
+    partitions: BTreeMap<Vec<u8>, History>,
+    /// The number of the last entry, and at least the term of any dropped history.
     last_number: u64,
     /// The entry whose ops are changing the rows.
     writer: Option<Dot>,
@@ -38,16 +39,16 @@ impl Histories {
 
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.databases.is_empty()
+        self.partitions.is_empty()
     }
 
     pub(crate) fn set_tables(&mut self, region: &str, tables: &Tables) {
-        let mut before = std::mem::take(&mut self.databases);
+        let mut before = std::mem::take(&mut self.partitions);
         for table in tables.iter().filter(|table| sql_database(&table.name).is_some() && table.is_held_in(region)) {
             let name = table.name.as_bytes();
             let mut history = before.remove(name).unwrap_or_else(|| History::new(&table.name, self.last_number));
             history.set_tables(tables);
-            self.databases.insert(name.to_vec(), history);
+            self.partitions.insert(name.to_vec(), history);
         }
         for mut dropped in before.into_values() {
             dropped.interrupt();
@@ -55,16 +56,22 @@ impl Histories {
         }
     }
 
+    /// Ends the versions of the partitions whose rows have discarded writes.
+    pub(crate) fn interrupt_where(&mut self, is_affected: impl Fn(&str) -> bool) {
+        self.partitions.values_mut().filter(|history| is_affected(history.table())).for_each(History::interrupt);
+    }
+
     /// Numbers an entry, and attributes the following changes of rows to it. `samples` has an op for each key.
     pub(crate) fn begin_entry(&mut self, entry: &Entry, samples: &[Op], origin: Origin) {
         let parse = |op: &Op| Some(SqlKey::parse(op.key()?)?.1);
         let is_unpublished = entry.ops.first().and_then(parse) == Some(SqlKey::Unpublished);
+        self.last_number += 1;
         for ops in samples.chunk_by(|one, next| one.key() == next.key()) {
             if let Some(key) = ops[0].key()
                 && let Some((table, parsed)) = SqlKey::parse(key)
-                && let Some(history) = self.databases.get_mut(table)
+                && let Some(history) = self.partitions.get_mut(table)
             {
-                history.add_entry(entry.dot, origin, parsed == SqlKey::SCHEMA);
+                history.add_entry(self.last_number, entry, origin, parsed == SqlKey::SCHEMA);
                 // A deletion may remove rows in bulk, without reading them.
                 if is_unpublished || !ops.iter().all(|op| matches!(op, Op::Put { .. } | Op::Remove { .. })) {
                     history.replace_map(key);
@@ -82,13 +89,13 @@ impl Histories {
 
     /// No version includes an entry while it is in the backlog.
     pub(crate) fn set_in_backlog(&mut self, dot: Dot, is_in_backlog: bool) {
-        self.databases.values_mut().for_each(|history| history.set_in_backlog(dot, is_in_backlog));
+        self.partitions.values_mut().for_each(|history| history.set_in_backlog(dot, is_in_backlog));
     }
 
     /// Keeps the value that an element had before the current entry.
     pub(crate) fn element_changed(&mut self, row: &[u8], old: Option<&Bytes>) {
         if let Some(key) = key_of_row(row)
-            && let Some(history) = SqlKey::parse(key).and_then(|(table, _)| self.databases.get_mut(table))
+            && let Some(history) = SqlKey::parse(key).and_then(|(table, _)| self.partitions.get_mut(table))
         {
             history.element_changed(self.writer, (key, row), old);
         }
@@ -100,16 +107,17 @@ impl Histories {
 pub(crate) enum Origin {
     Own,
     Peer,
-    /// A peer, while a state transfer or a repair may leave out some of its ops.
-    PeerDuringTransfer,
 }
 
-/// Numbers another node's entry before it is applied.
+/// Numbers another node's entry before it is applied. A state transfer or a repair may leave out some of its ops.
 #[inline]
 pub(super) fn begin_arrival(member: &mut Member, entry: &Entry, samples: &[Op]) {
     if !member.records.histories.is_empty() {
-        let origin = if has_whole_rows(member) { Origin::Peer } else { Origin::PeerDuringTransfer };
-        member.records.histories.begin_entry(entry, samples, origin);
+        let tables = samples.iter().filter_map(|op| str::from_utf8(SqlKey::parse(op.key()?)?.0).ok());
+        let has_gaps = |table: &&str| !has_whole_rows(member, table);
+        let incomplete: BTreeSet<&str> = tables.filter(has_gaps).collect();
+        member.records.histories.interrupt_where(|table| incomplete.contains(table));
+        member.records.histories.begin_entry(entry, samples, Origin::Peer);
     }
 }
 
@@ -123,26 +131,28 @@ pub(super) fn advance(member: &mut Member) {
 }
 
 fn advance_each(member: &mut Member) {
-    let mut databases = std::mem::take(&mut member.records.histories.databases);
-    for history in databases.values_mut() {
-        if history.is_interrupted() && has_whole_rows(member) && !member.has_backlog() {
-            history.restart(member.last_writes_to(history.table()));
+    let mut partitions = std::mem::take(&mut member.records.histories.partitions);
+    for history in partitions.values_mut() {
+        if history.is_interrupted() && has_whole_rows(member, history.table()) && !member.has_backlog() {
+            member.records.histories.last_number += 1;
+            history.restart(member.records.histories.last_number, inherited_writes(member, history.table()));
         }
         history.advance(|table, dot| {
             // Another node sends only entries that are durable there.
             let is_durable = dot.replica != member.me || member.replicator.durable().covers(dot);
-            is_durable && dot.seq <= member.committed_upto(table, dot.replica)
+            is_durable && member.tables.named(table).is_some() && dot.seq <= member.committed_upto(table, dot.replica)
         });
     }
-    if databases.values().map(History::bytes).sum::<usize>() > IMAGE_BYTES_MAX {
-        databases.values_mut().max_by_key(|history| history.bytes()).into_iter().for_each(History::expire_oldest);
+    if partitions.values().map(History::bytes).sum::<usize>() > IMAGE_BYTES_MAX {
+        partitions.values_mut().max_by_key(|history| history.bytes()).into_iter().for_each(History::expire_oldest);
     }
-    member.records.histories.databases = databases;
+    member.records.histories.partitions = partitions;
 }
 
 /// Whether the rows are the result of exactly the applied entries.
-fn has_whole_rows(member: &Member) -> bool {
-    member.state_transfer.is_even() && !member.state_transfer.ranges.has_doubts() && !member.awaits_records()
+fn has_whole_rows(member: &Member, table: &str) -> bool {
+    let lacks_rows = member.awaits_records() && member.records.missing.touches_sql_table(table);
+    member.state_transfer.is_even() && !member.state_transfer.ranges.has_doubts() && !lacks_rows
 }
 
 /// For all databases of a node: about a million changed rows.

@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use lc_core::Dot;
 use lc_db::{Error, Operation, Txn};
-use lc_policy::SqlKey;
-use lc_sql_txn::{Change, Fault, Freshness, PrimaryFault, Storage, StorageId, Term};
+use lc_policy::{Read, SqlKey, sql_partition_table};
+use lc_sql_txn::{Change, Fault, Partition, PrimaryFault, Storage, StorageId, Term};
 
-use super::{NodeStorage, OPERATION};
+use super::{NodeStorage, OPERATION, map_key};
 use crate::Release;
 use crate::faults::refused;
 
 impl NodeStorage {
-    /// Deletes everything in the database, on its primary. End its sessions first. The descriptors go first and the
-    /// counters last, so an interruption leaves an empty database.
-    pub fn delete_all(&mut self) -> Result<(), Fault> {
-        self.term()?;
+    /// Deletes everything in a partition, on its primary. End the database's sessions first. The descriptors go first and
+    /// the counters last, so an interruption leaves an empty database.
+    pub fn delete_all(&mut self, partition: Partition) -> Result<(), Fault> {
+        self.term(partition)?;
         // A new term keeps a transaction that is still running from writing into the next database of this name.
-        let term = Term(self.term.fetch_add(1, Ordering::Relaxed) + 1);
+        let term = Term(partition, self.terms[&partition].fetch_add(1, Ordering::Relaxed) + 1);
         self.clear(term, Release::Await, StorageId::SCHEMA)?;
         let mut maps = vec![StorageId::SCHEMA];
         while let Some(&StorageId(last)) = maps.last()
-            && let Some(next) = self.link.read(Freshness::Local, |maps, _| maps.map_after(&self.table, last))?
+            && let Some(next) = self.read(partition, Read::Eventual, |maps, table| maps.map_after(&table.name, last))?
         {
             maps.push(StorageId(next));
         }
@@ -39,9 +39,9 @@ impl NodeStorage {
             while let Some(change) = changes.get(count).filter(|_| count < FILL_ROWS && bytes < FILL_BYTES) {
                 (count, bytes) = (count + 1, bytes + change.key.len() + change.value.map_or(0, <[u8]>::len));
             }
-            self.bytes_in_flight += bytes + count * self.link.key.len();
+            self.bytes_in_flight += bytes + count * self.table(term.0).key.len();
             let release = if self.bytes_in_flight > IN_FLIGHT_BYTES { Release::Await } else { Release::Skip };
-            self.append(term, release, &|txn, table| {
+            self.append(term, release, &|| (), &|txn, table| {
                 txn.change_map(&SqlKey::Unpublished.in_table(table), [(&[][..], None)].into_iter())?;
                 apply(txn, table, &changes[..count])
             })?;
@@ -50,28 +50,43 @@ impl NodeStorage {
         Ok(())
     }
 
-    pub(super) fn change(&mut self, term: Term, release: Release, changes: &[Change<'_>]) -> Result<(), Fault> {
-        self.append(term, release, &|txn, table| apply(txn, table, changes))
+    pub(super) fn change(
+        &mut self,
+        term: Term,
+        release: Release,
+        changes: &[Change<'_>],
+        when_applied: &dyn Fn(),
+    ) -> Result<(), Fault> {
+        self.append(term, release, when_applied, &|txn, table| apply(txn, table, changes))
+    }
+
+    pub(super) fn change_anchored(&mut self, term: Term, changes: &[Change<'_>]) -> Result<(), Fault> {
+        let database = self.database.clone();
+        self.append(term, Release::Await, &|| (), &|txn, anchor| {
+            txn.anchor_at(&SqlKey::Database.in_table(anchor));
+            let mut parts = changes.chunk_by(|one, next| one.storage.partition() == next.storage.partition());
+            parts.try_for_each(|part| apply(txn, &sql_partition_table(&database, part[0].storage.partition().0), part))
+        })
     }
 
     pub(super) fn clear(&mut self, term: Term, release: Release, storage: StorageId) -> Result<(), Fault> {
-        self.append(term, release, &|txn, table| txn.delete(&SqlKey::Map(storage.0).in_table(table)).map(drop))
+        self.append(term, release, &|| (), &|txn, table| txn.delete(&map_key(storage, table)).map(drop))
     }
 
     /// Returns once the rows have the entry. With [`Release::Await`], new snapshots include it too.
-    fn append(&mut self, term: Term, release: Release, run: &Run<'_>) -> Result<(), Fault> {
-        if self.term.load(Ordering::Relaxed) != term.0 {
-            // A session can collect garbage without having asked for the term.
-            self.term()?;
-        }
-        let (operation, mut appended) = (Operation { name: OPERATION, keys: &[&self.link.key] }, None);
-        let outcome = self.link.driver.perform(release, &mut |caller, engine| {
+    fn append(&mut self, term: Term, release: Release, when_applied: &dyn Fn(), run: &Run<'_>) -> Result<(), Fault> {
+        let table = self.table(term.0);
+        let is_current = || self.terms.get(&term.0).is_some_and(|current| current.load(Ordering::Relaxed) == term.1);
+        let (operation, mut appended) = (Operation { name: OPERATION, keys: &[&table.key] }, None);
+        let outcome = self.driver.perform(release, &mut |caller, engine| {
+            caller.overrides.read = Some(Read::Eventual);
             appended = caller.write(engine, operation, |txn| {
-                let is_current = self.term.load(Ordering::Relaxed) == term.0;
-                is_current.then(|| run(txn, &self.table).map(|()| txn.provisional_dot())).transpose()
+                is_current().then(|| run(txn, &table.name).map(|()| txn.provisional_dot())).transpose()
             })?;
-            if let Some((dot, false)) = &mut appended {
-                dot.seq = engine.applied().get(dot.replica);
+            match &mut appended {
+                Some((_, true)) => when_applied(),
+                Some((dot, false)) => dot.seq = engine.applied().get(dot.replica),
+                None => {}
             }
             Ok(())
         });
@@ -80,10 +95,10 @@ impl NodeStorage {
         };
         let is_visible = match &outcome {
             Ok(()) if release == Release::Skip && is_in_rows => return Ok(()),
-            Ok(()) if release == Release::Await => self.wait_for_entry(dot, COMMIT_TIMEOUT).is_ok(),
+            Ok(()) if release == Release::Await => self.wait_for_entry(term.0, dot, COMMIT_TIMEOUT).is_ok(),
             // An unknown outcome aborts every transaction, so a slow link gets more time than a Redis write gives it.
-            Ok(()) | Err(Error::NoAck { .. }) => self.wait_in_term(dot, term).is_ok(),
-            Err(_) => false,
+            // The error may also concern another partition's uncommitted write to the same map.
+            _ => self.wait_in_term(dot, term).is_ok(),
         };
         self.bytes_in_flight = 0;
         match outcome {
@@ -96,15 +111,15 @@ impl NodeStorage {
     /// Waits for the commit of an own entry. None is discarded while its term lasts.
     fn wait_in_term(&mut self, dot: Dot, term: Term) -> Result<(), Fault> {
         self.poll(COMMIT_TIMEOUT, |storage| {
-            let is_pending = storage.link.read(Freshness::Local, |maps, _| maps.is_pending(&storage.table, dot))?;
-            if storage.term()? == term { Ok((!is_pending).then_some(())) } else { Err(Fault::lost()) }
+            let is_pending = storage.is_pending(term.0, dot)?;
+            if storage.term(term.0)? == term { Ok((!is_pending).then_some(())) } else { Err(Fault::lost()) }
         })
     }
 }
 
 fn apply(txn: &mut Txn<'_>, table: &str, changes: &[Change<'_>]) -> Result<(), Error> {
     changes.chunk_by(|one, next| one.storage == next.storage).try_for_each(|of_map| {
-        let key = SqlKey::Map(of_map[0].storage.0).in_table(table);
+        let key = map_key(of_map[0].storage, table);
         txn.change_map(&key, of_map.iter().map(|change| (change.key, change.value)))
     })
 }

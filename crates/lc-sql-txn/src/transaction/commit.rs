@@ -5,94 +5,145 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_sql_types::Result;
 
+use super::writes::NewStorage;
 use super::{Isolation, Scan, Snapshot, Transaction};
-use crate::database::Primary;
 use crate::fault::not_serializable;
 use crate::read_set::Footprint;
 use crate::state::{self, CommitRecord};
-use crate::{CommitId, Direction, Fault, Freshness, KeyRange, LockMode, LockName, LockWait, StorageId, Write};
+use crate::{
+    CommitId, Direction, Fault, Freshness, KeyRange, LockMode, LockWait, Partition, Partitions, StorageId, Wanted,
+    Write,
+};
 
 impl Transaction {
     /// Ends the transaction, even if this fails. If it has written, the id and the reply are stored with its writes.
     pub fn commit(&self, id: Option<(CommitId, &[u8])>) -> Result<()> {
-        let has_locks = self.locks.borrow().transaction_count() > 0;
-        let outcome = match self.has_writes() {
+        let outcome = self.acquire_deferred().and_then(|has_changed| match self.has_writes() {
+            _ if has_changed => Err(not_serializable("concurrent update")),
             true => self.commit_writes(id),
-            false if has_locks => self.check_term(),
-            false => Ok(()),
-        };
+            false if self.has_locks() => self.confirm().and_then(|()| self.check_locks()),
+            false => self.confirm(),
+        });
         self.rollback();
         outcome
     }
 
     fn commit_writes(&self, id: Option<(CommitId, &[u8])>) -> Result<()> {
-        let primary = self.join()?;
         if self.progress.borrow().created.values().any(|new| new.is_incomplete) {
             return Err(not_serializable("a failed write"));
         }
         self.progress.borrow_mut().savepoints.clear();
-        // A small commit is applied at once, and needs fewer before-images.
-        if self.buffer.borrow().size().commit_bytes > FILL_BEFORE_COMMIT_BYTES {
+        self.progress.borrow_mut().created.values_mut().for_each(NewStorage::forget_readers);
+        let (written, size) = (self.buffer.borrow().partitions(), self.buffer.borrow().size());
+        // A small commit is applied at once, and needs fewer before-images. New maps of other partitions must not
+        // depend on the main one, which may be stored in more regions.
+        if size.commit_bytes > FILL_BEFORE_COMMIT_BYTES || !Partitions::MAIN.contains(written) {
             self.fill()?;
         }
         if let Some((id, reply)) = id {
             self.record_commit(id, reply)?;
         }
         self.update_markers();
+        self.pack_previous();
         let reads = std::mem::take(&mut self.progress.borrow_mut().reads);
         let footprint = Arc::new(Footprint { reads, writes: self.buffer.borrow_mut().take_all() });
-        let write = || self.access(|storage| primary.write(storage, Write::Commit(&footprint.writes.changes())));
+        let outcome = self.write_entry(&footprint);
         if self.isolation() == Isolation::Serializable {
-            let outcome = self.validate(&primary, &footprint).and_then(|()| write());
-            primary.committing.lock().retain(|other| !Arc::ptr_eq(other, &footprint));
-            outcome?;
-        } else {
-            write()?;
+            for primary in self.primaries.borrow().iter() {
+                primary.committing.lock().retain(|other| !Arc::ptr_eq(other, &footprint));
+            }
         }
+        outcome?;
         let mut progress = self.progress.borrow_mut();
         progress.created.clear();
+        progress.uncommitted = None;
         self.is_writer.set(true);
         // If this fails, the next primary finds the markers.
         if !progress.dropped.is_empty()
-            && let Ok(version) = self.storage.borrow_mut().version(Freshness::Local)
+            && let Some(main) = self.joined(Partition::MAIN)
+            && let Ok(version) = self.storage.borrow_mut().version(Wanted::new(Partitions::NONE, Freshness::Local))
         {
-            primary.garbage.lock().extend(progress.dropped.iter().map(|&(id, _)| (id, version.number)));
+            progress.dropped.iter().for_each(|&(id, _)| main.add_garbage(id, version.number(Partition::MAIN)));
         }
         Ok(())
+    }
+
+    fn write_entry(&self, footprint: &Arc<Footprint>) -> Result<()> {
+        let (changes, written) = (footprint.writes.changes(), footprint.writes.partitions());
+        let progress = self.progress.borrow();
+        let is_ddl = footprint.writes.map(StorageId::SCHEMA).is_some()
+            || !progress.created.is_empty()
+            || !progress.dropped.is_empty();
+        let followed = progress.uncommitted;
+        drop(progress);
+        self.check_writable(written)?;
+        let anchor = self.choose_anchor(written, is_ddl)?;
+        // Every holder of a read lease applies a write to the global partition, and so all that precedes it.
+        let involved = if is_ddl { written | (self.partitions()? & Partition::GLOBAL) } else { written };
+        let (primary, unlocked) = (self.join(anchor)?, involved - anchor - self.locks.borrow().partitions());
+        if self.has_remote_locks(anchor) {
+            return Err(self.report(Fault::lost()));
+        }
+        unlocked.iter().try_for_each(|partition| self.share_now(state::writer_lock(partition)))?;
+        if self.isolation() == Isolation::Serializable {
+            self.validate(footprint)?;
+        }
+        let others = self.locks.borrow().partitions() - anchor;
+        if !others.is_empty() || followed.is_some_and(|(partition, _)| partition != anchor) {
+            self.confirm()?;
+            return self.commit_anchored(anchor, &changes, if is_ddl { others } else { written });
+        } else if is_ddl || self.isolation() != Isolation::ReadCommitted {
+            return self.access(|storage| primary.write(storage, Write::Commit(&changes)));
+        }
+        let pass_locks_on = || primary.locks.lock().begin_commit_wait(self.owner);
+        let outcome = self.access(|storage| primary.write(storage, Write::Announced(&changes, &pass_locks_on)));
+        self.release_locks(0);
+        primary.locks.lock().end_commit_wait(self.owner);
+        outcome
     }
 
     /// New maps stop being garbage with the commit, and dropped ones become garbage.
     fn update_markers(&self) {
         let (progress, mut buffer) = (self.progress.borrow(), self.buffer.borrow_mut());
         for (id, _) in progress.created.iter().filter(|(_, new)| new.has_marker) {
-            buffer.write(state::change(&state::key(state::GARBAGE, id.0), None));
+            buffer.write(state::change(Partition::MAIN, &state::key(state::GARBAGE, id.0), None));
         }
         for &(id, _) in &progress.dropped {
-            buffer.take(id);
-            buffer.write(state::change(&state::key(state::GARBAGE, id.0), Some(state::MARKER)));
+            buffer.take_maps_of(id);
+            buffer.write(state::change(Partition::MAIN, &state::key(state::GARBAGE, id.0), Some(state::MARKER)));
         }
     }
 
-    /// Checks that the reads are still current. Concurrent commits are applied in any order, so they must be
-    /// independent in both directions.
-    fn validate(&self, primary: &Primary, footprint: &Arc<Footprint>) -> Result<()> {
+    /// Checks that the reads are still current. Concurrent commits of one partition are applied in any order, so they
+    /// must be independent in both directions.
+    fn validate(&self, footprint: &Arc<Footprint>) -> Result<()> {
         let conflict = || Err(not_serializable("read/write dependencies among transactions"));
-        let mut committing = primary.committing.lock();
-        if committing.iter().any(|other| footprint.reads_writes_of(other) || other.reads_writes_of(footprint)) {
-            return conflict();
-        }
-        committing.push(footprint.clone());
-        drop(committing);
-        let Some(since) = self.progress.borrow().version.as_ref().map(|version| version.number) else { return Ok(()) };
-        let mut previous = None;
-        for (id, range) in footprint.reads.ranges() {
-            let has_changed = |id, range: &KeyRange| self.access(|storage| storage.has_changed(since, id, range));
-            let was_dropped = || has_changed(StorageId::STATE, &KeyRange::key(&state::key(state::GARBAGE, id.0)));
-            if has_changed(id, range)? || previous.replace(id) != Some(id) && was_dropped()? {
+        let used = footprint.reads.partitions() | footprint.writes.partitions();
+        if let Some(partition) = used.only().filter(|&partition| partition != Partition::GLOBAL)
+            && let Some(primary) = self.local(partition)?
+        {
+            self.share_now(state::validation_lock(partition))?;
+            let mut committing = primary.committing.lock();
+            if committing.iter().any(|other| footprint.reads_writes_of(other) || other.reads_writes_of(footprint)) {
                 return conflict();
             }
+            committing.push(footprint.clone());
+        } else {
+            self.lock_for_validation(used, footprint.writes.partitions())?;
         }
-        Ok(())
+        match &self.progress.borrow().version {
+            Some(version) if self.has_stale_reads(&footprint.reads, version)? => conflict(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Keeps other serializable transactions from committing changes to these partitions.
+    pub(super) fn lock_for_validation(&self, used: Partitions, written: Partitions) -> Result<()> {
+        let is_shared = |partition| partition == Partition::GLOBAL && !written.contains(partition);
+        let lock =
+            |it| (state::validation_lock(it), if is_shared(it) { LockMode::Shared } else { LockMode::Exclusive });
+        let earlier_locks = self.locks.borrow().transaction.len();
+        self.lock_batch(used.iter().map(|it| (it, [lock(it)].into())).collect(), earlier_locks).map(drop)
     }
 
     /// The number and the reply of the last commit of the id's session. The answer is final: from now on, no commit
@@ -103,9 +154,12 @@ impl Transaction {
             record.fence = record.fence.max(id.number.saturating_add(1));
             self.write_record(&id.key(), &mut record);
             let writes = self.buffer.borrow_mut().take_all();
-            self.write_early(Write::Commit(&writes.changes())).map(|()| record.last)
+            self.write_early(self.home(), Write::Commit(&writes.changes())).map(|()| record.last)
         };
         let outcome = fence();
+        if let Ok(Some(_)) = outcome {
+            self.finish_for_predecessor();
+        }
         self.rollback();
         outcome
     }
@@ -122,30 +176,34 @@ impl Transaction {
     }
 
     fn lock_record(&self, key: &[u8]) -> Result<CommitRecord> {
-        self.lock(LockName::key(StorageId::STATE, key), LockMode::Exclusive, LockWait::Wait)?;
+        self.lock_local(self.home(), state::lock(self.home(), key), LockMode::Exclusive, LockWait::Wait)?;
         self.record(key)?.map_or_else(|| self.expire_records_after(key).map(|()| CommitRecord::default()), Ok)
     }
 
     fn record(&self, key: &[u8]) -> Result<Option<CommitRecord>> {
-        self.get(&Snapshot::latest(), StorageId::STATE, key)?.map(CommitRecord::decode).transpose()
+        self.get(&Snapshot::latest(), StorageId::STATE.in_partition(self.home()), key)?
+            .map(CommitRecord::decode)
+            .transpose()
     }
 
     fn write_record(&self, key: &[u8], record: &mut CommitRecord) {
         record.written_ms = self.storage.borrow().wall_ms();
-        self.buffer.borrow_mut().write(state::change(key, Some(&record.encode())));
+        self.buffer.borrow_mut().write(state::change(self.home(), key, Some(&record.encode())));
     }
 
     /// Keys are random, so each new record examines a sample of the others. That keeps the expired ones a minority.
     fn expire_records_after(&self, key: &[u8]) -> Result<()> {
         let range = KeyRange { start: key.to_vec(), ..KeyRange::prefix(&[state::COMMIT]) };
-        let mut scan = Scan::new(&Snapshot::latest(), StorageId::STATE, range, Direction::Forward);
+        let mut scan =
+            Scan::new(&Snapshot::latest(), StorageId::STATE.in_partition(self.home()), range, Direction::Forward);
         let cutoff_ms = self.storage.borrow().wall_ms().saturating_sub(RECORD_KEPT_MS);
         for _ in 0..RECORDS_SAMPLED {
             let Some((key, _)) = scan.next(self)? else { break };
             let has_expired = || self.record(key).map(|found| found.is_some_and(|found| found.written_ms < cutoff_ms));
-            let lock = || self.lock(LockName::key(StorageId::STATE, key), LockMode::Exclusive, LockWait::NoWait);
+            let lock =
+                || self.lock_local(self.home(), state::lock(self.home(), key), LockMode::Exclusive, LockWait::NoWait);
             if has_expired()? && lock()? && has_expired()? {
-                self.buffer.borrow_mut().write(state::change(key, None));
+                self.buffer.borrow_mut().write(state::change(self.home(), key, None));
             }
         }
         Ok(())

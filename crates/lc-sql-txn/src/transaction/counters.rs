@@ -4,8 +4,9 @@ use lc_sql_types::Result;
 
 use super::Transaction;
 use crate::fault::over_limit;
+use crate::peers::{Encoding, Request};
 use crate::state::{self, StateKey};
-use crate::{At, LockName, SequenceState, StorageId, Write};
+use crate::{At, Partition, Partitions, SequenceState, StorageId, Write};
 
 /// The values of a sequence.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,64 +64,104 @@ impl Counter {
 impl Transaction {
     /// An oid that no object of this database has had.
     pub fn next_oid(&self) -> Result<u32> {
-        Ok(self.next_id(0, (16_384, i32::MAX.into()), 256)? as u32)
+        self.join_main()?;
+        Ok(self.next_id(Partition::MAIN, 0, (16_384, i32::MAX.into()), 256)? as u32)
     }
 
     pub(super) fn next_storage_id(&self) -> Result<StorageId> {
-        self.next_id(1, (16, i64::MAX), 256).map(StorageId)
+        self.join_main()?;
+        self.next_id(Partition::MAIN, 1, (16, ID_MAX), 256).map(StorageId)
     }
 
-    /// A row id above all earlier ones of this database.
+    /// A row id that is unique in this database, whichever partition it is given. It grows within each home.
     pub fn next_row_id(&self) -> Result<u64> {
-        self.next_id(2, (1, i64::MAX), 1 << 18)
+        let first = i64::from(self.home().0) * (ID_MAX + 1);
+        self.next_id(self.home(), 2, (first + 1, first + ID_MAX), 1 << 18)
     }
 
-    fn next_id(&self, counter: u64, (min, max): (i64, i64), block: u64) -> Result<u64> {
+    fn next_id(&self, partition: Partition, counter: u64, (min, max): (i64, i64), block: u64) -> Result<u64> {
         let sequence = Sequence { start: min, increment: 1, min, max, cycles: false };
-        let id = self.next(state::key(state::ID_COUNTER, counter), &sequence, block)?;
+        let id = self.next(partition, state::key(state::ID_COUNTER, counter), &sequence, block)?;
         id.map(i64::unsigned_abs).ok_or_else(|| over_limit("the database has used up its ids"))
     }
 
     /// The next value of a sequence, or `None` at its end. A rollback does not return the value.
     pub fn next_value(&self, storage: StorageId, sequence: &Sequence) -> Result<Option<i64>> {
         self.mark_if_new(storage)?;
-        self.next(state::key(state::SEQUENCE, storage.0), sequence, BLOCK_MIN)
-    }
-
-    /// Moves a sequence. A rollback does not move it back.
-    pub fn set_sequence(&self, storage: StorageId, position: SequenceState) -> Result<()> {
-        self.mark_if_new(storage)?;
-        let key = state::key(state::SEQUENCE, storage.0);
-        self.exclusively(LockName::key(StorageId::STATE, &key), || {
-            self.join()?.counters.lock().remove(&key);
-            self.store_position(key, position)
+        self.through_failover(|| {
+            if self.local(Partition::MAIN)?.is_some() {
+                return Ok(self.next(Partition::MAIN, state::key(state::SEQUENCE, storage.0), sequence, BLOCK_MIN)?);
+            }
+            let key = state::key(state::SEQUENCE_MOVE, storage.0);
+            let (last_move, mut used) = (self.storage.borrow_mut().get(At::Applied, StorageId::STATE, &key)?, 0);
+            if let Some((counter, _)) = self.database.borrowed.lock().get_mut(&storage).filter(|it| it.1 == last_move) {
+                let None = counter.take(sequence) else { return Ok(Some(counter.last)) };
+                used = counter.used;
+            }
+            let count = used.clamp(BORROWED_MIN, BLOCK_MAX);
+            self.send(Partition::MAIN, &Request::Borrow { storage, sequence: *sequence, count })?;
+            let Some((first, left)) = Encoding::decode(self.receive(Partition::MAIN)?.1)? else { return Ok(None) };
+            let counter = Counter { sequence: *sequence, last: first, left, used: used + 1 };
+            self.database.borrowed.lock().insert(storage, (counter, last_move));
+            Ok(Some(first))
         })
     }
 
-    /// The position of a sequence; `None` if it was never used or set.
-    pub fn sequence_state(&self, storage: StorageId) -> Result<Option<SequenceState>> {
-        self.position_of(state::key(state::SEQUENCE, storage.0))
+    /// Gives another node a value, and up to `count` following ones.
+    pub(super) fn lend(&self, storage: StorageId, sequence: &Sequence, count: u64) -> Result<Option<(i64, u64)>> {
+        let (key, main) = (state::key(state::SEQUENCE, storage.0), self.join(Partition::MAIN)?);
+        // A new block begins with the unused values of the old one, so this loses none.
+        main.counters
+            .lock()
+            .get_mut(&key)
+            .filter(|counter| counter.left < count)
+            .into_iter()
+            .for_each(|counter| counter.left = 0);
+        let Some(first) = self.next(Partition::MAIN, key, sequence, count)? else { return Ok(None) };
+        // A short sequence must not run out here while other nodes have unused values.
+        let count = count.min(sequence.steps_left(first) / u64::from(Partition::COUNT));
+        let mut counters = main.counters.lock();
+        let counter = counters.get_mut(&key).filter(|counter| counter.last == first);
+        Ok(Some((first, counter.map_or(0, |counter| (0..count).map_while(|_| counter.take(sequence)).count() as u64))))
     }
 
-    fn position_of(&self, key: StateKey) -> Result<Option<SequenceState>> {
-        if let Some(counter) = self.join()?.counters.lock().get(&key) {
+    /// Moves a sequence. A rollback does not move it back. Other nodes drop their blocks once they have applied the move.
+    pub fn set_sequence(&self, storage: StorageId, position: SequenceState) -> Result<()> {
+        let main = self.join_main()?;
+        self.mark_if_new(storage)?;
+        let keys = [state::SEQUENCE, state::SEQUENCE_MOVE].map(|tag| state::key(tag, storage.0));
+        let values = [position.encode(), (self.storage.borrow().wall_ms(), position.value).encode().into()];
+        self.exclusively(state::lock(Partition::MAIN, &keys[0]), || {
+            main.counters.lock().remove(&keys[0]);
+            let changes = [0, 1].map(|at| state::change(Partition::MAIN, &keys[at], Some(&values[at])));
+            self.write_early(Partition::MAIN, Write::Commit(&changes))
+        })
+    }
+
+    /// The position of a sequence; `None` if it was never used or set. Other nodes know only the end of its block.
+    pub fn sequence_state(&self, storage: StorageId) -> Result<Option<SequenceState>> {
+        if self.local(Partition::MAIN)?.is_none() {
+            self.catch_up(Partitions::MAIN)?;
+        }
+        self.position_of(Partition::MAIN, state::key(state::SEQUENCE, storage.0))
+    }
+
+    fn position_of(&self, partition: Partition, key: StateKey) -> Result<Option<SequenceState>> {
+        if let Some(counter) = self.joined(partition).and_then(|primary| primary.counters.lock().get(&key).copied()) {
             return Ok(Some(SequenceState { value: counter.last, is_called: true }));
         }
-        let stored = self.access(|storage| storage.get(At::Committed, StorageId::STATE, &key))?;
+        let stored =
+            self.access(|storage| storage.get(At::Committed, StorageId::STATE.in_partition(partition), &key))?;
         stored.map(SequenceState::decode).transpose()
     }
 
-    fn store_position(&self, key: StateKey, position: SequenceState) -> Result<()> {
-        self.write_early(Write::Commit(&[state::change(&key, Some(&position.encode()))]))
-    }
-
-    fn next(&self, key: StateKey, sequence: &Sequence, block_min: u64) -> Result<Option<i64>> {
-        let primary = self.join()?;
+    fn next(&self, partition: Partition, key: StateKey, sequence: &Sequence, block_min: u64) -> Result<Option<i64>> {
+        let primary = self.join(partition)?;
         let take = || primary.counters.lock().get_mut(&key)?.take(sequence);
         if let Some(value) = take() {
             return Ok(Some(value));
         }
-        self.exclusively(LockName::key(StorageId::STATE, &key), || {
+        self.exclusively(state::lock(partition, &key), || {
             if let Some(value) = take() {
                 return Ok(Some(value));
             }
@@ -129,18 +170,21 @@ impl Transaction {
                 counter.left = 0;
                 counter.used
             });
-            let Some(first) = sequence.after(self.position_of(key)?) else { return Ok(None) };
+            let Some(first) = sequence.after(self.position_of(partition, key)?) else { return Ok(None) };
             // A restart or failover skips the rest of the block, so blocks grow only with use.
             let previous = self.progress.borrow().blocks.get(&key).copied().unwrap_or(0);
             let left = (used / 8).max(2 * previous).min(BLOCK_MAX).max(block_min).min(sequence.steps_left(first));
             self.progress.borrow_mut().blocks.insert(key, left);
             let end = first.wrapping_add(sequence.increment.wrapping_mul(left as i64));
-            self.store_position(key, SequenceState { value: end, is_called: true })?;
+            let position = SequenceState { value: end, is_called: true }.encode();
+            self.write_early(partition, Write::Commit(&[state::change(partition, &key, Some(&position))]))?;
             primary.counters.lock().insert(key, Counter { sequence: *sequence, last: first, left, used: used + 1 });
             Ok(Some(first))
         })
     }
 }
 
+const ID_MAX: i64 = (1 << 48) - 1;
 const BLOCK_MIN: u64 = 32;
+const BORROWED_MIN: u64 = 256;
 const BLOCK_MAX: u64 = 32_768;

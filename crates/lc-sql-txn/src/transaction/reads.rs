@@ -1,79 +1,14 @@
-//! Snapshots, and reads of single keys.
-
-use std::sync::Arc;
+//! Reads of single keys, and the record of what was read.
 
 use bytes::Bytes;
-use lc_sql_types::Result;
+use lc_sql_types::{Result, bail};
 
-use super::{Isolation, Transaction};
+use super::{Isolation, Snapshot, Transaction};
 use crate::fault::not_serializable;
-use crate::{At, Freshness, KeyRange, StorageId, Version};
-
-/// A committed version, and the transaction's own writes up to one moment.
-#[derive(Clone, Debug)]
-pub struct Snapshot(Option<Arc<Moment>>);
-
-#[derive(Debug)]
-pub(super) struct Moment {
-    version: Version,
-    pub position: u64,
-}
-
-impl Snapshot {
-    /// Whatever is committed at the time of each read, and all own writes.
-    pub const fn latest() -> Snapshot {
-        Snapshot(None)
-    }
-
-    pub(super) fn position(&self) -> u64 {
-        self.0.as_ref().map_or(u64::MAX, |moment| moment.position)
-    }
-}
-
-/// Identifies the contents of [`StorageId::SCHEMA`].
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct SchemaVersion {
-    /// Grows with each committed change.
-    pub committed: u64,
-    /// Identifies the session's own uncommitted changes; 0 if there are none.
-    pub own: u64,
-}
+use crate::read_set::ReadSet;
+use crate::{At, KeyRange, StorageId, Version, state};
 
 impl Transaction {
-    /// The snapshot for a statement. It does not show the writes that follow.
-    pub fn snapshot(&self, freshness: Freshness) -> Result<Snapshot> {
-        self.check_term()?;
-        if let Some(version) = self.progress.borrow().version.clone() {
-            return Ok(self.snapshot_of(version));
-        }
-        let version = self.access(|storage| storage.version(freshness))?;
-        if self.isolation() != Isolation::ReadCommitted {
-            self.progress.borrow_mut().version = Some(version.clone());
-        }
-        Ok(self.snapshot_of(version))
-    }
-
-    /// A snapshot of the latest version on this node, whatever the isolation level.
-    pub fn current(&self) -> Result<Snapshot> {
-        Ok(self.snapshot_of(self.access(|storage| storage.version(Freshness::Local))?))
-    }
-
-    /// The same committed version, with all own writes so far.
-    pub fn refreshed(&self, snapshot: &Snapshot) -> Snapshot {
-        snapshot.0.as_ref().map_or(Snapshot::latest(), |moment| self.snapshot_of(moment.version.clone()))
-    }
-
-    fn snapshot_of(&self, version: Version) -> Snapshot {
-        Snapshot(Some(Arc::new(Moment { version, position: self.buffer.borrow().position() })))
-    }
-
-    /// Two snapshots with equal versions show the same descriptors.
-    pub fn schema_version(&self, snapshot: &Snapshot) -> Result<SchemaVersion> {
-        let Some(moment) = &snapshot.0 else { return self.schema_version(&self.current()?) };
-        let last = self.buffer.borrow().map(StorageId::SCHEMA).and_then(|map| map.last_before(moment.position));
-        Ok(SchemaVersion { committed: moment.version.schema, own: last.map_or(0, |position| position + 1) })
-    }
-
     /// The value of a key.
     pub fn get(&self, snapshot: &Snapshot, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>> {
         let source = self.source(snapshot, storage)?;
@@ -81,7 +16,7 @@ impl Transaction {
             return Ok(own.map(Bytes::copy_from_slice));
         }
         let Some(at) = source else { return Ok(None) };
-        self.note_read(at, storage, || KeyRange::key(key));
+        self.note_read(snapshot, at, storage, &|| KeyRange::key(key))?;
         self.access(|stored| stored.get(at, storage, key))
     }
 
@@ -99,7 +34,10 @@ impl Transaction {
         if self.buffer.borrow().map(storage).is_some_and(|map| map.get(key, snapshot.position()).is_some()) {
             return Ok(false);
         }
-        self.note_read(At::Version(since), storage, || KeyRange::key(key));
+        self.note_read(snapshot, At::Version(since), storage, &|| KeyRange::key(key))?;
+        let version =
+            snapshot.0.as_ref().map(|it| &it.version).filter(|it| it.partitions.contains(storage.partition()));
+        self.note_check(version, storage, &|| KeyRange::key(key))?;
         match self.access(|stored| stored.has_changed(since, storage, &KeyRange::key(key)))? {
             true if self.isolation() != Isolation::ReadCommitted => Err(not_serializable("concurrent update")),
             has_changed => Ok(has_changed),
@@ -114,34 +52,77 @@ impl Transaction {
 
     /// Whether the transaction has one snapshot for all statements, and others have changed a map since.
     pub fn is_outdated(&self, storage: StorageId) -> Result<bool> {
-        let since = self.progress.borrow().version.as_ref().map(|version| version.number);
-        let Some(since) = since.filter(|_| !self.progress.borrow().created.contains_key(&storage)) else {
+        let (progress, partition) = (self.progress.borrow(), storage.partition());
+        let version = progress.version.as_ref().filter(|version| version.partitions.contains(partition));
+        let Some(version) = version.filter(|_| !progress.created.contains_key(&storage.base())) else {
             return Ok(false);
         };
+        let since = version.number(partition);
         self.access(|stored| stored.has_changed(since, storage, &KeyRange::all()))
     }
 
     /// Keeps a new map readable for a snapshot, however much is written before its first read.
     pub fn will_read(&self, snapshot: &Snapshot, storage: StorageId) -> Result<()> {
-        self.source(snapshot, storage).map(drop)
+        let created = &mut self.progress.borrow_mut().created;
+        created.get_mut(&storage.base()).map_or(Ok(()), |new| new.read(snapshot.0.as_ref()).map(drop))
     }
 
     /// Where a snapshot finds the rows that are not in the buffer; `None` if there are none.
     pub(super) fn source(&self, snapshot: &Snapshot, storage: StorageId) -> Result<Option<At>> {
-        match self.progress.borrow_mut().created.get_mut(&storage) {
-            Some(new) => Ok(new.read(snapshot.0.as_ref())?.then_some(At::Applied)),
-            None => Ok(Some(snapshot.0.as_ref().map_or(At::Committed, |moment| At::Version(moment.version.number)))),
+        let (progress, partition) = (&mut *self.progress.borrow_mut(), storage.partition());
+        if let Some(new) = progress.created.get_mut(&storage.base()) {
+            return Ok(
+                (new.read(snapshot.0.as_ref())? || new.filled_elsewhere.contains(partition)).then_some(At::Applied)
+            );
         }
+        let version = match (&snapshot.0, progress.uncommitted) {
+            (None, Some((followed, number))) if followed == partition => return Ok(Some(At::AtLeast(number))),
+            (None, _) => return Ok(Some(At::Committed)),
+            (Some(moment), _) if moment.is_current || storage == StorageId::SCHEMA => &moment.version,
+            // A cursor continues at the version that has replaced its own.
+            (Some(moment), _) => progress.version.as_ref().unwrap_or(&moment.version),
+        };
+        if !version.partitions.contains(partition) && storage != StorageId::SCHEMA {
+            self.missing.set(self.missing.get() | partition);
+            bail!(SERIALIZATION_FAILURE, "the statement needs rows of a region that its snapshot does not include");
+        }
+        Ok(Some(At::Version(version.number(partition))))
     }
 
-    pub(super) fn note_read(&self, at: At, storage: StorageId, range: impl FnOnce() -> KeyRange) {
-        let mut progress = self.progress.borrow_mut();
-        // Locks protect descriptors, and whatever is read at a later version than the transaction's.
-        if progress.isolation == Isolation::Serializable
-            && storage != StorageId::SCHEMA
-            && matches!((at, &progress.version), (At::Version(number), Some(version)) if number == version.number)
-        {
-            progress.reads.add(storage, range());
+    /// Call this before a read of [`Snapshot::latest`].
+    pub(super) fn note_read(
+        &self,
+        snapshot: &Snapshot,
+        at: At,
+        id: StorageId,
+        range: &dyn Fn() -> KeyRange,
+    ) -> Result<()> {
+        match &snapshot.0 {
+            // Locks protect descriptors and new maps.
+            _ if id == StorageId::SCHEMA || matches!(at, At::Applied) => {}
+            None => self.note_check(None, id, range)?,
+            Some(moment) if moment.is_current => self.note_check(Some(&moment.version), id, range)?,
+            Some(_) if self.isolation() == Isolation::ReadCommitted => {}
+            Some(_) => self.progress.borrow_mut().reads.add(id, range(), READ_SET_BYTES_MAX),
         }
+        Ok(())
+    }
+
+    /// Whether a later write has changed or dropped anything that was read at a version.
+    pub(super) fn has_stale_reads(&self, reads: &ReadSet, version: &Version) -> Result<bool> {
+        let has_changed = |id: StorageId, range: &KeyRange| {
+            self.access(|storage| storage.has_changed(version.number(id.partition()), id, range))
+        };
+        let mut previous = None;
+        for (id, range) in reads.ranges() {
+            let was_dropped =
+                || has_changed(StorageId::STATE, &KeyRange::key(&state::key(state::GARBAGE, id.base().0)));
+            if has_changed(id, range)? || previous.replace(id) != Some(id) && was_dropped()? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
+
+const READ_SET_BYTES_MAX: usize = 512 << 10;

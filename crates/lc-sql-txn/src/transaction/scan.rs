@@ -56,8 +56,12 @@ impl Scan {
             transaction.waiter.check_interrupt()?;
         }
         if let Some(at) = transaction.source(&self.snapshot, storage)? {
+            if self.snapshot.0.is_none() {
+                transaction.note_read(&self.snapshot, at, storage, &|| self.remaining.clone())?;
+            }
             transaction.access(|stored| stored.scan(at, storage, &self.remaining, direction, &mut self.page))?;
-            transaction.note_read(at, storage, || self.remaining.before(self.page.edge.as_deref(), direction));
+            let covered = || self.remaining.before(self.page.edge.as_deref(), direction);
+            transaction.note_read(&self.snapshot, at, storage, &covered)?;
         }
         if let Some(map) = transaction.buffer.borrow().map(storage).filter(|map| map.positions().0 < position) {
             let covered = self.remaining.before(self.page.edge.as_deref(), direction);

@@ -2,14 +2,17 @@
 
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use lc_sql_types::Result;
 
 use super::Transaction;
-use super::reads::Moment;
+use super::snapshots::Moment;
 use crate::fault::over_limit;
-use crate::{Change, KEY_BYTES_MAX, StorageId, Write, state};
+use crate::peers::{OwnedChange, Request};
+use crate::{Change, KEY_BYTES_MAX, Partition, Partitions, StorageId, Write, state};
 
-/// A map that the transaction has created.
+/// The maps of a table or index that the transaction has created.
+#[derive(Default)]
 pub(super) struct NewStorage {
     pub created_at: u64,
     /// Whether it is stored as garbage, so that it is deleted unless the commit removes that marker.
@@ -18,11 +21,23 @@ pub(super) struct NewStorage {
     pub is_incomplete: bool,
     /// The positions of the first and the last write that have left the buffer.
     filled: Option<(u64, u64)>,
+    /// The partitions in which tasks may have stored rows.
+    pub filled_elsewhere: Partitions,
     /// The snapshots that have read it. Stored rows have no positions, so later writes stay in the buffer for them.
     readers: Vec<Weak<Moment>>,
 }
 
 impl NewStorage {
+    /// The coordinator's maps, as a task sees them.
+    pub(super) fn stored(created_at: u64) -> NewStorage {
+        let filled = Some((created_at, created_at));
+        NewStorage { created_at, has_marker: true, filled, ..NewStorage::default() }
+    }
+
+    pub(super) fn forget_readers(&mut self) {
+        self.readers.clear();
+    }
+
     /// Notes a read, and returns whether it sees the stored rows.
     pub(super) fn read(&mut self, moment: Option<&Arc<Moment>>) -> Result<bool> {
         let Some(moment) = moment else { return Ok(self.filled.is_some()) };
@@ -70,8 +85,13 @@ impl Transaction {
                 return Err(over_limit(format!("{what} size {bytes} exceeds maximum {max}")));
             }
         }
-        if !self.progress.borrow().has_joined {
-            self.join()?;
+        if change.storage == StorageId::SCHEMA {
+            self.join_main()?;
+        } else if !self.progress.borrow().writable.contains(change.storage.partition()) {
+            self.join(self.home())?;
+            if !self.is_new(change.storage) {
+                self.check_writable(change.storage.partition().into())?;
+            }
         }
         self.buffer.borrow_mut().write(change);
         let memory_bytes = self.buffer.borrow().size().memory_bytes;
@@ -89,6 +109,16 @@ impl Transaction {
         Ok(())
     }
 
+    /// A commit is stored on this node, so it can change only the partitions that the session may read.
+    pub(super) fn check_writable(&self, partitions: Partitions) -> Result<()> {
+        let unchecked = partitions - self.progress.borrow().writable - Partition::MAIN;
+        for partition in unchecked.iter() {
+            self.place(partition).and_then(|place| if place.is_readable { Ok(()) } else { Err(place.refusal()) })?;
+        }
+        self.progress.borrow_mut().writable |= partitions;
+        Ok(())
+    }
+
     fn is_too_large(&self) -> bool {
         !self.has_space(0) || self.buffer.borrow().size().memory_bytes > MEMORY_BYTES_MAX
     }
@@ -103,9 +133,9 @@ impl Transaction {
         Ok(self.has_space(bytes) || self.fill().map(|()| self.has_space(bytes))?)
     }
 
-    /// What the buffered writes to a map add to the commit.
+    /// What the buffered writes to a table or index add to the commit.
     pub fn commit_bytes(&self, storage: StorageId) -> usize {
-        self.buffer.borrow().map(storage).map_or(0, |map| map.commit_bytes())
+        self.buffer.borrow().maps_of(storage).map(|(_, map)| map.commit_bytes()).sum()
     }
 
     /// Whether a commit would change anything.
@@ -114,56 +144,110 @@ impl Transaction {
         !self.buffer.borrow().is_empty() || !progress.created.is_empty() || !progress.dropped.is_empty()
     }
 
-    /// A new, empty map.
+    /// A new, empty map in every partition.
     pub fn create_storage(&self) -> Result<StorageId> {
         let (id, created_at) = (self.next_storage_id()?, self.buffer.borrow_mut().advance());
-        let new = NewStorage { created_at, has_marker: false, is_incomplete: false, filled: None, readers: Vec::new() };
+        let new = NewStorage { created_at, ..NewStorage::default() };
         self.progress.borrow_mut().created.insert(id, new);
         Ok(id)
     }
 
-    /// Deletes a map after the commit, once no snapshot needs it.
+    /// Deletes a map in every partition after the commit, once no snapshot needs it.
     pub fn drop_storage(&self, storage: StorageId) -> Result<()> {
-        self.join()?;
-        self.progress.borrow_mut().dropped.push((storage, self.buffer.borrow_mut().advance()));
+        self.join_main()?;
+        self.progress.borrow_mut().dropped.push((storage.base(), self.buffer.borrow_mut().advance()));
         Ok(())
     }
 
     /// Whether the map was created since the last savepoint, so that any amount can be written to it.
     pub fn is_new(&self, storage: StorageId) -> bool {
         let progress = self.progress.borrow();
-        progress.created.get(&storage).is_some_and(|new| progress.savepoints.last() < Some(&new.created_at))
+        progress.created.get(&storage.base()).is_some_and(|new| progress.savepoints.last() < Some(&new.created_at))
     }
 
     /// Moves the writes to new maps from the buffer to the storage.
     pub(super) fn fill(&self) -> Result<()> {
         let new: Vec<StorageId> = self.progress.borrow().created.keys().copied().collect();
         for id in new.into_iter().filter(|&id| self.is_new(id)) {
-            let Some((first, last)) = self.buffer.borrow().map(id).map(|map| map.positions()) else { continue };
+            let span = |one: (u64, u64), other: (u64, u64)| (one.0.min(other.0), one.1.max(other.1));
+            let positions = self.buffer.borrow().maps_of(id).map(|(_, map)| map.positions()).reduce(span);
+            let Some((first, last)) = positions else { continue };
             let filled = (self.progress.borrow().created[&id].filled.map_or(first, |(first, _)| first), last);
             if !self.progress.borrow().created[&id].can_fill(filled) {
                 continue;
             }
             self.mark_if_new(id)?;
             self.progress.borrow_mut().created.entry(id).and_modify(|new| new.filled = Some(filled));
-            let map = self.buffer.borrow_mut().take(id).unwrap_or_default();
-            self.write_early(Write::Fill(&map.changes(id).collect::<Vec<_>>())).inspect_err(|_| {
-                _ = self.progress.borrow_mut().created.entry(id).and_modify(|new| new.is_incomplete = true)
-            })?;
+            let maps = self.buffer.borrow_mut().take_maps_of(id);
+            maps.iter().try_for_each(|(id, map)| self.fill_map(id.partition(), map.changes(*id))).inspect_err(
+                |_| _ = self.progress.borrow_mut().created.entry(id).and_modify(|new| new.is_incomplete = true),
+            )?;
         }
         self.progress.borrow_mut().bytes_after_fill = self.buffer.borrow().size().memory_bytes;
         Ok(())
+    }
+
+    fn fill_map<'a>(&self, partition: Partition, changes: impl Iterator<Item = Change<'a>>) -> Result<()> {
+        if self.progress.borrow().participant_locks.is_some() && partition != self.home() {
+            return Err(over_limit("this change of a restricted table cannot follow a savepoint; commit first"));
+        }
+        self.share_now(state::writer_lock(partition))?;
+        if self.local(partition)?.is_some() {
+            return self.write_early(partition, Write::Fill(&changes.collect::<Vec<_>>()));
+        }
+        let mut changes = changes.peekable();
+        while changes.peek().is_some() {
+            let (mut part, mut bytes) = (Vec::new(), 0);
+            while let Some(change) = changes.next_if(|_| bytes < FILL_BYTES) {
+                bytes += change.key.len() + change.value.map_or(0, <[u8]>::len);
+                part.push(owned(change));
+            }
+            self.call(partition, &Request::Fill { changes: part }).map_err(|fault| self.report_participant(fault))?;
+        }
+        Ok(())
+    }
+
+    /// Runs a task at a partition's primary. It can read and fill this transaction's new maps. After DDL it sees the
+    /// other writes too, as far as their placement allows.
+    pub fn run_task(&self, partition: Partition, task: impl Into<Bytes>) -> Result<Vec<u8>> {
+        let created: Vec<StorageId> = self.progress.borrow().created.keys().copied().collect();
+        if !created.is_empty() {
+            self.fill()?;
+            let written = self.buffer.borrow().partitions();
+            self.check_writable(written & partition)?;
+            self.share_now(state::writer_lock(partition))?;
+        }
+        for &id in &created {
+            self.mark_if_new(id)?;
+            // Reads of that partition must be refused from now on, instead of finding the map empty.
+            self.progress.borrow_mut().created.entry(id).and_modify(|new| new.filled_elsewhere |= partition);
+        }
+        let (buffer, place, mut changes) = (self.buffer.borrow(), self.place(partition)?, Vec::new());
+        for id in buffer.storages().filter(|_| buffer.map(StorageId::SCHEMA).is_some()) {
+            if place.is_within(&self.place(id.partition())?) {
+                changes.extend(buffer.map(id).into_iter().flat_map(|map| map.changes(id)).map(owned));
+            }
+        }
+        let request = Request::Task { task: task.into(), changes, created, position: self.access(|it| it.position())? };
+        self.through_failover(|| self.call(partition, &request)).map(Vec::from)
     }
 
     /// Call this before anything of a map is stored ahead of the commit.
     pub(super) fn mark_if_new(&self, id: StorageId) -> Result<()> {
         if self.progress.borrow().created.get(&id).is_some_and(|new| !new.has_marker) {
             let key = state::key(state::GARBAGE, id.0);
-            self.write_early(Write::Note(&[state::change(&key, Some(state::MARKER))]))?;
+            let marker = [state::change(Partition::MAIN, &key, Some(state::MARKER))];
+            // A failover of the main partition must not leave rows without a marker in another one.
+            let write = if self.has_localities() { Write::Commit(&marker) } else { Write::Note(&marker) };
+            self.write_early(Partition::MAIN, write)?;
             self.progress.borrow_mut().created.entry(id).and_modify(|new| new.has_marker = true);
         }
         Ok(())
     }
+}
+
+fn owned(Change { storage, key, value }: Change<'_>) -> OwnedChange {
+    (storage, (Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice)))
 }
 
 const VALUE_BYTES_MAX: usize = 8 << 20;

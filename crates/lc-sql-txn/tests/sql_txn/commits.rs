@@ -66,10 +66,11 @@ fn the_stored_records_have_the_documented_form() {
     session.set_sequence(world.map, SequenceState { value: -2, is_called: false }).unwrap();
     session.drop_storage(world.map).unwrap();
     session.commit(Some((CommitId { session: 7, number: 9 }, b"ok"))).unwrap();
-    let expected: [(&[u8], &[u8]); 4] = [
-        (b"c\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x07", b"\x01\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x09ok"),
+    let expected: [(&[u8], &[u8]); 5] = [
+        (b"c\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x07", b"\x01\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x09ok"),
         (b"g\0\0\0\0\0\0\0\x10", b"\x01"),
         (b"i\0\0\0\0\0\0\0\x01", b"\x01\0\0\0\0\0\0\x01\x10\x01"),
+        (b"m\0\0\0\0\0\0\0\x10", b"\x01\0\0\0\0\0\0\0\x04\xff\xff\xff\xff\xff\xff\xff\xfe"),
         (b"s\0\0\0\0\0\0\0\x10", b"\x01\xff\xff\xff\xff\xff\xff\xff\xfe\0"),
     ];
     let stored = drain(&session, Scan::new(&snapshot(&session), StorageId(1), KeyRange::all(), Direction::Forward));

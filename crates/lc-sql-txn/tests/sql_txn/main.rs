@@ -2,6 +2,7 @@
 
 mod commits;
 mod locks;
+mod partitions;
 mod reads;
 
 use std::sync::Arc;

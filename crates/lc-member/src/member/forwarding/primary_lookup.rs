@@ -3,7 +3,7 @@
 use lc_core::NodeId;
 use lc_crdt::Op;
 use lc_db::{LockMode, check_clears, fail_over_separately, needs_coordinator, primary_of};
-use lc_policy::Primary;
+use lc_policy::{Primary, SqlKey, sql_database, table_of};
 use lc_repl::Time;
 
 use crate::member::Member;
@@ -24,6 +24,14 @@ impl Member {
         }
         if ops.iter().any(|op| matches!(op, Op::Clear { .. })) {
             return check_clears(&self.tables);
+        }
+        if let Some(Op::Anchor { table }) = ops.first()
+            && let Some(anchor) = str::from_utf8(table).ok().filter(|table| sql_database(table).is_some())
+        {
+            // The database's other partitions have prepared the transaction's locks.
+            let own = bytes::Bytes::from(SqlKey::Database.in_table(anchor));
+            let foreign = ops.iter().filter_map(Op::key).filter(|key| table_of(key) != table_of(&own));
+            return foreign.chain([&own]).try_for_each(|key| self.check_keys(&[key], LockMode::Exclusive));
         }
         ops.iter().filter_map(Op::key).try_for_each(|key| self.check_keys(&[key], LockMode::Exclusive))
     }

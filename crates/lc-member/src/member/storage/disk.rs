@@ -179,7 +179,7 @@ fn only_remove(ops: &[Op]) -> bool {
     let is_note = |op: &Op| is_reply(op) || lc_db::is_stream_total(op);
     // `DROP TABLE` frees space by changing a database's descriptors and counters, which are small.
     let is_sql_metadata =
-        |op: &Op| matches!(op.key().and_then(|key| SqlKey::parse(key)), Some((_, SqlKey::Map(0 | 1))));
+        |op: &Op| matches!(op.key().and_then(|key| SqlKey::parse(key)), Some((_, SqlKey::Map(0..=3))));
     ops.iter().all(|op| removes(op) || is_sql_metadata(op))
         || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)
 }

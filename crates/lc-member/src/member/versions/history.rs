@@ -1,4 +1,4 @@
-//! The numbered entries of one database, and the versions that readers hold.
+//! The numbered entries of one partition, and the versions that readers hold.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,7 +6,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use lc_core::{Dot, NodeId, VersionVector};
-use lc_db::{MapAt, MapError, Versions};
+use lc_crdt::Entry;
+use lc_db::{MapAt, MapError, MapVersion, PinnedVersion, Versions};
 use lc_policy::{Ack, DiscardedRange, Primary, SqlKey, Tables};
 
 use super::Origin;
@@ -18,8 +19,9 @@ pub(super) struct History {
     home: Home,
     /// The first version since the history was interrupted; `None` while it is.
     first: Option<u64>,
-    /// The writes that the version `first` may include, until they are known to be committed.
-    inherited: Vec<Dot>,
+    /// The writes that the version `first` may include, until they are known to be committed. Each has the table whose
+    /// rule commits it.
+    inherited: Vec<(Arc<str>, Dot)>,
     /// The entries after `committed`.
     pending: VecDeque<Pending>,
     applied: u64,
@@ -27,6 +29,10 @@ pub(super) struct History {
     committed_dot: Option<Dot>,
     schema: u64,
     last_of_peer: u64,
+    /// [`Versions::anchored`], and the last such entry that changes the schema.
+    last_anchored: (u64, u64),
+    /// The last entry that keeps [`Versions::has_plain_tail`] false until it is committed.
+    last_not_plain: u64,
     term: Arc<AtomicU64>,
     /// Held by the readers of `committed`.
     pin: Arc<()>,
@@ -49,6 +55,8 @@ struct Home {
 struct Pending {
     number: u64,
     dot: Dot,
+    anchor: Option<Box<str>>,
+    pin: Arc<()>,
     changes_schema: bool,
     is_in_backlog: bool,
 }
@@ -111,26 +119,36 @@ impl History {
     }
 
     /// Makes the present rows the first version. It is readable once these writes are committed.
-    pub(super) fn restart(&mut self, inherited: Vec<Dot>) {
-        self.applied += 1;
+    pub(super) fn restart(&mut self, number: u64, inherited: Vec<(Arc<str>, Dot)>) {
+        self.applied = number;
         (self.first, self.inherited) = (Some(self.applied), inherited);
         (self.committed, self.schema, self.committed_dot) = (self.applied, self.applied, None);
     }
 
     /// Called for each key of an entry.
-    pub(super) fn add_entry(&mut self, dot: Dot, origin: Origin, changes_schema: bool) {
-        if origin == Origin::PeerDuringTransfer || self.is_interrupted() {
+    pub(super) fn add_entry(&mut self, number: u64, entry: &Entry, origin: Origin, changes_schema: bool) {
+        if self.is_interrupted() {
             return self.interrupt();
         }
-        if let Some(last) = self.pending.back_mut().filter(|last| last.dot == dot) {
-            last.changes_schema |= changes_schema;
-            return;
+        let (dot, anchor) = (entry.dot, entry.anchor());
+        match self.pending.back_mut().filter(|last| last.number == number) {
+            Some(last) => last.changes_schema |= changes_schema,
+            None => {
+                let (anchor, pin) = (anchor.map(Box::from), Arc::default());
+                self.pending.push_back(Pending { number, dot, anchor, pin, changes_schema, is_in_backlog: false });
+            }
         }
-        self.applied += 1;
-        self.pending.push_back(Pending { number: self.applied, dot, changes_schema, is_in_backlog: false });
-        if origin != Origin::Own {
-            self.last_of_peer = self.applied;
+        self.applied = number;
+        let is_of_primary = anchor.is_none_or(|anchor| anchor == self.table);
+        if is_of_primary && origin != Origin::Own {
+            self.last_of_peer = number;
             self.end_term();
+        }
+        if anchor.is_some() && !(is_of_primary && origin == Origin::Own) {
+            self.last_anchored = (number, if changes_schema { number } else { self.last_anchored.1 });
+        }
+        if anchor.is_some() || changes_schema || origin != Origin::Own {
+            self.last_not_plain = number;
         }
     }
 
@@ -142,6 +160,7 @@ impl History {
     pub(super) fn set_in_backlog(&mut self, dot: Dot, is_in_backlog: bool) {
         if let Some(pending) = self.pending.iter_mut().rfind(|pending| pending.dot == dot) {
             pending.is_in_backlog = is_in_backlog;
+            self.last_not_plain = self.last_not_plain.max(pending.number);
         }
     }
 
@@ -160,11 +179,13 @@ impl History {
     }
 
     pub(super) fn advance(&mut self, is_committed: impl Fn(&str, Dot) -> bool) {
-        self.inherited.retain(|&dot| !is_committed(&self.table, dot));
-        while let Some(next) = self.pending.front().filter(|it| !it.is_in_backlog && is_committed(&self.table, it.dot))
-        {
-            if Arc::strong_count(&self.pin) > 1 {
-                self.pins.push((self.committed, Arc::downgrade(&std::mem::take(&mut self.pin))));
+        self.inherited.retain(|(table, dot)| !is_committed(table, *dot));
+        let is_due =
+            |it: &&Pending| !it.is_in_backlog && is_committed(it.anchor.as_deref().unwrap_or(&self.table), it.dot);
+        while let Some(next) = self.pending.front().filter(is_due) {
+            let earlier = std::mem::replace(&mut self.pin, next.pin.clone());
+            if Arc::strong_count(&earlier) > 1 {
+                self.pins.push((self.committed, Arc::downgrade(&earlier)));
             }
             (self.committed, self.committed_dot) = (next.number, Some(next.dot));
             if next.changes_schema {
@@ -204,17 +225,35 @@ impl History {
             applied: self.applied,
             committed: self.committed,
             committed_dot: self.committed_dot,
-            pin: &self.pin,
             oldest: self.oldest(),
-            schema: self.schema,
+            schema: self.schema.max(self.last_anchored.1),
+            anchored: self.last_anchored.0,
+            has_plain_tail: self.last_not_plain <= self.committed,
             shown_elsewhere: if self.home.has_read_leases { self.applied } else { self.last_of_peer },
             term: &self.term,
         })
     }
 
+    pub(super) fn pin(&self, number: u64) -> Result<PinnedVersion<'_>, MapError> {
+        self.first_readable()?;
+        let committed = PinnedVersion { number: self.committed, schema: self.schema, pin: &self.pin };
+        Ok(self.pending.iter().take_while(|it| it.number <= number).fold(committed, |before, it| PinnedVersion {
+            number: it.number,
+            schema: if it.changes_schema { it.number } else { before.schema },
+            pin: &it.pin,
+        }))
+    }
+
     /// The number of a read's version, if the map can be read at it.
     pub(super) fn resolve(&self, map: MapAt<'_>) -> Result<u64, MapError> {
-        let version = map.version.unwrap_or(self.committed);
+        let version = match map.version {
+            MapVersion::Exactly(number) => number,
+            MapVersion::AtLeast(number) => number.max(self.committed),
+            MapVersion::Committed if self.committed < self.last_anchored.0 => {
+                return Err(MapError::Behind(self.last_anchored.0));
+            }
+            MapVersion::Committed => self.committed,
+        };
         if version < self.first_readable()? || self.replaced.get(map.key).is_some_and(|&first| version < first) {
             return Err(MapError::Replaced);
         }

@@ -5,7 +5,7 @@ use std::iter::Peekable;
 use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::{Cell, Head, Kind, RowError, element_prefix, element_row, head_row, key_of_row, past};
-use lc_db::{MapAt, MapError, Names, VersionedMaps, Versions};
+use lc_db::{MapAt, MapError, Names, PinnedVersion, VersionedMaps, Versions};
 use lc_policy::{SqlKey, Writers};
 
 use super::history::History;
@@ -16,6 +16,14 @@ use crate::member::forwarding::primary_lookup::Executor;
 impl VersionedMaps for Member {
     fn versions(&self, table: &str) -> Result<Versions<'_>, MapError> {
         history(self, table)?.versions()
+    }
+
+    fn pin(&self, table: &str, number: u64) -> Result<PinnedVersion<'_>, MapError> {
+        history(self, table)?.pin(number)
+    }
+
+    fn has_lease(&self, key: &[u8]) -> bool {
+        self.is_sole_writer(key) && self.holds_lease() || self.holds_read_lease(&[key])
     }
 
     fn is_pending(&self, table: &str, dot: Dot) -> Result<bool, MapError> {
@@ -88,7 +96,7 @@ impl VersionedMaps for Member {
 }
 
 fn history<'a>(member: &'a Member, table: &str) -> Result<&'a History, MapError> {
-    member.records.histories.databases.get(table.as_bytes()).ok_or(MapError::NoDatabase)
+    member.records.histories.partitions.get(table.as_bytes()).ok_or(MapError::NoDatabase)
 }
 
 fn rows_of(key: &[u8], (from, to): Names<'_>) -> [Vec<u8>; 2] {

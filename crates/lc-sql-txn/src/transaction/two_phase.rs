@@ -1,0 +1,201 @@
+//! The commit over several partitions. docs/internals/sql-regions.md numbers its rules.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_sql_types::{Result, bail};
+
+use super::Transaction;
+use crate::database::{Prepared, records};
+use crate::fault::over_limit;
+use crate::peers::{Encoding, Lock, Request};
+use crate::{At, StorageId, Wanted, Write};
+use crate::{Change, Fault, Freshness, LockMode, LockName, LockWait, Partition, Partitions, PrimaryFault};
+
+impl Transaction {
+    /// A partition of this node whose regions all store the whole entry. Otherwise a failover could keep half of it.
+    pub(super) fn choose_anchor(&self, written: Partitions, is_ddl: bool) -> Result<Partition> {
+        let progress = self.progress.borrow();
+        // Only the main partition's term keeps new maps from being deleted as garbage.
+        let here = if is_ddl { Partitions::MAIN } else { (progress.joined - progress.remote) | self.home() };
+        if let Some(only) = written.only().filter(|&only| here.contains(only)) {
+            return Ok(only);
+        }
+        let places = written.iter().map(|partition| self.place(partition)).collect::<Result<Vec<_>>>()?;
+        let mut is_lossy = places.iter().any(|place| place.is_lossy);
+        for candidate in (here & written).iter().chain(here.iter()) {
+            let anchor = self.place(candidate)?;
+            if places.iter().all(|place| anchor.is_within(place) && !anchor.is_lossy && !place.is_lossy) {
+                return Ok(candidate);
+            }
+            is_lossy |= anchor.is_lossy;
+        }
+        let rule = match is_lossy {
+            true => "ack=local, so a failover could discard a part of it",
+            false if is_ddl => "a restricted placement, and it also changes the schema",
+            false => "a placement that does not include all regions of its coordinator",
+        };
+        bail!(FEATURE_NOT_SUPPORTED, "the transaction cannot span primaries: some of its rows have {rule}; split it")
+    }
+
+    /// Rules 2 to 5. The client waits for the partitions in `awaited`.
+    pub(super) fn commit_anchored(&self, anchor: Partition, changes: &[Change<'_>], awaited: Partitions) -> Result<()> {
+        let (primary, others) = (self.join(anchor)?, self.locks.borrow().partitions() - anchor);
+        let (unique, wall_ms) = (self.database.new_owner(self.owner.session), self.storage.borrow().wall_ms());
+        let id = [&[anchor.0][..], &wall_ms.to_be_bytes(), &unique.session.to_be_bytes(), &unique.id.to_be_bytes()];
+        let attempt = Bytes::from(id.concat());
+        self.lock_local(anchor, attempt_lock(&attempt).1, LockMode::Exclusive, LockWait::Wait)?;
+        if let Err(fault) = self.prepare_all(others, &attempt) {
+            self.release_locks(0);
+            others.iter().for_each(|partition| _ = self.start_finish(partition, &attempt, false));
+            return Err(self.report_participant(fault));
+        }
+        // This removes nothing, but makes the entry a write of the anchor's table.
+        let changes = [&[record(anchor, &attempt, None)], changes].concat();
+        let outcome = primary.write(&mut **self.storage.borrow_mut(), Write::Anchored(&changes));
+        if !matches!(outcome, Err(Fault { primary: Some(PrimaryFault::OutcomeUnknown), .. })) {
+            self.progress.borrow_mut().is_committed = outcome.is_ok();
+            self.release_locks(0);
+            self.finish_all(others, &attempt, if outcome.is_ok() { awaited } else { Partitions::NONE });
+        }
+        outcome.map_err(|fault| self.report(fault))
+    }
+
+    fn prepare_all(&self, partitions: Partitions, attempt: &Bytes) -> Result<(), Fault> {
+        let remote: Partitions = partitions.iter().filter(|&partition| self.has_remote_locks(partition)).collect();
+        remote.iter().try_for_each(|partition| self.send(partition, &Request::Prepare { attempt: attempt.clone() }))?;
+        (partitions - remote).iter().try_for_each(|partition| self.prepare(partition, attempt))?;
+        (partitions - remote).iter().try_for_each(|partition| self.await_commits(partition, None))?;
+        remote.iter().try_for_each(|partition| {
+            self.receive(partition)?;
+            self.locks.borrow_mut().take_partition(partition);
+            Ok(())
+        })
+    }
+
+    /// Hands the locks in a partition of this node over to a record, without waiting for its commit.
+    pub(super) fn prepare(&self, partition: Partition, attempt: &Bytes) -> Result<()> {
+        let (primary, owner) = (self.join(partition)?, self.database.new_owner(self.owner.session));
+        let locks = self.locks.borrow_mut().take_partition(partition);
+        locks.iter().for_each(|(name, _)| primary.locks.lock().transfer(name, self.owner, owner));
+        let (value, wall_ms) = (locks.encode(), self.storage.borrow().wall_ms());
+        let outcome = match value.len() {
+            ..RECORD_BYTES_MAX => self.write_early(partition, Write::Note(&[record(partition, attempt, Some(&value))])),
+            _ => Err(over_limit("the transaction holds too many locks in several regions; split it into smaller ones")),
+        };
+        primary.prepared.lock().insert(attempt.clone(), Prepared { owner, locks, wall_ms });
+        outcome
+    }
+
+    /// The outcome is final, so failures change nothing: a participant that is not reached recovers by rule 6.
+    fn finish_all(&self, partitions: Partitions, attempt: &Bytes, awaited: Partitions) {
+        let started: Vec<_> =
+            partitions.iter().map(|it| (it, self.start_finish(it, attempt, awaited.contains(it)))).collect();
+        for (partition, started) in started.into_iter().filter(|&(partition, _)| awaited.contains(partition)) {
+            let mut started = Some(started);
+            _ = self.through_failover(|| {
+                let is_local = started.take().unwrap_or_else(|| self.start_finish(partition, attempt, true))?;
+                self.await_finish(partition, is_local)
+            });
+        }
+        self.fault.take();
+    }
+
+    /// Rule 5 for a commit whose coordinator has failed: every reachable primary applies what this node has.
+    pub(super) fn finish_for_predecessor(&self) {
+        let others = self.partitions().unwrap_or_default() - self.home();
+        let started: Vec<_> = others.iter().map(|it| (it, self.start_finish(it, &Bytes::new(), true))).collect();
+        for (partition, started) in started {
+            _ = started.and_then(|is_local| self.await_finish(partition, is_local));
+        }
+    }
+
+    fn await_finish(&self, partition: Partition, is_local: bool) -> Result<(), Fault> {
+        if !is_local {
+            return self.receive_and_catch_up(partition).map(drop);
+        }
+        let mut storage = self.storage.borrow_mut();
+        storage.settle(partition, None).and_then(|()| storage.term(partition).map(drop))
+    }
+
+    /// Whether a row that a snapshot shows may have moved to another partition, and changed there.
+    pub fn may_have_moved(&self, storage: StorageId, key: &[u8]) -> Result<bool> {
+        let (partition, lock) = (storage.partition(), (LockName::key(storage, key), LockMode::Exclusive));
+        if self.buffer.borrow().map(storage).is_some_and(|map| map.is_written_since(key, 0)) {
+            return Ok(false);
+        }
+        let prepared = StorageId::PREPARED.in_partition(partition);
+        if self.count(prepared)? > 0 {
+            for (_, record) in self.access(|stored| records(stored, At::Applied, prepared, &[]))? {
+                if Vec::<Lock>::decode(record)?.contains(&lock) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(self.access(|stored| stored.get(At::Applied, storage, key))?.is_none())
+    }
+
+    /// Returns whether the partition's primary is this node.
+    fn start_finish(&self, partition: Partition, attempt: &Bytes, is_awaited: bool) -> Result<bool, Fault> {
+        if self.place(partition)?.is_primary {
+            let outcome = self.finish(partition, attempt).map(|()| true);
+            return outcome.map_err(|fault| Fault { primary: Some(PrimaryFault::NotPrimary), ..fault });
+        }
+        let position = self.storage.borrow_mut().position()?;
+        self.send(partition, &Request::Finish { attempt: attempt.clone(), position, is_awaited }).map(|()| false)
+    }
+
+    /// Releases prepared locks. The record's removal precedes whatever their next holders write.
+    pub(super) fn finish(&self, partition: Partition, attempt: &Bytes) -> Result<(), Fault> {
+        let storage = &mut **self.storage.borrow_mut();
+        let primary = self.database.primary(partition, storage, &*self.waiter)?;
+        primary.write(storage, Write::Note(&[record(partition, attempt, None)]))?;
+        primary.release_prepared(attempt);
+        Ok(())
+    }
+
+    /// Rule 6, for a partition of this node.
+    pub(super) fn recover(&self, partition: Partition) -> Result<()> {
+        let (primary, now_ms) = (self.join(partition)?, self.storage.borrow().wall_ms());
+        let is_old = |prepared: &Prepared| Duration::from_millis(prepared.wall_ms.abs_diff(now_ms)) > RECOVER_AFTER;
+        let old: Vec<Bytes> =
+            primary.prepared.lock().iter().filter(|(_, it)| is_old(it)).map(|(id, _)| id.clone()).collect();
+        let mut unreachable = Partitions::NONE;
+        for attempt in old {
+            let (anchor, name) = attempt_lock(&attempt);
+            match (!unreachable.contains(anchor)).then(|| self.has_ended(anchor, name)) {
+                Some(Ok(true)) => self.finish(partition, &attempt).map_err(|fault| self.report(fault))?,
+                Some(Err(_)) => unreachable |= anchor,
+                _ => {}
+            }
+            self.release_locks(0);
+        }
+        Ok(())
+    }
+
+    fn has_ended(&self, anchor: Partition, attempt: LockName) -> Result<bool, Fault> {
+        if !self.partitions()?.contains(anchor) {
+            return Ok(true);
+        }
+        let is_free = self.request_locks(&[(anchor, [(attempt, LockMode::Shared)].into())].into(), LockWait::NoWait)?;
+        if self.local(anchor)?.is_some() {
+            self.storage.borrow_mut().version(Wanted::new(anchor.into(), Freshness::Strong))?;
+            self.check_term()?;
+        }
+        Ok(is_free)
+    }
+}
+
+/// The anchor of an attempt, and the lock that its coordinator holds there.
+fn attempt_lock(attempt: &[u8]) -> (Partition, LockName) {
+    let anchor = Partition(attempt.first().map_or(0, |number| number % Partition::COUNT));
+    (anchor, LockName::key(StorageId::PREPARED.in_partition(anchor), attempt))
+}
+
+fn record<'a>(partition: Partition, attempt: &'a [u8], value: Option<&'a [u8]>) -> Change<'a> {
+    Change { storage: StorageId::PREPARED.in_partition(partition), key: attempt, value }
+}
+
+const RECORD_BYTES_MAX: usize = 8 << 20;
+/// Asking earlier would be safe, but a commit usually ends before this.
+const RECOVER_AFTER: Duration = Duration::from_secs(1);

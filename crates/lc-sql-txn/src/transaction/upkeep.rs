@@ -1,0 +1,80 @@
+//! The work that no client waits for: deleting garbage, and recovering the locks of failed coordinators.
+
+use lc_sql_types::Result;
+
+use super::Transaction;
+use crate::database::Garbage;
+use crate::peers::{Encoding, Request};
+use crate::{Fault, LockMode, LockWait, Partition, Partitions, StorageId, Write, state};
+
+impl Transaction {
+    /// Does the pending work of this node's primaries, between transactions. The next call repeats whatever fails.
+    pub fn maintain(&self) {
+        for partition in self.partitions().unwrap_or_default().iter() {
+            if self.place(partition).is_ok_and(|place| place.is_primary) {
+                _ = self.recover(partition);
+                self.end();
+            }
+        }
+        self.collect(true);
+    }
+
+    /// Deletes the maps that were dropped or abandoned, unless a snapshot may still read them. In a database with
+    /// several partitions that takes round trips, which a client does not wait for.
+    pub(super) fn collect(&self, may_wait: bool) {
+        let Some(main) = self.database.active(Partition::MAIN).filter(|it| !it.garbage.lock().is_empty()) else {
+            return;
+        };
+        let (fault, oldest) = (self.fault.get(), self.storage.borrow_mut().oldest_version());
+        if let (Ok(all), Ok(oldest)) = (self.partitions(), oldest)
+            && (may_wait || all == Partitions::MAIN || !self.has_peers())
+        {
+            let mut due: Vec<Garbage> = main.garbage.lock().extract_if(.., |it| it.unused_from <= oldest).collect();
+            for partition in all.iter() {
+                let maps: Vec<_> = due.iter().filter(|it| !it.cleared.contains(partition)).map(|it| it.id).collect();
+                if !maps.is_empty() && self.clear_at_primary(partition, maps).unwrap_or(false) {
+                    due.iter_mut().for_each(|garbage| garbage.cleared |= partition);
+                }
+            }
+            due.retain(|garbage| !garbage.cleared.contains(all) || self.remove_records(garbage.id).is_err());
+            main.garbage.lock().append(&mut due);
+            self.end();
+        }
+        self.fault.set(fault);
+    }
+
+    fn clear_at_primary(&self, partition: Partition, maps: Vec<StorageId>) -> Result<bool, Fault> {
+        if self.local(partition)?.is_some() {
+            return Ok(self.clear(partition, &maps)?);
+        }
+        let position = self.storage.borrow_mut().position()?;
+        self.send(partition, &Request::Clear { maps, position })?;
+        Ok(bool::decode(self.receive(partition)?.1)?)
+    }
+
+    /// False while a transaction may still fill one of the maps, although the main partition has aborted it.
+    pub(super) fn clear(&self, partition: Partition, maps: &[StorageId]) -> Result<bool> {
+        let (earlier, is_main) = (self.locks.borrow().transaction.len(), partition == Partition::MAIN);
+        if !is_main
+            && !self.lock_local(partition, state::writer_lock(partition), LockMode::Exclusive, LockWait::NoWait)?
+        {
+            return Ok(false);
+        }
+        self.release_locks(earlier);
+        maps.iter().try_for_each(|id| self.write_early(partition, Write::Clear(id.in_partition(partition))))?;
+        // The marker is in the main partition, so only there does a failover keep it with the rows.
+        if is_main { Ok(true) } else { self.await_commits(partition, None).map(|()| true) }
+    }
+
+    /// Whether a snapshot on this node has an earlier schema than the latest one.
+    pub(super) fn has_outdated_snapshots(&self) -> Result<bool> {
+        Ok(self.current_version(Partitions::NONE)?.schema > self.access(|storage| storage.oldest_version())?)
+    }
+
+    fn remove_records(&self, id: StorageId) -> Result<()> {
+        let keys = [state::SEQUENCE, state::SEQUENCE_MOVE, state::GARBAGE].map(|tag| state::key(tag, id.0));
+        let removals = keys.each_ref().map(|key| state::change(Partition::MAIN, key, None));
+        self.write_early(Partition::MAIN, Write::Note(&removals))?;
+        self.join(Partition::MAIN).map(|main| _ = main.counters.lock().remove(&keys[0]))
+    }
+}

@@ -1,0 +1,161 @@
+//! Transactions over two nodes, which share their rows but not their locks.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use lc_sql_txn::{
+    Database, Fault, Freshness, Isolation, LockMode, LockName, LockWait, MemoryStorage, Partition, Partitions,
+    PeerLink, Peers, Sequence, SequenceState, Served, Snapshot, StorageId, Transaction,
+};
+
+use crate::{Polling, World, code};
+
+const WEST: Partition = Partition(2);
+const EAST: Partition = Partition(3);
+
+/// One node is the primary of `EAST`, and the other of all other partitions.
+#[derive(Clone)]
+struct Cluster {
+    storage: MemoryStorage,
+    nodes: [Arc<Database>; 2],
+    map: StorageId,
+    /// The links are cut after this many requests.
+    requests_left: Rc<Cell<u32>>,
+}
+
+struct Link(Cluster, Transaction, VecDeque<Bytes>);
+
+impl Cluster {
+    fn new() -> Cluster {
+        let World { storage, map, .. } = World::new();
+        Cluster { storage, nodes: Default::default(), map, requests_left: Rc::new(Cell::new(u32::MAX)) }
+    }
+
+    fn session(&self, home: Partition) -> Transaction {
+        let storage = self.storage.primary_of(if home == EAST { EAST.into() } else { Partitions::ALL - EAST });
+        let node = self.nodes[usize::from(home == EAST)].clone();
+        let session = Transaction::new(node, Box::new(storage), Arc::new(Polling::default()), 1);
+        session.set_home(home);
+        session.set_peers(Box::new(self.clone()));
+        session
+    }
+
+    fn write(&self, session: &Transaction, partition: Partition, key: &[u8]) {
+        let map = self.map.in_partition(partition);
+        session.lock(LockName::key(map, key), LockMode::Exclusive, LockWait::Wait).unwrap();
+        session.get(&Snapshot::latest(), map, key).unwrap();
+        session.put(map, key, b"value").unwrap();
+    }
+
+    fn commit(&self, partition: Partition, key: &[u8]) {
+        let session = self.session(partition);
+        self.write(&session, partition, key);
+        session.commit(None).unwrap();
+    }
+
+    fn has(&self, partition: Partition, key: &[u8]) -> bool {
+        self.session(partition).get(&Snapshot::latest(), self.map.in_partition(partition), key).unwrap().is_some()
+    }
+
+    fn is_free(&self, partition: Partition, key: &[u8]) -> bool {
+        let name = LockName::key(self.map.in_partition(partition), key);
+        self.session(partition).lock(name, LockMode::Exclusive, LockWait::NoWait).unwrap()
+    }
+}
+
+impl Peers for Cluster {
+    fn connect(&mut self, partition: Partition) -> Result<Box<dyn PeerLink>, Fault> {
+        Ok(Box::new(Link(self.clone(), self.session(partition), VecDeque::new())))
+    }
+}
+
+impl PeerLink for Link {
+    fn send(&mut self, request: Bytes) -> Result<(), Fault> {
+        self.0.requests_left.set(self.0.requests_left.get().checked_sub(1).ok_or_else(Fault::lost)?);
+        let Served::Reply(reply) = self.1.serve(&request) else { panic!("no test runs a task") };
+        self.2.push_back(reply);
+        Ok(())
+    }
+
+    fn receive(&mut self, _: Duration) -> Result<Option<Bytes>, Fault> {
+        Ok(self.2.pop_front())
+    }
+}
+
+#[test]
+fn a_commit_whose_link_is_cut_at_any_step_is_atomic_and_its_locks_are_recovered() {
+    for (requests, outcome, stays_locked) in [(0, "40001", false), (1, "ok", true), (2, "ok", false)] {
+        let cluster = Cluster::new();
+        let session = cluster.session(WEST);
+        [WEST, EAST].into_iter().for_each(|partition| cluster.write(&session, partition, b"k"));
+        cluster.requests_left.set(requests);
+        assert_eq!(code(session.commit(None)), outcome);
+        assert_eq!([WEST, EAST].map(|partition| cluster.has(partition, b"k")), [outcome == "ok"; 2]);
+        // Each write counts as a millisecond.
+        (0..1100).for_each(|_| cluster.commit(WEST, b"clock"));
+        cluster.storage.fail_over();
+        cluster.session(EAST).maintain();
+        assert_eq!(cluster.is_free(EAST, b"k"), !stays_locked);
+        cluster.requests_left.set(u32::MAX);
+        cluster.session(EAST).maintain();
+        assert!(cluster.is_free(EAST, b"k"));
+    }
+}
+
+#[test]
+fn collected_locks_take_one_round_trip_and_report_a_change_of_what_was_checked() {
+    for (concurrent, must_rerun) in [(200, false), (7, true)] {
+        let cluster = Cluster::new();
+        let session = cluster.session(WEST);
+        session.snapshot_in(WEST.into(), Freshness::Strong).unwrap();
+        session.defer_locks();
+        (0..100).for_each(|key| cluster.write(&session, EAST, &[key]));
+        cluster.commit(EAST, &[concurrent]);
+        assert_eq!((session.acquire_deferred(), session.round_trips()), (Ok(must_rerun), 1));
+        assert!(!cluster.is_free(EAST, &[99]));
+    }
+}
+
+#[test]
+fn a_savepoint_releases_later_locks_on_another_node_and_a_wait_there_ends() {
+    let cluster = Cluster::new();
+    let session = cluster.session(WEST);
+    cluster.write(&session, EAST, b"kept");
+    let savepoint = session.savepoint();
+    cluster.write(&session, EAST, b"later");
+    session.rollback_to(savepoint);
+    assert_eq!([cluster.is_free(EAST, b"kept"), cluster.is_free(EAST, b"later")], [false, true]);
+    let name = LockName::key(cluster.map.in_partition(EAST), b"kept");
+    assert_eq!(code(cluster.session(WEST).lock(name, LockMode::Shared, LockWait::Wait)), "40P01");
+}
+
+#[test]
+fn a_repeatable_snapshot_gains_a_partition_only_if_its_reads_are_unchanged() {
+    let cluster = Cluster::new();
+    let session = cluster.session(WEST);
+    // The third transaction is the retry of the second.
+    for (concurrent, outcome) in [(b"else", "ok"), (b"read", "40001"), (b"read", "ok")] {
+        session.set_isolation(Isolation::RepeatableRead);
+        let first = session.snapshot_in(WEST.into(), Freshness::Strong).unwrap();
+        session.get(&first, cluster.map.in_partition(WEST), b"read").unwrap();
+        cluster.commit(WEST, concurrent);
+        assert_eq!(code(session.snapshot_in(EAST.into(), Freshness::Strong)), outcome);
+        session.rollback();
+    }
+}
+
+#[test]
+fn a_borrowed_block_repeats_no_value_and_ends_when_the_sequence_is_moved() {
+    let (cluster, sequence) =
+        (Cluster::new(), Sequence { start: 1, increment: 1, min: 1, max: i64::MAX, cycles: false });
+    let sessions = [WEST, EAST].map(|home| cluster.session(home));
+    let next = |at: usize| sessions[at % 2].next_value(cluster.map, &sequence).unwrap().unwrap();
+    assert_eq!((0..2000).map(next).collect::<std::collections::BTreeSet<_>>().len(), 2000);
+    assert!(sessions[1].round_trips() < 10, "{}", sessions[1].round_trips());
+    sessions[0].set_sequence(cluster.map, SequenceState { value: 1_000_000, is_called: true }).unwrap();
+    assert_eq!(next(1), 1_000_001);
+}

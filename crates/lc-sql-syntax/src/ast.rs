@@ -3,11 +3,14 @@
 //! Two trees are equal if they differ only in positions.
 #![allow(missing_docs, reason = "most fields and variants are named after the SQL clause that they hold")]
 
+mod access;
 mod ddl;
 mod expr;
 mod query;
+mod regions;
 mod statement;
 
+pub use access::{Access, Grant, GrantTarget, Grantee, Privilege};
 pub use ddl::{
     AlterAction, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs,
     CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, OnCommit,
@@ -22,6 +25,7 @@ pub use query::{
     JoinCondition, JoinKind, LockStrength, LockWait, Locking, OnConflict, Overriding, Query, QueryBody, Select,
     SelectItem, SetOperator, TableRef, Target, Update, With,
 };
+pub use regions::{AsOf, DatabaseRegions, Locality, RegionAction, Survival, ZoneConfig};
 pub use statement::{
     Copy, CopySource, DeclareCursor, Discard, FetchDirection, Isolation, LockMode, NamedOption, Set, SetValue,
     Statement, Transaction, TransactionModes,

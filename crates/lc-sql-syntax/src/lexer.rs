@@ -1,14 +1,17 @@
 //! Splits text into tokens.
 
+mod normalize;
 mod quoted;
 
 use lc_sql_types::keyword::{Usage, usage};
 use lc_sql_types::{Error, Result, SqlState};
 
+pub use self::normalize::normalize;
 use crate::ast::Pos;
+use crate::budget::Budget;
 use crate::{syntax_error, unsupported};
 
-/// Enough for an `INSERT` of a million values. A token and its share of the tree take about 100 bytes.
+/// Enough for an `INSERT` of a million values.
 const TOKENS_MAX: usize = 2_500_000;
 const TEXT_BYTES_MAX: usize = 256 << 20;
 const IDENTIFIER_BYTES_MAX: usize = 63;
@@ -52,7 +55,7 @@ struct Lexer<'a> {
 }
 
 /// `lower` is `source` in ASCII lower case.
-pub(crate) fn tokenize<'a>(source: &str, lower: &'a str) -> Result<Tokens<'a>> {
+pub(crate) fn tokenize<'a>(source: &str, lower: &'a str, budget: &mut Budget) -> Result<Tokens<'a>> {
     let mut lexer = Lexer { source, start: 0, at: 0, strings: Vec::new() };
     let mut list = Vec::with_capacity((source.len() / 4 + 2).min(1024));
     let ascii = source.is_ascii();
@@ -63,7 +66,10 @@ pub(crate) fn tokenize<'a>(source: &str, lower: &'a str) -> Result<Tokens<'a>> {
         let start = lexer.start;
         characters += if ascii { start - previous } else { source[previous..start].chars().count() };
         let kind = lexer.token(lower)?;
-        list.push(Token { kind, text: &lower[start..lexer.at], offset: start as u32, pos: Pos(characters as u32 + 1) });
+        let token =
+            Token { kind, text: &lower[start..lexer.at], offset: start as u32, pos: Pos(characters as u32 + 1) };
+        budget.add_token(&token)?;
+        list.push(token);
         if kind == Kind::End {
             mark_queries(&mut list);
             return Ok(Tokens { list, strings: lexer.strings });

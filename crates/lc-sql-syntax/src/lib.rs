@@ -1,4 +1,4 @@
-//! The SQL parser, for the grammar of PostgreSQL 15.
+//! The SQL parser, for the grammar of PostgreSQL 15 and CockroachDB's clauses about regions.
 //!
 //! In:    the text of statements.
 //! Out:   a syntax tree with positions, of bounded size and height; text that parses to the same tree.
@@ -7,6 +7,7 @@
 //! Start: [`ast::Statement`], then [`parse_script`] and parser/statement.rs.
 
 pub mod ast;
+mod budget;
 mod lexer;
 mod parser;
 mod print;
@@ -18,6 +19,8 @@ pub use lc_sql_types::quote_ident;
 use lc_sql_types::{Error, Result, SqlState};
 
 use crate::ast::{Expr, Name, Pos, Query, Statement, TypeName};
+pub use crate::budget::Reserve;
+pub use crate::lexer::normalize;
 use crate::parser::Parser;
 
 /// The levels that a statement may have. Each operator of `a + b + c` is a level, and so is each join or `UNION`;
@@ -31,33 +34,43 @@ const PRINTED_DEPTH_MAX: usize = 4 * DEPTH_MAX;
 pub struct Script {
     /// Each statement, with its bytes in the text.
     pub statements: Vec<(Statement, Range<usize>)>,
+    /// For each statement, the unqualified names of the relations and CTEs that it reads or writes.
+    pub tables: Vec<Vec<String>>,
+    /// An estimate of the memory that the statements take.
+    pub tree_bytes: usize,
     /// Each identifier that was too long, and what remains of it.
     pub truncated: Vec<(String, String)>,
 }
 
-/// Parses statements that are separated by semicolons.
-pub fn parse_script(text: &str) -> Result<Script> {
-    Parser::run(text, DEPTH_MAX, |parser| parser.script())
+/// Parses statements that are separated by semicolons. Calls `reserve` before it takes much memory.
+pub fn parse_script(text: &str, reserve: &mut Reserve) -> Result<Script> {
+    Parser::run(text, DEPTH_MAX, reserve, |parser| parser.script())
 }
 
-/// Like [`parse_script`], with only the statements as the result.
+/// Like [`parse_script`], with only the statements as the result, and no limit on memory.
 pub fn parse(text: &str) -> Result<Vec<Statement>> {
-    Ok(parse_script(text)?.statements.into_iter().map(|(statement, _)| statement).collect())
+    Ok(parse_script(text, &mut |_| Ok(()))?.statements.into_iter().map(|(statement, _)| statement).collect())
 }
 
 /// Parses a stored expression.
 pub fn parse_expr(text: &str) -> Result<Expr> {
-    Parser::run(text, PRINTED_DEPTH_MAX, |parser| parser.expr())
+    Parser::run(text, PRINTED_DEPTH_MAX, &mut |_| Ok(()), |parser| parser.expr())
 }
 
 /// Parses a stored query.
 pub fn parse_query(text: &str) -> Result<Query> {
-    Parser::run(text, PRINTED_DEPTH_MAX, |parser| parser.query()).map(|query| *query)
+    parse_query_within(text, &mut |_| Ok(()))
+}
+
+/// Like [`parse_query`]. Calls `reserve` before it takes much memory.
+pub fn parse_query_within(text: &str, reserve: &mut Reserve) -> Result<Query> {
+    Parser::run(text, PRINTED_DEPTH_MAX, reserve, |parser| parser.query()).map(|query| *query)
 }
 
 /// Parses the name of a type.
 pub fn parse_type(text: &str) -> Result<TypeName> {
-    Parser::run(text, DEPTH_MAX, |parser| parser.type_name())
+    let mut refuse = |_| Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the name of the type is too long"));
+    Parser::run(text, DEPTH_MAX, &mut refuse, |parser| parser.type_name())
 }
 
 /// Parses a name inside a string, as in `'public.order'::regclass`. Only dots, spaces and capitals need quotes there.

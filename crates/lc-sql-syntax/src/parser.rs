@@ -2,6 +2,7 @@
 //!
 //! A *phrase* is tokens in lower case with spaces between them, such as `"if not exists"`.
 
+mod access;
 mod alter;
 mod call;
 mod ddl;
@@ -9,6 +10,7 @@ mod dml;
 mod expr;
 mod grouping;
 mod query;
+mod regions;
 mod statement;
 mod table;
 mod type_name;
@@ -18,13 +20,15 @@ use std::mem;
 use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Error, Result, SqlState};
 
-use crate::ast::{Ident, Name, Pos};
+use crate::ast::{AsOf, Ident, Name, Pos};
+use crate::budget::{Budget, Reserve};
 use crate::lexer::{self, Kind, NEAR_BYTES_MAX, Token, Tokens};
 use crate::{DEPTH_MAX, Script, syntax_error, unsupported};
 
 pub(crate) struct Parser<'a> {
     source: &'a str,
     tokens: Tokens<'a>,
+    budget: Budget<'a>,
     at: usize,
     /// The level of the subtree that is being parsed, and that of its lowest leaf so far.
     depth: usize,
@@ -33,31 +37,55 @@ pub(crate) struct Parser<'a> {
     /// The entries of the grouping sets that were built.
     expanded: usize,
     truncated: Vec<(String, String)>,
+    /// These two describe the current statement.
+    tables: Vec<String>,
+    as_of: Option<(AsOf, Pos)>,
 }
 
 impl<'a> Parser<'a> {
     /// Applies a rule that must consume the whole text.
-    pub(crate) fn run<T>(source: &str, depth_max: usize, rule: impl FnOnce(&mut Parser) -> Result<T>) -> Result<T> {
+    pub(crate) fn run<T>(
+        source: &str,
+        depth_max: usize,
+        reserve: &mut Reserve,
+        rule: impl FnOnce(&mut Parser) -> Result<T>,
+    ) -> Result<T> {
+        let mut budget = Budget::new(reserve);
+        // The text is copied twice: in lower case, and into the tree's names and strings.
+        budget.add_scratch(source.len())?;
+        budget.add_tree(source.len())?;
         let lower = source.to_ascii_lowercase();
-        let tokens = lexer::tokenize(source, &lower)?;
-        let mut parser =
-            Parser { source, tokens, at: 0, depth: 0, deepest: 0, depth_max, expanded: 0, truncated: Vec::new() };
+        let mut parser = Parser {
+            source,
+            tokens: lexer::tokenize(source, &lower, &mut budget)?,
+            budget,
+            at: 0,
+            depth: 0,
+            deepest: 0,
+            depth_max,
+            expanded: 0,
+            truncated: Vec::new(),
+            tables: Vec::new(),
+            as_of: None,
+        };
         let tree = rule(&mut parser)?;
         if parser.kind() == Kind::End { Ok(tree) } else { Err(parser.unexpected()) }
     }
 
     pub(crate) fn script(&mut self) -> Result<Script> {
-        let mut statements = Vec::new();
+        let (mut statements, mut tables) = (Vec::new(), Vec::new());
         while self.kind() != Kind::End {
             if !self.eat(";") {
                 let start = self.peek(0).offset as usize;
-                statements.push((self.statement()?, start..self.consumed_bytes()));
+                let statement = self.statement()?;
+                statements.push((self.place_as_of(statement)?, start..self.consumed_bytes()));
+                tables.push(mem::take(&mut self.tables));
                 if !self.at_end() {
                     return Err(self.unexpected());
                 }
             }
         }
-        Ok(Script { statements, truncated: mem::take(&mut self.truncated) })
+        Ok(Script { statements, tables, truncated: mem::take(&mut self.truncated), tree_bytes: self.budget.tree_bytes })
     }
 
     fn consumed_bytes(&self) -> usize {
@@ -263,12 +291,16 @@ impl<'a> Parser<'a> {
         name_from(self.dotted(Self::identifier)?, pos)
     }
 
+    fn table_name(&mut self) -> Result<Name> {
+        self.name().inspect(|table| self.tables.push(table.name.clone()))
+    }
+
     /// A table's name, with the marks for inheritance that have no effect without it.
     fn relation(&mut self) -> Result<Name> {
         if self.eat("only") {
-            return if self.sees("(") { self.parens(Self::name) } else { self.name() };
+            return if self.sees("(") { self.parens(Self::table_name) } else { self.table_name() };
         }
-        let name = self.name()?;
+        let name = self.table_name()?;
         self.eat("*");
         Ok(name)
     }

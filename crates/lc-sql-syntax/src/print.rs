@@ -239,7 +239,8 @@ impl Display for FrameBound {
 
 impl Display for Query {
     fn fmt(&self, f: &mut Formatter) -> fmt::Result {
-        let Query { with, body, order_by, limit, with_ties, offset, locking } = self;
+        // No stored query has a system time.
+        let Query { with, body, order_by, limit, with_ties, offset, locking, as_of: _ } = self;
         if let Some(with) = with {
             write!(f, "WITH {}{} ", when(with.recursive, "RECURSIVE "), list(&with.ctes))?;
         }

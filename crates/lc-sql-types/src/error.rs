@@ -172,6 +172,11 @@ macro_rules! states {
     ($($code:literal $name:ident)+) => {
         impl SqlState {
             $(#[doc = $code] pub const $name: SqlState = SqlState($code);)+
+
+            /// The state with these five characters.
+            pub fn from_code(code: &str) -> Option<SqlState> {
+                [$($code),+].into_iter().find(|it| *it == code).map(SqlState)
+            }
         }
     };
 }
@@ -179,12 +184,15 @@ macro_rules! states {
 states! {
     "00000" SUCCESSFUL_COMPLETION
     "01000" WARNING
+    "01006" PRIVILEGE_NOT_REVOKED
+    "01007" PRIVILEGE_NOT_GRANTED
     "08000" CONNECTION_EXCEPTION
     "08003" CONNECTION_DOES_NOT_EXIST
     "08006" CONNECTION_FAILURE
     "08007" TRANSACTION_RESOLUTION_UNKNOWN
     "08P01" PROTOCOL_VIOLATION
     "0A000" FEATURE_NOT_SUPPORTED
+    "0LP01" INVALID_GRANT_OPERATION
     "21000" CARDINALITY_VIOLATION
     "22000" DATA_EXCEPTION
     "22001" STRING_DATA_RIGHT_TRUNCATION

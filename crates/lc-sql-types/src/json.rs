@@ -39,7 +39,7 @@ fn place(index: i64, length: usize) -> Option<usize> {
 
 impl Json {
     /// Of equal keys, the last one counts.
-    pub(crate) fn object(mut members: Vec<(String, Json)>) -> Json {
+    pub fn object(mut members: Vec<(String, Json)>) -> Json {
         members.reverse();
         members.sort_by(|(a, _), (b, _)| (a.len(), a).cmp(&(b.len(), b)));
         members.dedup_by(|(a, _), (b, _)| a == b);

@@ -37,7 +37,7 @@ pub use functions::{Accumulator, Body, Call, Function, Rows, Volatility};
 pub use functions::{functions, functions_named, operators, parameter_names};
 pub use inet::Inet;
 pub use json::Json;
-pub use json::convert::json_to_fields;
+pub use json::convert::{json_to_fields, write_value as write_json};
 pub use json::document::jsonb_subscript;
 pub use json::edit::jsonb_assign;
 pub use key::{KeyOrder, encode_key};

@@ -67,7 +67,8 @@ impl Value {
     /// Reads the text form.
     pub fn from_text(text: &str, ty: Type, env: &dyn Environment) -> Result<Value> {
         Ok(match ty {
-            Type::TEXT | Type::VARCHAR | Type::UNKNOWN | Type::PG_NODE_TREE | Type::ACLITEM => text.into(),
+            Type::TEXT | Type::VARCHAR | Type::UNKNOWN | Type::ACLITEM => text.into(),
+            Type::PG_NODE_TREE => return Err(Error::unsupported("a value of type pg_node_tree")),
             Type::INT2 | Type::INT4 | Type::INT8 | Type::OID | Type::XID => parse_integer(text, ty)?.into(),
             Type::BPCHAR => Value::Padded(text.into()),
             Type::NAME => truncate_name(text).into(),

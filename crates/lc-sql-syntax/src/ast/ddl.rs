@@ -1,6 +1,6 @@
 //! Statements that change the schema of a database.
 
-use super::{Expr, Ident, Name, NamedOption, Pos, Query, TypeName};
+use super::{Expr, Ident, Locality, Name, NamedOption, Pos, Query, TypeName, ZoneConfig};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ddl {
@@ -75,6 +75,7 @@ pub struct CreateTable {
     pub like: Vec<Like>,
     pub options: Vec<NamedOption>,
     pub on_commit: Option<OnCommit>,
+    pub locality: Option<Locality>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +116,8 @@ pub struct ColumnDef {
     pub identity: Option<Identity>,
     /// `GENERATED ALWAYS AS (expression) STORED`.
     pub generated: Option<Expr>,
+    /// `NOT VISIBLE`.
+    pub hidden: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -235,6 +238,8 @@ pub enum SequenceOption {
 pub enum AlterAction {
     Rename(String),
     SetSchema(String),
+    SetLocality(Locality),
+    ConfigureZone(ZoneConfig),
     /// `None` is `CURRENT_USER`.
     Owner(Option<String>),
     SetOptions(Vec<NamedOption>),
@@ -296,6 +301,8 @@ pub enum ColumnAction {
     /// `None` is `DROP DEFAULT`.
     SetDefault(Option<Expr>),
     SetNotNull(bool),
+    /// `SET NOT VISIBLE` or `SET VISIBLE`.
+    SetHidden(bool),
     AddIdentity(Identity),
     SetIdentity {
         always: Option<bool>,

@@ -1,6 +1,6 @@
 //! Queries, and the statements that change rows.
 
-use super::{Expr, Ident, IndexElement, Name, OrderBy, Pos, Statement, Subscript, TypeName, Window};
+use super::{AsOf, Expr, Ident, IndexElement, Name, OrderBy, Pos, Statement, Subscript, TypeName, Window};
 
 /// A query. Clauses around parentheses are merged: `(SELECT 1 LIMIT 1) FOR UPDATE` is one `Query`.
 #[derive(Clone, Debug, PartialEq)]
@@ -13,12 +13,15 @@ pub struct Query {
     pub with_ties: bool,
     pub offset: Option<Expr>,
     pub locking: Vec<Locking>,
+    /// Only the outermost query of a statement has it, wherever it was written.
+    pub as_of: Option<AsOf>,
 }
 
 impl Query {
     /// A query without clauses around its body.
     pub fn new(body: QueryBody) -> Query {
-        Query { with: None, body, order_by: vec![], limit: None, with_ties: false, offset: None, locking: vec![] }
+        let (order_by, locking) = (Vec::new(), Vec::new());
+        Query { with: None, body, order_by, limit: None, with_ties: false, offset: None, locking, as_of: None }
     }
 }
 

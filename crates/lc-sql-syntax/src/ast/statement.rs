@@ -1,15 +1,19 @@
 //! Statements, and the parts of those that act on a session.
 
-use super::{Ddl, Delete, Expr, Insert, Name, Pos, Query, TypeName, Update};
+use super::{
+    Access, AsOf, DatabaseRegions, Ddl, Delete, Expr, Insert, Name, Pos, Query, RegionAction, TypeName, Update,
+};
 
 /// A statement. Where a name is optional, `None` stands for `ALL` or `*`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Statement {
+    /// Also `SHOW REGIONS`, `SHOW TABLES` and the like, which read system views.
     Query(Box<Query>),
     Insert(Box<Insert>),
     Update(Box<Update>),
     Delete(Box<Delete>),
     Ddl(Box<Ddl>),
+    Access(Box<Access>),
     Copy(Box<Copy>),
     /// `EXPLAIN ANALYZE VERBOSE` has the same options as `EXPLAIN (ANALYZE, VERBOSE)`.
     Explain {
@@ -19,6 +23,11 @@ pub enum Statement {
     CreateDatabase {
         name: String,
         options: Vec<NamedOption>,
+        regions: DatabaseRegions,
+    },
+    AlterDatabaseRegions {
+        name: String,
+        action: RegionAction,
     },
     DropDatabase {
         name: String,
@@ -78,6 +87,21 @@ pub enum Statement {
     },
     Unlisten(Option<String>),
     Checkpoint,
+}
+
+impl Statement {
+    /// The `AS OF SYSTEM TIME` of the query that the statement runs.
+    pub fn as_of(&self) -> Option<AsOf> {
+        match self {
+            Statement::Query(query) | Statement::DeclareCursor(DeclareCursor { query, .. }) => query.as_of,
+            Statement::Explain { statement, .. } => statement.as_of(),
+            Statement::Copy(copy) => match &copy.source {
+                CopySource::Statement(statement) => statement.as_of(),
+                CopySource::Table { .. } => None,
+            },
+            _ => None,
+        }
+    }
 }
 
 /// An option of `COPY`, `EXPLAIN`, `VACUUM`, `CREATE DATABASE` or `WITH (fillfactor = 100)`.
@@ -141,6 +165,8 @@ pub struct TransactionModes {
     pub isolation: Option<Isolation>,
     pub read_only: Option<bool>,
     pub deferrable: Option<bool>,
+    /// Implies that `read_only` is true.
+    pub as_of: Option<AsOf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

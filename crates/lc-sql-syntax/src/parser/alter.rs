@@ -8,7 +8,7 @@ use crate::ast::{AlterAction, ColumnAction, Ddl, ObjectKind};
 #[rustfmt::skip]
 const UNSUPPORTED_ACTIONS: &[&str] = &[
     "attach partition", "cluster on", "configure zone", "depends on", "detach partition", "disable", "enable", "force",
-    "inherit", "no force", "no inherit", "not of", "of", "replica identity", "set access method", "set locality",
+    "inherit", "no force", "no inherit", "not of", "of", "replica identity", "set access method",
     "set logged", "set tablespace", "set unlogged", "set without",
 ];
 
@@ -30,6 +30,8 @@ impl Parser<'_> {
         Ok(Some(match kind {
             _ if self.eat("rename to") => AlterAction::Rename(self.identifier()?),
             Table | View | Sequence | Type if self.eat("set schema") => AlterAction::SetSchema(self.identifier()?),
+            Table if self.eat("set locality") => AlterAction::SetLocality(self.locality()?),
+            Table if self.eat("configure zone") => AlterAction::ConfigureZone(self.zone_config()?),
             Table if self.eat("rename constraint") => {
                 AlterAction::RenameConstraint { from: self.identifier()?, to: self.expect("to")?.identifier()? }
             }
@@ -104,6 +106,8 @@ impl Parser<'_> {
             ColumnAction::SetDefault(Some(self.expr()?))
         } else if let Some(not_null) = self.choose(&[("set not null", true), ("drop not null", false)]) {
             ColumnAction::SetNotNull(not_null)
+        } else if let Some(hidden) = self.choose(&[("set not visible", true), ("set visible", false)]) {
+            ColumnAction::SetHidden(hidden)
         } else if self.eat("add") {
             ColumnAction::AddIdentity(self.identity()?)
         } else if self.eat("drop identity") {

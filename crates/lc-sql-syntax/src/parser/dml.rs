@@ -26,7 +26,7 @@ impl Parser<'_> {
     }
 
     fn insert(&mut self, with: Option<With>) -> Result<Box<Insert>> {
-        let table = TableRef { name: self.name()?, alias: self.after("as", Self::identifier)?.map(plain_alias) };
+        let table = TableRef { name: self.table_name()?, alias: self.after("as", Self::identifier)?.map(plain_alias) };
         let columns = match self.kind() {
             Kind::OpenQuery => Vec::new(),
             _ => self.optional_tuple(|p| match p.peek(1).text {
@@ -134,7 +134,7 @@ impl Parser<'_> {
         }
         let source = match self.text() {
             "(" => CopySource::Statement(self.parens(Self::preparable)?),
-            _ => CopySource::Table { name: self.name()?, columns: self.optional_tuple(Self::identifier)? },
+            _ => CopySource::Table { name: self.table_name()?, columns: self.optional_tuple(Self::identifier)? },
         };
         let from_client = matches!(source, CopySource::Table { .. }) && self.eat("from");
         if !from_client {

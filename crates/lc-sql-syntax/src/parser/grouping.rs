@@ -73,7 +73,8 @@ impl Parser<'_> {
         if self.expanded > ENTRIES_MAX {
             bail!(STATEMENT_TOO_COMPLEX, "the grouping sets of this statement are too large");
         }
-        Ok(())
+        // The smallest set is one entry.
+        self.budget.add_tree(entries * size_of::<Vec<usize>>())
     }
 
     fn product(&mut self, left: &[Vec<usize>], right: &[Vec<usize>]) -> Result<Sets> {

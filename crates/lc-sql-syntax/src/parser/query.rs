@@ -4,6 +4,7 @@ use lc_sql_types::Result;
 use lc_sql_types::keyword::{NEED_AS, Usage};
 
 use super::call::builtin_call;
+use super::regions::AS_OF;
 use super::{Parser, name_from};
 use crate::ast::{
     Alias, Call, Cte, Distinct, Expr, ExprKind, FromFunction, FromItem, Join, JoinCondition, JoinKind, Literal,
@@ -96,6 +97,7 @@ impl Parser<'_> {
         }
         self.refuse("SELECT", &["into"])?;
         select.from = self.sources("from")?;
+        self.select_as_of()?;
         select.filter = self.after("where", Self::expr)?;
         if self.eat("group") {
             self.expect("by")?.group_by(&mut select)?;
@@ -215,7 +217,9 @@ impl Parser<'_> {
         } else if natural {
             JoinCondition::Natural
         } else if let Some(columns) = self.after("using", |p| p.tuple(Self::identifier))? {
-            self.refuse("JOIN ... USING ...", &["as"])?;
+            if !self.sees(AS_OF) {
+                self.refuse("JOIN ... USING ...", &["as"])?;
+            }
             JoinCondition::Using(columns)
         } else {
             JoinCondition::On(self.expect("on")?.expr()?)
@@ -292,8 +296,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn alias_name(&mut self) -> Result<Option<String>> {
-        self.refuse("", &["as of system time"])?;
-        (self.eat("as") || self.sees_identifier()).then(|| self.identifier()).transpose()
+        (!self.sees(AS_OF) && (self.eat("as") || self.sees_identifier())).then(|| self.identifier()).transpose()
     }
 
     fn alias(&mut self) -> Result<Option<Alias>> {

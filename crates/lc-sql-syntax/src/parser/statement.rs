@@ -4,9 +4,10 @@ use lc_sql_types::keyword::Usage;
 use lc_sql_types::{Error, Result, SqlState};
 
 use super::Parser;
+use super::regions::AS_OF;
 use crate::ast::{
-    Ddl, DeclareCursor, Discard, FetchDirection, Isolation, LockMode, NamedOption, Pos, Set, SetValue, Statement,
-    Transaction, TransactionModes,
+    DatabaseRegions, Ddl, DeclareCursor, Discard, FetchDirection, Isolation, LockMode, NamedOption, Pos, Set, SetValue,
+    Statement, Transaction, TransactionModes,
 };
 use crate::lexer::Kind;
 use crate::{syntax_error, unsupported};
@@ -25,6 +26,10 @@ impl Parser<'_> {
                 Statement::Transaction(self.transaction()?)
             }
             "create" | "alter" | "drop" if self.peek(1).text == "database" => self.database()?,
+            "create" | "alter" | "drop" if matches!(self.peek(1).text, "user" | "role") => {
+                Statement::Access(Box::new(self.role_statement()?))
+            }
+            "grant" | "revoke" => Statement::Access(Box::new(self.grant_or_revoke()?)),
             "create" => ddl(self.skip().create()?),
             "alter" => ddl(self.skip().alter()?),
             "drop" => ddl(self.skip().drop_objects()?),
@@ -34,7 +39,10 @@ impl Parser<'_> {
             "explain" => self.skip().explain()?,
             "set" => self.skip().set()?,
             "reset" => Statement::Reset(self.skip().unless("all", Self::setting_name)?),
-            "show" => Statement::Show(self.skip().unless("all", Self::setting_name)?),
+            "show" => match self.skip().show_view()? {
+                Some(query) => Statement::Query(Box::new(query)),
+                None => Statement::Show(self.unless("all", Self::setting_name)?),
+            },
             "discard" => Statement::Discard(self.skip().one_of(&[
                 ("all", Discard::All),
                 ("plans", Discard::Plans),
@@ -56,8 +64,8 @@ impl Parser<'_> {
             "vacuum" | "analyze" | "analyse" => self.vacuum()?,
             "unlisten" => Statement::Unlisten(self.skip().unless("*", Self::identifier)?),
             "checkpoint" => self.expect("checkpoint").map(|_| Statement::Checkpoint)?,
-            word @ ("call" | "cluster" | "do" | "grant" | "import" | "listen" | "load" | "notify" | "reassign"
-            | "refresh" | "reindex" | "revoke" | "security") => {
+            word @ ("call" | "cluster" | "do" | "import" | "listen" | "load" | "notify" | "reassign" | "refresh"
+            | "reindex" | "security") => {
                 return Err(unsupported(&word.to_ascii_uppercase(), self.pos()));
             }
             _ => self.preparable()?,
@@ -100,12 +108,17 @@ impl Parser<'_> {
                     ("repeatable read", Isolation::RepeatableRead),
                     ("serializable", Isolation::Serializable),
                 ])?);
+            } else if self.eat(AS_OF) {
+                modes.as_of = Some(self.system_time()?);
             } else if self.eat("read") {
                 modes.read_only = Some(self.one_of(&[("only", true), ("write", false)])?);
             } else {
                 modes.deferrable = Some(self.one_of(&[("deferrable", true), ("not deferrable", false)])?);
             }
             required = self.eat(",");
+        }
+        if modes.as_of.is_some() && modes.read_only.replace(true) == Some(false) {
+            return Err(syntax_error("AS OF SYSTEM TIME cannot be combined with READ WRITE", Pos(0)));
         }
         Ok(modes)
     }
@@ -122,7 +135,12 @@ impl Parser<'_> {
         let local = scoped && !self.eat("session") && self.eat("local");
         self.refuse("SET", &["transaction snapshot", "xml option"])?;
         match self.choose(&[("transaction", false), ("session characteristics as transaction", true)]) {
-            Some(session) => Ok(Statement::SetTransaction { modes: self.modes(true)?, session }),
+            Some(session) => match self.modes(true)? {
+                modes if session && modes.as_of.is_some() => {
+                    Err(unsupported("AS OF SYSTEM TIME for a session", Pos(0)))
+                }
+                modes => Ok(Statement::SetTransaction { modes, session }),
+            },
             None => self.setting(local).map(Statement::Set),
         }
     }
@@ -304,13 +322,18 @@ impl Parser<'_> {
         self.skip();
         let if_exists = verb == "drop" && self.eat("if exists");
         let name = self.identifier()?;
+        if verb == "alter"
+            && let Some(action) = self.region_action()?
+        {
+            return Ok(Statement::AlterDatabaseRegions { name, action });
+        }
         match verb {
             "drop" => {
                 Ok(Statement::DropDatabase { name, if_exists, force: self.eat_any(&["with ( force )", "( force )"]) })
             }
-            "create" => Ok(Statement::CreateDatabase { name, options: self.database_options()? }),
+            "create" => self.create_database(name),
             _ if self.eat("set") => {
-                self.refuse("ALTER DATABASE ... SET", &["tablespace", "primary region"])?;
+                self.refuse("ALTER DATABASE ... SET", &["tablespace", "secondary region"])?;
                 Ok(Statement::AlterDatabaseSet { name, set: Some(self.setting(false)?) })
             }
             _ if self.eat("reset") => {
@@ -318,14 +341,17 @@ impl Parser<'_> {
                     self.unless("all", Self::setting_name)?.map(|name| Set { name, values: vec![], local: false });
                 Ok(Statement::AlterDatabaseSet { name, set })
             }
-            _ => Err(unsupported("ALTER DATABASE without SET or RESET", Pos(0))),
+            _ => Err(unsupported("this form of ALTER DATABASE", Pos(0))),
         }
     }
 
-    fn database_options(&mut self) -> Result<Vec<NamedOption>> {
-        let mut options = Vec::new();
+    fn create_database(&mut self, name: String) -> Result<Statement> {
+        let (mut options, mut regions) = (Vec::new(), DatabaseRegions::default());
         self.eat("with");
         while !self.at_end() {
+            if self.database_region_clause(&mut regions)? {
+                continue;
+            }
             let mut option = self.flag()?;
             if option.name == "connection" && self.eat("limit") {
                 option.name.push_str("_limit");
@@ -334,6 +360,6 @@ impl Parser<'_> {
             option.value = self.unless("default", Self::option_value)?;
             options.push(option);
         }
-        Ok(options)
+        Ok(Statement::CreateDatabase { name, options, regions })
     }
 }

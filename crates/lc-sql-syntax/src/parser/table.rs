@@ -18,6 +18,7 @@ impl Parser<'_> {
         self.refuse("CREATE TABLE ...", &["of", "partition of"])?;
         if !self.sees("(") || matches!(self.peek(2).text, "," | ")") {
             let (columns, (options, on_commit)) = (self.optional_tuple(Self::identifier)?, self.table_options()?);
+            self.refuse("CREATE TABLE AS with", &["locality"])?;
             self.expect("as")?.refuse("CREATE TABLE AS", &["execute"])?;
             let query = self.query()?;
             let with_data = self.eat("with data") || !self.eat("with no data");
@@ -44,6 +45,7 @@ impl Parser<'_> {
             like,
             options,
             on_commit,
+            locality: self.after("locality", Self::locality)?,
         }))
     }
 
@@ -62,15 +64,23 @@ impl Parser<'_> {
         self.eat("using heap");
         self.eat("without oids");
         let options = self.storage_options()?;
-        self.refuse("CREATE TABLE ...", &["inherits", "partition by", "using", "on commit delete rows", "locality"])?;
+        self.refuse("CREATE TABLE ...", &["inherits", "partition by", "using", "on commit delete rows"])?;
         let actions = [("preserve rows", OnCommit::PreserveRows), ("drop", OnCommit::Drop)];
         Ok((options, self.after("on commit", |p| p.one_of(&actions))?))
     }
 
     pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDef> {
         let (name, ty) = (self.ident()?, self.type_name()?);
-        let mut column =
-            ColumnDef { name, ty, collation: None, not_null: false, default: None, identity: None, generated: None };
+        let mut column = ColumnDef {
+            name,
+            ty,
+            collation: None,
+            not_null: false,
+            default: None,
+            identity: None,
+            generated: None,
+            hidden: false,
+        };
         let mut nullable = false;
         self.refuse("", &["compression"])?;
         while !matches!(self.text(), "," | ")" | ";" | "") {
@@ -89,6 +99,7 @@ impl Parser<'_> {
                 "generated" => (column.identity, column.not_null) = (Some(self.identity()?), true),
                 "collate" if column.collation.is_none() => column.collation = self.column_collation()?,
                 "null" => nullable = self.eat("null"),
+                "not" if self.eat("not visible") => column.hidden = true,
                 "not" if !self.sees("not deferrable") => column.not_null = self.expect("not null").map(|_| true)?,
                 _ => {
                     let kind = self.constraint_kind(Some(&column.name.name))?;

@@ -1,8 +1,10 @@
 //! The parser's limits, and round trips through the printer. tests/sql compares the meaning with PostgreSQL.
 
+mod extensions;
+
 use lc_sql_syntax::ast::{Name, Statement};
 use lc_sql_syntax::{DEPTH_MAX, parse, parse_expr, parse_name, parse_query, parse_script, visit};
-use lc_sql_types::SqlState;
+use lc_sql_types::{Error, SqlState};
 
 fn recorded() -> Vec<String> {
     let json = include_str!("../../../../tests/sql/client_statements.json");
@@ -105,7 +107,7 @@ fn wide_statements_are_limited_only_by_their_size() {
 #[test]
 fn a_script_reports_the_text_of_each_statement_and_truncated_names() {
     let text = format!("; SELECT 'é;' ;; /* c */ TABLE {} -- end", "t".repeat(64));
-    let script = parse_script(&text).unwrap();
+    let script = parse_script(&text, &mut |_| Ok(())).unwrap();
     let texts = Vec::from_iter(script.statements.into_iter().map(|(_, bytes)| &text[bytes]));
     assert_eq!(texts, ["SELECT 'é;'", &format!("TABLE {}", "t".repeat(64))]);
     assert_eq!(script.truncated, [("t".repeat(64), "t".repeat(63))]);
@@ -130,4 +132,17 @@ fn a_cte_hides_a_table_only_in_its_scope() {
     let mut query = parse_query(&text.replace('@', "t")).unwrap();
     visit::relations(&mut query, |table| table.name.name = "renamed".to_owned());
     assert_eq!(Ok(query), parse_query(&text.replace('@', "renamed")));
+}
+
+#[test]
+fn each_way_to_take_much_memory_asks_for_it() {
+    let cube = "SELECT GROUP BY CUBE (a, b, c, d, e, f, g, h, i, j, k, l)".to_owned();
+    for text in [cube, "SELECT;".repeat(500), format!("SELECT '{}'", "x".repeat(200_000))] {
+        let mut left = 300_000_usize;
+        let parsed = parse_script(&text, &mut |bytes| {
+            left = left.checked_sub(bytes).ok_or_else(|| Error::new(SqlState::OUT_OF_MEMORY, ""))?;
+            Ok(())
+        });
+        assert_eq!(parsed.err().map(|error| error.state), Some(SqlState::OUT_OF_MEMORY));
+    }
 }

@@ -17,9 +17,18 @@ pub(super) const TABLE: &[Definition] = &[
     set("pg_get_keywords", "() (word text, catcode char, barelabel bool, catdesc text, baredesc text)", |_, _| {
         Ok(Box::new(KEYWORDS.iter().map(|(word, usage)| Ok(keyword(word, *usage)))))
     }),
+    set("pg_options_to_table", "(text[]) (option_name text, option_value text)", |_, a| {
+        let options = a[0].as_array()?.items.clone();
+        Ok(Box::new(options.into_iter().filter(|option| !option.is_null()).map(|option| split_option(&option))))
+    }),
     // No table is a partition.
     set("pg_partition_ancestors", "(regclass) (relid regclass)", |_, _| Ok(Box::new(std::iter::empty()))).stable(),
 ];
+
+fn split_option(option: &Value) -> Result<Vec<Value>> {
+    let mut parts = option.as_str()?.splitn(2, '=');
+    Ok(vec![parts.next().into(), parts.next().into()])
+}
 
 fn column_size(call: &Call, args: &[Value]) -> Result<Value> {
     let mut stored = Vec::new();

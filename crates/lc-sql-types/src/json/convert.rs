@@ -6,7 +6,7 @@ use crate::value::check_size;
 use crate::{Environment, Result, Type, Value, time};
 
 /// Appends what `to_json` returns. `comma` separates the children of the outermost array or record.
-pub(crate) fn write_value(value: &Value, ty: Type, comma: &str, env: &dyn Environment, out: &mut String) -> Result<()> {
+pub fn write_value(value: &Value, ty: Type, comma: &str, env: &dyn Environment, out: &mut String) -> Result<()> {
     let bare = match value {
         Value::Float(float) => float.is_finite(),
         Value::Numeric(number) => number.is_finite(),

@@ -18,6 +18,14 @@ pub struct Interval {
     pub micros: i64,
 }
 
+impl std::str::FromStr for Interval {
+    type Err = crate::Error;
+
+    fn from_str(text: &str) -> Result<Interval> {
+        Interval::parse(text, None)
+    }
+}
+
 impl Interval {
     pub(crate) fn new(months: i128, days: i128, micros: i128) -> Result<Interval> {
         match (months.try_into(), days.try_into(), micros.try_into()) {
@@ -185,6 +193,10 @@ impl Sum {
                 self.add_clock(clock(sign, digits, &mut scanner, fields == (Field::Minute, Field::Second))?)?;
             } else if scanner.eat("-") {
                 let months: i64 = scanner.digits().parse().map_err(|_| Invalid::Syntax)?;
+                // With a third part, the text is a date.
+                if scanner.eat("-") {
+                    return Err(Invalid::Syntax);
+                }
                 self.add(Field::Year, amount(sign, digits, &mut Scanner(""))?)?;
                 self.add(Field::Month, (if months < 12 { sign * months } else { return Err(Invalid::Field) }, 0.0))?;
             } else {

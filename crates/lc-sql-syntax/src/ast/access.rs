@@ -1,0 +1,78 @@
+//! Statements about users and their privileges.
+
+use super::{Name, NamedOption};
+
+/// `USER` and `ROLE` are synonyms, except that only `CREATE USER` implies `LOGIN`.
+///
+/// An option is a word such as `nologin`, or `password`, `connection_limit` or `valid_until` with its value.
+/// `PASSWORD NULL` has no value. The parser has refused unknown, repeated and contradictory options.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Access {
+    CreateRole {
+        name: String,
+        is_user: bool,
+        if_not_exists: bool,
+        options: Vec<NamedOption>,
+    },
+    /// `None` is `CURRENT_USER`.
+    AlterRole {
+        name: Option<String>,
+        options: Vec<NamedOption>,
+    },
+    DropRole {
+        names: Vec<String>,
+        if_exists: bool,
+    },
+    Grant(Grant),
+    Revoke(Grant),
+    GrantRoles {
+        roles: Vec<String>,
+        members: Vec<Grantee>,
+    },
+    RevokeRoles {
+        roles: Vec<String>,
+        members: Vec<Grantee>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Grant {
+    /// Empty for `ALL`.
+    pub privileges: Vec<Privilege>,
+    pub target: GrantTarget,
+    pub grantees: Vec<Grantee>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Privilege {
+    Select,
+    Insert,
+    Update,
+    Delete,
+    Truncate,
+    References,
+    Trigger,
+    Usage,
+    Create,
+    Connect,
+    Temporary,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum GrantTarget {
+    /// Any relations.
+    Tables(Vec<Name>),
+    Sequences(Vec<Name>),
+    /// `ALL TABLES IN SCHEMA`.
+    TablesIn(Vec<String>),
+    SequencesIn(Vec<String>),
+    Schemas(Vec<String>),
+    Databases(Vec<String>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Grantee {
+    Public,
+    CurrentUser,
+    Role(String),
+}

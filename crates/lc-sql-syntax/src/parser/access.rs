@@ -1,0 +1,142 @@
+//! `GRANT` and `REVOKE`; `CREATE`, `ALTER` and `DROP` for users and roles.
+
+use lc_sql_types::Result;
+
+use super::Parser;
+use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, Privilege};
+use crate::{syntax_error, unsupported};
+
+/// Each also has a form that begins with `no`.
+const ROLE_FLAGS: [&str; 7] = ["bypassrls", "createdb", "createrole", "inherit", "login", "replication", "superuser"];
+
+const PRIVILEGES: [(&str, Privilege); 12] = [
+    ("select", Privilege::Select),
+    ("insert", Privilege::Insert),
+    ("update", Privilege::Update),
+    ("delete", Privilege::Delete),
+    ("truncate", Privilege::Truncate),
+    ("references", Privilege::References),
+    ("trigger", Privilege::Trigger),
+    ("usage", Privilege::Usage),
+    ("create", Privilege::Create),
+    ("connect", Privilege::Connect),
+    ("temporary", Privilege::Temporary),
+    ("temp", Privilege::Temporary),
+];
+
+#[rustfmt::skip]
+const UNSUPPORTED_TARGETS: &[&str] = &[
+    "all functions", "all procedures", "all routines", "domain", "foreign", "function", "language", "large object",
+    "parameter", "procedure", "routine", "tablespace", "type",
+];
+
+impl Parser<'_> {
+    pub(super) fn role_statement(&mut self) -> Result<Access> {
+        let verb = self.advance();
+        self.refuse("", &["user mapping for", "user mapping if"])?;
+        let is_user = self.advance() == "user";
+        Ok(match verb {
+            "create" => {
+                let (if_not_exists, name) = (self.eat("if not exists"), self.identifier()?);
+                Access::CreateRole { name, is_user, if_not_exists, options: self.role_options()? }
+            }
+            "alter" => {
+                self.refuse("ALTER ROLE", &["all"])?;
+                let name = self.role()?;
+                self.refuse("ALTER ROLE ...", &["in database", "rename", "reset", "set"])?;
+                Access::AlterRole { name, options: self.role_options()? }
+            }
+            _ => Access::DropRole { if_exists: self.eat("if exists"), names: self.list(Self::identifier)? },
+        })
+    }
+
+    fn role_options(&mut self) -> Result<Vec<NamedOption>> {
+        fn stem(name: &str) -> &str {
+            name.strip_prefix("no").unwrap_or(name)
+        }
+        let mut options = Vec::<NamedOption>::new();
+        self.eat("with");
+        while !self.at_end() {
+            self.refuse("the role option", &["admin", "in group", "in role", "role", "sysid", "unencrypted", "user"])?;
+            let pos = self.pos();
+            let (name, value) = match self.text() {
+                "connection" => ("connection_limit", Some(self.expect("connection limit")?.signed()?.to_string())),
+                "valid" => ("valid_until", Some(self.expect("valid until")?.string()?)),
+                word if ROLE_FLAGS.contains(&stem(word)) => (self.advance(), None),
+                _ => {
+                    self.eat("encrypted");
+                    ("password", self.expect("password")?.unless("null", Self::string)?)
+                }
+            };
+            if options.iter().any(|earlier| stem(&earlier.name) == stem(name)) {
+                return Err(syntax_error("conflicting or redundant options", pos));
+            }
+            options.push(NamedOption { name: name.to_owned(), value, columns: Vec::new(), pos });
+        }
+        Ok(options)
+    }
+
+    pub(super) fn grant_or_revoke(&mut self) -> Result<Access> {
+        let is_grant = self.advance() == "grant";
+        self.refuse("REVOKE", &["admin option for", "grant option for"])?;
+        let commas = (0..).take_while(|item| self.peek(2 * item + 1).text == ",").count();
+        if matches!(self.peek(2 * commas + 1).text, "to" | "from") {
+            let (roles, members) = (self.list(Self::identifier)?, self.grantees(is_grant)?);
+            return Ok(if is_grant {
+                Access::GrantRoles { roles, members }
+            } else {
+                Access::RevokeRoles { roles, members }
+            });
+        }
+        let privileges = if self.eat_any(&["all privileges", "all"]) { vec![] } else { self.list(Self::privilege)? };
+        if self.sees("(") {
+            return Err(unsupported("a privilege on a column", self.pos()));
+        }
+        let target = self.expect("on")?.grant_target()?;
+        let grant = Grant { privileges, target, grantees: self.grantees(is_grant)? };
+        Ok(if is_grant { Access::Grant(grant) } else { Access::Revoke(grant) })
+    }
+
+    fn grantees(&mut self, is_grant: bool) -> Result<Vec<Grantee>> {
+        let grantees = self.expect(if is_grant { "to" } else { "from" })?.list(Self::grantee)?;
+        self.refuse("", &["with admin option", "with grant option", "granted by"])?;
+        if !is_grant {
+            // Without grant options, no privilege depends on another.
+            self.cascade();
+        }
+        Ok(grantees)
+    }
+
+    fn privilege(&mut self) -> Result<Privilege> {
+        self.refuse("the privilege", &["alter system", "execute", "set"])?;
+        self.one_of(&PRIVILEGES)
+    }
+
+    fn grant_target(&mut self) -> Result<GrantTarget> {
+        // The words for the kinds of objects can also name a table.
+        if !matches!(self.peek(1).text, "to" | "from" | "," | ".") {
+            self.refuse("a privilege ON", UNSUPPORTED_TARGETS)?;
+            if let Some(target) = self.choose::<fn(Vec<String>) -> GrantTarget>(&[
+                ("all tables in schema", GrantTarget::TablesIn),
+                ("all sequences in schema", GrantTarget::SequencesIn),
+                ("schema", GrantTarget::Schemas),
+                ("database", GrantTarget::Databases),
+            ]) {
+                return self.list(Self::identifier).map(target);
+            }
+            if !self.eat("table") && self.eat("sequence") {
+                return self.list(Self::name).map(GrantTarget::Sequences);
+            }
+        }
+        self.list(Self::name).map(GrantTarget::Tables)
+    }
+
+    fn grantee(&mut self) -> Result<Grantee> {
+        self.eat("group");
+        Ok(match self.role()? {
+            Some(name) if name == "public" => Grantee::Public,
+            Some(name) => Grantee::Role(name),
+            None => Grantee::CurrentUser,
+        })
+    }
+}

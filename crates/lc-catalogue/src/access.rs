@@ -25,7 +25,8 @@ impl Access {
 
     /// The level of a cluster whose members can all read this.
     pub(crate) fn level(&self) -> Level {
-        let is_recent = self.directory.has_gateway_right() || self.directory.verifier_count() > 0;
+        let is_recent =
+            self.directory.has_gateway_right() || self.directory.verifier_count() > 0 || self.directory.has_grants();
         if is_recent { Level::LIFECYCLE } else { Level::CONSENSUS }
     }
 
@@ -68,7 +69,9 @@ impl AccessChange {
     /// The level of a cluster whose members can all apply the change.
     pub fn level(&self) -> Level {
         match self {
-            AccessChange::Users { change, .. } if change.names_gateway_right() || change.has_verifiers() => {
+            AccessChange::Users { change, .. }
+                if change.names_gateway_right() || change.has_verifiers() || change.needs_sql() =>
+            {
                 Level::LIFECYCLE
             }
             _ => Level::CONSENSUS,

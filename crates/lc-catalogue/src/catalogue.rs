@@ -3,7 +3,7 @@
 mod access;
 mod admission;
 mod arrivals;
-mod databases;
+pub(crate) mod databases;
 mod declarations;
 mod erasures;
 mod failovers;

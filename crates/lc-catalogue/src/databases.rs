@@ -1,4 +1,4 @@
-//! SQL databases. The table `sql@NAME` has a database's rows and dials; the rest is described here.
+//! SQL databases. The table `sql@NAME` and its partitions `sql@NAME:N` have the rows and dials; the rest is here.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,10 @@ pub struct Database {
     pub settings: BTreeMap<String, String>,
     /// Clients see only open databases.
     pub state: DatabaseState,
+    /// When it was created, Unix ms.
+    pub created_ms: u64,
+    /// When it, or else the last database of this name, was dropped. A restore to a time needs that.
+    pub dropped_ms: Option<u64>,
 }
 
 /// A dropped database keeps its table until every node has deleted the rows. Without the table, a former primary that
@@ -42,11 +46,20 @@ pub enum DatabaseChange {
         /// The table's dials.
         policy: Box<Policy>,
     },
+    /// Declares the table of a partition, unless it exists. It begins with the database's placement.
+    AddPartition {
+        /// From 1 to 63.
+        number: u8,
+        /// The table's dials.
+        policy: Box<Policy>,
+    },
+    /// Every node has applied the deletion of a partition's rows, so that its table is dropped.
+    PartitionDeleted(u8),
     /// Replaces [`Database::settings`].
     Settings(BTreeMap<String, String>),
     /// Leads to [`DatabaseState::Dropped`].
     Drop,
-    /// The primary has deleted the rows.
+    /// The primary has deleted the rows, and no other partition is left.
     Deleted {
         /// Whether every node has applied the deletion, so that the table is dropped.
         everywhere: bool,

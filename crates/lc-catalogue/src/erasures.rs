@@ -6,7 +6,7 @@ use lc_core::Level;
 use lc_policy::Placement;
 use serde::{Deserialize, Serialize};
 
-/// One request to erase keys, or without keys the purge of narrowed placements.
+/// One request to erase keys, or without keys the purge of narrowed placements and deleted SQL rows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Erasure {
@@ -95,7 +95,7 @@ pub enum ErasureChange {
         /// The absent nodes.
         nodes: BTreeSet<u16>,
     },
-    /// Starts a purge without keys, if a placement has been narrowed since the last one.
+    /// Starts a purge without keys, if a placement has been narrowed since the last one, or there is a SQL database.
     PurgeNarrowed {
         /// Its id.
         id: u64,

@@ -18,6 +18,10 @@ pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 pub const TABLES_MAX: usize = 1000;
 /// SQL databases. With their settings they take at most 200 KiB.
 pub const DATABASES_MAX: usize = 256;
+/// Deleted databases that are remembered, so that the archive has the times of their drops.
+pub const DELETED_DATABASES_MAX: usize = 64;
+/// The partitions of a SQL database.
+pub const SQL_PARTITIONS_MAX: u8 = 64;
 /// The defaults of one database's sessions, as JSON.
 pub const DATABASE_SETTINGS_BYTES_MAX: usize = 512;
 /// Versions kept of one table; older ones are counted.

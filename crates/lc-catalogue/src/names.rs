@@ -39,8 +39,12 @@ pub(crate) fn check_table(name: &str) -> Result<(), Refused> {
 
 /// Like [`check_table`], and also accepts the table of a SQL database.
 pub(crate) fn check_any_table(table: &str) -> Result<(), Refused> {
-    let Some(name) = lc_policy::sql_database(table) else { return check_table(table) };
-    let bytes_max = limits::TABLE_NAME_BYTES_MAX - (table.len() - name.len());
+    lc_policy::sql_database(table).map_or_else(|| check_table(table), |name| check_database(name, table))
+}
+
+/// Checks the name of a SQL database that is to have this table.
+pub(crate) fn check_database(name: &str, table: &str) -> Result<(), Refused> {
+    let bytes_max = limits::TABLE_NAME_BYTES_MAX.saturating_sub(table.len() - name.len());
     if (1..=bytes_max).contains(&name.len())
         && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.$".contains(&it))
     {

@@ -6,7 +6,7 @@ use lc_core::Level;
 use lc_route::{Record, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::{Catalogue, Database, DatabaseState, Report, ReportDefinition, Traffic};
+use crate::{Catalogue, Database, Report, ReportDefinition, Traffic};
 
 /// What operators have declared for good. Drains, weights, canaries, round trips and challenges describe a moment of the
 /// old cluster, and the results of reports may show erased people, so these are left out.
@@ -19,7 +19,7 @@ pub struct Setup {
     pub records: Vec<Record>,
     /// The aggregate reports, by name.
     pub reports: BTreeMap<String, ReportDefinition>,
-    /// The owners and settings of SQL databases. Dropped ones are left out, so that no restore deletes rows.
+    /// The owners and settings of SQL databases. A restored cluster completes the deletion of dropped ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub databases: BTreeMap<String, Database>,
 }
@@ -38,7 +38,7 @@ impl Setup {
         let Traffic { services, records, weights: _, drains: _, canaries: _, latencies: _ } = traffic;
         Setup {
             services: services.clone(),
-            databases: databases.clone().into_iter().filter(|(_, it)| it.state == DatabaseState::Open).collect(),
+            databases: databases.clone(),
             records: records.iter().filter(|record| record.expires_ms.is_none()).cloned().collect(),
             reports: reports.iter().map(|(name, report)| (name.clone(), report.definition.clone())).collect(),
         }

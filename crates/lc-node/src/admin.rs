@@ -23,6 +23,7 @@ mod rpo;
 pub(crate) mod services;
 pub(crate) mod sessions;
 mod splits;
+mod sql_partitions;
 mod stamps;
 pub(crate) mod stranded;
 pub(crate) mod table_sizes;

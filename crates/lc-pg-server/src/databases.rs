@@ -1,26 +1,24 @@
 //! The cluster's databases and users, as a session sees and changes them.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_acl::{DEFAULT_USER, Right};
+use lc_acl::DEFAULT_USER;
 use lc_catalogue::{Change, Database, DatabaseChange as Step, DatabaseState};
-use lc_db::Host as _;
 use lc_env::{Clock, Random, RealRandom};
 use lc_node::admin::{Refusal, RefusalKind};
-use lc_sql::{DatabaseChange, DatabaseInfo, Host, UserInfo};
+use lc_sql::{Access, Cluster, DatabaseChange, DatabaseInfo, Host, Monitor, UserInfo};
 use lc_sql_types::{Error, Result, SqlState, bail, error};
-use sha2::{Digest, Sha256};
 
-use crate::SqlServer;
+use crate::access::ClusterAccess;
+use crate::monitor::SessionMonitor;
+use crate::partitions::PartitionTables;
 use crate::peers::{self, Request};
 use crate::sessions::Identity;
+use crate::{SqlServer, region_changes, shards};
 
 /// The database to which tools connect in order to create others. Its first client creates it.
 const POSTGRES: &str = "postgres";
-/// The oid of the user that owns PostgreSQL's catalog.
-const DEFAULT_USER_OID: u32 = 10;
 /// How long `DROP DATABASE` waits for clients that are disconnecting, as in PostgreSQL.
 const SESSIONS_TIMEOUT: Duration = Duration::from_secs(5);
 const DELETION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -28,18 +26,20 @@ const DELETION_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct ClusterHost {
     server: Arc<SqlServer>,
     identity: Arc<Identity>,
-    /// The last epoch of the users in which this one could write.
-    writable_in: Cell<Option<u64>>,
+    access: ClusterAccess,
+    monitor: SessionMonitor,
+    partitions: PartitionTables,
 }
 
 impl ClusterHost {
     pub fn new(server: &Arc<SqlServer>, identity: &Arc<Identity>) -> ClusterHost {
-        ClusterHost { server: server.clone(), identity: identity.clone(), writable_in: Cell::new(None) }
-    }
-
-    fn is_superuser(&self, user: &str) -> bool {
-        let principal = self.server.node.principal(user, &self.identity.region);
-        principal.is_superuser() || principal.has_right(Right::Admin)
+        ClusterHost {
+            server: server.clone(),
+            identity: identity.clone(),
+            access: ClusterAccess::new(server, identity),
+            monitor: SessionMonitor::new(server, identity),
+            partitions: PartitionTables { server: server.clone(), identity: identity.clone() },
+        }
     }
 }
 
@@ -52,58 +52,45 @@ impl Host for ClusterHost {
         RealRandom.u64()
     }
 
-    fn check_writable(&self) -> Result<()> {
-        if self.may_write() {
-            Ok(())
-        } else {
-            self.identity.require(&self.server, "sql", &self.identity.database, true)
-        }
+    fn access(&self) -> Option<&dyn Access> {
+        Some(&self.access)
     }
 
-    fn may_write(&self) -> bool {
-        let epoch = Some(self.server.node.0.access_epoch());
-        if self.writable_in.get() != epoch && self.identity.check(&self.server, &self.identity.database, true).is_ok() {
-            self.writable_in.set(epoch);
-        }
-        self.writable_in.get() == epoch
+    fn monitor(&self) -> Option<&dyn Monitor> {
+        Some(&self.monitor)
+    }
+
+    fn cluster(&self) -> Option<&dyn Cluster> {
+        Some(&self.partitions)
     }
 
     fn databases(&self) -> Vec<DatabaseInfo> {
-        let catalogue = self.server.node.catalogue();
-        let open = catalogue.databases().filter(|(_, database)| database.state == DatabaseState::Open);
-        open.map(|(name, Database { oid, owner, settings, .. })| DatabaseInfo {
-            oid,
-            name: name.to_owned(),
-            owner,
-            settings,
-        })
-        .collect()
+        shards::all_databases(&self.server)
+    }
+
+    fn database(&self, name: &str) -> Result<Option<DatabaseInfo>> {
+        shards::database(&self.server, name)
     }
 
     fn users(&self) -> Vec<UserInfo> {
-        let (access, own) = (self.server.node.0.access(), self.identity.user.as_str());
-        let sees_all = self.is_superuser(own);
-        let users =
-            access.directory().users().into_iter().filter(|(name, _)| sees_all || [own, DEFAULT_USER].contains(name));
-        let info = |(name, user): (&str, &lc_acl::User)| {
-            let hash = Sha256::digest(name);
-            let oid = if name == DEFAULT_USER {
-                DEFAULT_USER_OID
-            } else {
-                oid_from(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
-            };
-            UserInfo { oid, name: name.to_owned(), is_superuser: self.is_superuser(name), can_login: user.on }
-        };
-        users.map(info).collect()
+        self.access.users()
     }
 
     fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()> {
         let (server, user) = (&self.server, &self.identity.user);
-        self.identity.require(server, "change of a SQL database", name, true)?;
+        if let Some(shard) = shards::owner(server, name)? {
+            return shards::change(server, shard, &self.identity, name, change);
+        }
+        self.access.require_owner(name)?;
         match change {
             DatabaseChange::Create => create(server, user, name),
             DatabaseChange::Settings(settings) => {
                 propose(server, user, name, find(server, name)?.oid, Step::Settings(settings))
+            }
+            DatabaseChange::Regions(change) => {
+                let (database, oid) = (name.to_owned(), find(server, name)?.oid);
+                let identity = Identity { database, oid, settings: Vec::new(), ..Identity::clone(&self.identity) };
+                region_changes::request(server, &Arc::new(identity), &change)
             }
             DatabaseChange::Drop { ends_sessions } => {
                 let (oid, request) = (find(server, name)?.oid, Request::IsUnused { database: name.to_owned() });
@@ -144,10 +131,7 @@ fn find(server: &SqlServer, name: &str) -> Result<Database> {
 fn create(server: &Arc<SqlServer>, user: &str, name: &str) -> Result<()> {
     let is_deleted = || server.node.catalogue().database(name).is_none_or(|it| it.state != DatabaseState::Dropped);
     if !server.wait_until(DELETION_TIMEOUT, is_deleted) {
-        bail!(
-            OBJECT_IN_USE,
-            "the primary of the dropped database \"{name}\" has not deleted its rows yet; retry later"
-        );
+        bail!(OBJECT_IN_USE, "the rows of the dropped database \"{name}\" are not deleted yet; retry later");
     }
     let step = Step::Create { owner: user.to_owned(), policy: Box::new(server.node.new_policy()) };
     propose(server, user, name, oid_from(RealRandom.u64() as u32), step)
@@ -176,6 +160,6 @@ pub(crate) fn sql_error(refusal: Refusal) -> Error {
 }
 
 /// An oid far above those of tables, and positive as an `int4`.
-fn oid_from(bits: u32) -> u32 {
+pub(crate) fn oid_from(bits: u32) -> u32 {
     bits >> 2 | 1 << 30
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::Level;
-use lc_policy::{Policy, sql_database, sql_table};
+use lc_policy::{Placement, Policy, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 
 use super::{Catalogue, Done};
 use crate::DatabaseState::{Dropped, Emptied, Open};
@@ -12,13 +12,35 @@ use crate::{Command, Database, DatabaseChange, Outcome, Refused, limits, names};
 impl Catalogue {
     /// The databases that have a table, by name. Some may be dropped.
     pub fn databases(&self) -> impl Iterator<Item = (&str, Database)> {
-        let names = self.declared().filter_map(|table| sql_database(table.name()));
-        names.filter_map(|name| Some((name, self.database(name)?)))
+        let names = self.declared().filter_map(|table| sql_partition(table.name())).filter(|(_, number)| *number == 0);
+        names.filter_map(|(name, _)| Some((name, self.database(name)?)))
+    }
+
+    /// The numbers of a database's partitions, including the main one.
+    pub fn partitions_of_database(&self, name: &str) -> impl Iterator<Item = u8> {
+        let all = self.declared().filter_map(|table| sql_partition(table.name()));
+        all.filter_map(move |(database, number)| (database == name).then_some(number))
+    }
+
+    /// A database exists only in the shard that owns the slot of its table's name.
+    pub(super) fn is_of_other_shard(&self, table: &str) -> bool {
+        let key = sql_database(table).map(|name| SqlKey::Database.in_table(&sql_table(name)));
+        self.shard().zip(key).is_some_and(|(shard, key)| !shard.owns(&key))
+    }
+
+    /// After a split, removes the databases of the other half.
+    pub(super) fn forget_other_databases(&mut self) {
+        for name in self.tables.keys().filter(|name| self.is_of_other_shard(name)).cloned().collect::<Vec<_>>() {
+            self.versions_bytes -= self.tables.remove(&name).map_or(0, |table| table.bytes());
+            self.primaries.before_consensus.remove(&name);
+            self.set_floor(&name, Vec::new());
+            self.databases.retain(|database, _| sql_table(database) != name);
+        }
     }
 
     /// The database of this name, if it has a table.
     pub fn database(&self, name: &str) -> Option<Database> {
-        self.history(&sql_table(name))?.policy()?;
+        self.history(&sql_table(name)).filter(|_| !name.contains(':'))?.policy()?;
         // A restore can bring a table without its description.
         Some(self.databases.get(name).cloned().unwrap_or_else(|| {
             let hash = name.bytes().fold(0, |hash: u32, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
@@ -38,9 +60,18 @@ impl Catalogue {
             (DatabaseChange::Create { owner, policy }, None) => {
                 names::check_text("owner", owner, limits::ACTOR_BYTES_MAX)?;
                 if before.as_ref().is_none_or(|known| known.state != Emptied) {
-                    self.declare_database(command, &table, policy)?;
+                    self.declare_database(command, name, policy)?;
                 }
-                Some(new_database(oid, owner))
+                let dropped_ms = self.databases.get(name).and_then(|last| last.dropped_ms);
+                Some(Database { created_ms: command.at_ms, dropped_ms, ..new_database(oid, owner) })
+            }
+            (DatabaseChange::AddPartition { number, policy }, Some(known)) if known.state == Open => {
+                return self.add_partition(command, name, *number, policy);
+            }
+            (DatabaseChange::PartitionDeleted(number @ 1..), Some(known))
+                if known.state != Open && self.partitions_of_database(name).any(|it| it == *number) =>
+            {
+                return self.drop_sql_table(command, &sql_partition_table(name, *number));
             }
             (DatabaseChange::Settings(settings), Some(known)) => {
                 let bytes = serde_json::to_vec(settings).map_or(usize::MAX, |json| json.len());
@@ -50,9 +81,15 @@ impl Catalogue {
                 }
                 Some(Database { settings: settings.clone(), ..known })
             }
-            (DatabaseChange::Settings(_), None) => return Err(Refused::NoSuchTable { table: names::shown(&table) }),
-            (DatabaseChange::Drop, Some(known)) if known.state == Open => Some(Database { state: Dropped, ..known }),
-            (DatabaseChange::Deleted { everywhere }, Some(known)) if known.state != Open => {
+            (DatabaseChange::Settings(_) | DatabaseChange::AddPartition { .. }, _) => {
+                return Err(Refused::NoSuchTable { table: names::shown(&table) });
+            }
+            (DatabaseChange::Drop, Some(known)) if known.state == Open => {
+                Some(Database { state: Dropped, dropped_ms: Some(command.at_ms), ..known })
+            }
+            (DatabaseChange::Deleted { everywhere }, Some(known))
+                if known.state != Open && self.partitions_of_database(name).count() == 1 =>
+            {
                 (!everywhere).then_some(Database { state: Emptied, ..known })
             }
             // A repeated or late command.
@@ -65,36 +102,69 @@ impl Catalogue {
             _ if after == before => return Ok(Done::unchanged(Outcome::Noted)),
             Some(database) => _ = self.databases.insert(name.to_owned(), database),
             None => {
-                self.record(command, &table, None, "")?;
-                self.set_floor(&table, Vec::new());
-                self.databases.remove(name);
+                self.drop_sql_table(command, &table)?;
+                self.forget_oldest_deleted();
             }
         }
         Ok(Done::changed(Outcome::Noted))
     }
 
-    fn declare_database(&mut self, command: &Command, table: &str, policy: &Policy) -> Result<(), Refused> {
-        names::check_any_table(table)?;
+    fn forget_oldest_deleted(&mut self) {
+        let deleted = self.databases.iter().filter(|(name, it)| it.state != Open && self.database(name).is_none());
+        let mut deleted: Vec<_> = deleted.map(|(name, database)| (database.dropped_ms, name.clone())).collect();
+        deleted.sort_unstable();
+        deleted.iter().rev().skip(limits::DELETED_DATABASES_MAX).for_each(|(_, name)| _ = self.databases.remove(name));
+    }
+
+    fn drop_sql_table(&mut self, command: &Command, table: &str) -> Result<Done, Refused> {
+        self.record(command, table, None, "")?;
+        self.set_floor(table, Vec::new());
+        Ok(Done::changed(Outcome::Noted))
+    }
+
+    fn add_partition(&mut self, command: &Command, name: &str, number: u8, policy: &Policy) -> Result<Done, Refused> {
+        let table = sql_partition_table(name, number);
+        if number >= limits::SQL_PARTITIONS_MAX {
+            return Err(Refused::bounds("partition", number, format!("below {}", limits::SQL_PARTITIONS_MAX)));
+        } else if self.declared_table(&table).is_ok() {
+            return Ok(Done::unchanged(Outcome::Noted));
+        }
+        names::check_any_table(&table)?;
+        // A restricted placement needs a preparation.
+        check_sql_dials(&sql_table(name), policy)?;
+        self.declare(command, &table, policy, "")?;
+        self.set_floor(&table, Vec::new());
+        Ok(Done::changed(Outcome::Noted))
+    }
+
+    fn declare_database(&mut self, command: &Command, name: &str, policy: &Policy) -> Result<(), Refused> {
+        let table = &sql_table(name);
+        names::check_database(name, table)?;
         if let Ok((known, _)) = self.declared_table(table) {
             return Err(Refused::TableExists { table: table.to_owned(), version: known.version() });
         } else if self.level() < Level::LIFECYCLE {
             return Err(refused(table, "SQL needs every node to run a release that supports it"));
-        } else if self.sharding.is_some() {
-            return Err(refused(table, "a cluster with shards cannot have SQL databases"));
+        } else if self.is_of_other_shard(table) {
+            return Err(refused(table, "this SQL database belongs to another shard"));
         } else if self.databases().count() >= limits::DATABASES_MAX {
             let right = format!("a cluster has at most {} databases", limits::DATABASES_MAX);
             return Err(Refused::Full { what: format!("table {table:?}"), right });
         }
-        check_dials(table, policy)?;
+        check_sql_dials(table, policy)?;
         self.declare(command, table, policy, "")?;
         self.set_floor(table, Vec::new());
         Ok(())
     }
 }
 
-/// Refuses dials that a database's table cannot have.
-pub(super) fn check_dials(table: &str, policy: &Policy) -> Result<(), Refused> {
-    match sql_database(table).and_then(|_| policy.unfit_for_sql()) {
+/// Refuses dials that a database's table cannot have. Every region stores the main and the global partition.
+pub fn check_sql_dials(table: &str, policy: &Policy) -> Result<(), Refused> {
+    let Some((_, number)) = sql_partition(table) else { return Ok(()) };
+    let mut policy = policy.clone();
+    if number > 1 {
+        (policy.placement, policy.residency.within) = (Placement::Everywhere, None);
+    }
+    match policy.unfit_for_sql() {
         Some(dial) => Err(refused(table, &format!("a SQL database cannot have {dial}={}", policy.setting(dial)))),
         None => Ok(()),
     }
@@ -106,7 +176,7 @@ pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refu
 }
 
 fn new_database(oid: u32, owner: &str) -> Database {
-    Database { oid, owner: owner.to_owned(), settings: BTreeMap::new(), state: Open }
+    Database { oid, owner: owner.to_owned(), settings: BTreeMap::new(), state: Open, created_ms: 0, dropped_ms: None }
 }
 
 fn refused(table: &str, why: &str) -> Refused {
@@ -118,7 +188,7 @@ mod tests {
     use lc_core::{Level, NodeId};
     use lc_policy::Policy;
 
-    use crate::DatabaseChange::{Create, Deleted, Drop};
+    use crate::DatabaseChange::{AddPartition, Create, Deleted, Drop, PartitionDeleted};
     use crate::DatabaseState::{Dropped, Emptied, Open};
     use crate::catalogue::testing::{apply, three_regions};
     use crate::{Catalogue, Change};
@@ -126,7 +196,8 @@ mod tests {
     #[test]
     fn a_name_is_free_once_its_rows_are_deleted_and_late_commands_spare_the_next_database() {
         let policy = Box::new(Policy::from_words([("writers", "consensus(oslo)")]).unwrap());
-        let (create, mut catalogue) = (Create { owner: "ann".to_owned(), policy }, three_regions());
+        let add = |number| AddPartition { number, policy: policy.clone() };
+        let (create, mut catalogue) = (Create { owner: "ann".to_owned(), policy: policy.clone() }, three_regions());
         let of_shop = |oid, change| Change::Database { name: "Shop".to_owned(), oid, change };
         apply(&mut catalogue, 20, of_shop(1, create.clone())).expect_err("the level is too low");
         let level = Change::Level { level: Level::LIFECYCLE.0, nodes: [1, 2, 3].map(NodeId).to_vec() };
@@ -140,7 +211,14 @@ mod tests {
             (1, Deleted { everywhere: false }, true, Some((1, Emptied))),
             (2, create, true, Some((2, Open))),
             (1, Drop, true, Some((2, Open))),
+            (1, add(2), false, Some((2, Open))),
+            (2, add(64), false, Some((2, Open))),
+            (2, add(2), true, Some((2, Open))),
+            (2, PartitionDeleted(2), true, Some((2, Open))),
             (2, Drop, true, Some((2, Dropped))),
+            (2, add(3), false, Some((2, Dropped))),
+            (2, Deleted { everywhere: true }, true, Some((2, Dropped))),
+            (2, PartitionDeleted(2), true, Some((2, Dropped))),
             (1, Deleted { everywhere: true }, true, Some((2, Dropped))),
             (2, Deleted { everywhere: true }, true, None),
         ] {

@@ -119,7 +119,7 @@ impl Catalogue {
         if new == old {
             return Ok(Done::unchanged(declared(table)));
         }
-        databases::check_dials(name, &new.wanted())?;
+        databases::check_sql_dials(name, &new.wanted())?;
         self.check_hash_tags(name, &old, &new)?;
         let before = if old.policy.hash_tags == new.policy.hash_tags { old } else { self.default_placed() };
         self.check_not_widened(name, &before.policy.placement, &new)?;

@@ -5,10 +5,10 @@ mod past_placements;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId};
-use lc_policy::GLOBAL_ERASURE_LIST;
+use lc_policy::{GLOBAL_ERASURE_LIST, sql_database};
 
 use super::{Catalogue, Done};
-use crate::{Command, Erasure, ErasureChange, ErasureStage, Outcome, Refused};
+use crate::{Command, Erasure, ErasureChange, ErasureStage, Outcome, Refused, TableHistory};
 
 impl Catalogue {
     /// The unfinished erasures and the latest finished ones, oldest first.
@@ -40,10 +40,14 @@ impl Catalogue {
         tables.all(|table| !self.may_have_stored(node, table) && (erasure.keys == 0 || !has_left_placement(table)))
     }
 
-    /// The restricted tables whose placements have changed since the last purge of narrowed placements.
-    pub fn unpurged_narrowings(&self) -> BTreeSet<String> {
+    /// The tables for a purge without keys: restricted ones whose placements have changed since the last such purge, and
+    /// those of SQL databases, which may have deleted rows at any time.
+    pub fn unpurged_tables(&self) -> BTreeSet<String> {
         let purged = self.erasures.iter().filter_map(|erasure| erasure.narrowed_upto).max().unwrap_or(0);
-        self.restricted_after(purged).map(str::to_owned).collect()
+        let has_existed = |table: &&TableHistory| table.policy().is_some() || table.latest().catalogue_version > purged;
+        let existing = self.table_names().filter_map(|name| self.history(name)).filter(has_existed);
+        let databases = existing.map(TableHistory::name).filter(|name| sql_database(name).is_some());
+        self.restricted_after(purged).chain(databases).map(str::to_owned).collect()
     }
 
     fn has_all_reports(&self, erasure: &Erasure) -> bool {
@@ -65,9 +69,12 @@ impl Catalogue {
                 fit(&mut after, at_ms)?;
             }
             ErasureChange::PurgeNarrowed { id } => {
-                let new = self.new_erasure(*id, self.unpurged_narrowings(), at_ms);
+                let new = self.new_erasure(*id, self.unpurged_tables(), at_ms);
                 if !new.tables.is_empty() {
-                    after.push(Erasure { stage: ErasureStage::Deleting, narrowed_upto: Some(self.version), ..new });
+                    // The first stage finds out which of a database's writes are older than the purge.
+                    let has_database = new.tables.iter().any(|table| sql_database(table).is_some());
+                    let stage = if has_database { ErasureStage::Fencing } else { ErasureStage::Deleting };
+                    after.push(Erasure { stage, narrowed_upto: Some(self.version), ..new });
                     fit(&mut after, at_ms)?;
                 }
             }

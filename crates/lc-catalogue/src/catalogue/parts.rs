@@ -115,8 +115,9 @@ impl Catalogue {
             tables: _,
             forgotten_version: _,
             versions_bytes: _,
-            // These are refused with several shards.
+            // A database exists in only one shard.
             databases: _,
+            // These are refused with several shards.
             reports: _,
             // Each shard is a cluster with its own nodes, primaries and operations.
             version: _,

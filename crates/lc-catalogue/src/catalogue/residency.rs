@@ -123,6 +123,7 @@ impl Catalogue {
         let why = match self.history(parent).and_then(TableHistory::policy) {
             _ if parent == DEFAULT_TABLE => "the default table cannot have partitions".to_owned(),
             None => format!("a partition needs its parent table; run `lightcone table create {parent}` first"),
+            Some(_) if lc_policy::sql_database(table).is_some() => return Ok(()),
             Some(dials) if !dials.hash_tags || !policy.hash_tags => {
                 format!("a partition and its parent table {parent:?} need hash_tags=on")
             }

@@ -322,9 +322,7 @@ impl Catalogue {
                 let right = format!("at most {} tables can be declared", limits::TABLES_MAX);
                 return Err(Refused::Full { what: format!("table {:?}", names::shown(name)), right });
             }
-            None if self.sharding.is_some() && lc_policy::sql_database(name).is_some() => {
-                return Err(super::sharding::refused("a backup with SQL databases needs a cluster without shards"));
-            }
+            None if self.is_of_other_shard(name) => return Ok(()),
             None => names::check_any_table(name)?,
         }
         self.record_restored(command, name, policy)?;

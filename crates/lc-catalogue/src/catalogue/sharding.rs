@@ -70,11 +70,6 @@ impl Catalogue {
         if self.remote_nodes().next().is_some() {
             return Err(refused("a cluster with remote regions cannot have shards"));
         }
-        if let Some((name, _)) = self.databases().next().filter(|_| self.sharding.is_none()) {
-            return Err(refused(format!(
-                "a cluster with SQL databases cannot have shards; drop database {name:?} first"
-            )));
-        }
         let before = (self.sharding.clone(), self.access.clone(), self.cluster.clone());
         match (change, &mut self.sharding) {
             (ShardChange::Enable(Shard { number, .. }) | ShardChange::Learn(number, _), _)

@@ -269,6 +269,7 @@ impl Catalogue {
             let replicas: BTreeSet<u16> = old.iter().map(|(replica, _)| *replica).chain(present).collect();
             *old = replicas.into_iter().map(|it| (it, split.cut.get(&it).copied().unwrap_or(0))).collect();
         }
+        half.forget_other_databases();
         half
     }
 }

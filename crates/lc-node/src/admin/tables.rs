@@ -230,7 +230,7 @@ impl Node {
         let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
         let topology = self.topology();
         let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, &topology);
-        crate::sql::check_dials(name, &policy)?;
+        super::sql_partitions::check_dials(name, from.wanted(), &policy)?;
         policy.check(&topology)?;
         check_function(&policy)?;
         let to = from.towards(&policy.placement, &topology);

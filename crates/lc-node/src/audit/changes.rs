@@ -48,7 +48,11 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
             DatabaseChange::Create { .. } => format!("create database {name}: {}", dials(&lc_policy::sql_table(name))),
             DatabaseChange::Settings(_) => format!("change the settings of database {name}"),
             DatabaseChange::Drop => format!("drop database {name}"),
-            DatabaseChange::Deleted { .. } => return None,
+            DatabaseChange::AddPartition { number, .. } => {
+                let table = lc_policy::sql_partition_table(name, *number);
+                format!("create table {table}: {}", dials(&table))
+            }
+            DatabaseChange::Deleted { .. } | DatabaseChange::PartitionDeleted(_) => return None,
         },
         Change::Access(AccessChange::Users { change, .. }) => change.describe(),
         Change::Access(AccessChange::Audit(audit)) if audit.enabled => {

@@ -1,0 +1,77 @@
+//! Changes the regions of a database other than the session's. That takes a session at its main primary.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_sql::RegionChange;
+use lc_sql_txn::Waiter;
+use lc_sql_types::{Error, Result, SqlState, error};
+use serde::{Deserialize, Serialize};
+
+use crate::SqlServer;
+use crate::channel::Channel;
+use crate::peers::{self, Request};
+use crate::sessions::{self, Client, Identity};
+
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(100);
+
+/// The answer to [`Request::ChangeRegions`] is this or null.
+#[derive(Serialize, Deserialize)]
+struct Failure {
+    code: String,
+    message: String,
+    detail: Option<String>,
+    hint: Option<String>,
+}
+
+/// `identity` names the database.
+pub(crate) fn request(server: &Arc<SqlServer>, identity: &Arc<Identity>, change: &RegionChange) -> Result<()> {
+    let mut outcome = Ok(());
+    server.wait_until(PRIMARY_TIMEOUT, || {
+        outcome = attempt(server, identity, change);
+        !outcome.as_ref().is_err_and(|error| error.state == SqlState::SERIALIZATION_FAILURE)
+    });
+    outcome
+}
+
+fn attempt(server: &Arc<SqlServer>, identity: &Arc<Identity>, change: &RegionChange) -> Result<()> {
+    let lost = || error!(SERIALIZATION_FAILURE, "the primary of database \"{}\" is unreachable", identity.database);
+    let primary = server.node.primary(&identity.database).ok_or_else(lost)?;
+    let requester = server.sessions.of_this_thread();
+    if primary == server.node_id() {
+        return execute(server, identity, Client::Nested(requester), change);
+    }
+    let version = server.node.catalogue().version();
+    let request = Request::ChangeRegions { version, identity: identity.clone(), change: change.clone() };
+    let mut channel = peers::send(server, primary, &request).ok_or_else(lost)?;
+    loop {
+        if let Some((answer, _)) = channel.receive(POLL).map_err(|_| lost())? {
+            let answer = serde_json::from_slice(&answer).map_err(|_| lost())?;
+            let Some(Failure { code, message, detail, hint }) = answer else { return Ok(()) };
+            let mut error = Error::new(SqlState::from_code(&code).unwrap_or(SqlState::INTERNAL_ERROR), message);
+            (error.detail, error.hint) = (detail, hint);
+            return Err(error);
+        }
+        requester.iter().try_for_each(|process| process.check_interrupt())?;
+    }
+}
+
+pub(crate) fn serve(server: &Arc<SqlServer>, mut channel: Channel, identity: &Arc<Identity>, change: &RegionChange) {
+    let outcome = execute(server, identity, Client::Forwarded(channel.endpoint().clone()), change);
+    let failure = outcome.err().map(|error| Failure {
+        code: error.state.code().to_owned(),
+        message: error.message.clone(),
+        detail: error.detail.clone(),
+        hint: error.hint.clone(),
+    });
+    _ = channel.send(serde_json::json!(failure).to_string().as_bytes(), None);
+}
+
+fn execute(server: &Arc<SqlServer>, identity: &Arc<Identity>, client: Client, change: &RegionChange) -> Result<()> {
+    let mut session = sessions::open(server, identity, client)?;
+    session.begin_request();
+    session.require_primary()?;
+    session.change_regions(change)?;
+    session.commit(None)
+}

@@ -80,7 +80,7 @@ def test_features_that_do_not_cover_sql_refuse_it(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     client = create_shop(at(cluster, US, "postgres"))
     dials = ["--writers any --read session", f"--placement {US}", "--read eventual", "--home hash", "--hash-tags on"]
-    others = ["table create sql@other", "table drop sql@shop", "changes sql@shop", "shard enable"]
+    others = ["table create sql@other", "table drop sql@shop"]
     for command in [f"table alter sql@shop {it}" for it in dials] + others:
         done = cluster.run(*command.split())
         assert done.returncode != 0 and "SQL database" in done.stderr, command
@@ -88,8 +88,6 @@ def test_features_that_do_not_cover_sql_refuse_it(start_cluster):
     assert value(client, "UPDATE t SET n = 7 RETURNING n") == 7
     at(cluster, US, "postgres").run("psql", "-c", "DROP DATABASE shop WITH (FORCE)", "-c", "DROP DATABASE postgres WITH (FORCE)")
     wait_until(lambda: tables(cluster) == ["default"], "the tables are dropped")
-    cluster.cli("shard", "enable")
-    assert "shards does not serve SQL" in refusal(at(cluster, US, "postgres"))
 
 
 def test_a_backup_has_rows_indexes_and_settings(start_cluster, nodes, tmp_path):
@@ -144,6 +142,32 @@ def test_a_restore_to_a_time_undoes_drop_table_and_drop_database(nodes, tmp_path
     port = start_with_sql(latest).port
     assert failure(Database(port, "shop").connect(), "SELECT * FROM t") == "42P01"
     assert "does not exist" in refusal(Database(port, "other"))
+
+
+@pytest.mark.long
+def test_a_restore_around_drop_database_has_all_of_it_or_nothing(nodes, tmp_path):
+    (archive := tmp_path / "archive").mkdir()
+    server = start_with_sql(old := nodes.init(US).archive_to(url=archive, location=US))
+    old.wait_archived(1)
+    for name in ("gone", "replaced"):
+        with create_shop(server, name) as client:
+            client.execute(f'ALTER DATABASE {name} SET PRIMARY REGION "{US}"')
+            client.execute("ALTER TABLE t SET LOCALITY REGIONAL BY ROW")
+    old.wait_archived()
+    before = moment()
+    server.run("psql", "-c", "DROP DATABASE gone", "-c", "DROP DATABASE replaced")
+    after = moment()
+    server.create("replaced")
+    old.wait_archived()
+    old.stop()
+    earlier, later = nodes.init(US), nodes.init(US)
+    earlier.restore("--from", archive, "--to-time", utc(before))
+    later.restore("--from", archive, "--to-time", utc(after))
+    with_them, without_them = start_with_sql(earlier), start_with_sql(later)
+    for name in ("gone", "replaced"):
+        assert value(Database(with_them.port, name).connect(), "UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n") == 1
+        assert "does not exist" in refusal(Database(without_them.port, name))
+        create_shop(without_them, name).close()
 
 
 def test_a_new_node_gets_the_database_and_is_its_primary_without_a_listener(nodes):

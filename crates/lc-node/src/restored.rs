@@ -92,7 +92,11 @@ pub struct Target<'a> {
 
 impl Target<'_> {
     fn wants(&self, table: &Table) -> bool {
-        self.only.is_empty() || self.only.contains(&table.name)
+        // A SQL database is consistent only with all its partitions.
+        let database = lc_policy::sql_database(&table.name);
+        let names =
+            |name: &String| *name == table.name || database.is_some() && lc_policy::sql_database(name) == database;
+        self.only.is_empty() || self.only.iter().any(names)
     }
 }
 

@@ -1,5 +1,6 @@
 //! `lightcone restore`: makes a data directory from a backup or an archive, before the node's first start.
 
+mod databases;
 mod from_archive;
 mod from_backups;
 mod latest;
@@ -165,6 +166,7 @@ async fn restore(
     check_jurisdictions(&declared, node, in_place_of)?;
     let mut awaited = awaited_regions(node, &options.wait_for, &latest.provenance.regions)?;
     awaited.retain(|region| has_founder_in(node, region) || region != in_place_of && *region != node.region);
+    let latest_setup = databases::latest_setup(setup, &latest.setup);
     let target = Target {
         cluster: &node.cluster,
         node_id: node.node_id,
@@ -174,7 +176,7 @@ async fn restore(
         erasures: &erasures,
         tables: &declared,
         access: if options.roll_back.contains(&RollBack::Users) { access } else { &latest.access },
-        setup: if options.roll_back.contains(&RollBack::Services) { setup } else { &latest.setup },
+        setup: if options.roll_back.contains(&RollBack::Services) { setup } else { &latest_setup },
         provenance: &latest.provenance,
         edition,
         placement_version,

@@ -60,17 +60,17 @@ impl Plan {
         let of_shard = of_shard.unwrap_or_else(|| definitions.clone());
         let latest = latest::of_archive(&store, timelines, &choice, of_shard).await;
         let late_ms = Some(segments[at_time].until_ms).filter(|until_ms| *until_ms > time_ms + UPLOAD_DELAY_MS_MAX);
-        let mut late_definitions_ms = None;
+        let (mut late_definitions_ms, mut at_start) = (None, None);
         // The replay reports a segment that cannot be read.
         if let Some(previous) = segments[..at_time].last().filter(|_| wanted.before_ms.is_some())
             && let Ok((earlier, _)) = store.read::<SegmentHeader>(&found.timeline.segment_key(*previous)).await
             && earlier.catalogue_version != header.catalogue_version
         {
             late_definitions_ms = late_ms;
-            keep_databases(
-                &mut definitions,
-                &store.read(&found.timeline.tables_key(earlier.catalogue_version)).await?.0,
-            );
+            at_start = Some(store.read(&found.timeline.tables_key(earlier.catalogue_version)).await?.0);
+        }
+        if let Some(before_ms) = wanted.before_ms {
+            super::databases::rewind(&mut definitions, at_start.as_ref(), before_ms);
         }
         let needed = if wanted.before_ms.is_some() { segments.len() } else { at_time + 1 };
         Ok(Plan {
@@ -146,20 +146,6 @@ impl Plan {
             tokio::spawn(async move { store.read(&key).await })
         });
         tasks.buffered(DOWNLOADS_MAX).map(|done| done.unwrap_or_else(|error| Err(Error::Asked(error.to_string()))))
-    }
-}
-
-/// A segment's definitions are from its end. A SQL database that was dropped during it may have existed at the restored
-/// time, and its rows cannot be reached without its table. If it was dropped before that time, it is restored empty.
-fn keep_databases(definitions: &mut Definitions, earlier: &Definitions) {
-    let Some(tables) = definitions.tables.as_array_mut() else { return };
-    for table in earlier.tables.as_array().into_iter().flatten() {
-        let name = table["name"].as_str();
-        let was_open =
-            name.and_then(lc_policy::sql_database).is_some_and(|it| earlier.setup.databases.contains_key(it));
-        if was_open && !tables.iter().any(|known| known["name"] == table["name"]) {
-            tables.insert(tables.partition_point(|known| known["name"].as_str() < name), table.clone());
-        }
     }
 }
 

@@ -9,9 +9,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from databases import Database, running_postgresql, unique_name
-from harness import running_cluster
+from harness import Cluster, running_cluster
 from harness.fixtures import cluster, new_node, node, nodes, start_cluster  # noqa: F401
 from harness.ports import port_block
+from sessions import AP, EU, NEARBY, US, at
 
 
 @pytest.fixture(scope="session")
@@ -44,6 +45,21 @@ def database(lightcone: Database, database_name: str) -> Iterator[Database]:
     """An empty database in Lightcone."""
     with lightcone.temporary(database_name) as created:
         yield created
+
+
+@pytest.fixture(scope="module")
+def regional_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Three nearby regions, shared by the tests of a file. A test must undo its faults."""
+    with running_cluster(tmp_path_factory.mktemp("r"), options=NEARBY) as running:
+        yield running
+
+
+@pytest.fixture
+def regional(regional_cluster: Cluster, database_name: str) -> Iterator[dict[str, Database]]:
+    """An empty database with all three regions and the primary region us-east, by the region to connect to."""
+    with at(regional_cluster, US, "postgres").temporary(database_name) as created:
+        created.alter(f'SET PRIMARY REGION "{US}"')
+        yield {region: at(regional_cluster, region, database_name) for region in (US, EU, AP)}
 
 
 @pytest.fixture

@@ -48,6 +48,11 @@ class Database:
             connection.execute(f'CREATE DATABASE "{name}"')
         return replace(self, name=name)
 
+    def alter(self, action: str) -> None:
+        """Runs `ALTER DATABASE` on this database."""
+        with self.connect() as connection:
+            connection.execute(f'ALTER DATABASE "{self.name}" {action}')
+
     @contextmanager
     def temporary(self, name: str) -> Iterator["Database"]:
         database = self.create(name)

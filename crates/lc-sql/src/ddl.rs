@@ -2,7 +2,7 @@
 //!
 //! DDL always works on the latest schema. Until its transaction ends, it holds an exclusive lock on each object that
 //! it changes and each name that it takes, and a shared lock on each object that a new definition depends on.
-//! Unrelated DDL therefore runs concurrently.
+//! Unrelated DDL therefore runs concurrently. Exclusive locks cover every partition in which writers lock the object.
 
 mod alter;
 mod column;
@@ -12,23 +12,30 @@ mod dependency;
 mod drop;
 mod enum_type;
 mod index;
+mod locality;
 mod lookup;
 mod names;
 mod namespace;
 mod options;
+mod placement;
+mod region_plan;
+mod region_schema;
 mod rename;
 mod retype;
 mod sequence;
 mod text;
 mod view;
+pub(crate) mod zone;
 
 use lc_sql_syntax::ast::{Ddl, ObjectKind};
 use lc_sql_types::{Error, Result, SqlState};
 
-pub(crate) use lookup::{find_column, find_relation, lock_tables, open_table, vacuum};
+pub(crate) use lookup::{find_column, find_relation, lock_tables, vacuum};
 pub(crate) use names::clip;
 pub(crate) use namespace::{drop_at_commit, drop_temporary};
+pub(crate) use region_plan::{RegionPlan, check_first_regions};
 
+use crate::access::{self, Use};
 use crate::context::Context;
 use crate::schema::Object;
 
@@ -63,7 +70,9 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
             return alter::comment(cx, *kind, name, member.as_deref(), text.clone()).map(|()| "COMMENT".to_owned());
         }
     };
-    outcome.map(|()| format!("{verb} {}", noun(kind).to_uppercase()))
+    outcome?;
+    placement::check_definitions(&cx.schema)?;
+    Ok(format!("{verb} {}", noun(kind).to_uppercase()))
 }
 
 fn noun(kind: ObjectKind) -> &'static str {
@@ -83,6 +92,9 @@ fn noun(kind: ObjectKind) -> &'static str {
 fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
     cx.check_interrupts()?;
     let object = object.into();
+    if let Object::Table(table) = &object {
+        access::note(cx, table, table.partitions, Use::Write);
+    }
     cx.session.schemas.write(cx.txn, &mut cx.schema, object.header().oid, Some(object))
 }
 

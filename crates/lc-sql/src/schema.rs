@@ -2,7 +2,9 @@
 
 mod cache;
 mod descriptor;
-mod encoding;
+pub(crate) mod encoding;
+mod feed;
+mod regions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +17,9 @@ pub(crate) use descriptor::{
     Action, Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index,
     IndexKey, KeySource, Namespace, Object, Oid, Sequence, SourceColumn, Table, View,
 };
+pub use feed::FeedTable;
+pub use regions::Survival;
+pub(crate) use regions::{Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig};
 
 /// The namespace `public`.
 pub(crate) const PUBLIC: Oid = 2200;
@@ -72,6 +77,15 @@ impl<'a> Relation<'a> {
 }
 
 impl Schema {
+    /// `None` unless the database has a primary region.
+    pub fn regions(&self) -> Option<&Arc<Regions>> {
+        if let Object::Regions(regions) = self.object(REGIONS)? { Some(regions) } else { None }
+    }
+
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.objects().filter_map(|object| if let Object::Table(table) = object { Some(table) } else { None })
+    }
+
     /// In the order of their oids.
     pub fn objects(&self) -> impl Iterator<Item = &Object> {
         self.objects.values()
@@ -107,7 +121,7 @@ impl Schema {
             Object::Table(table) => Some(Relation::Index(table, table.index(oid)?)),
             Object::View(view) => Some(Relation::View(view)),
             Object::Sequence(sequence) => Some(Relation::Sequence(sequence)),
-            Object::Namespace(_) | Object::Enum(_) => None,
+            Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) => None,
         }
     }
 
@@ -173,7 +187,11 @@ impl Schema {
     /// Adds an object to the lookup tables, or removes it from them.
     fn list(&mut self, object: &Object, present: bool) {
         let header = object.header();
-        let all = if matches!(object, Object::Enum(_)) { &mut self.enum_names } else { &mut self.names };
+        let all = match object {
+            Object::Regions(_) => return,
+            Object::Enum(_) => &mut self.enum_names,
+            _ => &mut self.names,
+        };
         let names = all.entry(header.namespace).or_default();
         let indexes = if let Object::Table(table) = object { &table.indexes[..] } else { &[] };
         for (name, oid) in indexes.iter().map(|index| (&*index.name, index.oid)).chain([(&*header.name, header.oid)]) {

@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_sql_txn::{SequenceState, Transaction};
+use lc_sql_txn::{LockMode, LockName, LockWait, SequenceState, Transaction};
 use lc_sql_types::{Result, Type, Value, bail};
 use serde::{Deserialize, Serialize};
 
+use crate::access::{self, Privileges};
 use crate::context::Context;
 use crate::routine::Routine;
 use crate::schema::{Oid, Relation, Schema, Sequence};
-use crate::table::lock_table;
+use crate::table::locked_schema;
 
 pub(crate) static ROUTINES: &[Routine] = &[
     Routine::new("nextval", &[Type::REGCLASS], Type::INT8, nextval).volatile().at_primary(),
-    Routine::new("setval", &[Type::REGCLASS, Type::INT8], Type::INT8, setval).volatile().at_primary(),
-    Routine::new("setval", &[Type::REGCLASS, Type::INT8, Type::BOOL], Type::INT8, setval).volatile().at_primary(),
+    Routine::new("setval", &[Type::REGCLASS, Type::INT8], Type::INT8, setval).volatile().at_main(),
+    Routine::new("setval", &[Type::REGCLASS, Type::INT8, Type::BOOL], Type::INT8, setval).volatile().at_main(),
     Routine::new("currval", &[Type::REGCLASS], Type::INT8, currval).volatile(),
     Routine::new("lastval", &[], Type::INT8, lastval).volatile(),
 ];
@@ -41,14 +42,16 @@ fn find(schema: &Schema, oid: Oid) -> Result<Arc<Sequence>> {
 }
 
 /// `ALTER SEQUENCE` copies the position, so it must not move meanwhile.
-fn lock(cx: &mut Context, function: &str, oid: &Value) -> Result<Arc<Sequence>> {
-    cx.session.check_writable(function)?;
+fn lock(cx: &mut Context, function: &str, oid: &Value, any_of: Privileges) -> Result<Arc<Sequence>> {
+    cx.session.check_read_write(function)?;
     let oid = oid.as_int()? as Oid;
-    find(&*lock_table(cx, oid)?, oid)
+    access::require_sequence(cx, oid, any_of)?;
+    cx.txn.lock_in(cx.txn.home(), LockName::Object(oid), LockMode::Shared, LockWait::Wait)?;
+    find(&*locked_schema(cx)?, oid)
 }
 
 fn nextval(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    let sequence = lock(cx, "nextval()", &args[0])?;
+    let sequence = lock(cx, "nextval()", &args[0], Privileges::USAGE | Privileges::UPDATE)?;
     let Sequence { storage, start, increment, min, max, cycle: cycles, .. } = *sequence;
     let Some(value) = cx.txn.next_value(storage, &lc_sql_txn::Sequence { start, increment, min, max, cycles })? else {
         let (name, (end, limit)) = (&sequence.name, if increment > 0 { ("maximum", max) } else { ("minimum", min) });
@@ -60,7 +63,7 @@ fn nextval(cx: &mut Context, args: &[Value]) -> Result<Value> {
 }
 
 fn setval(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    let sequence = lock(cx, "setval()", &args[0])?;
+    let sequence = lock(cx, "setval()", &args[0], Privileges::UPDATE)?;
     let (value, is_called) = (args[1].as_int()?, args.get(2).map_or(Ok(true), Value::as_bool)?);
     let (name, min, max) = (&sequence.name, sequence.min, sequence.max);
     if !(min..=max).contains(&value) {
@@ -78,6 +81,7 @@ fn setval(cx: &mut Context, args: &[Value]) -> Result<Value> {
 
 fn currval(cx: &mut Context, args: &[Value]) -> Result<Value> {
     let sequence = find(&cx.schema, args[0].as_int()? as Oid)?;
+    access::require_sequence(cx, sequence.oid, Privileges::USAGE | Privileges::SELECT)?;
     match cx.session.sequences.current.get(&sequence.oid) {
         Some(value) => Ok((*value).into()),
         None => bail!(

@@ -8,8 +8,8 @@ use lc_sql_types::{Error, Result, SqlState, bail};
 
 use super::dependency::{Item, Part};
 use super::{
-    column, constraint, drop, enum_type, lookup, names, options, rename, retype, save, sequence, skip_duplicate,
-    skip_missing, without_position,
+    column, constraint, drop, enum_type, locality, lookup, names, options, region_schema, rename, retype, save,
+    sequence, skip_duplicate, skip_missing, without_position, zone,
 };
 use crate::context::Context;
 use crate::schema::{Object, Oid, Table};
@@ -50,10 +50,18 @@ pub(super) fn alter(
     if_exists: bool,
     actions: &[AlterAction],
 ) -> Result<()> {
+    match actions {
+        [AlterAction::SetLocality(_)] => _ = locality::lock_regions(cx, LockMode::Shared)?,
+        [AlterAction::ConfigureZone(_)] => _ = locality::lock_regions(cx, LockMode::Exclusive)?,
+        _ => {}
+    }
     let opened = lookup::open(cx, kind, name, LockMode::Exclusive);
     let Some(oid) = lookup::optional(cx, if_exists, opened)? else { return Ok(()) };
     if !matches!((kind, actions), (ObjectKind::Table, _) | (ObjectKind::Index, [AlterAction::Rename(_)])) {
         lookup::require_kind(&cx.schema, oid, kind)?;
+    }
+    if !matches!(actions, [AlterAction::Owner(_)]) {
+        region_schema::require_other_type(&cx.schema, oid)?;
     }
     let mut actions: Vec<_> = actions.iter().collect();
     actions.sort_by_key(|action| phase(action));
@@ -146,6 +154,8 @@ fn alter_table(cx: &mut Context, table: Table, action: &AlterAction) -> Result<(
                 _ => error,
             })
         }
+        AlterAction::SetLocality(given) => locality::set(cx, table, given),
+        AlterAction::ConfigureZone(given) => zone::configure(cx, &table, given),
         AlterAction::RenameConstraint { from, to } => rename::rename_constraint(cx, table, from, to),
         AlterAction::AlterConstraint { name, deferral } => constraint::set_deferral(cx, table, name, *deferral),
         AlterAction::ValidateConstraint(name) => constraint::validate(cx, table, name),

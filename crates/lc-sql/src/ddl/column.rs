@@ -7,10 +7,10 @@ use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Volatility, bail, ca
 
 use super::dependency::Item;
 use super::lookup::{self, enum_of};
-use super::{drop, options, save, sequence, skip_missing, text, without_position};
+use super::{drop, locality, options, save, sequence, skip_missing, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
-use crate::schema::{Column, ColumnDefault, ColumnId, Table};
+use crate::schema::{Column, ColumnDefault, ColumnId, Object, Table};
 use crate::statement::Plan;
 use crate::table::{bind_default, rewrite, validate_not_null};
 
@@ -97,7 +97,7 @@ fn serial_type(name: &TypeName) -> Option<Type> {
 
 /// Appends a column. Its default is a second step, because a generated column can refer to later ones.
 pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDef) -> Result<usize> {
-    let ColumnDef { name, ty, collation, not_null, default, identity, generated } = definition;
+    let ColumnDef { name, ty, collation, not_null, default, identity, generated, hidden: _ } = definition;
     let Some(serial) = serial_type(ty) else {
         return push(table, &name.name, lock_type(cx, ty, collation.as_ref())?, *not_null || identity.is_some());
     };
@@ -117,6 +117,7 @@ pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDe
 }
 
 pub(super) fn define_default(cx: &mut Context, table: &mut Table, at: usize, definition: &ColumnDef) -> Result<()> {
+    table.columns[at].hidden = definition.hidden;
     let column = &table.columns[at];
     table.columns[at].default = if serial_type(&definition.ty).is_some() {
         let sequence = sequence::create_owned(cx, table, column, &[])?;
@@ -174,7 +175,8 @@ pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) ->
     check_generated(&table)?;
     match bind_default(cx, &table, &table.columns[at])? {
         Some(value) if table.columns[at].is_generated() || value.volatility() == Volatility::Volatile => {
-            rewrite(cx, &mut table, &[(at, value)])?;
+            let change = table.columns[at].default_sql().map(|sql| (at, sql));
+            rewrite(cx, &table.clone(), &mut table, change.as_slice())?;
         }
         value => {
             let column = &mut table.columns[at];
@@ -185,6 +187,11 @@ pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) ->
         }
     }
     save(cx, table)
+}
+
+/// A view expands its `*` each time that it is read.
+fn is_seen_by_view(cx: &Context, table: &Table, id: ColumnId) -> bool {
+    cx.schema.objects().any(|it| matches!(it, Object::View(view) if view.source_name(table.oid, id).is_some()))
 }
 
 /// `ALTER COLUMN`, except for a change of the type.
@@ -202,7 +209,14 @@ pub(super) fn alter(cx: &mut Context, mut table: Table, name: &str, action: &Col
             return Err(problem(SqlState::SYNTAX_ERROR, "is a generated column"));
         }
         (ColumnAction::SetDefault(expr), _) => new.default = default(cx, old, expr.as_ref())?,
+        (ColumnAction::SetHidden(hidden), _) if *hidden != old.hidden && is_seen_by_view(cx, &table, old.id) => {
+            return Err(problem(SqlState::FEATURE_NOT_SUPPORTED, "cannot change its visibility while a view reads it"));
+        }
+        (ColumnAction::SetHidden(hidden), _) => new.hidden = *hidden,
         (ColumnAction::SetNotNull(not_null), _) => {
+            if !not_null {
+                locality::require_other_column(&table, old.id)?;
+            }
             if !not_null
                 && table.primary_key().is_some_and(|index| index.keys.iter().any(|key| key.column() == Some(old.id)))
             {

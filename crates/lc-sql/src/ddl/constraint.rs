@@ -277,9 +277,10 @@ pub(super) fn validate(cx: &mut Context, mut table: Table, name: &str) -> Result
         ConstraintKind::ForeignKey(key) => lookup::with_locks(cx, LockMode::Exclusive, |_| Ok(((), vec![key.parent])))?,
         ConstraintKind::Check(_) => {}
     }
-    validate_constraint(cx, &table, &table.constraints[at])?;
+    // Tasks see the transaction's other writes once it has changed the schema.
     table.constraints[at].validated = true;
-    save(cx, table)
+    save(cx, table.clone())?;
+    validate_constraint(cx, &table, &table.constraints[at])
 }
 
 pub(super) fn set_deferral(cx: &mut Context, mut table: Table, name: &str, deferral: Deferral) -> Result<()> {

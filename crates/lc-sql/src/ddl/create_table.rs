@@ -4,19 +4,30 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::{CreateTable, CreateTableAs, Identity, Like, NamedOption, ObjectKind};
 use lc_sql_syntax::parse_expr;
-use lc_sql_txn::LockMode;
+use lc_sql_txn::{LockMode, Partitions};
 use lc_sql_types::{Result, SqlState, bail};
 
-use super::{column, constraint, index, lookup, names, namespace, options, save, sequence, text};
+use super::{column, constraint, index, locality, lookup, names, namespace, options, save, sequence, text};
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Object, Oid, Table};
+use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Locality, Object, Oid, Table};
 use crate::statement::{Execution, Plan};
 use crate::table::Writer;
 
 fn empty(cx: &Context, header: Header, options: &[NamedOption]) -> Result<Table> {
     let (options, storage) = (options::new(options)?, cx.txn.create_storage()?);
-    Ok(Table { header, storage, columns: vec![], last_column: 0, indexes: vec![], constraints: vec![], options })
+    let (locality, partitions) = (Locality::Primary, Partitions::MAIN);
+    Ok(Table {
+        header,
+        storage,
+        columns: vec![],
+        last_column: 0,
+        indexes: vec![],
+        constraints: vec![],
+        options,
+        locality,
+        partitions,
+    })
 }
 
 pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
@@ -37,6 +48,10 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
         if let Some(definition) = create.columns.get(at) {
             declared.push((column::declare(cx, &mut table, definition)?, definition));
         }
+    }
+    if let Some(given) = &create.locality {
+        let locality = locality::resolve(cx, &mut table, given)?;
+        locality::assign(cx, &mut table, locality)?;
     }
     for (at, definition) in declared {
         column::define_default(cx, &mut table, at, definition)?;
@@ -61,12 +76,13 @@ fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Obje
     let (first, includes) = (table.columns.len(), |what| like.including.contains(&what));
     for original in model.columns() {
         let at = column::push(table, &original.name, (original.ty, original.typmod), original.not_null)?;
+        table.columns[at].hidden = original.hidden;
         table.columns[at].comment = original.comment.clone().filter(|_| includes("comments"));
     }
     for (original, at) in model.columns().iter().zip(first..) {
         let copy = &table.columns[at];
         table.columns[at].default = match &original.default {
-            ColumnDefault::Expression(it) if includes("defaults") => {
+            ColumnDefault::Expression(it) if includes("defaults") || original.hidden => {
                 column::default(cx, copy, Some(&parse_expr(&it.sql)?))?
             }
             ColumnDefault::Generated(it) if includes("generated") => {

@@ -94,7 +94,7 @@ impl<'a> Graph<'a> {
                 Object::Sequence(sequence) => {
                     graph.add(whole, true, sequence.owned_by.map(|(table, id)| Item::column(table, id)))
                 }
-                Object::Namespace(_) | Object::Enum(_) => {}
+                Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) => {}
             }
         }
         graph

@@ -8,7 +8,8 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, SqlState, error};
 
 use super::dependency::{Edge, Graph, Item, Part};
-use super::{lookup, noun, save, sequence};
+use super::{locality, lookup, noun, region_schema, save, sequence};
+use crate::access::{self, Privileges, Use};
 use crate::context::Context;
 use crate::schema::{ColumnDefault, Object, Oid, Relation};
 
@@ -103,16 +104,21 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
         (Some(object), Part::Whole) => {
             match object {
                 Object::Table(table) => {
+                    access::note(cx, &table, table.partitions, Use::Write);
                     Arc::unwrap_or_clone(table).storages_mut().try_for_each(|storage| cx.txn.drop_storage(*storage))?
                 }
                 Object::Sequence(sequence) => cx.txn.drop_storage(sequence.storage)?,
-                Object::Namespace(_) | Object::View(_) | Object::Enum(_) => {}
+                Object::Enum(_) => region_schema::require_other_type(&cx.schema, item.object)?,
+                Object::Namespace(_) | Object::View(_) | Object::Regions(_) => {}
             }
             return cx.session.schemas.write(cx.txn, &mut cx.schema, item.object, None);
         }
         (Some(Object::Table(table)), _) => Arc::unwrap_or_clone(table),
         _ => return Ok(()),
     };
+    if let Part::Column(id) = item.part {
+        locality::require_other_column(&table, id)?;
+    }
     table.columns.retain(|column| item.part != Part::Column(column.id));
     table.constraints.retain(|constraint| item.part != Part::Constraint(constraint.oid));
     for column in table.columns.iter_mut().filter(|column| item.part == Part::Default(column.id)) {
@@ -127,13 +133,16 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
 pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool, cascade: bool) -> Result<()> {
     let mut named = Vec::new();
     for name in names {
+        access::require(cx, lookup::find_relation(cx, name)?.oid(), Privileges::TRUNCATE)?;
         let oid = lookup::open_table(cx, name, LockMode::Exclusive)?.oid;
         if !named.contains(&oid) {
             named.push(oid);
         }
     }
     let all = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
-        with_children(cx, named.clone(), cascade).map(|all| (all.clone(), all))
+        let all = with_children(cx, named.clone(), cascade)?;
+        all.iter().try_for_each(|oid| access::require(cx, *oid, Privileges::TRUNCATE))?;
+        Ok((all.clone(), all))
     })?;
     for oid in all {
         lookup::require_no_deferred_checks(cx, "TRUNCATE", oid)?;

@@ -9,16 +9,12 @@ use lc_sql_types::{EnumLabel, Error, Result, error};
 use super::names::NAME_BYTES_MAX;
 use super::{names, namespace, rename, save, skip_duplicate};
 use crate::context::Context;
-use crate::schema::Enum;
+use crate::schema::{Enum, Header, Oid};
 
 pub(super) fn create(cx: &mut Context, name: &Name, given: &[String]) -> Result<()> {
     let namespace = namespace::for_new(cx, name, false)?;
     names::claim(cx, ObjectKind::Type, namespace, &name.name)?;
-    let mut header = names::header(cx, namespace, &name.name)?;
-    // The array type needs the next oid, which another session may take first.
-    while cx.txn.next_oid()? != header.oid + 1 {
-        header.oid = cx.txn.next_oid()?;
-    }
+    let header = header(cx, namespace, &name.name)?;
     let (mut labels, mut label_oids, mut seen) = (Vec::<EnumLabel>::new(), Vec::new(), BTreeSet::new());
     for label in given {
         cx.check_interrupts()?;
@@ -34,6 +30,15 @@ pub(super) fn create(cx: &mut Context, name: &Name, given: &[String]) -> Result<
         label_oids.push(cx.txn.next_oid()?);
     }
     save(cx, Enum { header, labels: labels.into(), label_oids })
+}
+
+pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header> {
+    let mut header = names::header(cx, namespace, name)?;
+    // The array type needs the next oid, which another session may take first.
+    while cx.txn.next_oid()? != header.oid + 1 {
+        header.oid = cx.txn.next_oid()?;
+    }
+    Ok(header)
 }
 
 /// Adds a label at the end, or next to `neighbor`.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{self, Name, ObjectKind};
-use lc_sql_txn::{LockMode, LockName, LockWait, StorageId};
+use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId};
 use lc_sql_types::{Error, FIRST_USER_OID, Result, SqlState, Type, bail, error};
 
 use super::{noun, skip_missing};
 use crate::context::Context;
 use crate::schema::{Column, Object, Oid, Relation, Schema, Table};
-use crate::system;
+use crate::{access, system};
 
 pub(super) const SYSTEM_NAMESPACES: [&str; 2] = ["pg_catalog", "information_schema"];
 
@@ -29,7 +29,7 @@ pub(super) fn with_locks<T>(
         cx.check_interrupts()?;
         let (result, oids) = compute(cx)?;
         if oids == locked {
-            return Ok(result);
+            return lock_in_partitions(cx, &oids, mode).map(|()| result);
         }
         let before = cx.schema.clone();
         for &oid in &oids {
@@ -40,10 +40,27 @@ pub(super) fn with_locks<T>(
         }
         refresh(cx)?;
         if Arc::ptr_eq(&before, &cx.schema) {
-            return Ok(result);
+            return lock_in_partitions(cx, &oids, mode).map(|()| result);
         }
         locked = oids;
     }
+}
+
+fn lock_in_partitions(cx: &Context, oids: &[Oid], mode: LockMode) -> Result<()> {
+    for oid in oids.iter().map(|oid| object_of(&cx.schema, *oid)).filter(|_| cx.schema.regions().is_some()) {
+        cx.txn.lock_in_all(lock_partitions(&cx.schema, oid, mode), LockName::Object(oid), mode)?;
+    }
+    Ok(())
+}
+
+/// The partitions in which a lock can conflict with others. A sequence is locked in its user's home partition.
+fn lock_partitions(schema: &Schema, oid: Oid, mode: LockMode) -> Partitions {
+    let others = match (schema.object(oid), schema.regions(), mode) {
+        (Some(Object::Table(table)), _, LockMode::Exclusive) => table.partitions,
+        (Some(Object::Sequence(_)), Some(regions), LockMode::Exclusive) => regions.partitions(),
+        _ => Partitions::NONE,
+    };
+    others | Partition::MAIN
 }
 
 /// The table of an index; otherwise the same oid.
@@ -158,7 +175,7 @@ pub(super) fn optional(cx: &mut Context, if_exists: bool, opened: Result<Oid>) -
     }
 }
 
-pub(crate) fn open_table(cx: &mut Context, name: &Name, mode: LockMode) -> Result<Table> {
+pub(super) fn open_table(cx: &mut Context, name: &Name, mode: LockMode) -> Result<Table> {
     let oid = open(cx, ObjectKind::Table, name, mode)?;
     table(cx, oid)
 }
@@ -179,6 +196,7 @@ pub(super) fn require_no_deferred_checks(cx: &Context, command: &str, oid: Oid) 
 
 /// `LOCK TABLE`. The modes that keep writers out are exclusive, and the others are shared.
 pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode, nowait: bool) -> Result<()> {
+    let privileges = access::for_lock(mode);
     let mode = if mode >= ast::LockMode::Share { LockMode::Exclusive } else { LockMode::Shared };
     for name in names {
         with_locks(cx, mode, |cx| {
@@ -186,10 +204,13 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
             if !matches!(relation, Relation::Table(_) | Relation::View(_)) {
                 bail!(WRONG_OBJECT_TYPE, "cannot lock relation \"{}\"", name.name);
             }
+            access::require(cx, relation.oid(), privileges)?;
             let oids = super::view::with_sources(&cx.schema, relation.oid());
             for oid in oids.iter().filter(|_| nowait) {
-                if !cx.txn.lock(LockName::Object(*oid), mode, LockWait::NoWait)? {
-                    bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on relation \"{}\"", name.name);
+                for partition in lock_partitions(&cx.schema, *oid, mode).iter() {
+                    if !cx.txn.lock_in(partition, LockName::Object(*oid), mode, LockWait::NoWait)? {
+                        bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on relation \"{}\"", name.name);
+                    }
                 }
             }
             Ok(((), oids.into_iter().collect()))

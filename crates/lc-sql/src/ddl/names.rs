@@ -68,6 +68,7 @@ pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header>
         namespace,
         name: name.to_owned(),
         owner: cx.session.user.clone(),
+        grant_id: cx.session.host.random() >> 16,
         comment: None,
     })
 }

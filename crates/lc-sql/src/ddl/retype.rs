@@ -5,7 +5,7 @@ use lc_sql_syntax::{parse_expr, quote_ident};
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Cast, Coercion, Result, SqlState, Type, bail, can_cast, error};
 
-use super::{column, constraint, index, lookup, save, sequence, text, without_position};
+use super::{column, constraint, index, locality, lookup, save, sequence, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
 use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Table};
@@ -20,6 +20,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
         let at = lookup::find_column(&old.name, &old.columns, name)?;
         let (column, target) =
             (&old.columns[at], column::lock_type(cx, ty, collation.as_ref()).map_err(without_position)?);
+        locality::require_other_column(old, column.id)?;
         column::require_storable(name, target.0)?;
         conversions.extend(conversion(cx, old, column, target, using.as_ref())?.map(|value| (at, value)));
         if changed.contains(&column.id) {
@@ -31,7 +32,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
         require_unused(cx, old, column)?;
     }
     if !conversions.is_empty() {
-        rewrite(cx, &mut table, &conversions)?;
+        rewrite(cx, old, &mut table, &conversions)?;
     }
     let rewritten: Vec<_> = conversions.iter().map(|(at, _)| old.columns[*at].id).collect();
     renew_checks_and_indexes(cx, old, &mut table, &changed, &rewritten).map_err(without_position)?;
@@ -95,7 +96,7 @@ fn conversion(
     column: &Column,
     target: (Type, i32),
     using: Option<&Expr>,
-) -> Result<Option<RowExpr>> {
+) -> Result<Option<String>> {
     let (name, itself) = (&column.name, Expr::new(ExprKind::Column(vec![column.name.clone()])));
     if using.is_none() && !can_cast(column.ty, target.0, Coercion::Assignment) {
         let ty = target.0.display(cx);
@@ -106,12 +107,12 @@ fn conversion(
         bail!(INVALID_COLUMN_DEFINITION, "cannot specify USING when altering type of generated column");
     }
     let expr = using.unwrap_or(&itself);
-    let value = RowExpr::bind(cx, expr, Some(table), Clause::Using, Some(target))?;
+    RowExpr::bind(cx, expr, Some(table), Clause::Using, Some(target))?;
     let is_plain = match &expr.kind {
         ExprKind::Cast { operand, ty } => **operand == itself && resolve_type(cx, ty)? == target,
         _ => *expr == itself,
     };
-    Ok((!is_plain || !keeps_values(column, target)).then_some(value))
+    Ok((!is_plain || !keeps_values(column, target)).then(|| expr.to_string()))
 }
 
 fn keeps_values(column: &Column, (ty, typmod): (Type, i32)) -> bool {

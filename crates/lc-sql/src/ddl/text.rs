@@ -8,7 +8,7 @@ use lc_sql_syntax::ast::{Alias, Expr, ExprKind, Literal, Name, Query, TableRef, 
 use lc_sql_syntax::visit::{Visitor, relations, walk_expr};
 use lc_sql_syntax::{parse_expr, parse_query};
 use lc_sql_txn::LockMode;
-use lc_sql_types::{EnumLabel, Environment, Error, Moment, Result, Style, Type, Value, Zone};
+use lc_sql_types::{EnumLabel, Environment, Error, Moment, Result, Style, Type, Value, Zone, bail};
 
 use super::lookup::{self, enum_of};
 use super::without_position;
@@ -184,8 +184,16 @@ impl Qualifier<'_> {
             return Ok(());
         }
         let value = Value::from_text(text, ty, self.cx)?;
+        let items = value.as_array().map_or(std::slice::from_ref(&value), |array| &array.items);
+        if let Some(new) = self.new.enum_type(ty.base().oid())
+            && items
+                .iter()
+                .filter_map(|item| item.as_int().ok())
+                .any(|rank| new.labels.iter().all(|it| it.rank != rank))
+        {
+            bail!(DEPENDENT_OBJECTS_STILL_EXIST, "the definition of a table or view has the value '{text}'");
+        }
         if ty.base().is_reg() {
-            let items = value.as_array().map_or(std::slice::from_ref(&value), |array| &array.items);
             let oids = items.iter().filter_map(|item| Some(item.as_int().ok()? as Oid));
             self.objects
                 .extend(oids.filter(|oid| self.new.object(*oid).is_some() || self.new.relation(*oid).is_some()));

@@ -33,6 +33,11 @@ impl SchemaReader {
         Self { shared, last: Loaded::default(), checked: None }
     }
 
+    /// The schema that the session has read or written last.
+    pub fn last(&self) -> &Arc<Schema> {
+        &self.last.schema
+    }
+
     /// The schema that a snapshot sees.
     pub fn load(&mut self, txn: &Transaction, snapshot: &Snapshot) -> Result<Arc<Schema>> {
         let version = txn.schema_version(snapshot)?;
@@ -82,6 +87,9 @@ impl SchemaReader {
         object: Option<Object>,
     ) -> Result<()> {
         *schema = self.latest(txn)?;
+        if let Some(old) = schema.encoded.get(&oid) {
+            txn.note_previous(StorageId::SCHEMA, &oid.to_be_bytes(), old)?;
+        }
         let object = object.map(|object| (object.clone(), Bytes::from(encoding::encode(&object))));
         match &object {
             Some((_, encoded)) => txn.put(StorageId::SCHEMA, &oid.to_be_bytes(), encoded)?,
@@ -126,7 +134,13 @@ fn read(txn: &Transaction, snapshot: &Snapshot, known: &Arc<Schema>) -> Result<A
 /// A new database stores nothing, but has this namespace.
 fn initial_public() -> Object {
     let comment = Some("standard public schema".to_owned());
-    let header =
-        Header { oid: PUBLIC, namespace: 0, name: "public".into(), owner: "pg_database_owner".into(), comment };
+    let header = Header {
+        oid: PUBLIC,
+        namespace: 0,
+        name: "public".into(),
+        owner: "pg_database_owner".into(),
+        grant_id: 0,
+        comment,
+    };
     Namespace { header, temporary: false }.into()
 }

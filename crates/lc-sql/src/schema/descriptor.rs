@@ -5,8 +5,10 @@
 
 use std::sync::Arc;
 
-use lc_sql_txn::StorageId;
+use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{EnumLabel, Type, Value};
+
+use super::{Locality, Regions};
 
 /// Identifies an object within its database. Never reused.
 pub(crate) type Oid = u32;
@@ -22,6 +24,7 @@ pub(crate) enum Object {
     View(Arc<View>),
     Sequence(Arc<Sequence>),
     Enum(Arc<Enum>),
+    Regions(Arc<Regions>),
 }
 
 /// The fields that all objects have. Each descriptor dereferences to its header.
@@ -32,6 +35,8 @@ pub(crate) struct Header {
     pub namespace: Oid,
     pub name: String,
     pub owner: String,
+    /// Names the object in the ACL. It is random, because a restore can reuse an oid.
+    pub grant_id: u64,
     pub comment: Option<String>,
 }
 
@@ -55,6 +60,9 @@ pub(crate) struct Table {
     pub constraints: Vec<Constraint>,
     /// Storage parameters such as `fillfactor=100`. They have no effect.
     pub options: Vec<String>,
+    pub locality: Locality,
+    /// Each of them has a map for `storage`, and one for each index.
+    pub partitions: Partitions,
 }
 
 #[derive(Clone, Debug)]
@@ -68,6 +76,8 @@ pub(crate) struct Column {
     pub default: ColumnDefault,
     /// The value of the rows that were stored before the column was added.
     pub missing: Value,
+    /// `NOT VISIBLE`: `*` leaves it out, and so do `INSERT` and `COPY` without a list of columns.
+    pub hidden: bool,
     pub comment: Option<String>,
 }
 
@@ -249,7 +259,7 @@ macro_rules! objects {
         }
     };
 }
-objects!(Namespace, Table, View, Sequence, Enum);
+objects!(Namespace, Table, View, Sequence, Enum, Regions);
 
 impl Object {
     /// The columns of a table or view.
@@ -329,6 +339,7 @@ impl Column {
             not_null: false,
             default: ColumnDefault::Null,
             missing: Value::Null,
+            hidden: false,
             comment: None,
         }
     }
@@ -339,6 +350,19 @@ impl Column {
             ColumnDefault::Expression(expression) | ColumnDefault::Generated(expression) => Some(expression),
             ColumnDefault::Null | ColumnDefault::Identity { .. } => None,
         }
+    }
+
+    /// The text that computes the default, identity or generated value.
+    pub fn default_sql(&self) -> Option<String> {
+        match &self.default {
+            ColumnDefault::Identity { sequence, .. } => Some(format!("nextval('{sequence}')")),
+            _ => self.expression().map(|expression| expression.sql.clone()),
+        }
+    }
+
+    pub fn has_random_default(&self) -> bool {
+        let is_random = |sql: &str| sql.strip_prefix("pg_catalog.").unwrap_or(sql) == "gen_random_uuid()";
+        matches!(&self.default, ColumnDefault::Expression(default) if is_random(&default.sql))
     }
 
     pub fn is_generated(&self) -> bool {

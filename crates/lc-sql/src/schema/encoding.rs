@@ -4,36 +4,37 @@
 
 use std::sync::Arc;
 
-use lc_sql_txn::StorageId;
+use lc_sql_txn::{Partition, Partitions, StorageId};
 use lc_sql_types::{EnumLabel, Error, FIRST_USER_OID, Result, Type, Value, bail, decode_value, encode_value, error};
 
 use super::{
     Action, Column, ColumnDefault, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index, IndexKey,
-    KeySource, Namespace, Object, Sequence, SourceColumn, Table, View,
+    KeySource, Locality, Namespace, Object, Region, Regions, Sequence, SourceColumn, SuperRegion, Survival, Table,
+    View, ZoneConfig,
 };
 
 const VERSION: u8 = 1;
 
-pub(super) fn encode(object: &Object) -> Vec<u8> {
+pub(crate) fn encode(object: &impl Stored) -> Vec<u8> {
     let mut out = vec![VERSION];
     object.write(&mut out);
     out
 }
 
-pub(super) fn decode(mut input: &[u8]) -> Result<Object> {
+pub(crate) fn decode<T: Stored>(mut input: &[u8]) -> Result<T> {
     let version = u8::read(&mut input)?;
     if version != VERSION {
         bail!(DATA_CORRUPTED, "a descriptor has format version {version}, which this release cannot read");
     }
-    let object = Object::read(&mut input)?;
+    let object = T::read(&mut input)?;
     if input.is_empty() { Ok(object) } else { Err(corrupt()) }
 }
 
-pub(super) fn corrupt() -> Error {
+pub(crate) fn corrupt() -> Error {
     error!(DATA_CORRUPTED, "a descriptor of the schema is corrupt")
 }
 
-trait Stored: Sized {
+pub(crate) trait Stored: Sized {
     fn write(&self, out: &mut Vec<u8>);
     fn read(input: &mut &[u8]) -> Result<Self>;
 }
@@ -121,6 +122,16 @@ impl<T: Stored> Stored for Arc<T> {
     }
 }
 
+impl<T: Stored> Stored for Box<T> {
+    fn write(&self, out: &mut Vec<u8>) {
+        T::write(self, out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        T::read(input).map(Box::new)
+    }
+}
+
 impl<A: Stored, B: Stored> Stored for (A, B) {
     fn write(&self, out: &mut Vec<u8>) {
         self.0.write(out);
@@ -151,6 +162,16 @@ impl Stored for Type {
         let (oid, is_array) = <(u32, bool)>::read(input)?;
         let base = if oid < FIRST_USER_OID { Type::from_oid(oid).ok_or_else(corrupt)? } else { Type::enumeration(oid) };
         Ok(if is_array { base.array() } else { base })
+    }
+}
+
+impl Stored for Partition {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        Some(u8::read(input)?).filter(|number| *number < Partition::COUNT).map(Partition).ok_or_else(corrupt)
     }
 }
 
@@ -194,12 +215,15 @@ macro_rules! variants {
     )+};
 }
 
+pub(crate) use {records, variants};
+
 records! {
     StorageId { 0 }
-    Header { oid namespace name owner comment }
+    Partitions { 0 }
+    Header { oid namespace name owner grant_id comment }
     Namespace { header temporary }
-    Table { header storage columns last_column indexes constraints options }
-    Column { id name ty typmod not_null default missing comment }
+    Table { header storage columns last_column indexes constraints options locality partitions }
+    Column { id name ty typmod not_null default missing hidden comment }
     Expression { sql columns objects }
     Index { oid name storage keys include predicate unique nulls_not_distinct deferrable hash options comment }
     IndexKey { source ty descending nulls_first class }
@@ -210,10 +234,16 @@ records! {
     Sequence { header storage ty start increment min max cache cycle owned_by }
     Enum { header labels label_oids }
     EnumLabel { rank label }
+    Regions { header enum_type primary survival regions super_regions zones }
+    Region { name partition }
+    SuperRegion { name regions }
+    ZoneConfig { home regions }
 }
 
 variants! {
-    Object { 1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it) }
+    Object { 1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it), 6 Regions(it) }
+    Locality { 0 Primary, 1 Global, 2 Region(it), 3 ByRow(it), 4 Zone(it) }
+    Survival { 1 Zone, 2 Region }
     ColumnDefault { 0 Null, 1 Expression(it), 2 Identity { sequence always }, 3 Generated(it) }
     KeySource { 1 Column(it), 2 Expression(it) }
     ConstraintKind { 1 Check(it), 2 PrimaryKey { index }, 3 Unique { index }, 4 ForeignKey(it) }

@@ -1,12 +1,26 @@
 //! `CREATE`, `ALTER` and `DROP DATABASE`. They change the cluster's catalogue, outside any transaction.
 
-use lc_sql_syntax::ast::{NamedOption, Set};
+use lc_sql_syntax::ast::{self, DatabaseRegions, NamedOption, RegionAction, Set};
 use lc_sql_types::{Error, Result, bail, error};
 
-use super::{DatabaseChange, DatabaseInfo, Session, settings};
+use super::{DatabaseChange, DatabaseInfo, RegionChange, Session, settings};
+use crate::ddl::check_first_regions;
+use crate::schema::Survival;
+
+fn goal(given: ast::Survival) -> Survival {
+    match given {
+        ast::Survival::Zone => Survival::Zone,
+        ast::Survival::Region => Survival::Region,
+    }
+}
 
 impl Session {
-    pub(super) fn create_database(&mut self, name: &str, options: &[NamedOption]) -> Result<&'static str> {
+    pub(super) fn create_database(
+        &mut self,
+        name: &str,
+        options: &[NamedOption],
+        regions: &DatabaseRegions,
+    ) -> Result<&'static str> {
         let tag = self.admit_change("CREATE DATABASE")?;
         for option in options {
             let value = option.value.as_deref().unwrap_or("default");
@@ -21,7 +35,50 @@ impl Session {
                 return Err(Error::unsupported(format_args!("{tag} with {} {value}", option.name)).at(option.pos.0));
             }
         }
-        self.state.host.change_database(name, DatabaseChange::Create).map(|()| tag)
+        let change = self.first_regions(regions)?;
+        self.state.host.change_database(name, DatabaseChange::Create)?;
+        let Some(change) = change else { return Ok(tag) };
+        let hint = "The database was created. Drop it, or run ALTER DATABASE ... SET PRIMARY REGION.";
+        self.state
+            .host
+            .change_database(name, DatabaseChange::Regions(change))
+            .map_err(|error| error.with_hint(hint))?;
+        Ok(tag)
+    }
+
+    fn first_regions(&self, given: &DatabaseRegions) -> Result<Option<RegionChange>> {
+        let (regions, survival) = (given.regions.clone(), given.survival.map(goal));
+        let region = match &given.primary {
+            Some(region) => region.clone(),
+            None if *given == DatabaseRegions::default() => return Ok(None),
+            None => bail!(INVALID_PARAMETER_VALUE, "REGIONS and SURVIVE need a PRIMARY REGION"),
+        };
+        self.state.require_admin("CREATE DATABASE with regions")?;
+        let cluster = self.state.host.cluster().map(|cluster| cluster.regions()).unwrap_or_default();
+        check_first_regions(&cluster, &region, &regions, survival)?;
+        Ok(Some(RegionChange::SetPrimary { region, regions, survival }))
+    }
+
+    pub(super) fn alter_regions(&mut self, name: &str, action: &RegionAction) -> Result<&'static str> {
+        let tag = self.admit_change("ALTER DATABASE")?;
+        let change = match action.clone() {
+            RegionAction::SetPrimary(region) => RegionChange::SetPrimary { region, regions: vec![], survival: None },
+            RegionAction::Add { region, if_not_exists: _ } => RegionChange::Add(region),
+            RegionAction::Drop { region, if_exists } => RegionChange::Drop { region, if_exists },
+            RegionAction::Survive(survival) => RegionChange::Survive(goal(survival)),
+            RegionAction::AddSuper { name, regions } => RegionChange::AddSuper { name, regions },
+            RegionAction::AlterSuper { name, regions } => RegionChange::AlterSuper { name, regions },
+            RegionAction::DropSuper(name) => RegionChange::DropSuper(name),
+            RegionAction::ConfigureZone(_) => {
+                let hint = "Every region stores a database's schema. Configure its tables, or add a super region.";
+                return Err(Error::unsupported("a zone configuration for a whole database").with_hint(hint));
+            }
+        };
+        match name == self.state.database.name {
+            true => self.change_regions(&change)?,
+            false => self.state.host.change_database(name, DatabaseChange::Regions(change))?,
+        }
+        Ok(tag)
     }
 
     pub(super) fn drop_database(&mut self, name: &str, if_exists: bool, ends_sessions: bool) -> Result<&'static str> {
@@ -52,7 +109,7 @@ impl Session {
     }
 
     fn find_database(&self, name: &str) -> Result<DatabaseInfo> {
-        let found = self.state.host.databases().into_iter().find(|it| it.name == name);
+        let found = self.state.host.database(name)?;
         found.ok_or_else(|| error!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"))
     }
 }

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lc_sql_types::Result;
+use serde::{Deserialize, Serialize};
+
+use super::{Cluster, RegionChange};
+use crate::{Access, Monitor};
 
 /// The stack of a session's thread. It holds the deepest statement that is accepted, also in an unoptimised build.
 pub const STACK_BYTES: usize = 64 << 20;
@@ -16,18 +20,26 @@ pub trait Host {
     fn random(&self) -> u64;
     /// All databases.
     fn databases(&self) -> Vec<DatabaseInfo>;
+    /// The database of this name.
+    fn database(&self, name: &str) -> Result<Option<DatabaseInfo>> {
+        Ok(self.databases().into_iter().find(|it| it.name == name))
+    }
     /// The users that the session's user may know of.
     fn users(&self) -> Vec<UserInfo>;
-    /// Fails if the user may not write to the session's database. The storage enforces that too, but only at the commit.
-    fn check_writable(&self) -> Result<()> {
-        Ok(())
+    /// The user's privileges. Without them, everything is allowed.
+    fn access(&self) -> Option<&dyn Access> {
+        None
     }
-    /// The same question, without a refusal in the audit log.
-    fn may_write(&self) -> bool {
-        true
+    /// The receiver of finished statements.
+    fn monitor(&self) -> Option<&dyn Monitor> {
+        None
     }
     /// Makes a change if the user has the right to. It cannot be rolled back.
     fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()>;
+    /// `None` if the server has no regions.
+    fn cluster(&self) -> Option<&dyn Cluster> {
+        None
+    }
 }
 
 /// The thread of a session.
@@ -43,7 +55,7 @@ pub trait Thread: Send + Sync {
 }
 
 /// A change of the cluster's list of databases.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DatabaseChange {
     /// Fails with 42P04 if the database exists.
     Create,
@@ -54,10 +66,12 @@ pub enum DatabaseChange {
     },
     /// Replaces [`DatabaseInfo::settings`].
     Settings(BTreeMap<String, String>),
+    /// Calls [`Session::change_regions`](super::Session::change_regions) in a new session of that database.
+    Regions(RegionChange),
 }
 
 /// A row of `pg_database`.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DatabaseInfo {
     /// The same on every node.
     pub oid: u32,

@@ -1,16 +1,18 @@
 //! Work on all rows of a table under its exclusive lock: new indexes, rewrites and validation.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, KeyRange, Scan, Snapshot, Transaction};
-use lc_sql_types::{Error, Result, Value, bail, error};
+use lc_sql_txn::{Direction, KeyRange, Partition, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::foreign_key::Link;
 use super::key::{EntryKey, encode_prefix, row_id};
 use super::rules::{IndexRules, bind};
+use super::task::{Work, in_partitions};
 use super::writer::{encode, has_more_than};
-use super::{Reader, RowId, check_interrupts_at, fetch, violation};
-use crate::bind::{Clause, RowExpr};
+use super::{Reader, RowId, check_interrupts_at, fetch, readable, violation};
+use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Column, ColumnId, Constraint, ConstraintKind, Index, Table};
 
@@ -19,21 +21,46 @@ use crate::schema::{Column, ColumnId, Constraint, ConstraintKind, Index, Table};
 const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// New storage has no older versions, so it must not get rows that the transaction's snapshot does not show.
-fn require_unchanged(txn: &Transaction, table: &Table) -> Result<()> {
-    if txn.is_outdated(table.storage)? {
+fn require_unchanged(txn: &Transaction, table: &Table, partition: Partition) -> Result<()> {
+    if txn.is_outdated(table.storage.in_partition(partition))? {
         bail!(SERIALIZATION_FAILURE, "could not serialize access due to concurrent update of table \"{}\"", table.name);
     }
     Ok(())
 }
 
+/// Does work in a readable partition. True if it has found what it looks for.
+pub(super) fn perform(
+    cx: &mut Context,
+    table: &Table,
+    partition: Partition,
+    work: &Work,
+    is_task: bool,
+) -> Result<bool> {
+    match work {
+        Work::BuildIndex(index) => fill_index(cx, table, partition, index)?,
+        Work::CompareKeys(index) => compare_keys(cx, table, index)?,
+        Work::Rewrite { into, changes } => copy_rows(cx, table, partition, into, changes, is_task)?,
+        Work::NotNull(columns) => check_not_null(cx, table, partition, columns)?,
+        Work::Validate(constraint) => check_constraint(cx, table, partition, constraint)?,
+        Work::FindLabel { ty, region } => return find_label(cx, table, partition, *ty, *region),
+    }
+    Ok(false)
+}
+
+fn everywhere(cx: &mut Context, table: &Table, work: &Work) -> Result<()> {
+    in_partitions(cx, table, table.partitions, work).map(drop)
+}
+
 fn for_each_row(
     cx: &mut Context,
     table: &Table,
+    partition: Partition,
     columns: &[ColumnId],
     mut visit: impl FnMut(&mut Context, RowId, &[Value]) -> Result<()>,
 ) -> Result<()> {
     let needed: Vec<_> = table.columns.iter().map(|column| columns.contains(&column.id)).collect();
     let (mut reader, mut row) = (Reader::new(&Arc::new(table.clone()), &needed), vec![Value::Null; needed.len()]);
+    reader.within(partition.into());
     reader.scan(&Snapshot::latest());
     for count in 0.. {
         let Some(id) = reader.next(cx.txn, &mut row)? else { break };
@@ -45,12 +72,49 @@ fn for_each_row(
 
 /// Fills the empty storage of an index.
 pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
-    require_unchanged(cx.txn, table)?;
+    everywhere(cx, table, &Work::BuildIndex(index.clone()))?;
+    if !index.unique || table.is_key_local(index) {
+        return Ok(());
+    }
+    let local = readable(cx, table.partitions)?;
+    let places = local.iter().take(1).chain((table.partitions - local).iter()).collect();
+    in_partitions(cx, table, places, &Work::CompareKeys(index.clone())).map(drop)
+}
+
+/// Merges the readable partitions of a new unique index, and fails if two have the same key.
+fn compare_keys(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
+    let (partitions, rules) = (readable(cx, table.partitions)?, IndexRules::bind(cx, table, index)?);
+    cx.txn.catch_up(partitions)?;
+    let scan = |it| Scan::new(&Snapshot::latest(), index.storage.in_partition(it), KeyRange::all(), Direction::Forward);
+    let (mut scans, mut heads): (Vec<_>, _) = (partitions.iter().map(scan).collect(), BTreeMap::new());
+    let mut due: Vec<_> = (0..scans.len()).collect();
+    let suffix = if index.deferrable { size_of::<RowId>() } else { 0 };
+    for count in 0.. {
+        check_interrupts_at(cx, count)?;
+        let Some(at) = due.pop().or_else(|| Some(heads.pop_first()?.1)) else { break };
+        let Some((key, id)) = scans[at].next(cx.txn)? else { continue };
+        if let Some(other) = heads.insert(key[..key.len() - suffix].to_vec(), at) {
+            // Only the row tells whether the key has a NULL, and may therefore be repeated.
+            let (id, mut key) = (row_id(id)?, EntryKey::default());
+            key.set(cx, index, &rules, id, &locked_row(cx, table, id)?)?;
+            if key.unique().is_some() {
+                return Err(duplicate(cx, table, index, &rules, id)?);
+            }
+            due.push(other);
+        }
+    }
+    Ok(())
+}
+
+fn fill_index(cx: &mut Context, table: &Table, partition: Partition, index: &Index) -> Result<()> {
+    require_unchanged(cx.txn, table, partition)?;
+    let storage = index.storage.in_partition(partition);
     let batch_bytes = BATCH_BYTES_MAX.min(cx.session.memory().free_bytes() / 2);
     let rules = IndexRules::bind(cx, table, index)?;
-    let mut batch = Batch { table, index, rules: &rules, keys: Vec::new(), entries: Vec::new(), greatest: Vec::new() };
+    let mut batch =
+        Batch { table, index, storage, rules: &rules, keys: Vec::new(), entries: Vec::new(), greatest: Vec::new() };
     let (mut key, mut memory) = (EntryKey::default(), cx.reserve());
-    for_each_row(cx, table, &index.columns().collect::<Vec<_>>(), |cx, id, row| {
+    for_each_row(cx, table, partition, &index.columns().collect::<Vec<_>>(), |cx, id, row| {
         key.set(cx, index, &rules, id, row)?;
         if !key.bytes.is_empty() {
             memory.grow(key.bytes.len() + size_of::<RowId>() + size_of::<Entry>())?;
@@ -68,6 +132,7 @@ pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &Index) -> Res
 struct Batch<'a> {
     table: &'a Table,
     index: &'a Index,
+    storage: StorageId,
     rules: &'a IndexRules,
     /// Each is followed by its row id.
     keys: Vec<u8>,
@@ -105,9 +170,9 @@ impl Batch<'_> {
             if *unique > *self.greatest {
                 unique.clone_into(&mut self.greatest);
             } else if !unique.is_empty() && self.contains(cx, unique)? {
-                return Err(self.duplicate(cx, row_id(id)?)?);
+                return Err(duplicate(cx, self.table, self.index, self.rules, row_id(id)?)?);
             }
-            cx.txn.put(self.index.storage, key, id)?;
+            cx.txn.put(self.storage, key, id)?;
         }
         self.keys.clear();
         self.entries.clear();
@@ -116,31 +181,49 @@ impl Batch<'_> {
 
     fn contains(&self, cx: &Context, unique: &[u8]) -> Result<bool> {
         if self.index.deferrable {
-            has_more_than(cx.txn, self.index.storage, unique, 0)
+            has_more_than(cx.txn, self.storage, unique, 0)
         } else {
-            Ok(cx.txn.get(&Snapshot::latest(), self.index.storage, unique)?.is_some())
+            Ok(cx.txn.get(&Snapshot::latest(), self.storage, unique)?.is_some())
         }
-    }
-
-    fn duplicate(&self, cx: &mut Context, id: RowId) -> Result<Error> {
-        let row = fetch(cx.txn, &Snapshot::latest(), self.table, id)?;
-        let row = row.ok_or_else(|| Error::internal("a row of a locked table is missing"))?;
-        let key = violation::index_key(cx, self.table, self.index, self.rules, &row)?;
-        let error = error!(UNIQUE_VIOLATION, "could not create unique index \"{}\"", self.index.name);
-        let error = error.with_constraint(&self.index.name).with_detail(format!("{key} is duplicated."));
-        Ok(violation::in_table(cx, self.table, error))
     }
 }
 
+fn locked_row(cx: &Context, table: &Table, id: RowId) -> Result<Vec<Value>> {
+    fetch(cx.txn, &Snapshot::latest(), table, id)?.ok_or_else(|| Error::internal("a row of a locked table is missing"))
+}
+
+fn duplicate(cx: &mut Context, table: &Table, index: &Index, rules: &IndexRules, id: RowId) -> Result<Error> {
+    let key = violation::index_key(cx, table, index, rules, &locked_row(cx, table, id)?)?;
+    let error = error!(UNIQUE_VIOLATION, "could not create unique index \"{}\"", index.name);
+    Ok(violation::in_table(cx, table, error.with_constraint(&index.name).with_detail(format!("{key} is duplicated."))))
+}
+
 /// Copies the rows to new storage, and sets the columns at some positions to expressions over the old row.
-/// Rows keep their ids, so the indexes of other columns stay valid.
-pub(crate) fn rewrite(cx: &mut Context, table: &mut Table, changes: &[(usize, RowExpr)]) -> Result<()> {
-    require_unchanged(cx.txn, table)?;
-    let old = table.clone();
+/// Rows that stay in their partition keep their ids, so the indexes of other columns stay valid.
+pub(crate) fn rewrite(cx: &mut Context, old: &Table, table: &mut Table, changes: &[(usize, String)]) -> Result<()> {
     table.storage = cx.txn.create_storage()?;
     table.columns.iter_mut().for_each(|column| column.missing = Value::Null);
-    let (mut new, mut buffer) = (Vec::new(), Vec::new());
-    for_each_row(cx, &old, &old.columns.iter().map(|column| column.id).collect::<Vec<_>>(), |cx, id, row| {
+    let changes = changes.iter().map(|(at, sql)| (table.columns[*at].id, sql.clone())).collect();
+    everywhere(cx, old, &Work::Rewrite { into: table.clone(), changes })?;
+    cx.txn.drop_storage(old.storage)
+}
+
+/// A task moves no row to another partition, where its client could read it.
+fn copy_rows(
+    cx: &mut Context,
+    old: &Table,
+    partition: Partition,
+    table: &Table,
+    changes: &[(ColumnId, String)],
+    is_task: bool,
+) -> Result<()> {
+    require_unchanged(cx.txn, old, partition)?;
+    let bound = changes.iter().map(|(id, sql)| {
+        let Column { ty, typmod, .. } = *table.column(*id);
+        Ok((table.position(*id), bind(cx, sql, Some(old), Clause::Using, Some((ty, typmod)))?))
+    });
+    let (changes, mut new, mut buffer) = (&bound.collect::<Result<Vec<_>>>()?, Vec::new(), Vec::new());
+    for_each_row(cx, old, partition, &old.columns.iter().map(|column| column.id).collect::<Vec<_>>(), |cx, id, row| {
         row.clone_into(&mut new);
         for (position, value) in changes {
             new[*position] = value.eval(cx, row)?;
@@ -148,42 +231,75 @@ pub(crate) fn rewrite(cx: &mut Context, table: &mut Table, changes: &[(usize, Ro
                 return Err(contains_null(cx, table, &table.columns[*position]));
             }
         }
-        cx.txn.put(table.storage, &id.to_be_bytes(), encode(table, &new, &mut buffer))
-    })?;
-    cx.txn.drop_storage(old.storage)
+        let target = table.partition_of_row(&new)?;
+        if is_task && target != partition {
+            let rule = "restricted rows can be moved only from within their placement";
+            let error =
+                error!(INSUFFICIENT_PRIVILEGE, "cannot change the locality of table \"{}\": {rule}", table.name);
+            return Err(error.with_hint("The client and the database's primary region must both be in that placement."));
+        }
+        let id = if target == partition { id } else { target.row(cx.txn.next_row_id()?) };
+        cx.txn.put(table.storage.in_partition(target), &id.to_be_bytes(), encode(table, &new, &mut buffer))
+    })
 }
 
 /// Copies the rows and index entries to new storage as they are.
 pub(super) fn move_to_new_storage(txn: &Transaction, table: &mut Table) -> Result<()> {
-    require_unchanged(txn, table)?;
+    let partitions = table.partitions;
+    partitions.iter().try_for_each(|partition| require_unchanged(txn, table, partition))?;
     // Dropping comes first, so that the writes to the old storage no longer count towards the commit's limit.
     table.storages_mut().try_for_each(|storage| txn.drop_storage(*storage))?;
     for storage in table.storages_mut() {
-        let mut scan = Scan::new(&Snapshot::latest(), *storage, KeyRange::all(), Direction::Forward);
-        *storage = txn.create_storage()?;
-        while let Some((key, value)) = scan.next(txn)? {
-            txn.put(*storage, key, value)?;
+        let old = std::mem::replace(storage, txn.create_storage()?);
+        for partition in partitions.iter() {
+            let mut scan =
+                Scan::new(&Snapshot::latest(), old.in_partition(partition), KeyRange::all(), Direction::Forward);
+            while let Some((key, value)) = scan.next(txn)? {
+                txn.put(storage.in_partition(partition), key, value)?;
+            }
         }
     }
     Ok(())
 }
 
+/// Whether a row has a region's label in a column or array of the enum `ty`.
+pub(crate) fn has_label(cx: &mut Context, table: &Table, ty: Type, region: Partition) -> Result<bool> {
+    in_partitions(cx, table, table.partitions, &Work::FindLabel { ty, region })
+}
+
+fn find_label(cx: &mut Context, table: &Table, partition: Partition, ty: Type, region: Partition) -> Result<bool> {
+    let may_have = |it: &&Column| it.ty.base() == ty && (partition == region || table.region_column() != Some(it.id));
+    let columns: Vec<_> = table.columns.iter().filter(may_have).map(|column| column.id).collect();
+    let (label, mut is_found) = (Value::from(i64::from(region.0)), false);
+    let has = |value: &Value| value.as_array().map_or(std::slice::from_ref(value), |it| &it.items).contains(&label);
+    if !columns.is_empty() {
+        for_each_row(cx, table, partition, &columns, |_, _, row| {
+            is_found |= columns.iter().any(|id| has(&row[table.position(*id)]));
+            Ok(())
+        })?;
+    }
+    Ok(is_found)
+}
+
 /// Fails if a row has NULL in one of the columns.
 pub(crate) fn validate_not_null(cx: &mut Context, table: &Table, columns: &[ColumnId]) -> Result<()> {
-    if columns.is_empty() {
-        return Ok(());
-    }
+    if columns.is_empty() { Ok(()) } else { everywhere(cx, table, &Work::NotNull(columns.to_vec())) }
+}
+
+fn check_not_null(cx: &mut Context, table: &Table, partition: Partition, columns: &[ColumnId]) -> Result<()> {
     if let [id] = *columns
         && let Some(index) = table.indexes.iter().find(|it| it.predicate.is_none() && it.keys[0].column() == Some(id))
     {
         let mut null = Vec::new();
         encode_prefix(index, [&Value::Null], &mut null);
-        let has_null = has_more_than(cx.txn, index.storage, &null, 0)?;
+        let has_null = has_more_than(cx.txn, index.storage.in_partition(partition), &null, 0)?;
         return if has_null { Err(contains_null(cx, table, table.column(id))) } else { Ok(()) };
     }
-    for_each_row(cx, table, columns, |cx, _, row| match columns.iter().find(|id| row[table.position(**id)].is_null()) {
-        Some(id) => Err(contains_null(cx, table, table.column(*id))),
-        None => Ok(()),
+    for_each_row(cx, table, partition, columns, |cx, _, row| {
+        match columns.iter().find(|id| row[table.position(**id)].is_null()) {
+            Some(id) => Err(contains_null(cx, table, table.column(*id))),
+            None => Ok(()),
+        }
     })
 }
 
@@ -195,10 +311,14 @@ fn contains_null(cx: &Context, table: &Table, column: &Column) -> Error {
 
 /// Fails if a row violates a stored check or foreign key. The parent table must be locked exclusively too.
 pub(crate) fn validate_constraint(cx: &mut Context, table: &Table, constraint: &Constraint) -> Result<()> {
+    if constraint.index().is_some() { Ok(()) } else { everywhere(cx, table, &Work::Validate(constraint.clone())) }
+}
+
+fn check_constraint(cx: &mut Context, table: &Table, partition: Partition, constraint: &Constraint) -> Result<()> {
     match &constraint.kind {
         ConstraintKind::Check(expression) => {
             let check = bind(cx, &expression.sql, Some(table), Clause::Check, None)?;
-            for_each_row(cx, table, &expression.columns, |cx, _, row| {
+            for_each_row(cx, table, partition, &expression.columns, |cx, _, row| {
                 if !matches!(check.eval(cx, row)?, Value::Bool(false)) {
                     return Ok(());
                 }
@@ -211,10 +331,11 @@ pub(crate) fn validate_constraint(cx: &mut Context, table: &Table, constraint: &
             })
         }
         ConstraintKind::ForeignKey(key) => {
-            let mut link =
-                Link::open(cx, constraint.oid)?.ok_or_else(|| Error::internal("a foreign key is missing"))?;
-            link.owns_parent = true;
-            for_each_row(cx, table, &key.columns, |cx, _, row| link.require_parent(cx, row))
+            if let Some(parent) = cx.schema.table(key.parent).filter(|_| cx.schema.regions().is_some()).cloned() {
+                cx.txn.catch_up(readable(cx, parent.partitions)?)?;
+            }
+            let mut link = Link::for_validation(cx, constraint.oid)?;
+            for_each_row(cx, table, partition, &key.columns, |cx, _, row| link.require_parent(cx, partition, row))
         }
         ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => Ok(()),
     }

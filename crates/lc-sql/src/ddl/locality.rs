@@ -1,0 +1,136 @@
+//! `LOCALITY` and `SET LOCALITY`.
+
+use std::sync::Arc;
+
+use lc_sql_syntax::{ast, parse_expr};
+use lc_sql_txn::{LockMode, LockName, Partition, Partitions};
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
+
+use super::{column, lookup, namespace, placement, save, text};
+use crate::context::Context;
+use crate::schema::{ColumnId, Locality, Oid, REGION_COLUMN, REGION_TYPE, REGIONS, Regions, Table};
+use crate::table::{build_index, rewrite};
+
+pub(super) fn regions(cx: &Context) -> Result<Arc<Regions>> {
+    cx.schema.regions().cloned().ok_or_else(|| {
+        error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "database \"{}\" has no primary region", cx.session.database.name)
+            .with_hint("Run ALTER DATABASE ... SET PRIMARY REGION first.")
+    })
+}
+
+pub(super) fn partition_of(regions: &Regions, region: &str) -> Result<Partition> {
+    regions.partition_of(region).ok_or_else(|| error!(UNDEFINED_OBJECT, "region \"{region}\" is not in the database"))
+}
+
+pub(super) fn partitions(regions: &Regions, locality: &Locality) -> Result<Partitions> {
+    let partition = match locality {
+        Locality::ByRow(_) => return Ok(regions.regional_partitions()),
+        Locality::Primary => Partition::MAIN,
+        Locality::Global => Partition::GLOBAL,
+        Locality::Region(region) => partition_of(regions, region)?,
+        Locality::Zone(zone) => {
+            let found = regions.zones.iter().find(|(known, _)| known == zone);
+            found.ok_or_else(|| Error::internal("a zone configuration has no partition"))?.1
+        }
+    };
+    Ok(partition.into())
+}
+
+/// Locks the regions. That comes before the locks of tables, as in `ALTER DATABASE`.
+pub(super) fn lock_regions(cx: &mut Context, mode: LockMode) -> Result<Arc<Regions>> {
+    lookup::with_locks(cx, mode, |cx| Ok((regions(cx)?, vec![REGIONS])))
+}
+
+/// The checks of a foreign key depend on the partitions and indexes of the other table, which they do not lock.
+pub(super) fn lock_with_relatives(cx: &mut Context, tables: &[Oid]) -> Result<()> {
+    lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+        let mut all = tables.to_vec();
+        for table in tables.iter().filter_map(|oid| cx.schema.table(*oid)) {
+            all.extend(table.foreign_keys().map(|(_, key)| key.parent));
+            all.extend(cx.schema.references_to(table.oid).map(|(child, ..)| child.oid));
+        }
+        Ok(((), all))
+    })
+}
+
+/// Adds the region column to the table if that is needed.
+pub(super) fn resolve(cx: &mut Context, table: &mut Table, given: &ast::Locality) -> Result<Locality> {
+    let regions = lock_regions(cx, LockMode::Shared)?;
+    let name = match given {
+        ast::Locality::Global => return Ok(Locality::Global),
+        ast::Locality::RegionalByTable(region) => {
+            return Ok(region.clone().map_or(Locality::Primary, Locality::Region));
+        }
+        ast::Locality::RegionalByRow(None) if table.find_column(REGION_COLUMN).is_none() => {
+            return add_region_column(cx, table, &regions).map(Locality::ByRow);
+        }
+        ast::Locality::RegionalByRow(name) => name.as_deref().unwrap_or(REGION_COLUMN),
+    };
+    let column = &table.columns[lookup::find_column(&table.name, &table.columns, name)?];
+    if column.ty != Type::enumeration(regions.enum_type) || !column.not_null {
+        bail!(INVALID_TABLE_DEFINITION, "region column \"{name}\" must have type {REGION_TYPE} and be NOT NULL");
+    }
+    Ok(Locality::ByRow(column.id))
+}
+
+/// Existing rows keep their home region.
+fn add_region_column(cx: &mut Context, table: &mut Table, regions: &Regions) -> Result<ColumnId> {
+    let ty = Type::enumeration(regions.enum_type);
+    let at = column::push(table, REGION_COLUMN, (ty, -1), true)?;
+    let mut default = parse_expr("default_to_database_primary_region(gateway_region())")?;
+    text::add_cast(&cx.schema, &mut default, ty);
+    table.columns[at].default = column::default(cx, &table.columns[at], Some(&default))?;
+    table.columns[at].hidden = true;
+    let home = regions.home_of(table.partitions.first().unwrap_or(Partition::MAIN));
+    table.columns[at].missing = Value::from(i64::from(partition_of(regions, home)?.0));
+    Ok(table.last_column)
+}
+
+/// Changes only the descriptor, and locks the table in its new partitions.
+pub(super) fn assign(cx: &Context, table: &mut Table, locality: Locality) -> Result<()> {
+    if locality != Locality::Primary && namespace::is_temporary(&cx.schema, table.namespace) {
+        return Err(Error::unsupported("a temporary table outside the primary region"));
+    }
+    (table.partitions, table.locality) = (partitions(&*regions(cx)?, &locality)?, locality);
+    cx.txn.lock_in_all(table.partitions, LockName::Object(table.oid), LockMode::Exclusive)
+}
+
+pub(super) fn set(cx: &mut Context, mut table: Table, given: &ast::Locality) -> Result<()> {
+    cx.session.require_admin("SET LOCALITY")?;
+    let (previous, last_column) = (table.region_column(), table.last_column);
+    let locality = resolve(cx, &mut table, given)?;
+    // A new region column takes over the values of the previous one.
+    let copied = previous
+        .filter(|_| table.last_column != last_column)
+        .map(|id| (table.columns.len() - 1, lc_sql_syntax::quote_ident(&table.column(id).name).to_string()));
+    relocate(cx, &table, locality, copied.as_slice())
+}
+
+/// Moves the rows of a locked table. They get other ids, so all indexes are built again.
+pub(super) fn relocate(cx: &mut Context, old: &Table, locality: Locality, changes: &[(usize, String)]) -> Result<()> {
+    if locality == old.locality {
+        return Ok(());
+    }
+    lock_with_relatives(cx, &[old.oid])?;
+    let mut table = old.clone();
+    assign(cx, &mut table, locality)?;
+    save(cx, table.clone())?;
+    placement::check_definitions(&cx.schema)?;
+    rewrite(cx, old, &mut table, changes)?;
+    for at in 0..table.indexes.len() {
+        cx.txn.drop_storage(std::mem::replace(&mut table.indexes[at].storage, cx.txn.create_storage()?))?;
+        build_index(cx, &table, &table.indexes[at])?;
+    }
+    save(cx, table)?;
+    placement::check_references(cx, &[old.oid])
+}
+
+/// Refuses to drop the region column, to change its type, or to let it be NULL.
+pub(super) fn require_other_column(table: &Table, id: ColumnId) -> Result<()> {
+    if table.region_column() != Some(id) {
+        return Ok(());
+    }
+    let (column, table) = (&table.column(id).name, &table.name);
+    let error = error!(INVALID_TABLE_DEFINITION, "column \"{column}\" is the region column of table \"{table}\"");
+    Err(error.with_hint("Change the table's locality first."))
+}

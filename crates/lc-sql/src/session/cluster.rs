@@ -1,0 +1,85 @@
+//! What SQL asks of the cluster in order to place a database's partitions.
+
+use lc_sql_txn::{Partition, Partitions};
+use lc_sql_types::Result;
+use serde::{Deserialize, Serialize};
+
+use crate::schema::Survival;
+
+/// The regions, and the partitions of the session's database. No change can be rolled back, and each can be repeated.
+///
+/// The default methods suit a storage that has all partitions from its start.
+pub trait Cluster {
+    /// The regions that can have a primary, sorted by name.
+    fn regions(&self) -> Vec<RegionInfo>;
+    /// Finds or creates a partition among `unused` that can be given the plan. `None` if there is none.
+    fn add_partition(&self, unused: Partitions, _plan: &PartitionPlan) -> Result<Option<Partition>> {
+        Ok(unused.first())
+    }
+    /// Takes one step towards a part of the plan. True once that part is in force.
+    fn advance(&self, _partition: Partition, _plan: &PartitionPlan, _part: PlanPart) -> Result<bool> {
+        Ok(true)
+    }
+}
+
+/// A region of the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct RegionInfo {
+    /// Its name.
+    pub name: String,
+    /// The availability zones of its nodes.
+    pub zones: Vec<String>,
+    /// The jurisdictions that it is in.
+    pub jurisdictions: Vec<String>,
+}
+
+/// A partition as the schema describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionPlan {
+    /// The region of its primary.
+    pub home: String,
+    /// The regions that store it, sorted. `None` is everywhere.
+    pub regions: Option<Vec<String>>,
+    /// The jurisdiction after which its super region is named.
+    pub jurisdiction: Option<String>,
+    /// `None` if it has too few regions and zones for either goal.
+    pub survives: Option<Survival>,
+}
+
+/// A statement changes only the parts that it concerns. Failovers, restores and operators may have changed the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlanPart {
+    /// [`PartitionPlan::home`].
+    Home,
+    /// [`PartitionPlan::regions`], with the dials that these regions can keep.
+    Placement,
+    /// [`PartitionPlan::survives`].
+    Survival,
+}
+
+/// A change of a database's regions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the variants are named after the clauses of ALTER DATABASE")]
+pub enum RegionChange {
+    /// Only `CREATE DATABASE` gives the last two. Without a list, a database begins with all regions.
+    SetPrimary {
+        region: String,
+        regions: Vec<String>,
+        survival: Option<Survival>,
+    },
+    Add(String),
+    Drop {
+        region: String,
+        if_exists: bool,
+    },
+    Survive(Survival),
+    AddSuper {
+        name: String,
+        regions: Vec<String>,
+    },
+    AlterSuper {
+        name: String,
+        regions: Vec<String>,
+    },
+    DropSuper(String),
+}

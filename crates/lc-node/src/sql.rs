@@ -5,9 +5,12 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use lc_catalogue::{Catalogue, Change};
 use lc_core::{Dot, Level, NodeId};
-use lc_db::{Caller, Principal};
+use lc_db::{Caller, Ownership, Principal};
 use lc_member::{Label, Outgoing};
-use lc_policy::{Ack, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, Read, SqlKey, Writers, sql_table};
+use lc_policy::{
+    Ack, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, Read, SqlKey, Writers, sql_partition,
+    sql_partition_table,
+};
 use tokio::sync::watch;
 
 use crate::Node;
@@ -28,12 +31,10 @@ pub struct SqlNode(pub Arc<Node>);
 impl SqlNode {
     /// Fails if this node cannot serve SQL. A cluster that has just started gets a moment. Safe to cancel.
     pub async fn check_offered(&self) -> Result<(), Refusal> {
-        let (kind, why) = if self.0.config.remote.is_some() {
-            (RefusalKind::NotOffered, "a remote region does not serve SQL; connect to another region")
-        } else if self.is_removed() {
+        let (kind, why) = if self.is_removed() {
             (RefusalKind::Unavailable, "this node was removed from its cluster; connect to another node")
-        } else if self.0.shard().is_some() {
-            (RefusalKind::NotOffered, "a cluster with shards does not serve SQL")
+        } else if self.0.shards.ownership() == Ownership::Starting {
+            (RefusalKind::Unavailable, "this shard does not have the cluster's users yet; see `lightcone shard list`")
         } else if !self.0.reaches_level(Level::LIFECYCLE).await {
             (RefusalKind::Unavailable, "SQL needs every node to run a release that supports it; see `lightcone status`")
         } else if self.0.control_plane.restored.is_pending() {
@@ -79,18 +80,23 @@ impl SqlNode {
         }
     }
 
-    /// The node that is a database's primary, if it has one now.
+    /// The node that is a database's main primary, if it has one now.
     pub fn primary(&self, database: &str) -> Option<u16> {
-        match self.0.tables().primary(&SqlKey::Database.in_table(&sql_table(database))) {
+        self.primary_of(database, 0)
+    }
+
+    /// The same for any of its partitions.
+    pub fn primary_of(&self, database: &str, partition: u8) -> Option<u16> {
+        match self.0.tables().primary(&key_of(database, partition)) {
             Ok(Primary::Node(node, _)) => Some(node.0),
             _ => None,
         }
     }
 
     /// Whether a commit may never arrive: a failover has discarded it, or its node was removed or reinitialized.
-    pub fn may_be_lost(&self, database: &str, commit: Dot) -> bool {
+    pub fn may_be_lost(&self, database: &str, partition: u8, commit: Dot) -> bool {
         let (known, node) = (self.0.known(), commit.replica.node());
-        known.tables.is_discarded(&SqlKey::Database.in_table(&sql_table(database)), commit)
+        known.tables.is_discarded(&key_of(database, partition), commit)
             || known.left.contains(&node)
             || known.tables.homes().replica_of(node) != commit.replica
     }
@@ -120,26 +126,38 @@ impl SqlNode {
         relay::is_reachable(&self.0, peer)
     }
 
-    /// Sends the parts as one frame, which may have the data of `database`. False if it has not left this node.
-    pub fn send(&self, to: u16, database: Option<&str>, parts: [&[u8]; 2]) -> bool {
+    /// Whether a peer is reached only through other nodes.
+    pub fn is_relayed(&self, peer: u16) -> bool {
+        relay::first_hop(&self.0, peer, &[]).is_some()
+    }
+
+    /// The restricted partitions of a database that both regions store.
+    pub fn restricted_partitions(&self, database: &str, regions: [&str; 2]) -> Vec<u8> {
+        let tables = self.0.tables();
+        let shared = tables.restricted().iter().filter(|table| regions.iter().all(|it| table.is_held_in(it)));
+        shared.filter_map(|table| sql_partition(&table.name)).filter(|it| it.0 == database).map(|it| it.1).collect()
+    }
+
+    /// Sends the parts as one frame, which may have the data of these partitions of a database. False if it has not left
+    /// this node.
+    pub fn send(&self, to: u16, data: Option<(&str, &[u8])>, parts: [&[u8]; 2]) -> bool {
         let (node, frame) = (&*self.0, Bytes::from([&[Tag::Sql as u8], parts[0], parts[1]].concat()));
-        let key = database.map(|name| SqlKey::Database.in_table(&sql_table(name)));
+        let (database, partitions) = data.unwrap_or_default();
+        let keys: Vec<_> = partitions.iter().map(|partition| key_of(database, *partition)).collect();
         // Relays do not check placements.
         let is_restricted =
             |key: &Vec<u8>| node.tables().of_key(key).policy.placement != lc_policy::Placement::Everywhere;
-        let relayed = relay::first_hop(node, to, &frame).filter(|_| !key.as_ref().is_some_and(is_restricted));
+        let relayed = relay::first_hop(node, to, &frame);
+        if relayed.is_some() && keys.iter().any(is_restricted) {
+            return false;
+        }
         let (to, frame) = relayed.unwrap_or((to, frame));
-        let label = key.map_or(Label::Metadata, |key| Label::of_keys(&[key]));
+        let label = if keys.is_empty() { Label::Metadata } else { Label::of_keys(&keys) };
         let is_linked = !node.drills.away.is_away() && node.links.speaks(to, Level::LIFECYCLE);
         is_linked && node.send_frame(Outgoing { to: NodeId(to), frame, label })
     }
 }
 
-/// The catalogue refuses these dials too. This comes first, because the other checks would suggest useless remedies.
-pub(crate) fn check_dials(table: &str, policy: &Policy) -> Result<(), Refusal> {
-    let Some(dial) = lc_policy::sql_database(table).and_then(|_| policy.unfit_for_sql()) else { return Ok(()) };
-    Err(Refusal::new(
-        RefusalKind::Policy,
-        format!("table {table:?}: a SQL database cannot have {dial}={}", policy.setting(dial)),
-    ))
+fn key_of(database: &str, partition: u8) -> Vec<u8> {
+    SqlKey::Database.in_table(&sql_partition_table(database, partition))
 }

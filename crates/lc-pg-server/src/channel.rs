@@ -14,11 +14,11 @@ use lc_core::Dot;
 use lc_env::{Random, RealRandom};
 use lc_pg::Disconnected;
 use lc_sql::Process;
+use lc_sql_txn::Partition;
 use parking_lot::{Condvar, Mutex};
 
 use self::frame::{Head, Kind};
 use crate::SqlServer;
-use crate::threads::{self, Origin};
 
 const PART_BYTES: usize = 256 << 10;
 /// What one end may send before the other takes it. It holds a whole request of `COPY`.
@@ -46,15 +46,25 @@ pub(crate) struct Channel {
 pub(crate) struct Endpoint {
     peer: u16,
     id: u64,
+    /// The peer's.
+    pub region: String,
     pub is_opener: bool,
     state: Mutex<State>,
     changed: Condvar,
 }
 
+/// The data that a channel's messages have.
+pub(crate) struct Subject {
+    pub database: String,
+    /// The partition whose primary was called.
+    pub partition: Partition,
+    /// Whether they can have values of the restricted partitions that both nodes store.
+    pub may_be_restricted: bool,
+}
+
 #[derive(Default)]
 struct State {
-    /// The database whose data the messages have.
-    database: Option<String>,
+    subject: Option<Subject>,
     process: Weak<Process>,
     queue: VecDeque<(Head, Bytes)>,
     sent: Flow,
@@ -81,16 +91,23 @@ impl Flow {
 
 impl Channel {
     /// Sends the first frame. `None` if the peer is unreachable.
-    pub fn open(server: &Arc<SqlServer>, peer: u16, database: Option<&str>, request: &[u8]) -> Option<Channel> {
-        let state = State { database: database.map(str::to_owned), ..State::default() };
-        let channel = Channel::new(server, (peer, RealRandom.u64()), true, state);
+    pub fn open(server: &Arc<SqlServer>, peer: u16, request: &[u8]) -> Option<Channel> {
+        let channel = Channel::new(server, (peer, RealRandom.u64()), true, State::default());
         let is_sent = channel.endpoint.send(server, &mut channel.endpoint.state.lock(), Kind::Open, request, None);
         is_sent.then_some(channel)
     }
 
     fn new(server: &Arc<SqlServer>, (peer, id): (u16, u64), is_opener: bool, state: State) -> Channel {
         let state = Mutex::new(State { heard_at: server.now(), ..state });
-        let endpoint = Arc::new(Endpoint { peer, id, is_opener, state, changed: Condvar::new() });
+        let region = server.node.catalogue().active_nodes().find(|it| it.id.0 == peer).map(|it| it.region.clone());
+        let endpoint = Arc::new(Endpoint {
+            peer,
+            id,
+            region: region.unwrap_or_default(),
+            is_opener,
+            state,
+            changed: Condvar::new(),
+        });
         server.channels.0.lock().insert((peer, id), endpoint.clone());
         Channel { server: server.clone(), endpoint, partial: Vec::new() }
     }
@@ -100,9 +117,9 @@ impl Channel {
     }
 
     /// Names the session at this end.
-    pub fn attach(&self, database: &str, process: Weak<Process>) {
+    pub fn attach(&self, subject: Subject, process: Weak<Process>) {
         let mut state = self.endpoint.state.lock();
-        (state.database, state.process) = (Some(database.to_owned()), process);
+        (state.subject, state.process) = (Some(subject), process);
     }
 
     /// Sends a message that is not empty. Blocks while the window is full, unless the session is ended.
@@ -170,8 +187,14 @@ impl Endpoint {
     /// The lock on the state keeps the frames in order. False if the frame has not left this node.
     fn send(&self, server: &SqlServer, state: &mut State, kind: Kind, body: &[u8], commit: Option<Dot>) -> bool {
         let head = Head { kind, channel: self.id, number: state.sent.frames, taken: state.received.taken, commit };
-        let is_sent =
-            server.node.send(self.peer, state.database.as_deref().filter(|_| !body.is_empty()), [&head.encode(), body]);
+        let (mut partitions, subject) = (vec![Partition::MAIN.0], state.subject.as_ref());
+        if let Some(Subject { database, may_be_restricted: true, .. }) = subject {
+            partitions.extend(server.node.restricted_partitions(database, [server.region(), &self.region]));
+        }
+        let data = subject.filter(|_| !body.is_empty()).map(|it| (it.database.as_str(), &partitions[..]));
+        let is_sent = server.node.send(self.peer, data, [&head.encode(), body]);
+        // Probes would go around a cut link, and keep the channel open for a message that may not.
+        state.is_closed |= !is_sent && partitions.len() > 1 && server.node.is_relayed(self.peer);
         if is_sent {
             (state.sent.frames, state.reported) = (head.number + 1, head.taken);
         }
@@ -217,7 +240,7 @@ pub(crate) fn on_frame(server: &Arc<SqlServer>, peer: u16, frame: Bytes) {
         (None, Kind::Open) => {
             let state = State { received: Flow { frames: 1, ..Flow::default() }, ..State::default() };
             let channel = Channel::new(server, (peer, head.channel), false, state);
-            threads::spawn(server, Origin::Peer, move |server| crate::peers::serve(server, channel, &body));
+            crate::peers::accept(server, channel, &body);
         }
         (None, Kind::Close) => {}
         (None, _) => _ = server.node.send(peer, None, [&Head { kind: Kind::Close, ..head }.encode(), &[]]),
@@ -229,10 +252,11 @@ pub(crate) fn probe(server: &SqlServer) {
     let endpoints: Vec<_> = server.channels.0.lock().values().cloned().collect();
     for endpoint in endpoints {
         let mut state = endpoint.state.lock();
-        let is_replaced = |database: &str| endpoint.is_opener && server.node.primary(database) != Some(endpoint.peer);
+        let is_replaced = |it: &Subject| {
+            endpoint.is_opener && server.node.primary_of(&it.database, it.partition.0) != Some(endpoint.peer)
+        };
         let silence = server.now().saturating_sub(state.heard_at);
-        let has_failed_over =
-            silence > FORMER_PRIMARY_SILENCE_MAX && state.database.as_deref().is_some_and(is_replaced);
+        let has_failed_over = silence > FORMER_PRIMARY_SILENCE_MAX && state.subject.as_ref().is_some_and(is_replaced);
         if has_failed_over || silence > SILENCE_MAX || !server.node.reaches(endpoint.peer) {
             endpoint.close(server, &mut state);
         } else if !state.is_closed && state.sent.frames + state.received.frames > 0 {

@@ -3,59 +3,51 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_db::{Caller, Error, Host};
+use lc_db::{Caller, Error};
 use lc_env::Clock;
-use lc_node::{ClientInfo, Connection, OPERATOR};
+use lc_node::{ClientInfo, Connection};
 use lc_sql_storage::{Driver, NodeStorage, Release, Work};
+use lc_sql_txn::Waiter;
 
 use crate::SqlServer;
-use crate::sessions::Identity;
+use crate::sessions::Entry;
 use crate::threads::uncontained;
 
 struct NodeDriver {
     server: Arc<SqlServer>,
     connection: Connection,
     caller: Caller,
-    client: Option<Arc<Identity>>,
-    /// The epoch of the users from which the caller's permissions are.
-    access_epoch: Option<u64>,
+    session: Option<Arc<Entry>>,
 }
 
 pub(crate) fn connect(server: &SqlServer) -> Connection {
     server.node.0.connect(ClientInfo { address: "sql".to_owned(), ..ClientInfo::default() })
 }
 
-/// A database's storage, for a client or else for the node itself.
-pub(crate) fn storage(server: &Arc<SqlServer>, database: &str, client: Option<Arc<Identity>>) -> NodeStorage {
-    let connection = connect(server);
-    let mut caller = client.as_ref().map_or_else(|| Caller::system(OPERATOR), |client| Caller::user(&client.user));
-    caller.omit_reads_from_audit();
-    NodeStorage::new(
-        Box::new(NodeDriver { server: server.clone(), connection, caller, client, access_epoch: None }),
-        database,
-    )
+/// A database's storage, for a session or else for the node itself. Sessions check their user's rights themselves.
+pub(crate) fn storage(server: &Arc<SqlServer>, database: &str, session: Option<Arc<Entry>>) -> NodeStorage {
+    let driver =
+        NodeDriver { server: server.clone(), connection: connect(server), caller: Caller::unaudited(), session };
+    NodeStorage::new(Box::new(driver), database)
 }
 
 impl Driver for NodeDriver {
     fn perform(&mut self, release: Release, work: &mut Work<'_>) -> Result<(), Error> {
-        let NodeDriver { server, connection, caller, client, access_epoch } = self;
-        let epoch = server.node.0.access_epoch();
-        if access_epoch.replace(epoch) != Some(epoch)
-            && let Some(client) = client
-        {
-            caller.set_principal(server.node.principal(&client.user, &client.region));
-        }
+        let NodeDriver { server, connection, caller, .. } = self;
         let result = loop {
             match uncontained(|| connection.step(|connection| work(caller, connection))) {
                 Some(result) => break result,
                 None => server.runtime.block_on(connection.wait()),
             }
         };
-        server.node.audit(caller);
         match release {
             Release::Await => server.runtime.block_on(connection.release(result))?,
             Release::Skip => result.into_buffered().0,
         }
+    }
+
+    fn check_interrupt(&self) -> lc_sql_types::Result<()> {
+        self.session.as_ref().and_then(|it| it.process()).map_or(Ok(()), |process| process.check_interrupt())
     }
 
     fn pause(&mut self, duration: Duration) {

@@ -8,15 +8,25 @@
 //! Proof: tests/sql/test_regions.py, test_access.py and test_databases.py.
 //! Start: [`SqlServer`], then `sign_in.rs`. docs/internals/sql-server.md has the reasons.
 
+mod access;
 mod channel;
 mod databases;
 mod deletion;
 mod driver;
+mod feed;
+mod hashes;
 mod listener;
+mod maintenance;
+mod monitor;
+mod participants;
+mod partitions;
 mod peers;
+mod query;
+mod region_changes;
 mod router;
 mod server;
 mod sessions;
+mod shards;
 mod sign_in;
 mod socket;
 mod storage;

@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_db::RecordAccess;
+use lc_sql::{RegionChange, Role};
+use lc_sql_txn::Partition;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,17 +15,33 @@ use serde_json::{Value, json};
 use crate::channel::Channel;
 use crate::router::SessionChannel;
 use crate::sessions::{self, Client, Identity};
-use crate::{SqlServer, driver};
+use crate::threads::{self, Origin};
+use crate::{SqlServer, driver, participants};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Sent as JSON. Each but `Session` is answered with one JSON value. A `version` is one of the catalogue.
+/// Sent as JSON. Each but the first two is answered with one JSON value. A `version` is one of the catalogue.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// The channel's further messages are those of a forwarded session.
     Session {
         version: u64,
         identity: Arc<Identity>,
+        home: u8,
+    },
+    /// They are the requests of a transaction's coordinator.
+    Participant {
+        version: u64,
+        identity: Arc<Identity>,
+        partition: u8,
+    },
+    /// The totals of `pg_stat_statements`.
+    Statements,
+    /// `ALTER DATABASE` by a session of another database.
+    ChangeRegions {
+        version: u64,
+        identity: Arc<Identity>,
+        change: RegionChange,
     },
     Cancel {
         pid: u32,
@@ -43,15 +61,14 @@ pub(crate) enum Request {
     /// Waits until the database's snapshots include these entries, by replica.
     AwaitEntries {
         database: String,
+        partition: u8,
         entries: Vec<(u16, u64)>,
     },
 }
 
 /// `None` if the peer is unreachable.
 pub(crate) fn send(server: &Arc<SqlServer>, peer: u16, request: &Request) -> Option<Channel> {
-    let database =
-        if let Request::Session { identity, .. } = request { Some(identity.database.as_str()) } else { None };
-    Channel::open(server, peer, database, &serde_json::to_vec(request).ok()?)
+    Channel::open(server, peer, &serde_json::to_vec(request).ok()?)
 }
 
 /// The answers of these nodes, which may include this one; `None` for a node that has not answered in time.
@@ -69,17 +86,38 @@ pub(crate) fn ask_all<T: DeserializeOwned>(server: &Arc<SqlServer>, request: &Re
     ask(server, &server.node.catalogue().active_nodes().map(|node| node.id.0).collect::<Vec<_>>(), request)
 }
 
-/// Serves a channel that a peer has opened with `request`.
-pub(crate) fn serve(server: &Arc<SqlServer>, mut channel: Channel, request: &Bytes) {
-    match serde_json::from_slice(request) {
-        Ok(Request::Session { version, identity }) if awaits_catalogue(server, version) => {
-            let session = sessions::open(server, &identity, Client::Forwarded(channel.endpoint().clone()));
+/// Starts a thread for a channel that a peer has opened with `request`.
+pub(crate) fn accept(server: &Arc<SqlServer>, channel: Channel, request: &Bytes) {
+    let request = match serde_json::from_slice(request) {
+        Ok(request) => request,
+        Err(error) => return tracing::warn!(%error, "ignored a malformed SQL request from a peer"),
+    };
+    let origin = if matches!(request, Request::Participant { .. }) { Origin::Node } else { Origin::Peer };
+    threads::spawn(server, origin, move |server| serve(server, channel, request));
+}
+
+fn serve(server: &Arc<SqlServer>, mut channel: Channel, request: Request) {
+    match request {
+        Request::Session { version, .. }
+        | Request::Participant { version, .. }
+        | Request::ChangeRegions { version, .. }
+            if !awaits_catalogue(server, version) => {}
+        Request::Session { identity, home, .. } => {
+            let (home, region) = (Partition(home), server.region().to_owned());
+            let mut session = sessions::open(server, &identity, Client::Forwarded(channel.endpoint().clone()));
+            if let Ok(session) = &mut session {
+                session.set_role(Role::Forwarded { home, region });
+            }
             let process = session.as_ref().ok().map(|session| session.process());
-            lc_pg::serve_forwarded(&mut SessionChannel::new(server, channel, &identity, process), session);
+            lc_pg::serve_forwarded(&mut SessionChannel::new(server, channel, &identity, home, process), session);
         }
-        Ok(Request::Session { .. }) => {}
-        Ok(request) => _ = channel.send(answer(server, &request).to_string().as_bytes(), None),
-        Err(error) => tracing::warn!(%error, "ignored a malformed SQL request from a peer"),
+        Request::Participant { identity, partition, .. } => {
+            participants::serve_channel(server, channel, &identity, Partition(partition));
+        }
+        Request::ChangeRegions { identity, change, .. } => {
+            crate::region_changes::serve(server, channel, &identity, &change)
+        }
+        request => _ = channel.send(answer(server, &request).to_string().as_bytes(), None),
     }
 }
 
@@ -89,16 +127,23 @@ fn answer(server: &Arc<SqlServer>, request: &Request) -> Value {
             let applied = awaits_catalogue(server, *version).then(|| driver::connect(server).applied());
             return json!(applied.map(|it| it.iter().map(|(replica, seq)| (replica.0, seq)).collect::<Vec<_>>()));
         }
-        Request::Session { .. } => false,
+        Request::Session { .. } | Request::Participant { .. } | Request::ChangeRegions { .. } => false,
+        Request::Statements => return json!(server.statistics.totals()),
         Request::Cancel { pid, secret } => {
             server.engine.cancel(*pid, *secret);
             true
         }
-        Request::IsUnused { database } => server.sessions.count(|it| it.identity.database == *database) == 0,
+        Request::IsUnused { database } => {
+            server.sessions.count(|it| it.identity.database == *database && it.origin() != Origin::Node) == 0
+        }
         Request::AwaitCatalogue { version } => awaits_catalogue(server, *version),
-        Request::AwaitEntries { database, entries } => {
+        Request::AwaitEntries { database, partition, entries } => {
+            // A node outside the placement only has to apply the entries.
+            let (tables, table) = (server.node.0.tables(), lc_policy::sql_partition_table(database, *partition));
+            let is_stored = tables.named(&table).is_some_and(|table| table.is_held_in(server.region()));
+            let partition = if is_stored { Partition(*partition) } else { Partition::MAIN };
             let mut storage = driver::storage(server, database, None);
-            entries.iter().all(|&(replica, seq)| storage.wait_for(Dot::new(ReplicaId(replica), seq)).is_ok())
+            entries.iter().all(|&(replica, seq)| storage.wait_for(partition, Dot::new(ReplicaId(replica), seq)).is_ok())
         }
     })
 }

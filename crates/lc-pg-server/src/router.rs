@@ -1,4 +1,4 @@
-//! Connects a session to its copy at the database's primary.
+//! Connects a session to its copy at its home's primary.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_pg::{Disconnected, Router};
-use lc_policy::{REGIONS_FOR_FAILOVER, sql_table};
+use lc_policy::{REGIONS_FOR_FAILOVER, sql_partition_table};
 use lc_sql::Process;
 use lc_sql_storage::NodeStorage;
+use lc_sql_txn::Partition;
 use lc_sql_types::{Result, error};
 
-use crate::channel::Channel;
+use crate::channel::{Channel, Subject};
 use crate::peers::{self, Request};
 use crate::sessions::Identity;
 use crate::storage::Reported;
@@ -24,19 +25,20 @@ pub(crate) struct PrimaryRouter {
 }
 
 impl Router for PrimaryRouter {
-    fn open(&mut self) -> Result<Option<Box<dyn lc_pg::Channel>>> {
+    fn open(&mut self, home: Partition) -> Result<Option<Box<dyn lc_pg::Channel>>> {
         let PrimaryRouter { server, identity, process } = self;
-        check_regions(server, &identity.database)?;
-        let request = Request::Session { version: server.node.catalogue().version(), identity: identity.clone() };
-        let primary = server.node.primary(&identity.database).filter(|primary| *primary != server.node_id());
+        check_regions(server, &identity.database, home)?;
+        let request =
+            Request::Session { version: server.node.catalogue().version(), identity: identity.clone(), home: home.0 };
+        let primary = server.node.primary_of(&identity.database, home.0).filter(|primary| *primary != server.node_id());
         let Some(channel) = primary.and_then(|primary| peers::send(server, primary, &request)) else { return Ok(None) };
-        Ok(Some(Box::new(SessionChannel::new(server, channel, identity, Some(process)))))
+        Ok(Some(Box::new(SessionChannel::new(server, channel, identity, home, Some(process)))))
     }
 }
 
 /// A database that was restored into too few regions gets no primary, however long its client waits.
-fn check_regions(server: &SqlServer, database: &str) -> Result<()> {
-    let (catalogue, table) = (server.node.catalogue(), sql_table(database));
+fn check_regions(server: &SqlServer, database: &str, home: Partition) -> Result<()> {
+    let (catalogue, table) = (server.node.catalogue(), sql_partition_table(database, home.0));
     let is_consensus = catalogue.history(&table).and_then(|it| it.policy()).is_some_and(|policy| policy.consensus);
     if !is_consensus || catalogue.regions().len() >= REGIONS_FOR_FAILOVER {
         return Ok(());
@@ -53,6 +55,7 @@ fn check_regions(server: &SqlServer, database: &str) -> Result<()> {
 pub(crate) struct SessionChannel {
     server: Arc<SqlServer>,
     channel: Channel,
+    home: Partition,
     storage: NodeStorage,
     reported: Arc<Reported>,
 }
@@ -62,11 +65,21 @@ impl SessionChannel {
         server: &Arc<SqlServer>,
         channel: Channel,
         identity: &Identity,
+        home: Partition,
         process: Option<&Arc<Process>>,
     ) -> SessionChannel {
         let (database, (_, reported)) = (&identity.database, server.sessions.shared(identity));
-        channel.attach(database, process.map(Arc::downgrade).unwrap_or_default());
-        SessionChannel { server: server.clone(), channel, storage: driver::storage(server, database, None), reported }
+        channel.attach(
+            Subject { database: database.clone(), partition: home, may_be_restricted: true },
+            process.map(Arc::downgrade).unwrap_or_default(),
+        );
+        SessionChannel {
+            server: server.clone(),
+            channel,
+            home,
+            storage: driver::storage(server, database, None),
+            reported,
+        }
     }
 }
 
@@ -78,14 +91,18 @@ impl lc_pg::Channel for SessionChannel {
             // The session continues at the next primary, so its client must not be told that this copy was ended.
             return Err(Disconnected);
         }
-        let commit = if follows_commit { self.storage.last_commit().map_err(|_| Disconnected)? } else { None };
+        let commit = if follows_commit { self.storage.last_commit(self.home).map_err(|_| Disconnected)? } else { None };
         self.channel.send(&message, commit)
     }
 
     fn receive(&mut self, timeout: Duration) -> Result<Option<Bytes>, Disconnected> {
         let Some((message, commit)) = self.channel.receive(timeout)? else { return Ok(None) };
-        commit.into_iter().for_each(|commit| self.reported.add(commit));
+        commit.into_iter().for_each(|commit| self.reported.add(self.home, commit));
         Ok(Some(message))
+    }
+
+    fn region(&self) -> &str {
+        &self.channel.endpoint().region
     }
 
     fn cancel(&mut self) {

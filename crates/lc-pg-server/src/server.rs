@@ -13,6 +13,8 @@ use tokio::runtime::Handle;
 
 use crate::channel::Channels;
 use crate::deletion::Deletion;
+use crate::maintenance::Maintenance;
+use crate::monitor::Statistics;
 use crate::sessions::Sessions;
 use crate::sign_in::NodePassword;
 use crate::threads::{Origin, Threads};
@@ -32,6 +34,8 @@ pub struct Settings {
     pub memory_bytes_max: usize,
     /// A silent client is probed after this time, and disconnected after twice as long.
     pub keepalive: Option<Duration>,
+    /// Whether the HTTP API requires a token for administration.
+    pub has_admin_token: bool,
 }
 
 /// The server's metrics.
@@ -59,6 +63,8 @@ pub struct SqlServer {
     pub(crate) channels: Channels,
     pub(crate) threads: Threads,
     pub(crate) deletion: Deletion,
+    pub(crate) maintenance: Maintenance,
+    pub(crate) statistics: Statistics,
     pub(crate) password: NodePassword,
     pub(crate) refused: AtomicU64,
     pub(crate) forwarded_requests: AtomicU64,
@@ -78,6 +84,8 @@ impl SqlServer {
             channels: Channels::default(),
             threads: Threads::default(),
             deletion: Deletion::default(),
+            maintenance: Maintenance::default(),
+            statistics: Statistics::default(),
             password: NodePassword::default(),
             refused: AtomicU64::new(0),
             forwarded_requests: AtomicU64::new(0),
@@ -89,6 +97,13 @@ impl SqlServer {
                 crate::channel::on_frame(&server, peer, frame);
             }
         });
+        let weak = Arc::downgrade(&server);
+        server.node.accept_streams_with(move |stream| {
+            if let Some(server) = weak.upgrade() {
+                crate::shards::accept(&server, stream);
+            }
+        });
+        lc_node::changes::decode_sql_with(&server.node.0, crate::feed::decode_tables);
         tokio::spawn(server.clone().supervise());
         server
     }
@@ -121,6 +136,7 @@ impl SqlServer {
             crate::sessions::review(&self);
             crate::channel::probe(&self);
             crate::deletion::resume(&self);
+            crate::maintenance::review(&self);
             let is_used = self.threads.are_running() || self.node.catalogue().databases().next().is_some();
             tokio::select! {
                 _ = version.changed() => {}

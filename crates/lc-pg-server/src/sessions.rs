@@ -1,21 +1,21 @@
 //! Starts sessions, and ends those whose user, database or region is no longer available.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use lc_db::Operation;
 use lc_env::Clock;
-use lc_policy::{SqlKey, sql_table};
-use lc_sql::{Database, Login, Process, Session, Thread};
+use lc_sql::{Database, Login, Process, Role, Session, Thread};
+use lc_sql_txn::Waiter;
 use lc_sql_types::{Result, bail, error};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::channel::Endpoint;
 use crate::databases::{self, ClusterHost};
+use crate::participants::Primaries;
 use crate::socket::Socket;
 use crate::storage::{Reported, SessionStorage};
 use crate::threads::Origin;
@@ -27,7 +27,7 @@ const PID_BITS: u32 = 20;
 const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// An authenticated client. Its node sends this to the primary.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub user: String,
     pub database: String,
@@ -36,36 +36,21 @@ pub(crate) struct Identity {
     /// Rules such as `region:eu-west` refer to this region, also at the primary.
     pub region: String,
     pub settings: Vec<(String, String)>,
-}
-
-impl Identity {
-    /// Makes the check that the request path makes for each read or write of a database.
-    pub fn check(&self, server: &SqlServer, database: &str, writes: bool) -> Result<(), lc_db::Error> {
-        let operation = Operation { name: "sql", keys: &[&SqlKey::Database.in_table(&sql_table(database))] };
-        server.node.principal(&self.user, &self.region).check_access(operation, writes)
-    }
-
-    /// Like [`Identity::check`], and records a refusal in the audit log.
-    pub fn require(&self, server: &SqlServer, action: &str, database: &str, writes: bool) -> Result<()> {
-        self.check(server, database, writes).map_err(|refusal| {
-            server.node.0.audit_refusal(&self.user, action, refusal.code());
-            let verb = if writes { "change" } else { "read" };
-            let why = match server.node.principal(&self.user, &self.region).check_enabled() {
-                Ok(()) => format!("No rule lets user {} {verb} it in {}", self.user, self.region),
-                Err(barred) => barred.to_string(),
-            };
-            let rules = if writes { "+@read +@write" } else { "+@read" };
-            error!(INSUFFICIENT_PRIVILEGE, "permission denied for database \"{database}\"")
-                .with_detail(format!("{why}."))
-                .with_hint(format!("The user needs the rules {rules} ~{}:*", sql_table(database)))
-        })
-    }
+    /// Whether the caller has an admin token in place of a user.
+    #[serde(default)]
+    pub is_operator: bool,
 }
 
 /// Where a session's requests come from.
 pub(crate) enum Client {
     Own(Socket),
     Forwarded(Arc<Endpoint>),
+    /// A request of the HTTP API. The flag is set once its caller is gone.
+    Http(Arc<AtomicBool>),
+    /// A session of another database, on the same thread.
+    Nested(Option<Arc<Process>>),
+    /// A coordinator, or this node's maintenance, until the function returns true. No rows go to them.
+    Node(Box<dyn Fn() -> bool + Send + Sync>),
 }
 
 /// A session. It is listed for as long as its [`Process`] exists.
@@ -79,7 +64,15 @@ pub(crate) struct Entry {
 
 impl Entry {
     pub fn origin(&self) -> Origin {
-        if matches!(self.client, Client::Own(_)) { Origin::Client } else { Origin::Peer }
+        match self.client {
+            Client::Own(_) | Client::Http(_) => Origin::Client,
+            Client::Forwarded(_) | Client::Nested(_) => Origin::Peer,
+            Client::Node(_) => Origin::Node,
+        }
+    }
+
+    pub fn process(&self) -> Option<Arc<Process>> {
+        self.process.get()?.upgrade()
     }
 }
 
@@ -100,6 +93,9 @@ impl Thread for Entry {
         match &self.client {
             Client::Own(socket) => socket.is_closed(),
             Client::Forwarded(endpoint) => endpoint.is_closed(),
+            Client::Http(is_gone) => is_gone.load(Relaxed),
+            Client::Nested(outer) => outer.as_ref().is_some_and(|it| it.check_interrupt().is_err()),
+            Client::Node(is_gone) => is_gone(),
         }
     }
 }
@@ -117,6 +113,10 @@ pub(crate) struct Sessions {
 impl Sessions {
     pub fn count(&self, matches: impl Fn(&Entry) -> bool) -> usize {
         self.all().iter().filter(|entry| matches(entry)).count()
+    }
+
+    pub fn of_this_thread(&self) -> Option<Arc<Process>> {
+        self.all().iter().find(|entry| entry.thread.id() == std::thread::current().id())?.process()
     }
 
     pub fn next_pid(&self, node: u16) -> u32 {
@@ -159,7 +159,7 @@ pub(crate) fn node_of(pid: u32) -> u16 {
 
 /// Starts a session on the calling thread.
 pub(crate) fn open(server: &Arc<SqlServer>, identity: &Arc<Identity>, client: Client) -> Result<Session> {
-    let Identity { user, database: name, oid, pid, region, settings } = &**identity;
+    let Identity { user, database: name, oid, pid, region, settings, .. } = &**identity;
     let (thread, process) = (std::thread::current(), OnceLock::new());
     let entry = Arc::new(Entry { identity: identity.clone(), client, server: server.clone(), thread, process });
     // Listed first: either a deletion waits for this session, or the session sees that its database is dropped.
@@ -169,12 +169,21 @@ pub(crate) fn open(server: &Arc<SqlServer>, identity: &Arc<Identity>, client: Cl
     }
     server.deletion.wait_for(name);
     let (database, reported) = server.sessions.shared(identity);
-    let inner = driver::storage(server, name, Some(identity.clone()));
+    let inner = driver::storage(server, name, Some(entry.clone()));
+    let inner = if entry.origin() == Origin::Node { inner } else { inner.for_client(region) };
     let storage = Box::new(SessionStorage { inner, server: server.clone(), database: name.clone(), reported });
     let host = Box::new(ClusterHost::new(server, identity));
     let login = Login { user: user.clone(), pid: *pid, region: region.clone(), settings: settings.clone() };
-    let session = Session::new(server.engine.clone(), database, storage, host, entry.clone(), login)?;
-    entry.process.get_or_init(|| Arc::downgrade(session.process()));
+    let mut session = Session::new(server.engine.clone(), database, storage, host, entry.clone(), login)?;
+    let process = entry.process.get_or_init(|| Arc::downgrade(session.process())).clone();
+    match server.node.0.config().remote {
+        Some(_) => session.set_role(Role::Detached),
+        None => session.transaction().set_peers(Box::new(Primaries {
+            server: server.clone(),
+            identity: identity.clone(),
+            process,
+        })),
+    }
     Ok(session)
 }
 
@@ -186,7 +195,7 @@ pub(crate) fn review(server: &SqlServer) {
         let Identity { database, oid, .. } = &*entry.identity;
         let mut must_end = server.node.is_removed()
             || !databases::is_open(server, database, *oid)
-            || entry.identity.check(server, database, false).is_err();
+            || entry.origin() != Origin::Node && !crate::access::may_connect(server, &entry.identity);
         if let (Some(dns_expires_ms), Client::Own(socket)) = (dns_expires_ms, &entry.client) {
             // A client that connects after DNS has changed has chosen this region, and would only come back.
             let expired = server.clock.wall_ms().checked_sub(dns_expires_ms).map(Duration::from_millis);
@@ -195,7 +204,7 @@ pub(crate) fn review(server: &SqlServer) {
                 false => server.node.0.report_activity(),
             }
         }
-        if must_end && let Some(process) = entry.process.get().and_then(Weak::upgrade) {
+        if must_end && let Some(process) = entry.process() {
             process.terminate();
         }
     }

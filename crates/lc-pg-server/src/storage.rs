@@ -8,7 +8,8 @@ use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_sql_storage::NodeStorage;
 use lc_sql_txn::{
-    At, Direction, Fault, Freshness, KeyRange, Page, PrimaryFault, Storage, StorageId, Term, Version, Write,
+    At, Direction, Fault, Freshness, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId,
+    Term, Version, Wanted, Write,
 };
 use parking_lot::Mutex;
 
@@ -19,11 +20,11 @@ const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The commits in one database that this node has reported to its clients, and that its snapshots may lack.
 #[derive(Default)]
-pub(crate) struct Reported(Mutex<BTreeMap<ReplicaId, u64>>);
+pub(crate) struct Reported(Mutex<BTreeMap<(Partition, ReplicaId), u64>>);
 
 impl Reported {
-    pub fn add(&self, commit: Dot) {
-        self.0.lock().entry(commit.replica).and_modify(|seq| *seq = commit.seq.max(*seq)).or_insert(commit.seq);
+    pub fn add(&self, home: Partition, commit: Dot) {
+        self.0.lock().entry((home, commit.replica)).and_modify(|seq| *seq = commit.seq.max(*seq)).or_insert(commit.seq);
     }
 }
 
@@ -37,11 +38,15 @@ pub(crate) struct SessionStorage {
 
 impl SessionStorage {
     /// Repeats an access that the primary itself refuses, so that a late lease fails no open transaction.
-    fn retried<T>(&mut self, mut access: impl FnMut(&mut NodeStorage) -> Result<T, Fault>) -> Result<T, Fault> {
+    fn retried<T>(
+        &mut self,
+        partitions: Partitions,
+        mut access: impl FnMut(&mut NodeStorage) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
         let SessionStorage { inner, server, database, .. } = self;
         let is_final = |outcome: &Result<T, Fault>| {
             !matches!(outcome, Err(Fault { primary: Some(PrimaryFault::NotPrimary), .. }))
-                || server.node.primary(database) != Some(server.node_id())
+                || partitions.only().and_then(|it| server.node.primary_of(database, it.0)) != Some(server.node_id())
         };
         let mut outcome = access(inner);
         if !is_final(&outcome) {
@@ -55,23 +60,46 @@ impl SessionStorage {
 }
 
 impl Storage for SessionStorage {
-    fn version(&mut self, freshness: Freshness) -> Result<Version, Fault> {
-        let awaited = if freshness == Freshness::Local { self.reported.0.lock().clone() } else { BTreeMap::new() };
-        for commit in awaited.into_iter().map(|(replica, seq)| Dot::new(replica, seq)) {
-            if !self.server.node.may_be_lost(&self.database, commit) {
-                self.inner.wait_for(commit)?;
+    fn version(&mut self, wanted: Wanted) -> Result<Version, Fault> {
+        let may_lag = wanted.freshness != Freshness::Strong && !wanted.partitions.is_empty();
+        let awaited = if may_lag { self.reported.0.lock().clone() } else { BTreeMap::new() };
+        for ((home, replica), seq) in awaited {
+            if !self.server.node.may_be_lost(&self.database, home.0, Dot::new(replica, seq))
+                && self.place(home)?.is_readable
+            {
+                self.inner.wait_for(home, Dot::new(replica, seq))?;
             }
-            self.reported.0.lock().retain(|replica, seq| Dot::new(*replica, *seq) != commit);
+            self.reported.0.lock().retain(|key, last| (*key, *last) != ((home, replica), seq));
         }
-        self.retried(|inner| inner.version(freshness))
+        self.retried(wanted.partitions, |inner| inner.version(wanted))
     }
 
-    fn term(&mut self) -> Result<Term, Fault> {
-        self.inner.term()
+    fn partitions(&mut self) -> Result<Partitions, Fault> {
+        self.inner.partitions()
     }
 
-    fn settle(&mut self) -> Result<(), Fault> {
-        self.inner.settle()
+    fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
+        self.inner.place(partition)
+    }
+
+    fn term(&mut self, partition: Partition) -> Result<Term, Fault> {
+        self.inner.term(partition)
+    }
+
+    fn settle(&mut self, partition: Partition, number: Option<u64>) -> Result<(), Fault> {
+        self.inner.settle(partition, number)
+    }
+
+    fn own_applied(&mut self, partition: Partition) -> Result<Option<u64>, Fault> {
+        self.inner.own_applied(partition)
+    }
+
+    fn position(&mut self) -> Result<Bytes, Fault> {
+        self.inner.position()
+    }
+
+    fn await_position(&mut self, position: &Bytes) -> Result<(), Fault> {
+        self.inner.await_position(position)
     }
 
     fn oldest_version(&mut self) -> Result<u64, Fault> {
@@ -102,7 +130,7 @@ impl Storage for SessionStorage {
     }
 
     fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
-        self.retried(|inner| inner.write(term, write))
+        self.retried(term.0.into(), |inner| inner.write(term, write))
     }
 
     fn wall_ms(&self) -> u64 {

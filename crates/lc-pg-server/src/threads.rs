@@ -20,12 +20,18 @@ thread_local! {
 pub(crate) enum Origin {
     Client,
     Peer,
+    /// Participants and maintenance. They have their own limit, because the other sessions wait for them.
+    Node,
 }
 
 impl Origin {
     /// A primary serves the clients of all other nodes.
     pub fn sessions_max(self, settings: &Settings) -> usize {
-        settings.connections_max * if self == Origin::Peer { 4 } else { 1 }
+        match self {
+            Origin::Client => settings.connections_max,
+            Origin::Peer => 4 * settings.connections_max,
+            Origin::Node => 4 * settings.connections_max + lc_catalogue::limits::DATABASES_MAX,
+        }
     }
 }
 
@@ -43,7 +49,7 @@ fn threads_max(sessions_max: usize) -> usize {
 #[derive(Default)]
 pub(crate) struct Threads {
     /// By [`Origin`].
-    running: [AtomicUsize; 2],
+    running: [AtomicUsize; 3],
     pub panics: AtomicU64,
 }
 

@@ -14,7 +14,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         let (mut stream, mut server) = (stream?, server.clone());
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(Duration::from_millis(250)))?;
-        lc_env::spawn_thread_with_stack("sql", lc_sql::STACK_BYTES, move || lc_pg::serve(&mut stream, &mut server))?;
+        lc_env::spawn_thread_with_stack("sql", lc_sql::STACK_BYTES, move || {
+            _ = lc_pg::serve(&mut stream, &mut server)
+        })?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::vec;
 
-use lc_sql::{Formats, Outcome, Parsed, Session, Severity, Status};
+use lc_sql::{Checkpoint, Formats, Outcome, Parsed, Session, Severity, Status};
 use lc_sql_txn::{CommitId, PrimaryFault};
 use lc_sql_types::{Error, Result, SqlState, bail, error, utf8};
 use pgwire::messages::copy::CopyFail;
@@ -14,7 +14,7 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQu
 use pgwire::messages::simplequery::Query;
 use pgwire::messages::startup::ParameterStatus;
 
-use crate::client::decode;
+use crate::client::{decode, first_message};
 use crate::forwarding::receipt;
 use crate::replies::{Replies, Sink};
 
@@ -36,8 +36,8 @@ pub(crate) enum Phase {
 
 /// Why a message was not handled to its end.
 pub(crate) enum Stop {
-    /// Nothing was done. The primary must handle the message.
-    NeedsPrimary,
+    /// Nothing was done. The message must be handled again, perhaps by a primary, and so must `rewind` bytes before it.
+    NeedsPrimary { rewind: usize },
     /// The connection ends, with this error unless the client asked for it.
     Close(Option<Error>),
 }
@@ -57,6 +57,14 @@ pub(crate) struct Forwarded {
     pub has_committed: bool,
 }
 
+/// The state before a statement that can run again, as long as its client has got no reply.
+struct Attempt {
+    checkpoint: Checkpoint,
+    phase: Phase,
+    /// The bytes of its messages that were handled.
+    length: usize,
+}
+
 pub(crate) struct Backend<S> {
     pub session: Session,
     pub replies: Replies<S>,
@@ -66,6 +74,7 @@ pub(crate) struct Backend<S> {
     pending: vec::IntoIter<Parsed>,
     /// Whether the current message has begun to execute a statement.
     has_executed: bool,
+    attempt: Option<Attempt>,
 }
 
 impl<S: Sink> Backend<S> {
@@ -78,25 +87,36 @@ impl<S: Sink> Backend<S> {
             forwarded: None,
             pending: vec::IntoIter::default(),
             has_executed: false,
+            attempt: None,
         }
     }
 
-    /// Handles one complete message.
-    pub fn handle(&mut self, message: &[u8]) -> Result<(), Stop> {
+    /// Handles one complete message. `rest` has what has arrived after it.
+    pub fn handle(&mut self, message: &[u8], rest: &[u8]) -> Result<(), Stop> {
         let (before, had_resources) = (self.phase, self.session.has_resources());
+        self.begin_attempt(message[0], rest);
         if !self.enter(message[0])? {
+            self.attempt = None;
             return Ok(());
         }
-        let Err(error) = self.dispatch(message) else { return Ok(self.replies.flush_if_full()?) };
+        let Err(error) = self.dispatch(message) else {
+            self.attempt.iter_mut().for_each(|attempt| attempt.length += message.len());
+            return Ok(self.replies.flush_if_full()?);
+        };
+        let attempt = self.attempt.take().zip(self.replies.mark);
         match self.session.take_primary_fault() {
             Some(PrimaryFault::OutcomeUnknown) => return Err(error.into()),
-            Some(_) if had_resources => return Err(resources_lost().into()),
-            Some(_) if !self.has_executed && !self.session.is_pinned() => {
-                self.session.take_notices();
-                (self.phase, self.pending) = (before, vec::IntoIter::default());
-                return Err(Stop::NeedsPrimary);
+            Some(_) if had_resources && self.session.has_lost_resources() => return Err(resources_lost().into()),
+            Some(_) if !self.has_executed && !self.session.is_pinned() => return Err(self.rewind(before, 0)),
+            Some(_) => {
+                if let Some((Attempt { checkpoint, phase, length }, kept)) = attempt
+                    && self.session.restart(checkpoint)
+                {
+                    self.replies.buffer.truncate(kept);
+                    return Err(self.rewind(phase, length));
+                }
+                self.session.lose_transaction();
             }
-            Some(_) => self.session.lose_transaction(),
             None => {}
         }
         if self.replies.is_broken || matches!(error.state, SqlState::ADMIN_SHUTDOWN | SqlState::DATABASE_DROPPED) {
@@ -104,6 +124,31 @@ impl<S: Sink> Backend<S> {
         }
         self.fail(&error);
         Ok(self.replies.flush_if_full()?)
+    }
+
+    fn begin_attempt(&mut self, kind: u8, rest: &[u8]) {
+        match kind {
+            b'Q' | b'B' => {
+                self.session.expect_last(only_executes(rest));
+                self.attempt =
+                    self.session.checkpoint().map(|checkpoint| Attempt { checkpoint, phase: self.phase, length: 0 });
+                self.replies.mark = Some(self.replies.buffer.len());
+            }
+            b'D' | b'E' | b'S' => {}
+            _ => self.attempt = None,
+        }
+    }
+
+    /// Whether the messages of the current statement may have to be handled again.
+    pub fn may_rewind(&self) -> bool {
+        self.attempt.is_some() && self.replies.mark.is_some()
+    }
+
+    fn rewind(&mut self, phase: Phase, length: usize) -> Stop {
+        self.session.end_statement(None);
+        self.session.take_notices();
+        (self.phase, self.pending) = (phase, vec::IntoIter::default());
+        Stop::NeedsPrimary { rewind: length }
     }
 
     /// Changes the phase for a message. Returns false if the message is to be ignored.
@@ -238,28 +283,31 @@ impl<S: Sink> Backend<S> {
             return Ok(());
         }
         let request = self.forwarded.as_mut().filter(|_| self.session.transaction().has_writes());
-        if request.as_ref().is_some_and(|request| request.commit.session == 0) {
-            self.replies.buffer.truncate(kept);
-            self.session.rollback();
-            bail!(INSUFFICIENT_PRIVILEGE, "permission denied: the user may not write to this database");
-        }
         let stored = request.map(|request| {
             (request.commit.number, request.has_committed) = (request.commit.number + 1, true);
             // Without a receipt, the client's node can tell only that something was committed.
-            let is_resumable = is_last && !self.replies.has_flushed;
+            let is_resumable = is_last && !self.replies.has_flushed && self.session.may_store_receipt();
             (
                 request.commit,
                 is_resumable.then(|| receipt(&self.session, self.phase, request.consumed, &self.replies.buffer)),
             )
         });
         let stored = stored.as_ref().map(|(id, receipt)| (*id, receipt.as_deref().unwrap_or_default()));
-        self.session.commit(stored).inspect_err(|_| self.replies.buffer.truncate(kept))
+        self.session.commit(stored).inspect_err(|_| self.replies.buffer.truncate(kept))?;
+        self.attempt = None;
+        Ok(())
     }
 
     /// Reports an error, and skips the rest of the request.
     pub fn fail(&mut self, error: &Error) {
+        self.session.end_statement(Some(error));
         self.add_notices();
         self.replies.error("ERROR", error);
+        self.skip_request();
+    }
+
+    /// Fails the transaction after an error.
+    pub fn skip_request(&mut self) {
         self.session.fail();
         self.pending = vec::IntoIter::default();
         match self.phase {
@@ -279,7 +327,7 @@ impl<S: Sink> Backend<S> {
             Status::Open | Status::Lost => TransactionStatus::Transaction,
             Status::Failed => TransactionStatus::Error,
         }));
-        self.phase = Phase::Ready;
+        (self.phase, self.attempt) = (Phase::Ready, None);
     }
 
     fn add_notices(&mut self) {
@@ -293,6 +341,14 @@ impl<S: Sink> Backend<S> {
 pub(crate) fn resources_lost() -> Error {
     error!(CONNECTION_FAILURE, "terminating connection because the database's primary has changed or is unreachable")
         .with_detail("The session's advisory locks, temporary tables and held cursors are lost.")
+}
+
+/// Whether the messages after a `Bind` only describe and execute its portal, and then end the request.
+fn only_executes(mut rest: &[u8]) -> bool {
+    while let Ok(Some(message @ [b'D' | b'E', ..])) = first_message(rest) {
+        rest = &rest[message.len()..];
+    }
+    rest.first() == Some(&b'S')
 }
 
 fn is_statement(target: u8) -> Result<bool> {

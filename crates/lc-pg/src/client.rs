@@ -46,6 +46,11 @@ impl Input {
         self.start += count;
     }
 
+    /// Takes back bytes that were consumed since the last [`Input::receive`].
+    pub fn rewind(&mut self, count: usize) {
+        self.start -= count;
+    }
+
     /// Reads once. Returns false after the stream's timeout.
     pub fn receive(&mut self, stream: &mut dyn Stream) -> Result<bool> {
         if self.start > 0 {

@@ -1,8 +1,9 @@
-//! A session whose database has its primary on another node. `docs/internals/sql.md` explains the rules.
+//! A session whose home has its primary on another node. `docs/internals/sql.md` explains the rules.
 //!
 //! The client's node handles messages until one needs the primary. It sends the rest of the request to a second copy of
 //! the session there. Each reply brings the session's changes back, so the first copy can continue after a failover.
 
+mod border;
 mod messages;
 mod primary;
 mod sender;
@@ -10,16 +11,18 @@ mod sender;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_sql_txn::Partition;
 use lc_sql_types::Result;
 pub(crate) use messages::receipt;
 pub use primary::serve_forwarded;
 pub(crate) use sender::serve_session;
 
-/// Finds the primary of one session's database.
+/// Finds the primaries of one session's database.
 pub trait Router {
     /// Opens a channel, without a round trip, whose other end is passed to [`serve_forwarded`] with a session of the same
-    /// login. `None`, at once, if no other node is a reachable primary now. An error fails the client's statement.
-    fn open(&mut self) -> Result<Option<Box<dyn Channel>>>;
+    /// login and `Role::Forwarded`. `None`, at once, if no other node is a reachable primary of `home` now. An error fails
+    /// the client's statement.
+    fn open(&mut self, home: Partition) -> Result<Option<Box<dyn Channel>>>;
 }
 
 /// One end of a reliable, ordered stream of messages of up to 80 MiB. Dropping it disconnects the other end, after that
@@ -32,6 +35,8 @@ pub trait Channel {
     fn receive(&mut self, timeout: Duration) -> Result<Option<Bytes>, Disconnected>;
     /// Calls `Process::cancel` on the session at the primary.
     fn cancel(&mut self);
+    /// The region of the other end.
+    fn region(&self) -> &str;
 }
 
 /// The other end was dropped, or its node is unreachable or has restarted. This is final.

@@ -18,4 +18,4 @@ pub use client::Stream;
 pub use forwarding::{Channel, Disconnected, Router, serve_forwarded};
 pub use memory::MemoryServer;
 pub use scram::Verifier;
-pub use startup::{Credentials, Server, Startup, serve};
+pub use startup::{Credentials, Server, Startup, serve, serve_authenticated};

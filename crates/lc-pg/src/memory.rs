@@ -6,14 +6,18 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use lc_env::{Clock, Random};
-use lc_sql::{Database, DatabaseChange, DatabaseInfo, Engine, Host, Login, Session, Thread, UserInfo};
-use lc_sql_txn::MemoryStorage;
+use lc_sql::{
+    Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Host, Login, RegionInfo, Session, Thread, UserInfo,
+};
+use lc_sql_txn::{MemoryStorage, Partition};
 use lc_sql_types::{Result, bail, error};
 use parking_lot::Mutex;
 
 use crate::{Channel, Credentials, Router, Server, Startup};
 
 const USER: &str = "default";
+/// Clients connect to the last one.
+const REGIONS: [&str; 3] = ["ap-northeast", "eu-west", "us-east"];
 
 /// Has the database `postgres`, and asks for no password. Clones share the databases.
 #[derive(Clone)]
@@ -74,7 +78,7 @@ impl Server for MemoryServer {
         let found = self.0.databases.lock().get(&database).cloned();
         let (_, database, rows) =
             found.ok_or_else(|| error!(INVALID_CATALOG_NAME, "database \"{database}\" does not exist"))?;
-        let login = Login { user, pid: self.next_number(), region: "local".to_owned(), settings };
+        let login = Login { user, pid: self.next_number(), region: REGIONS[2].to_owned(), settings };
         let thread = Arc::new(SessionThread(self.clone(), std::thread::current()));
         let session =
             Session::new(self.0.engine.clone(), database, Box::new(rows), Box::new(self.clone()), thread, login)?;
@@ -83,7 +87,7 @@ impl Server for MemoryServer {
 }
 
 impl Router for MemoryServer {
-    fn open(&mut self) -> Result<Option<Box<dyn Channel>>> {
+    fn open(&mut self, _: Partition) -> Result<Option<Box<dyn Channel>>> {
         Ok(None)
     }
 }
@@ -101,6 +105,10 @@ impl Host for MemoryServer {
         self.0.databases.lock().values().map(|entry| entry.0.clone()).collect()
     }
 
+    fn cluster(&self) -> Option<&dyn Cluster> {
+        Some(self)
+    }
+
     fn users(&self) -> Vec<UserInfo> {
         vec![UserInfo { oid: 10, name: USER.to_owned(), is_superuser: true, can_login: true }]
     }
@@ -115,9 +123,18 @@ impl Host for MemoryServer {
                 self.0.engine.processes().iter().filter(|it| it.database() == name).for_each(|it| it.terminate());
                 databases.remove(name);
             }
+            (DatabaseChange::Regions(_), Some(_)) => {
+                bail!(FEATURE_NOT_SUPPORTED, "connect to \"{name}\" to change its regions")
+            }
             (_, None) => bail!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"),
         }
         Ok(())
+    }
+}
+
+impl Cluster for MemoryServer {
+    fn regions(&self) -> Vec<RegionInfo> {
+        REGIONS.map(|name| RegionInfo { name: name.to_owned(), ..RegionInfo::default() }).into()
     }
 }
 

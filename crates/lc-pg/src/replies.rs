@@ -27,6 +27,8 @@ pub(crate) struct Replies<S> {
     pub sink: S,
     /// Set by every flush; the user resets it.
     pub has_flushed: bool,
+    /// A position in the buffer. A flush clears it.
+    pub mark: Option<usize>,
     /// The session, once there is one. Ending it also ends a wait for the client.
     pub process: Option<Arc<Process>>,
     /// After a failed write, the stream may end inside a message.
@@ -35,7 +37,7 @@ pub(crate) struct Replies<S> {
 
 impl<S: Sink> Replies<S> {
     pub fn new(sink: S) -> Replies<S> {
-        Replies { buffer: BytesMut::new(), sink, has_flushed: false, process: None, is_broken: false }
+        Replies { buffer: BytesMut::new(), sink, has_flushed: false, mark: None, process: None, is_broken: false }
     }
 
     pub fn add(&mut self, message: impl Message) {
@@ -73,6 +75,7 @@ impl<S: Sink> Replies<S> {
             (self.is_broken, self.has_flushed) = (self.sink.deliver(&self.buffer, &gives_up).is_err(), true);
         }
         self.buffer.clear();
+        self.mark = None;
         if self.buffer.capacity() > 4 * PAGE_BYTES {
             self.buffer = BytesMut::new();
         }

@@ -32,6 +32,10 @@ pub trait Server {
     fn credentials(&mut self, startup: &Startup) -> Result<Credentials>;
     /// The client has failed to prove it.
     fn note_refusal(&mut self, _startup: &Startup) {}
+    /// Whether another server is to start an authenticated client's session, with [`serve_authenticated`].
+    fn passes_on(&mut self, _startup: &Startup) -> Result<bool> {
+        Ok(false)
+    }
     /// Starts the session of an authenticated client.
     fn open(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)>;
 }
@@ -62,26 +66,21 @@ pub enum Credentials {
 }
 
 /// Serves a client until its connection ends. The thread needs a stack of [`lc_sql::STACK_BYTES`].
-pub fn serve(stream: &mut dyn Stream, server: &mut dyn Server) {
-    let mut it =
-        Handshake { replies: Replies::new(stream), input: Input::new(), deadline: server.now() + TIMEOUT, server };
-    match it.startup().and_then(|startup| startup.map(|startup| it.sign_in(startup)).transpose()) {
-        Ok(Some((session, router))) => {
-            let process = session.process();
-            it.replies.add(BackendKeyData::new(process.pid as i32, SecretKey::I32(process.secret as i32)));
-            let mut backend = Backend::new(session, it.replies);
-            backend.ready();
-            // The client needs its key to cancel a statement that it has sent already.
-            if backend.replies.flush().is_ok() {
-                serve_session(backend, it.input, router);
-            }
-        }
-        Ok(None) => {}
-        Err(error) => {
-            it.replies.error("FATAL", &error);
-            let _ = it.replies.flush();
-        }
+/// If the server passes the client on, this returns early, with the bytes that it has received and not handled.
+pub fn serve(stream: &mut dyn Stream, server: &mut dyn Server) -> Option<Vec<u8>> {
+    let mut it = Handshake::new(stream, server);
+    let startup = it.startup().transpose()?.and_then(|startup| it.authenticate(startup));
+    match startup.and_then(|startup| Ok((it.server.passes_on(&startup)?, startup))) {
+        Ok((true, _)) => return it.replies.flush().ok().map(|()| it.input.bytes().to_vec()),
+        Ok((false, startup)) => it.run(startup),
+        Err(error) => it.refuse(&error),
     }
+    None
+}
+
+/// Like [`serve`], for a client that another server has passed on.
+pub fn serve_authenticated(stream: &mut dyn Stream, server: &mut dyn Server, startup: Startup) {
+    Handshake::new(stream, server).run(startup);
 }
 
 struct Handshake<'a> {
@@ -91,7 +90,31 @@ struct Handshake<'a> {
     deadline: Duration,
 }
 
-impl Handshake<'_> {
+impl<'a> Handshake<'a> {
+    fn new(stream: &'a mut dyn Stream, server: &'a mut dyn Server) -> Handshake<'a> {
+        Handshake { replies: Replies::new(stream), input: Input::new(), deadline: server.now() + TIMEOUT, server }
+    }
+
+    fn run(mut self, startup: Startup) {
+        let (session, router) = match self.server.open(startup) {
+            Ok(opened) => opened,
+            Err(error) => return self.refuse(&error),
+        };
+        let process = session.process();
+        self.replies.add(BackendKeyData::new(process.pid as i32, SecretKey::I32(process.secret as i32)));
+        let mut backend = Backend::new(session, self.replies);
+        backend.ready();
+        // The client needs its key to cancel a statement that it has sent already.
+        if backend.replies.flush().is_ok() {
+            serve_session(backend, self.input, router);
+        }
+    }
+
+    fn refuse(mut self, error: &Error) {
+        self.replies.error("FATAL", error);
+        let _ = self.replies.flush();
+    }
+
     /// `None` after a cancel request.
     fn startup(&mut self) -> Result<Option<Startup>> {
         let mut is_encrypted = false;
@@ -137,7 +160,7 @@ impl Handshake<'_> {
         Ok(Startup { user, database, settings, is_encrypted })
     }
 
-    fn sign_in(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)> {
+    fn authenticate(&mut self, startup: Startup) -> Result<Startup> {
         let is_proven = match self.server.credentials(&startup)? {
             Credentials::None => true,
             Credentials::Scram(verifier) => self.scram(&verifier)?,
@@ -150,7 +173,7 @@ impl Handshake<'_> {
             bail!(INVALID_PASSWORD, "password authentication failed for user \"{}\"", startup.user);
         }
         self.replies.add(Authentication::Ok);
-        self.server.open(startup)
+        Ok(startup)
     }
 
     fn scram(&mut self, verifier: &Verifier) -> Result<bool> {

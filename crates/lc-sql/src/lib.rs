@@ -9,12 +9,14 @@
 //! Proof: tests/sql compares every outcome with that of a real PostgreSQL.
 //! Start: [`Session`], then `statement.rs`.
 
+mod access;
 mod bind;
 mod context;
 mod copy;
 mod ddl;
 mod exec;
 mod memory;
+mod parse;
 mod plan;
 mod routine;
 mod schema;
@@ -24,8 +26,11 @@ mod statement;
 mod system;
 mod table;
 
+pub use access::{Access, Hashes, Use};
+pub use schema::{FeedTable, Survival};
 pub use session::{
-    Database, DatabaseChange, DatabaseInfo, Engine, Formats, Host, Login, Outcome, Output, Parsed, Process,
-    STACK_BYTES, Session, Severity, Status, Thread, UserInfo,
+    Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats, Host, Login,
+    Monitor, Outcome, Output, Parsed, PartitionPlan, PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES,
+    Session, Severity, StatementTotals, Status, Thread, UserInfo,
 };
 pub use statement::ResultColumn;

@@ -4,39 +4,52 @@
 //! [`Session::fail`]. A session that is not [pinned](Session::is_pinned) can continue on another node.
 
 mod block;
+mod cluster;
 mod commands;
+mod confirmation;
 mod cursor;
 mod databases;
 mod engine;
 mod host;
+mod meter;
+mod participant;
 mod portal;
 mod prepared;
 mod process;
+mod regions;
+mod residency;
 mod routines;
+mod routing;
+mod scope;
 mod script;
 mod settings;
 mod state;
 mod transfer;
+mod users;
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use block::Status;
+pub use block::{Checkpoint, Status};
+pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
 pub use host::{DatabaseChange, DatabaseInfo, Host, Login, STACK_BYTES, Thread, UserInfo};
-use lc_sql_txn::{Freshness, PrimaryFault, Snapshot, Storage, Transaction};
+use lc_sql_txn::{Storage, Transaction};
 use lc_sql_types::{Error, Result, bail};
+pub use meter::{Finished, Monitor, StatementTotals};
 pub use portal::{Formats, Outcome, Output};
 pub use prepared::Parsed;
 pub use process::Process;
+pub use residency::Border;
 pub(crate) use routines::ROUTINES;
+pub use routing::Role;
+use scope::Scope;
 pub use state::Severity;
 pub(crate) use state::State;
 
-use crate::context::Context;
 use crate::copy::CopyIn;
-use crate::schema::Schema;
 
 /// The part of a statement that `pg_stat_activity` shows.
 const QUERY_BYTES_SHOWN: usize = 1024;
@@ -47,29 +60,12 @@ pub struct Session {
     copy: Option<(CopyIn, Scope)>,
     block: block::Block,
     transferred: transfer::Transferred,
-    /// Whether the last error came from [`Session::require_primary`].
-    needs_primary: bool,
+    routing: routing::Routing,
+    residency: residency::Residency,
     /// The encoded values of the row that is being sent.
     row: Vec<u8>,
     state: State,
-    txn: Transaction,
-}
-
-/// The rows and the schema that a statement sees.
-#[derive(Clone)]
-struct Scope {
-    snapshot: Snapshot,
-    schema: Arc<Schema>,
-}
-
-impl Scope {
-    fn of(Context { snapshot, schema, .. }: Context) -> Scope {
-        Scope { snapshot, schema }
-    }
-
-    fn context<'a>(self, txn: &'a Transaction, session: &'a mut State) -> Context<'a> {
-        Context { txn, snapshot: self.snapshot, schema: self.schema, session }
-    }
+    txn: Rc<Transaction>,
 }
 
 impl Session {
@@ -84,8 +80,8 @@ impl Session {
     ) -> Result<Session> {
         let state = State::new(engine, database, host, thread, login)?;
         let txn = Transaction::new(state.database.txn.clone(), storage, state.process.clone(), state.pid);
-        let (portals, block, transferred, row) = Default::default();
-        Ok(Session { portals, copy: None, block, transferred, needs_primary: false, row, state, txn })
+        let (portals, block, transferred, routing, residency, row) = Default::default();
+        Ok(Session { portals, copy: None, block, transferred, routing, residency, row, state, txn: Rc::new(txn) })
     }
 
     /// The handle with which other threads cancel or end this session.
@@ -111,6 +107,7 @@ impl Session {
 
     /// The session becomes idle. Returns the settings that the client must be told of.
     pub fn end_request(&mut self) -> Vec<(&'static str, String)> {
+        self.end_statement(None);
         let changes = self.state.settings.take_changes();
         self.state.process.set_timeout(None);
         let mut activity = self.state.process.activity.lock();
@@ -149,42 +146,6 @@ impl Session {
         Ok(())
     }
 
-    /// Fails with [`PrimaryFault::NotPrimary`] unless this node is the database's primary.
-    pub fn require_primary(&mut self) -> Result<()> {
-        if !self.txn.is_primary() {
-            self.needs_primary = true;
-            return Err(self.primary_lost());
-        }
-        Ok(())
-    }
-
-    /// Whether the last error was caused by the primary being elsewhere.
-    pub fn take_primary_fault(&mut self) -> Option<PrimaryFault> {
-        self.txn.take_primary_fault().or(std::mem::take(&mut self.needs_primary).then_some(PrimaryFault::NotPrimary))
-    }
-
-    /// The context of a new statement.
-    fn context(&mut self) -> Result<Context<'_>> {
-        let settings = &self.state.settings;
-        let is_stable = settings.isolation != lc_sql_txn::Isolation::ReadCommitted;
-        // A transaction with one snapshot cannot move to the primary later.
-        let may_be_local = settings.reads_locally && (!is_stable || settings.is_read_only);
-        self.state.freshness = match self.state.freshness {
-            earlier if self.block.is_pinned => earlier,
-            _ if may_be_local && !self.txn.is_primary() => Freshness::Local,
-            _ => Freshness::Strong,
-        };
-        self.txn.set_lock_timeout(settings.lock_timeout);
-        if !self.state.has_queried {
-            self.txn.set_isolation(settings.isolation);
-        }
-        let snapshot = self.txn.snapshot(self.state.freshness)?;
-        let schema = self.state.schemas.load(&self.txn, &snapshot)?;
-        self.state.has_queried = true;
-        self.block.is_pinned |= is_stable;
-        Ok(Scope { snapshot, schema }.context(&self.txn, &mut self.state))
-    }
-
     fn show_active(&self, text: &str) {
         let end = (0..=text.len().min(QUERY_BYTES_SHOWN)).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
         let mut activity = self.state.process.activity.lock();
@@ -195,9 +156,10 @@ impl Session {
 
     /// Ends the session, and drops its temporary tables. If that fails, a later session collects them.
     pub fn close(mut self) {
+        self.end_statement(None);
         self.rollback();
         if self.state.temporary.is_some() {
-            let dropped = self.context().and_then(|mut cx| crate::ddl::drop_temporary(&mut cx));
+            let dropped = self.schema_context().and_then(|mut cx| crate::ddl::drop_temporary(&mut cx));
             let _ = dropped.and_then(|()| self.commit(None));
         }
     }

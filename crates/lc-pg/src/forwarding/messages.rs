@@ -23,6 +23,8 @@ pub(super) enum Message {
     },
     /// To the primary: refuse the commits up to this one from now on, and return the last that succeeded.
     Resolve(CommitId),
+    /// To the primary: a message of this kind was withheld, and its client has got an error.
+    Fail(u8),
     /// Replies for the client. More will follow.
     Page(Bytes),
     Done(Done),
@@ -37,7 +39,7 @@ pub(super) struct Done {
     pub phase: Phase,
     pub has_transaction: bool,
     pub has_resources: bool,
-    /// The input that was handled. If there is more, this node is not the primary.
+    /// The input that was handled. If there is more, the client's node must route it again.
     pub consumed: usize,
     pub state: Bytes,
     pub output: Bytes,
@@ -58,6 +60,7 @@ impl Message {
                 (1, [id_bytes(id), vec![*phase as u8]].concat(), state, input)
             }
             Message::Resolve(id) => (2, id_bytes(id), &[], &[]),
+            Message::Fail(kind) => (7, vec![*kind], &[], &[]),
             Message::Page(output) => (3, Vec::new(), &[], output),
             Message::Done(done) => {
                 let mut head = vec![done.phase as u8, done.has_transaction.into(), done.has_resources.into()];
@@ -89,6 +92,7 @@ impl Message {
             }),
             5 => Message::Closed(bytes),
             6 => Message::Resolved(bytes.try_get_u64().ok()?, bytes),
+            7 => Message::Fail(bytes.try_get_u8().ok()?),
             _ => return None,
         })
     }

@@ -1,4 +1,4 @@
-//! The copy of a session at its database's primary.
+//! The copy of a session at its home's primary.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ fn serve_requests(backend: &mut Remote) -> Result<std::convert::Infallible, Stop
             if backend.session.transaction().is_primary() {
                 continue;
             }
-            return Err(Stop::NeedsPrimary);
+            return Err(Stop::Close(None));
         };
         let (reply, follows_commit) = match Message::decode(message) {
             Some(Message::Request { id, phase, state, input }) => {
@@ -54,11 +54,17 @@ fn serve_requests(backend: &mut Remote) -> Result<std::convert::Infallible, Stop
                     backend.session.import(&state)?;
                     backend.session.begin_request();
                 }
-                (backend.phase, backend.replies.has_flushed) = (phase, false);
+                (backend.phase, backend.replies.has_flushed, backend.replies.mark) = (phase, false, None);
                 (
                     Message::Done(handle(backend, id, &input)?),
                     backend.forwarded.take().is_some_and(|it| it.has_committed),
                 )
+            }
+            Some(Message::Fail(kind)) => {
+                if backend.enter(kind)? {
+                    backend.skip_request();
+                }
+                (Message::Done(done(backend, 0)), false)
             }
             Some(Message::Resolve(id)) => {
                 let (number, receipt) =
@@ -76,20 +82,24 @@ fn handle(backend: &mut Remote, commit: CommitId, input: &[u8]) -> Result<Done, 
     while let Some(message) = first_message(&input[consumed..])? {
         let request = backend.forwarded.get_or_insert(Forwarded { commit, consumed, has_committed: false });
         request.consumed += message.len();
-        match backend.handle(message) {
-            Err(Stop::NeedsPrimary) => break,
+        match backend.handle(message, &input[consumed + message.len()..]) {
+            Err(Stop::NeedsPrimary { rewind }) => return Ok(done(backend, consumed - rewind)),
             outcome => outcome?,
         }
         consumed += message.len();
     }
-    Ok(Done {
+    Ok(done(backend, consumed))
+}
+
+fn done(backend: &mut Remote, consumed: usize) -> Done {
+    Done {
         phase: backend.phase,
         has_transaction: backend.session.has_local_transaction(),
         has_resources: backend.session.has_resources(),
         consumed,
-        state: backend.session.export(false).into(),
+        state: backend.session.export(false, None).into(),
         output: backend.replies.buffer.split().freeze(),
-    })
+    }
 }
 
 impl Sink for &mut dyn Channel {

@@ -4,12 +4,12 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_sql::Status;
-use lc_sql_txn::{CommitId, Waiter};
+use lc_sql::{Border, Status};
+use lc_sql_txn::{CommitId, Partition, Waiter};
 use lc_sql_types::{Error, Result, error};
 
 use super::messages::{Done, Message};
-use super::{Channel, Disconnected, Router};
+use super::{Channel, Disconnected, Router, border};
 use crate::backend::{Backend, Phase, Stop, resources_lost};
 use crate::client::{Input, Stream, first_message};
 
@@ -41,6 +41,7 @@ struct Connection<'a> {
 /// The session's copy at the primary, as of its last reply.
 struct Remote {
     channel: Box<dyn Channel>,
+    home: Partition,
     is_new: bool,
     /// Whether the next message must be handled there.
     is_active: bool,
@@ -63,8 +64,13 @@ pub(crate) fn serve_session(backend: Backend<&mut dyn Stream>, input: Input, rou
         owes_error: false,
     };
     let Err(stop) = connection.run();
-    let Backend { session, mut replies, .. } = connection.backend;
+    let Backend { mut session, mut replies, .. } = connection.backend;
     drop(connection.remote);
+    if let Stop::Close(Some(error)) = &stop
+        && !connection.input.bytes().is_empty()
+    {
+        session.end_statement(Some(error));
+    }
     session.close();
     if let Stop::Close(Some(error)) = stop {
         replies.error("FATAL", &error);
@@ -77,16 +83,19 @@ impl Connection<'_> {
     fn run(&mut self) -> Result<Infallible, Stop> {
         loop {
             let length = self.next_message(0)?;
-            let message = &self.input.bytes()[..length];
+            let (message, rest) = self.input.bytes().split_at(length);
             let kind = message[0];
             if self.owes_error {
                 self.refuse(&self.backend.session.primary_lost())?;
                 continue;
             }
             let is_remote = kind != b'X' && self.remote.as_ref().is_some_and(|remote| remote.is_active);
-            match if is_remote { Err(Stop::NeedsPrimary) } else { self.backend.handle(message) } {
+            match if is_remote { Err(Stop::NeedsPrimary { rewind: 0 }) } else { self.backend.handle(message, rest) } {
                 Ok(()) => self.consume(length),
-                Err(Stop::NeedsPrimary) => self.forward()?,
+                Err(Stop::NeedsPrimary { rewind }) => {
+                    self.input.rewind(rewind);
+                    self.forward()?;
+                }
                 Err(stop) => return Err(stop),
             }
             if ends_request(kind) {
@@ -101,7 +110,7 @@ impl Connection<'_> {
 
     fn consume(&mut self, length: usize) {
         self.input.consume(length);
-        if length > 0 {
+        if length > 0 && !self.backend.may_rewind() {
             (self.waiting_since, self.losses) = (None, 0);
         }
     }
@@ -149,37 +158,73 @@ impl Connection<'_> {
         if !self.check_remote()? {
             return Ok(());
         }
-        let mut remote = match self.remote.take().map_or_else(|| self.connect(), |remote| Ok(Some(remote))) {
+        let remote = match self.connect() {
             Ok(Some(remote)) => remote,
             Ok(None) => return self.await_primary(),
             Err(error) => return self.refuse(&error),
         };
-        let (id, phase, session) = (self.last_commit, self.backend.phase, &mut self.backend.session);
-        self.last_commit.number += COMMITS_PER_REQUEST;
-        if remote.is_active && phase == Phase::Ready {
+        let Backend { session, phase, .. } = &mut self.backend;
+        if remote.is_active && *phase == Phase::Ready {
             session.begin_request();
         }
-        // A fence is a write. A user who cannot write one sends no session id, and so cannot commit.
-        let id = if session.host().may_write() { id } else { CommitId { session: 0, ..id } };
-        let state = if remote.is_active { Bytes::new() } else { session.export(remote.is_new).into() };
+        let border = match session.border(remote.channel.region()) {
+            Ok(Some(border)) => border,
+            Ok(None) => return self.request(remote, length, None),
+            Err(error) if remote.is_active => return self.withhold(remote, &error),
+            Err(_) => return self.await_primary(),
+        };
+        match border::admitted(session, &border, *phase, &self.input.bytes()[..length]) {
+            Ok(0) => {
+                self.remote = Some(remote);
+                self.next_message(0).map(|length| self.consume(length))
+            }
+            Ok(length) => self.request(remote, length, Some(&border)),
+            Err(error) => self.withhold(remote, &error),
+        }
+    }
+
+    /// The next message must not go to this copy. It is routed again if the session can leave, and otherwise fails.
+    fn withhold(&mut self, mut remote: Remote, error: &Error) -> Result<(), Stop> {
+        let Remote { is_active, has_transaction, has_resources, .. } = remote;
+        if !has_transaction && !has_resources {
+            return if is_active { Ok(()) } else { self.refuse(error) };
+        }
+        match self.exchange(&mut *remote.channel, &Message::Fail(self.input.bytes()[0]), Duration::MAX)? {
+            Some(Message::Done(done)) => {
+                let done = Done { consumed: self.next_message(0)?, ..done };
+                self.backend.replies.error("ERROR", error);
+                Ok(self.continue_with(remote, &done)?)
+            }
+            None => self.continue_without(has_transaction, has_resources),
+            other => Err(self.close(other)),
+        }
+    }
+
+    /// Has the copy handle the next `length` bytes.
+    fn request(&mut self, mut remote: Remote, length: usize, border: Option<&Border>) -> Result<(), Stop> {
+        let (id, phase, session) = (self.last_commit, self.backend.phase, &mut self.backend.session);
+        self.last_commit.number += COMMITS_PER_REQUEST;
+        let state = if remote.is_active { Bytes::new() } else { session.export(remote.is_new, border).into() };
         let request =
             Message::Request { id, phase, state, input: Bytes::copy_from_slice(&self.input.bytes()[..length]) };
         self.backend.replies.has_flushed = false;
         match self.exchange(&mut *remote.channel, &request, Duration::MAX)? {
             Some(Message::Done(done)) if done.consumed <= length => {
-                self.backend.session.import(&done.state)?;
-                self.accept(&done)?;
-                if done.consumed < length {
-                    return self.await_primary();
-                }
-                let Done { has_transaction, has_resources, phase, .. } = done;
-                let is_active = has_transaction || has_resources || phase != Phase::Ready;
-                self.remote = Some(Remote { is_new: false, is_active, has_transaction, has_resources, ..remote });
-                Ok(())
+                self.continue_with(remote, &done)?;
+                self.remote.take_if(|_| done.consumed < length);
+                if done.consumed == 0 { self.await_primary() } else { Ok(()) }
             }
             None => self.recover(remote, id, length),
             other => Err(self.close(other)),
         }
+    }
+
+    fn continue_with(&mut self, remote: Remote, done: &Done) -> Result<()> {
+        self.backend.session.import(&done.state)?;
+        let Done { has_transaction, has_resources, phase, .. } = *done;
+        let is_active = has_transaction || has_resources || phase != Phase::Ready;
+        self.remote = Some(Remote { is_new: false, is_active, has_transaction, has_resources, ..remote });
+        self.accept(done)
     }
 
     /// Reads up to a message whose replies the client waits for.
@@ -199,10 +244,18 @@ impl Connection<'_> {
         }
     }
 
+    /// The copy that is to handle the next message; `None` if no other node can do that now.
     fn connect(&mut self) -> Result<Option<Remote>> {
-        let remote =
-            |channel| Remote { channel, is_new: true, is_active: false, has_transaction: false, has_resources: false };
-        Ok(self.router.open()?.map(remote))
+        if let Some(active) = self.remote.take_if(|remote| remote.is_active) {
+            return Ok(Some(active));
+        }
+        let Some(home) = self.backend.session.destination()? else { return Ok(None) };
+        if let Some(idle) = self.remote.take().filter(|remote| remote.home == home) {
+            return Ok(Some(idle));
+        }
+        let (is_active, has_transaction, has_resources) = (false, false, false);
+        let remote = |channel| Remote { channel, home, is_new: true, is_active, has_transaction, has_resources };
+        Ok(self.router.open(home)?.map(remote))
     }
 
     /// Sends a message, passes pages on to the client, and returns the last reply; `None` if there is none.
@@ -282,11 +335,11 @@ impl Connection<'_> {
 
     /// The primary's reply to a request of `length` bytes was lost. Finds out whether the request committed anything.
     fn recover(&mut self, remote: Remote, before: CommitId, length: usize) -> Result<(), Stop> {
-        let Remote { channel, has_transaction, has_resources, .. } = remote;
+        let Remote { channel, home, has_transaction, has_resources, .. } = remote;
         drop(channel);
         self.losses += 1;
         let has_sent_rows = self.backend.replies.has_flushed;
-        let (number, receipt) = if before.session != 0 { self.resolve()? } else { (0, Bytes::new()) };
+        let (number, receipt) = self.resolve(home)?;
         match Message::decode(receipt) {
             _ if number <= before.number && has_sent_rows => Err(self.backend.session.primary_lost().into()),
             _ if number <= before.number && (has_transaction || has_resources) => {
@@ -311,7 +364,8 @@ impl Connection<'_> {
     }
 
     /// The number and the receipt of the session's last commit. No request so far can commit afterwards.
-    fn resolve(&mut self) -> Result<(u64, Bytes), Stop> {
+    fn resolve(&mut self, home: Partition) -> Result<(u64, Bytes), Stop> {
+        self.backend.session.transaction().set_home(home);
         let timeout = self.backend.session.statement_timeout().map_or(PRIMARY_TIMEOUT, |it| it.min(PRIMARY_TIMEOUT));
         let (process, deadline) = (self.backend.session.process().clone(), self.now() + timeout);
         while self.now() < deadline && !process.is_terminated() && !process.is_cancelled() {
@@ -321,7 +375,7 @@ impl Connection<'_> {
                 if let Ok(last) = outcome {
                     return Ok(last.unwrap_or_default());
                 }
-            } else if let Ok(Some(mut channel)) = self.router.open()
+            } else if let Ok(Some(mut channel)) = self.router.open(home)
                 && let Some(Message::Resolved(number, receipt)) =
                     self.exchange(&mut *channel, &Message::Resolve(self.last_commit), deadline)?
             {

@@ -1,12 +1,16 @@
 //! Transaction blocks: `BEGIN`, `COMMIT`, savepoints, and what an error does to them.
 
-use lc_sql_syntax::ast::{Isolation, Statement, Transaction, TransactionModes};
+use std::time::Duration;
+
+use lc_sql_syntax::ast::{AsOf, Isolation, Statement, Transaction, TransactionModes};
 use lc_sql_txn::{CommitId, Freshness};
 use lc_sql_types::{Error, Result, bail, error};
 use serde::{Deserialize, Serialize};
 
 use super::Session;
+use super::routing::MOVABLE_SAVEPOINTS_MAX;
 use super::settings::Layers;
+use crate::statement::freshness_of;
 use crate::table::{self, Deferred, DeferredMark};
 
 const SAVEPOINTS_MAX: usize = 100_000;
@@ -40,10 +44,26 @@ pub(super) struct Block {
     is_ending: bool,
     /// Whether it said `AND CHAIN`.
     pub is_chained: bool,
+    /// `AS OF SYSTEM TIME`.
+    pub staleness: Option<Staleness>,
+    /// Whether the last statement has an `AS OF SYSTEM TIME` of its own.
+    pub is_follower_read: bool,
     was_lost: bool,
     savepoints: Vec<Savepoint>,
     /// The number of savepoints so far, also released ones. It dates portals.
     pub savepoint_count: u64,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Staleness {
+    pub limit: Option<Duration>,
+}
+
+/// An unpinned transaction before a statement, for [`Session::restart`].
+pub struct Checkpoint {
+    status: Status,
+    has_several: bool,
+    settings: Layers,
 }
 
 struct Savepoint {
@@ -52,6 +72,18 @@ struct Savepoint {
     rows: lc_sql_txn::Savepoint,
     deferred: DeferredMark,
     settings: Layers,
+}
+
+impl Block {
+    pub fn can_move_savepoint(&self) -> bool {
+        self.savepoints.len() < MOVABLE_SAVEPOINTS_MAX
+    }
+
+    /// Before the transaction is pinned, a savepoint has only its name and settings.
+    pub fn movable_savepoints(&self) -> Vec<(String, Layers)> {
+        let savepoints = if self.is_pinned { &[][..] } else { &self.savepoints };
+        savepoints.iter().map(|it| (it.name.clone(), it.settings.clone())).collect()
+    }
 }
 
 impl Session {
@@ -67,7 +99,10 @@ impl Session {
 
     /// Ends the transaction, also if it fails. `receipt` is stored with its writes.
     pub fn commit(&mut self, receipt: Option<(CommitId, &[u8])>) -> Result<()> {
-        let outcome = self.prepare_commit().and_then(|()| self.txn.commit(receipt));
+        let outcome = match self.prepare_commit() {
+            Ok(()) => self.txn.commit(receipt),
+            Err(error) => self.txn.confirm().and(Err(error)),
+        };
         self.block.is_chained &= outcome.is_ok();
         if outcome.is_ok() {
             self.end_transaction(true)
@@ -83,7 +118,7 @@ impl Session {
         }
         self.store_held_cursors()?;
         if !self.state.dropped_at_commit.is_empty() {
-            crate::ddl::drop_at_commit(&mut self.context()?)?;
+            crate::ddl::drop_at_commit(&mut self.schema_context()?)?;
         }
         Ok(())
     }
@@ -126,11 +161,32 @@ impl Session {
     pub fn lose_transaction(&mut self) {
         self.discard_work();
         self.block.was_lost = true;
+        self.residency.reported.clear();
         match self.block.status {
             Status::Idle | Status::Implicit => self.rollback(),
             Status::Open => self.block.status = Status::Lost,
             Status::Failed | Status::Lost => {}
         }
+    }
+
+    /// `None` if the transaction has done something that it could not repeat.
+    pub fn checkpoint(&self) -> Option<Checkpoint> {
+        let Block { status, has_several, .. } = self.block;
+        (!self.is_pinned()).then(|| Checkpoint { status, has_several, settings: self.state.settings.layers().clone() })
+    }
+
+    /// Undoes a statement that has lost another partition's primary, so that it can run again. False if it cannot.
+    pub fn restart(&mut self, Checkpoint { status, has_several, settings }: Checkpoint) -> bool {
+        if self.routing.regions.is_none() || self.routing.is_in_script || self.has_resources() {
+            return false;
+        }
+        let savepoints = std::mem::take(&mut self.block.savepoints);
+        let block = Block { status, has_several, staleness: self.block.staleness, ..Block::default() };
+        self.rollback();
+        (self.block, self.state.meter.has_run) = (block, false);
+        self.state.settings.restore(settings);
+        savepoints.into_iter().for_each(|it| self.push_savepoint(it.name, it.settings));
+        true
     }
 
     /// The error of a transaction that was lost with its primary.
@@ -151,6 +207,9 @@ impl Session {
     pub(super) fn admit(&mut self, statement: Option<&Statement>) -> Result<()> {
         use Transaction::{Commit, Rollback, RollbackTo};
         self.state.process.set_timeout(self.state.settings.statement_timeout);
+        self.txn.set_lock_timeout(self.state.settings.lock_timeout);
+        self.txn.set_stay(self.state.settings.stays);
+        self.block.is_follower_read = statement.and_then(Statement::as_of).is_some();
         self.state.search_temporary_first();
         match (self.block.status, statement) {
             (Status::Idle, _) => {
@@ -172,15 +231,6 @@ impl Session {
             ),
             Status::Idle | Status::Implicit | Status::Open => Ok(()),
         }
-    }
-
-    /// Ties the transaction to this node, which must be the primary unless the transaction is tied to it already.
-    pub(super) fn pin(&mut self) -> Result<()> {
-        if !self.block.is_pinned {
-            self.require_primary()?;
-            (self.block.is_pinned, self.state.freshness) = (true, Freshness::Strong);
-        }
-        Ok(())
     }
 
     /// Executes a transaction statement, and returns its tag.
@@ -232,7 +282,11 @@ impl Session {
     }
 
     /// Sets the transaction's modes, or with the prefix `default_` the session's.
-    pub(super) fn set_modes(&mut self, modes: TransactionModes, prefix: &str) -> Result<()> {
+    pub(super) fn set_modes(&mut self, mut modes: TransactionModes, prefix: &str) -> Result<()> {
+        if let Some(as_of) = modes.as_of {
+            self.set_staleness(as_of, prefix.is_empty())?;
+            modes.isolation.get_or_insert(Isolation::RepeatableRead);
+        }
         let switch = |mode: Option<bool>| mode.map(|is_on| if is_on { "on" } else { "off" });
         let isolation = modes.isolation.map(|level| match level {
             Isolation::ReadUncommitted => "read uncommitted",
@@ -246,21 +300,34 @@ impl Session {
             .try_for_each(|(name, value)| self.state.set(&format!("{prefix}{name}"), value, false))
     }
 
+    fn set_staleness(&mut self, as_of: AsOf, is_for_transaction: bool) -> Result<()> {
+        if !is_for_transaction {
+            return Err(
+                Error::unsupported("AS OF SYSTEM TIME for a session").with_hint("Set lightcone.read to session.")
+            );
+        } else if self.state.has_queried || self.block.is_pinned || !self.block.savepoints.is_empty() {
+            bail!(ACTIVE_SQL_TRANSACTION, "AS OF SYSTEM TIME must be set before any query or savepoint");
+        }
+        let limit =
+            if let Freshness::Bounded(limit) = freshness_of(&mut self.state, as_of) { Some(limit) } else { None };
+        self.block.staleness = Some(Staleness { limit });
+        Ok(())
+    }
+
     fn add_savepoint(&mut self, name: &str) -> Result<()> {
         if self.block.status == Status::Implicit {
             return Err(outside_block("SAVEPOINT"));
         } else if self.block.savepoints.len() == SAVEPOINTS_MAX {
             bail!(PROGRAM_LIMIT_EXCEEDED, "a transaction can have at most {SAVEPOINTS_MAX} open savepoints");
         }
-        self.block.savepoint_count += 1;
-        self.block.savepoints.push(Savepoint {
-            name: name.to_owned(),
-            number: self.block.savepoint_count,
-            rows: self.txn.savepoint(),
-            deferred: self.state.deferred.mark(),
-            settings: self.state.settings.layers().clone(),
-        });
+        self.push_savepoint(name.to_owned(), self.state.settings.layers().clone());
         Ok(())
+    }
+
+    pub(super) fn push_savepoint(&mut self, name: String, settings: Layers) {
+        self.block.savepoint_count += 1;
+        let (number, rows, deferred) = (self.block.savepoint_count, self.txn.savepoint(), self.state.deferred.mark());
+        self.block.savepoints.push(Savepoint { name, number, rows, deferred, settings });
     }
 
     fn find_savepoint(&self, command: &str, name: &str) -> Result<usize> {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, Ddl, Discard, Statement};
 use lc_sql_types::{Error, Result, Type, Value};
 
+use super::confirmation::confirmed;
 use super::cursor::{self, Cursor};
-use super::{Outcome, Output, Parsed, Scope, Session, settings};
+use super::{Outcome, Output, Parsed, Role, Scope, Session, settings};
 use crate::copy::{CopyIn, CopyOut};
 use crate::sequence::SequenceValues;
 use crate::statement::ResultColumn;
@@ -14,11 +15,13 @@ use crate::{bind, ddl, table};
 
 impl Session {
     /// Executes a statement that returns no rows, and returns its tag.
-    pub(super) fn command(&mut self, statement: &Statement) -> Result<String> {
+    pub(super) fn run_command(&mut self, parsed: &Parsed, statement: &Statement) -> Result<String> {
         let tag = match statement {
             Statement::Ddl(ddl) => return self.change_schema(ddl),
+            Statement::Access(it) => self.change_access(it)?,
             Statement::Transaction(it) => self.control(it)?,
-            Statement::CreateDatabase { name, options } => self.create_database(name, options)?,
+            Statement::CreateDatabase { name, options, regions } => self.create_database(name, options, regions)?,
+            Statement::AlterDatabaseRegions { name, action } => self.alter_regions(name, action)?,
             Statement::DropDatabase { name, if_exists, force } => self.drop_database(name, *if_exists, *force)?,
             Statement::AlterDatabaseSet { name, set } => self.alter_database(name, set.as_ref())?,
             Statement::SetConstraints { names, deferred } => {
@@ -26,23 +29,21 @@ impl Session {
                 table::set_constraints(&mut self.context()?, names, *deferred)?;
                 "SET CONSTRAINTS"
             }
+            // pg_dump locks its tables. A remote region has no locks, and relies on the snapshot.
+            Statement::Lock { mode: ast::LockMode::AccessShare, .. } if self.routing.role == Role::Detached => {
+                "LOCK TABLE"
+            }
             Statement::Lock { tables, mode, nowait } => {
                 self.require_block("LOCK TABLE")?;
-                if *mode > ast::LockMode::AccessShare {
-                    self.state.host.check_writable()?;
-                }
                 // The transaction's own snapshot must be taken after the wait.
-                let snapshot = self.txn.current()?;
-                let scope = Scope { schema: self.state.schemas.load(&self.txn, &snapshot)?, snapshot };
-                self.txn.set_lock_timeout(self.state.settings.lock_timeout);
+                let scope = self.scope_of(self.txn.current()?)?;
                 ddl::lock_tables(&mut scope.context(&self.txn, &mut self.state), tables, *mode, *nowait)?;
                 "LOCK TABLE"
             }
             Statement::Prepare { name, types, statement, text } => {
                 let cx = self.context()?;
                 let declared = types.iter().map(|ty| Ok(bind::resolve_type(&cx, ty)?.0)).collect::<Result<_>>()?;
-                let parsed = Parsed { text: text.as_str().into(), statement: Some((**statement).clone()) };
-                self.add_statement(name, Arc::new(parsed), declared, true)?;
+                self.add_statement(name, Arc::new(parsed.part(statement, text)), declared, true)?;
                 "PREPARE"
             }
             Statement::Vacuum { analyze_only, options: _, tables } => {
@@ -102,8 +103,16 @@ impl Session {
             Ddl::Drop { concurrently: true, .. } => self.refuse_block("DROP INDEX CONCURRENTLY")?,
             _ => {}
         }
-        self.state.check_writable("DDL")?;
-        ddl::execute(&mut self.context()?, ddl)
+        match ddl {
+            Ddl::Truncate { restart_identity: false, .. } => self.state.check_read_write("TRUNCATE")?,
+            _ => self.state.check_writable("DDL")?,
+        }
+        if let Ddl::Alter { name, if_exists, actions, .. } = ddl
+            && let [ast::AlterAction::ConfigureZone(zone)] = &actions[..]
+        {
+            self.prepare_zone(name, *if_exists, zone)?;
+        }
+        ddl::execute(&mut self.schema_context()?, ddl)
     }
 
     fn discard(&mut self, what: Discard) -> Result<&'static str> {
@@ -129,7 +138,7 @@ impl Session {
             Discard::Temp => {
                 if self.state.temporary.is_some() {
                     self.pin()?;
-                    ddl::drop_temporary(&mut self.context()?)?;
+                    ddl::drop_temporary(&mut self.schema_context()?)?;
                 }
                 "DISCARD TEMP"
             }
@@ -155,7 +164,7 @@ impl Session {
     pub(super) fn start_copy(&mut self, statement: &ast::Copy, out: &mut dyn Output) -> Result<Outcome> {
         let mut cx = self.context()?;
         if statement.from_client {
-            cx.session.check_writable("COPY FROM")?;
+            cx.session.check_read_write("COPY FROM")?;
             let copy = CopyIn::start(&mut cx, statement)?;
             out.begin_copy(true, copy.is_binary(), copy.column_count())?;
             self.copy = Some((copy, Scope::of(cx)));
@@ -172,6 +181,11 @@ impl Session {
 
     /// Continues a `COPY FROM` with any part of its data, or ends it with `None`.
     pub fn copy_data(&mut self, data: Option<&[u8]>) -> Result<Outcome> {
+        let outcome = self.continue_copy(data);
+        confirmed(&self.txn, outcome)
+    }
+
+    fn continue_copy(&mut self, data: Option<&[u8]>) -> Result<Outcome> {
         let (mut copy, scope) = self.copy.take().ok_or_else(|| Error::internal("no COPY is in progress"))?;
         let mut cx = scope.context(&self.txn, &mut self.state);
         let Some(data) = data else { return Ok(Outcome::Complete(format!("COPY {}", copy.finish(&mut cx)?))) };

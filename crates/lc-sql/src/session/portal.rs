@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_syntax::ast::{CopySource, Expr, Statement};
-use lc_sql_txn::Freshness;
+use lc_sql_syntax::ast::{Expr, Statement};
 use lc_sql_types::{Error, Result, Type, Value, bail, error, utf8};
 
+use super::confirmation::{Confirmed, confirmed};
 use super::cursor::Cursor;
 use super::prepared::{Columns, Parsed, Planned};
 use super::{Scope, Session, Status};
@@ -103,25 +103,23 @@ impl Portal {
 impl Session {
     /// Parses a simple query. Pass each statement to [`Session::open`], and execute the unnamed portal.
     pub fn begin_query(&mut self, text: &str) -> Result<Vec<Parsed>> {
+        self.end_statement(None);
         self.close_statement("");
         let statements = self.parse(text)?;
-        // The session cannot move to the primary in the middle of a query.
-        if statements.len() > 1 && !self.is_pinned() && !statements.iter().all(Parsed::runs_anywhere) {
-            self.require_primary()?;
-        }
+        self.route_script(&statements)?;
         Ok(statements)
     }
 
     /// Makes a statement of a simple query the unnamed portal.
     pub fn open(&mut self, parsed: Parsed, is_alone: bool) -> Result<()> {
         self.close_portal("");
+        let parsed = Arc::new(parsed);
+        self.begin_statement(&parsed);
         self.admit(parsed.statement.as_ref())?;
         self.block.has_several |= !is_alone;
-        let parsed = Arc::new(parsed);
         let mut portal = if parsed.has_plan() {
-            let mut cx = self.context()?;
-            let Planned { plan, columns, .. } = parsed.plan(&mut cx, &[], false)?;
-            Portal::new(parsed, columns, Stage::Bound(plan, Vec::new(), Scope::of(cx)))
+            let (Planned { plan, columns, .. }, scope) = self.resolve(|cx| parsed.plan(cx, &[], false))?;
+            Portal::new(parsed, columns, Stage::Bound(plan, Vec::new(), scope))
         } else {
             self.bind_without_plan(parsed)?
         };
@@ -151,6 +149,7 @@ impl Session {
             );
         }
         formats.check(given)?;
+        self.begin_statement(&parsed);
         self.admit(parsed.statement.as_ref())?;
         let portal = if parsed.has_plan() {
             let (Planned { plan, columns, .. }, scope) = self.current_plan(statement)?;
@@ -176,8 +175,7 @@ impl Session {
     }
 
     fn bind_arguments(&mut self, name: &str, arguments: &[Expr]) -> Result<(Columns, Stage)> {
-        // An argument may call `nextval`.
-        self.pin()?;
+        self.route_execute(name)?;
         let (Planned { plan, columns, .. }, scope) = self.current_plan(name)?;
         if arguments.len() != plan.parameters.len() {
             bail!(SYNTAX_ERROR, "wrong number of parameters for prepared statement \"{name}\"");
@@ -190,42 +188,8 @@ impl Session {
         Ok((columns, Stage::Bound(plan, values, Scope::of(cx))))
     }
 
-    /// Pins the transaction if the portal needs that. This is the last point at which the session can move to the primary.
-    fn pin_for(&mut self, name: &str, portal: &Portal) -> Result<()> {
-        let (needs_primary, is_cursor) = match (&portal.stage, &portal.parsed.statement) {
-            (Stage::Bound(plan, ..), _) => (plan.needs_primary, portal.columns.is_none() || !name.is_empty()),
-            (Stage::Unplanned, Some(Statement::Copy(copy))) if !copy.from_client => {
-                match (self.context()?, &copy.source) {
-                    (mut cx, CopySource::Statement(query)) => {
-                        (Plan::prepare(&mut cx, query, &[], false)?.needs_primary, false)
-                    }
-                    (_, CopySource::Table { .. }) => (false, false),
-                }
-            }
-            _ if portal.parsed.runs_anywhere() => return Ok(()),
-            _ => return self.pin(),
-        };
-        let is_held = matches!(&portal.parsed.statement, Some(Statement::DeclareCursor(cursor)) if cursor.hold);
-        match self.state.freshness {
-            Freshness::Strong => self.block.is_pinned = true,
-            Freshness::Local if (needs_primary || is_held) && self.block.is_pinned => {
-                let error = error!(
-                    READ_ONLY_SQL_TRANSACTION,
-                    "a read-only transaction with a local snapshot cannot use the primary"
-                );
-                return Err(error.with_hint("For locks and held cursors, set lightcone.read to strong."));
-            }
-            // A cursor would keep a transaction that writes later from moving.
-            Freshness::Local if needs_primary || is_held || is_cursor && !self.state.settings.is_read_only => {
-                self.pin()?
-            }
-            Freshness::Local => self.block.is_pinned |= is_cursor,
-        }
-        Ok(())
-    }
-
     pub(super) fn add_portal(&mut self, name: &str, mut portal: Portal) -> Result<()> {
-        self.pin_for(name, &portal)?;
+        self.route(name, &portal)?;
         if self.portals.contains_key(name) {
             bail!(DUPLICATE_CURSOR, "cursor \"{name}\" already exists");
         } else if !name.is_empty() && self.portals.len() >= PORTALS_MAX {
@@ -258,9 +222,13 @@ impl Session {
     /// Runs a portal until it ends or has sent `limit` rows.
     pub fn execute(&mut self, name: &str, limit: Option<u64>, out: &mut dyn Output) -> Result<Outcome> {
         let (name, mut portal) = self.portals.remove_entry(name).ok_or_else(|| self.missing_portal(name))?;
+        self.begin_statement(&portal.parsed);
         self.admit(portal.parsed.statement.as_ref())?;
+        self.routing.is_home_given = false;
         self.show_active(&portal.parsed.text);
-        let outcome = self.run(&mut portal, limit, out)?;
+        let txn = self.txn.clone();
+        let outcome = confirmed(&txn, self.run(&mut portal, limit, &mut Confirmed { txn: &txn, out }))?;
+        self.state.meter.has_run = true;
         if self.block.status != Status::Idle {
             self.block.has_several = true;
             self.portals.insert(name, portal);
@@ -282,7 +250,7 @@ impl Session {
             }
             (Stage::Unplanned, Statement::Show(name)) => (self.show(name.as_deref())?, "SHOW"),
             (Stage::Unplanned, Statement::Copy(copy)) => return self.start_copy(copy, out),
-            (Stage::Unplanned, _) => return self.command(statement).map(Outcome::Complete),
+            (Stage::Unplanned, _) => return self.run_command(&parsed, statement).map(Outcome::Complete),
             (Stage::Done, _) => bail!(OBJECT_NOT_IN_PREREQUISITE_STATE, "portal cannot be run"),
         };
         let limit = limit.filter(|_| portal.columns.is_some()).unwrap_or(u64::MAX);

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Statement, Transaction};
+use lc_sql_syntax::ast::{Access, Statement, Transaction};
 use lc_sql_types::{Error, Result, Type, bail, error};
 
+use super::meter::Shape;
 use super::{Scope, Session, commands};
 use crate::context::Context;
+use crate::memory::Reservation;
 use crate::statement::{Plan, ResultColumn};
 
 /// The text of a session's named statements. A plan takes about a hundred times as much memory.
@@ -20,20 +22,32 @@ pub struct Parsed {
     pub(super) text: Arc<str>,
     /// `None` for an empty query.
     pub(super) statement: Option<Statement>,
+    /// The bare names of the relations whose rows it reads or changes.
+    pub(super) tables: Vec<String>,
+    pub(super) shape: Shape,
+    /// Shared by the statements of one text.
+    memory: Arc<Reservation>,
 }
 
 impl Parsed {
+    /// The statement inside a `PREPARE`.
+    pub(super) fn part(&self, statement: &Statement, text: &str) -> Parsed {
+        let (tables, shape, memory) = (self.tables.clone(), Shape::new(0..text.len()), self.memory.clone());
+        Parsed { text: text.into(), statement: Some(statement.clone()), tables, shape, memory }
+    }
+
     /// Whether the statement acts only on the session or the list of databases, so that any node can run it.
     pub(super) fn runs_anywhere(&self) -> bool {
         use Statement as S;
         self.statement.as_ref().is_none_or(|statement| match statement {
             S::Transaction(it) => !matches!(it, Transaction::Savepoint(_)),
+            S::Access(it) => !matches!(**it, Access::Grant { .. } | Access::Revoke { .. }),
             S::CreateDatabase { .. } | S::DropDatabase { .. } | S::AlterDatabaseSet { .. } | S::Checkpoint => true,
             S::Set(_) | S::SetTransaction { .. } | S::Reset(_) | S::Show(_) | S::Discard(_) | S::Unlisten(_) => true,
             S::Deallocate(_) | S::Close(_) | S::Fetch { .. } => true,
             S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::Execute { .. } => false,
             S::Ddl(_) | S::Copy(_) | S::SetConstraints { .. } | S::Lock { .. } | S::Vacuum { .. } => false,
-            S::Prepare { .. } | S::DeclareCursor(_) => false,
+            S::Prepare { .. } | S::DeclareCursor(_) | S::AlterDatabaseRegions { .. } => false,
         })
     }
 
@@ -77,6 +91,8 @@ pub(crate) struct Prepared {
     pub text: Arc<str>,
     pub parameters: Vec<Type>,
     pub from_sql: bool,
+    /// Whether the client's node has kept the text, because it names a restricted table.
+    pub(super) is_withheld: bool,
     /// The client relies on these types, so a new plan must keep them.
     pub(super) result_oids: Vec<u32>,
     pub(super) parsed: Option<Arc<Parsed>>,
@@ -86,14 +102,21 @@ pub(crate) struct Prepared {
 impl Session {
     /// Splits a text into its statements. An empty text gives one empty statement.
     pub(super) fn parse(&mut self, text: &str) -> Result<Vec<Parsed>> {
-        let script = lc_sql_syntax::parse_script(text)?;
+        let (script, memory) = crate::parse::script(&self.state, text)?;
         for (long, short) in script.truncated {
             self.state.notice(error!(NAME_TOO_LONG, "identifier \"{long}\" will be truncated to \"{short}\""));
         }
-        let text = Arc::<str>::from(text);
-        let empty = script.statements.is_empty().then_some(None);
-        let statements = script.statements.into_iter().map(|it| Some(it.0)).chain(empty);
-        Ok(statements.map(|statement| Parsed { text: text.clone(), statement }).collect())
+        let (text, memory) = (Arc::<str>::from(text), Arc::new(memory));
+        let empty = script.statements.is_empty().then_some(((None, 0..0), Vec::new()));
+        let statements = script.statements.into_iter().map(|it| (Some(it.0), it.1)).zip(script.tables).chain(empty);
+        let parsed = |((statement, bytes), tables)| Parsed {
+            text: text.clone(),
+            statement,
+            tables,
+            shape: Shape::new(bytes),
+            memory: memory.clone(),
+        };
+        Ok(statements.map(parsed).collect())
     }
 
     fn parse_one(&mut self, text: &str) -> Result<Arc<Parsed>> {
@@ -105,6 +128,7 @@ impl Session {
 
     /// Prepares a statement. The types of parameters with the oid 0, and of further ones, are inferred.
     pub fn prepare(&mut self, name: &str, text: &str, oids: &[u32]) -> Result<()> {
+        self.end_statement(None);
         if name.is_empty() {
             self.close_statement(name);
         }
@@ -125,7 +149,9 @@ impl Session {
         declared: Vec<Type>,
         from_sql: bool,
     ) -> Result<()> {
-        let planned = parsed.has_plan().then(|| parsed.plan(&mut self.context()?, &declared, true)).transpose()?;
+        let planned = parsed.has_plan().then(|| self.resolve(|cx| parsed.plan(cx, &declared, true))).transpose()?;
+        let planned = planned.map(|(planned, _)| planned);
+        self.residency.note_use(&parsed);
         if self.state.prepared.contains_key(name) {
             bail!(DUPLICATE_PREPARED_STATEMENT, "prepared statement \"{name}\" already exists");
         } else if self.state.prepared_bytes + counted_bytes(name, &parsed.text) > TEXT_BYTES_MAX {
@@ -139,7 +165,15 @@ impl Session {
         let (text, result_oids) = (parsed.text.clone(), planned.as_ref().map(Planned::result_oids).unwrap_or_default());
         self.replace_statement(
             name,
-            Some(Prepared { text, parameters, from_sql, result_oids, parsed: Some(parsed), planned }),
+            Some(Prepared {
+                text,
+                parameters,
+                from_sql,
+                is_withheld: false,
+                result_oids,
+                parsed: Some(parsed),
+                planned,
+            }),
         );
         Ok(())
     }
@@ -170,9 +204,11 @@ impl Session {
     }
 
     pub(super) fn parsed(&mut self, name: &str) -> Result<Arc<Parsed>> {
-        let Prepared { parsed, text, .. } = self.prepared(name)?;
+        let Prepared { parsed, text, is_withheld, .. } = self.prepared(name)?;
         if let Some(parsed) = parsed {
             return Ok(parsed.clone());
+        } else if *is_withheld {
+            bail!(INSUFFICIENT_PRIVILEGE, "statement \"{name}\" was prepared for a restricted table; prepare it again");
         }
         let text = text.clone();
         let parsed = self.parse_one(&text)?;
@@ -182,7 +218,9 @@ impl Session {
     /// The plan of a prepared statement that has one, for the current schema.
     pub(super) fn current_plan(&mut self, name: &str) -> Result<(Planned, Scope)> {
         let (parsed, cached) = (self.parsed(name)?, self.prepared(name)?.planned.clone());
-        let mut cx = self.context()?;
+        let scope = Scope::of(self.context()?);
+        self.residency.note_use(&parsed);
+        let mut cx = scope.context(&self.txn, &mut self.state);
         if let Some(cached) = cached
             && cached.search_path == cx.session.settings.search_path
             && cached.plan.is_current(&mut cx)?

@@ -39,6 +39,9 @@ pub(crate) struct Activity {
     pub backend_micros: i64,
     pub transaction_micros: Option<i64>,
     pub query_micros: i64,
+    /// The restricted placements that include the client's region.
+    pub(super) placements: Vec<Vec<String>>,
+    pub(super) is_hidden: bool,
 }
 
 impl Process {

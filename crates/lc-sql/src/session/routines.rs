@@ -15,11 +15,11 @@ const VERSION: &str = concat!("PostgreSQL 15.0 on Lightcone ", env!("CARGO_PKG_V
 
 /// Adds each function on an advisory lock twice: for one key, and for a pair.
 macro_rules! routines {
-    ($($routine:expr,)+ ; $($name:literal $result:ident $call:expr,)+) => {
+    ($($routine:expr,)+ ; $($name:literal $result:ident $place:ident $call:expr,)+) => {
         pub(crate) static ROUTINES: &[Routine] = &[
             $($routine,)+
-            $(Routine::new($name, &[Type::INT8], Type::$result, $call).volatile().at_primary(),)+
-            $(Routine::new($name, &[Type::INT4, Type::INT4], Type::$result, $call).volatile().at_primary(),)+
+            $(Routine::new($name, &[Type::INT8], Type::$result, $call).volatile().$place(),)+
+            $(Routine::new($name, &[Type::INT4, Type::INT4], Type::$result, $call).volatile().$place(),)+
         ];
     };
 }
@@ -47,16 +47,16 @@ routines! {
         .volatile(),
     Routine::new("pg_advisory_unlock_all", &[], Type::VOID, unlock_all).volatile(),
     ;
-    "pg_advisory_lock" VOID |cx, key| lock_for_session(cx, key, Exclusive, Wait),
-    "pg_advisory_lock_shared" VOID |cx, key| lock_for_session(cx, key, Shared, Wait),
-    "pg_try_advisory_lock" BOOL |cx, key| lock_for_session(cx, key, Exclusive, NoWait),
-    "pg_try_advisory_lock_shared" BOOL |cx, key| lock_for_session(cx, key, Shared, NoWait),
-    "pg_advisory_xact_lock" VOID |cx, key| lock(cx, key, Exclusive, Wait),
-    "pg_advisory_xact_lock_shared" VOID |cx, key| lock(cx, key, Shared, Wait),
-    "pg_try_advisory_xact_lock" BOOL |cx, key| lock(cx, key, Exclusive, NoWait),
-    "pg_try_advisory_xact_lock_shared" BOOL |cx, key| lock(cx, key, Shared, NoWait),
-    "pg_advisory_unlock" BOOL |cx, key| unlock(cx, key, Exclusive),
-    "pg_advisory_unlock_shared" BOOL |cx, key| unlock(cx, key, Shared),
+    "pg_advisory_lock" VOID at_main |cx, key| lock_for_session(cx, key, Exclusive, Wait),
+    "pg_advisory_lock_shared" VOID at_main |cx, key| lock_for_session(cx, key, Shared, Wait),
+    "pg_try_advisory_lock" BOOL at_main |cx, key| lock_for_session(cx, key, Exclusive, NoWait),
+    "pg_try_advisory_lock_shared" BOOL at_main |cx, key| lock_for_session(cx, key, Shared, NoWait),
+    "pg_advisory_xact_lock" VOID at_primary |cx, key| lock(cx, key, Exclusive, Wait),
+    "pg_advisory_xact_lock_shared" VOID at_primary |cx, key| lock(cx, key, Shared, Wait),
+    "pg_try_advisory_xact_lock" BOOL at_primary |cx, key| lock(cx, key, Exclusive, NoWait),
+    "pg_try_advisory_xact_lock_shared" BOOL at_primary |cx, key| lock(cx, key, Shared, NoWait),
+    "pg_advisory_unlock" BOOL at_main |cx, key| unlock(cx, key, Exclusive),
+    "pg_advisory_unlock_shared" BOOL at_main |cx, key| unlock(cx, key, Shared),
 }
 
 fn current_setting(cx: &mut Context, arguments: &[Value]) -> Result<Value> {

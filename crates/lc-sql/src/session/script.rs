@@ -2,7 +2,7 @@
 
 use lc_sql_types::{Error, Result};
 
-use super::{Output, Session};
+use super::{Outcome, Output, Session};
 
 /// Rows in text form; `None` is NULL.
 #[derive(Default)]
@@ -13,24 +13,35 @@ impl Session {
     /// After an error, [`Session::take_primary_fault`] still has its cause.
     pub fn query(&mut self, text: &str) -> Result<Vec<Vec<Option<String>>>> {
         let mut rows = Rows::default();
-        self.begin_request();
-        let outcome = self.run_all(text, &mut rows).inspect_err(|_| self.fail());
-        self.take_notices();
-        self.end_request();
-        outcome.map(|()| rows.0)
+        self.run_request(text, &mut rows).map(|_| rows.0)
     }
 
-    fn run_all(&mut self, text: &str, rows: &mut Rows) -> Result<()> {
+    /// Like [`Session::query`], but returns the tag of the last statement, such as `UPDATE 1`.
+    pub fn command(&mut self, text: &str) -> Result<String> {
+        self.run_request(text, &mut Rows::default())
+    }
+
+    fn run_request(&mut self, text: &str, rows: &mut Rows) -> Result<String> {
+        self.begin_request();
+        let outcome = self.run_all(text, rows).inspect_err(|_| self.fail());
+        self.take_notices();
+        self.end_request();
+        outcome
+    }
+
+    fn run_all(&mut self, text: &str, rows: &mut Rows) -> Result<String> {
         let statements = self.begin_query(text)?;
-        let count = statements.len();
+        let (count, mut last) = (statements.len(), String::new());
         for (parsed, number) in statements.into_iter().zip(1..) {
             self.open(parsed, count == 1)?;
-            self.execute("", None, rows)?;
+            if let Outcome::Complete(tag) = self.execute("", None, rows)? {
+                last = tag;
+            }
             if self.is_commit_due(number == count) {
                 self.commit(None)?;
             }
         }
-        Ok(())
+        Ok(last)
     }
 }
 

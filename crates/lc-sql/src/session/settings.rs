@@ -57,6 +57,7 @@ pub(crate) struct Settings {
     pub isolation: Isolation,
     pub is_read_only: bool,
     pub reads_locally: bool,
+    pub stays: bool,
     pub statement_timeout: Option<Duration>,
     pub lock_timeout: Option<Duration>,
 }
@@ -103,6 +104,7 @@ impl From<Layers> for Settings {
             },
             is_read_only: get("transaction_read_only") == "on",
             reads_locally: get("lightcone.read") == "session",
+            stays: get("lightcone.stay") == "on",
             statement_timeout: timeout(get("statement_timeout")),
             lock_timeout: timeout(get("lock_timeout")),
             layers,
@@ -113,6 +115,7 @@ impl From<Layers> for Settings {
 impl Settings {
     pub(super) fn new(
         user: &str,
+        region: &str,
         is_superuser: bool,
         given: impl Iterator<Item = (String, String)>,
     ) -> Result<Settings> {
@@ -121,6 +124,7 @@ impl Settings {
             assign(&mut values, &name, Some(&value))?;
         }
         values.insert("session_authorization".to_owned(), user.to_owned());
+        values.insert("lightcone.gateway_region".to_owned(), region.to_owned());
         values.insert("is_superuser".to_owned(), if is_superuser { "on" } else { "off" }.to_owned());
         let current = Arc::new(values);
         let (initial, committed, session) = (current.clone(), current.clone(), current.clone());
@@ -145,7 +149,7 @@ impl Settings {
     }
 
     /// The settings after `SET`, or after `RESET` if there is no value.
-    pub(super) fn with(&self, name: &str, value: Option<&str>, is_local: bool) -> Result<Settings> {
+    pub fn with(&self, name: &str, value: Option<&str>, is_local: bool) -> Result<Settings> {
         let (mut layers, name) = (self.layers.clone(), spelling(name));
         if Definition::find(&name).is_none() {
             // As in PostgreSQL, an invented setting is empty, not unknown, once it has been undone.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use lc_sql_txn::{Freshness, Waiter};
 use lc_sql_types::{Error, Result, Style, Zone, bail};
 
+use super::meter::Meter;
 use super::prepared::Prepared;
 use super::process::Activity;
 use super::settings::Settings;
@@ -14,7 +15,7 @@ use super::{Database, Engine, Host, Login, Process, Thread};
 use crate::memory::MemoryPool;
 use crate::schema::{Oid, SchemaReader};
 use crate::sequence::SequenceValues;
-use crate::table::Deferred;
+use crate::table::{Attempt, Deferred};
 
 /// Further notices of one statement are dropped.
 const NOTICES_MAX: usize = 1000;
@@ -39,6 +40,8 @@ pub(crate) struct State {
     pub statement_micros: i64,
     pub schemas: SchemaReader,
     pub deferred: Deferred,
+    pub attempt: Attempt,
+    pub meter: Meter,
     pub sequences: SequenceValues,
     /// The schema of the session's temporary tables, once it has one.
     pub temporary: Option<String>,
@@ -47,10 +50,10 @@ pub(crate) struct State {
     /// The unnamed statement has the empty name.
     pub prepared: BTreeMap<String, Prepared>,
     pub(super) prepared_bytes: usize,
-    pub(super) region: String,
+    pub region: String,
     pub(super) process: Arc<Process>,
     pub(super) notices: Vec<(Severity, Error)>,
-    pub(super) freshness: Freshness,
+    pub freshness: Freshness,
     /// Whether the transaction has taken a snapshot, which fixes its modes.
     pub(super) has_queried: bool,
     /// The result of `txid_current()`, once it has been called.
@@ -65,8 +68,8 @@ impl State {
         thread: Arc<dyn Thread>,
         Login { user, pid, region, settings }: Login,
     ) -> Result<State> {
-        let defaults = host.databases().into_iter().filter(|it| it.name == database.name).flat_map(|it| it.settings);
-        let settings = Settings::new(&user, is_superuser(&*host, &user), defaults.chain(settings))?;
+        let defaults = host.database(&database.name)?.into_iter().flat_map(|it| it.settings);
+        let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults.chain(settings))?;
         let (now, name) = (host.wall_micros(), database.name.clone());
         let activity = Activity { pid, database: name, user: user.clone(), backend_micros: now, ..Activity::default() };
         let process = Arc::new(Process::new(activity, host.random() as u32, thread));
@@ -84,6 +87,8 @@ impl State {
             transaction_micros: now,
             statement_micros: now,
             deferred: Deferred::default(),
+            attempt: Attempt::default(),
+            meter: Meter::default(),
             sequences: SequenceValues::default(),
             temporary: None,
             dropped_at_commit: Vec::new(),
@@ -124,10 +129,10 @@ impl State {
     }
 
     pub fn check_writable(&self, command: &str) -> Result<()> {
-        self.check_read_write(command).and_then(|()| self.host.check_writable())
+        self.check_read_write(command).and_then(|()| self.require_owner())
     }
 
-    pub(super) fn check_read_write(&self, command: &str) -> Result<()> {
+    pub fn check_read_write(&self, command: &str) -> Result<()> {
         if self.settings.is_read_only {
             bail!(READ_ONLY_SQL_TRANSACTION, "cannot execute {command} in a read-only transaction");
         }
@@ -151,13 +156,15 @@ impl State {
         }
     }
 
-    /// The sessions on this node. Only a superuser sees the statements of other users.
+    /// The sessions on this node. Only a superuser sees the statements of other users, and only inside their placements.
     pub fn activity(&self) -> Vec<Activity> {
         let mut all: Vec<_> = self.engine.processes().iter().map(|it| it.activity.lock().clone()).collect();
-        if !self.is_superuser() {
-            all.iter_mut()
-                .filter(|it| it.user != self.user)
-                .for_each(|it| it.query = "<insufficient privilege>".into());
+        all.retain(|it| !it.is_hidden);
+        let is_superuser = self.is_superuser();
+        for it in &mut all {
+            if it.user != self.user && !is_superuser || it.placements.iter().any(|it| !it.contains(&self.region)) {
+                it.query = "<insufficient privilege>".into();
+            }
         }
         all
     }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use lc_sql_types::{Error, Result, Type};
 use serde::{Deserialize, Serialize};
 
+use super::block::Staleness;
 use super::prepared::Prepared;
 use super::settings::Layers;
-use super::{Session, Status};
+use super::{Border, Role, Session, Status};
 use crate::sequence::SequenceValues;
 
 /// With more changed statements, the next transfer has all of them.
@@ -32,6 +33,13 @@ struct Changes {
     status: Status,
     chained: bool,
     began: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    staleness: Option<Staleness>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    savepoints: Vec<(String, Layers)>,
+    /// The relations on which the sender must not get statements.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    restricted: BTreeSet<String>,
     settings: Option<Layers>,
     sequences: SequenceValues,
     /// Whether `statements` replaces all others.
@@ -41,11 +49,18 @@ struct Changes {
 
 #[derive(Serialize, Deserialize)]
 struct Source {
-    text: Arc<str>,
+    /// `None` if only the client's node may have it.
+    text: Option<Arc<str>>,
     /// The oid of each base type, and whether the parameter is an array of it.
     parameters: Vec<(u32, bool)>,
     results: Vec<u32>,
     from_sql: bool,
+}
+
+impl Changes {
+    fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("the keys are strings or numbers")
+    }
 }
 
 impl Session {
@@ -64,41 +79,52 @@ impl Session {
         self.txn.has_session_locks() || self.state.temporary.is_some() || self.portals.values().any(|it| it.is_held)
     }
 
+    /// After a fault of a primary: whether that was the one with those resources.
+    pub fn has_lost_resources(&self) -> bool {
+        self.routing.regions.is_none() || !self.txn.is_primary() || self.txn.has_lost_session_locks()
+    }
+
     /// The changes since the last export or import, or with `is_first` the whole state.
-    pub fn export(&mut self, is_first: bool) -> Vec<u8> {
+    pub fn export(&mut self, is_first: bool, border: Option<&Border>) -> Vec<u8> {
         if is_first {
             self.transferred = Transferred::default();
         }
-        let changes = self.changes(usize::MAX);
+        let mut changes = Changes { restricted: self.relations_to_report(), ..self.changes(usize::MAX) };
+        for source in changes.statements.values_mut().flatten() {
+            source.text.take_if(|text| border.is_some_and(|border| border.check_prepared(&self.state, text).is_err()));
+        }
         self.mark_transferred();
-        changes
+        changes.encode()
     }
 
     /// The changes that are stored with a commit. They leave out a long unnamed statement, which clients use only once.
     pub fn export_for_commit(&self) -> Vec<u8> {
-        self.changes(1024)
+        self.changes(1024).encode()
     }
 
-    fn changes(&self, unnamed_bytes_max: usize) -> Vec<u8> {
+    fn changes(&self, unnamed_bytes_max: usize) -> Changes {
         let (state, changed) = (&self.state, self.transferred.changed_statements.as_ref());
         let source = |name: &String| {
             let it = state.prepared.get(name).filter(|it| !name.is_empty() || it.text.len() <= unnamed_bytes_max)?;
             let parameters = it.parameters.iter().map(|ty| (ty.base().oid(), ty.is_array())).collect();
-            Some(Source { text: it.text.clone(), parameters, results: it.result_oids.clone(), from_sql: it.from_sql })
+            let text = (!it.is_withheld).then(|| it.text.clone());
+            Some(Source { text, parameters, results: it.result_oids.clone(), from_sql: it.from_sql })
         };
         let names: Vec<_> = changed.map_or_else(|| state.prepared.keys().collect(), |names| names.iter().collect());
-        let changes = Changes {
+        Changes {
             status: self.block.status,
             chained: self.block.is_chained,
             began: state.transaction_micros,
+            staleness: self.block.staleness,
+            savepoints: self.block.movable_savepoints(),
+            restricted: BTreeSet::new(),
             settings: Some(state.settings.layers())
                 .filter(|it| Some(*it) != self.transferred.settings.as_ref())
                 .cloned(),
             sequences: state.sequences.clone(),
             complete: changed.is_none(),
             statements: names.into_iter().map(|name| (name.clone(), source(name))).collect(),
-        };
-        serde_json::to_vec(&changes).expect("the keys are strings or numbers")
+        }
     }
 
     /// Continues from the other copy's export. This copy must not be pinned.
@@ -113,11 +139,17 @@ impl Session {
             self.state.settings = layers.into();
             self.state.process.activity.lock().application_name = self.state.application_name();
         }
+        (self.block.staleness, self.residency.reported) = (changes.staleness, changes.restricted);
+        changes.savepoints.into_iter().for_each(|(name, settings)| self.push_savepoint(name, settings));
+        self.routing.is_home_given = true;
+        let mut statements = changes.statements;
         if changes.complete {
-            (self.state.prepared, self.state.prepared_bytes) = (BTreeMap::new(), 0);
+            self.state.prepared.keys().for_each(|name| _ = statements.entry(name.clone()).or_default());
         }
-        for (name, source) in changes.statements {
-            self.replace_statement(&name, source.map(Prepared::from));
+        for (name, source) in statements {
+            if self.routing.role != Role::Client || source.as_ref().is_none_or(|it| it.text.is_some()) {
+                self.replace_statement(&name, source.map(Prepared::from));
+            }
         }
         self.mark_transferred();
         Ok(())
@@ -141,6 +173,15 @@ impl From<Source> for Prepared {
         let base = |oid| Type::from_oid(oid).unwrap_or(Type::enumeration(oid));
         let parameters =
             parameters.into_iter().map(|(oid, is_array)| if is_array { base(oid).array() } else { base(oid) });
-        Prepared { text, parameters: parameters.collect(), from_sql, result_oids: results, parsed: None, planned: None }
+        let (is_withheld, text) = (text.is_none(), text.unwrap_or_default());
+        Prepared {
+            text,
+            parameters: parameters.collect(),
+            from_sql,
+            is_withheld,
+            result_oids: results,
+            parsed: None,
+            planned: None,
+        }
     }
 }

@@ -54,6 +54,7 @@ definitions! {
     "default_transaction_deferrable" Bool, "off", NO_EFFECT;
     "default_transaction_isolation" ISOLATION, "read committed", "The isolation level of new transactions.";
     "default_transaction_read_only" Bool, "off", "Whether new transactions refuse writes.";
+    "default_with_oids" Only(&["false"]), "off", "Rows have no oids.";
     "escape_string_warning" Bool, "on", NO_EFFECT;
     "extra_float_digits" Integer(-15, 3), "1", "Above 0, floats are printed exactly.";
     "idle_in_transaction_session_timeout" Millis, "0", "Closes a connection that is idle in a transaction.";
@@ -66,7 +67,9 @@ definitions! {
     "lc_collate" Fixed, "C", "Text is sorted by its bytes.";
     "lc_ctype" Fixed, "C", "The locale of character classes.";
     "lc_messages" Only(&["POSIX", "en_US.UTF-8"]), "C", "Messages are in English.";
+    "lightcone.gateway_region" Fixed, "", "The region to which the client has connected.";
     "lightcone.read" Choice(&["strong", "session"]), "strong", "With session, the client's node serves reads.";
+    "lightcone.stay" Bool, "off", "Refuses the statements that need a primary in another region.";
     "lock_timeout" Millis, "0", "The longest wait for one lock.";
     "maintenance_work_mem" Memory, "64MB", NO_EFFECT;
     "max_identifier_length" Fixed, "63", "Longer names are truncated.";
@@ -89,6 +92,7 @@ definitions! {
     "transaction_deferrable" Bool, "off", NO_EFFECT;
     "transaction_isolation" ISOLATION, "read committed", "The isolation level of this transaction.";
     "transaction_read_only" Bool, "off", "Whether this transaction refuses writes.";
+    "transaction_timeout" Only(&[]), "0", "Transactions have no time limit.";
     "work_mem" Memory, "4MB", NO_EFFECT;
     "xmloption" Choice(&["content", "document"]), "content", NO_EFFECT;
 }

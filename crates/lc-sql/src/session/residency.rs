@@ -1,0 +1,214 @@
+//! Keeps the statements of a client inside the placements of the tables that they name.
+//!
+//! Their text and parameters have the values of rows. A statement is judged by the bare names in it, because the
+//! client's node cannot plan it while the session has uncommitted DDL at another node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+
+use lc_sql_syntax::ast::{AlterAction, Ddl, Locality, Statement};
+use lc_sql_txn::{Partition, Partitions};
+use lc_sql_types::{Error, Result, error};
+
+use super::{Parsed, Role, Session, State};
+use crate::schema::{Object, Oid, Regions, Schema};
+
+/// The restricted data that the client's region stores, according to one schema.
+#[derive(Default)]
+pub(super) struct Residency {
+    schema: Weak<Schema>,
+    regions: Option<Arc<Regions>>,
+    pub partitions: Partitions,
+    /// The tables and views with rows in those partitions.
+    relations: BTreeMap<String, Partitions>,
+    /// Their names, and those of the tables whose foreign keys lead to them.
+    linked: BTreeSet<String>,
+    /// The partitions whose values this copy of the session may have got.
+    used: Partitions,
+    /// The relations that the session's other copy has reported as restricted. They include its uncommitted DDL.
+    pub reported: BTreeSet<String>,
+}
+
+/// The relations on which no statement may be sent to a region.
+pub struct Border {
+    region: String,
+    relations: BTreeSet<String>,
+}
+
+impl Residency {
+    pub fn follow(&mut self, schema: &Arc<Schema>, session: &State) {
+        if self.schema.as_ptr() == Arc::as_ptr(schema) {
+            return;
+        }
+        (self.schema, self.regions) = (Arc::downgrade(schema), schema.regions().cloned());
+        let all = self.regions.as_ref().map(|it| it.partitions()).unwrap_or_default();
+        self.partitions = all.iter().filter(|it| self.placement(*it).contains(&session.region)).collect();
+        let restricted = restricted_relations(schema, self.partitions);
+        let name = |oid: Oid| Some(schema.relation(oid)?.name().to_owned());
+        self.linked = linked_relations(schema, restricted.keys().copied().collect()).filter_map(name).collect();
+        self.relations.clear();
+        for (name, partitions) in restricted.into_iter().filter_map(|(oid, partitions)| Some((name(oid)?, partitions)))
+        {
+            *self.relations.entry(name).or_default() |= partitions;
+        }
+        let placements = self.partitions.iter().map(|it| self.placement(it).to_vec()).collect();
+        session.process.activity.lock().placements = placements;
+    }
+
+    fn placement(&self, partition: Partition) -> &[String] {
+        self.regions.as_ref().and_then(|it| it.placement_of(partition)).unwrap_or_default()
+    }
+
+    pub fn withheld_from(&self, region: &str) -> Partitions {
+        self.partitions.iter().filter(|it| !self.placement(*it).iter().any(|inside| inside == region)).collect()
+    }
+
+    /// Whether all regions of `home` may store these partitions.
+    pub fn encloses(&self, home: Partition, partitions: Partitions) -> bool {
+        self.regions.as_ref().is_none_or(|regions| partitions.iter().all(|it| regions.is_within(home, it)))
+    }
+
+    pub fn may_touch(&self, parsed: &Parsed) -> bool {
+        parsed.tables.iter().any(|name| self.linked.contains(name))
+    }
+
+    pub fn note_use(&mut self, parsed: &Parsed) {
+        parsed.tables.iter().filter_map(|name| self.relations.get(name)).for_each(|it| self.used |= *it);
+    }
+
+    fn relations_withheld_from(&self, region: &str) -> BTreeSet<String> {
+        let withheld = self.withheld_from(region);
+        self.relations.iter().filter(|it| !(*it.1 & withheld).is_empty()).map(|it| it.0.clone()).collect()
+    }
+}
+
+/// The tables and views that have rows in some of these partitions.
+fn restricted_relations(schema: &Schema, partitions: Partitions) -> BTreeMap<Oid, Partitions> {
+    let mut pending: Vec<_> = schema.tables().map(|table| (table.oid, table.partitions & partitions)).collect();
+    let views: Vec<_> =
+        schema.objects().filter_map(|it| if let Object::View(it) = it { Some(it) } else { None }).collect();
+    let mut found = BTreeMap::<Oid, Partitions>::new();
+    while let Some((oid, partitions)) = pending.pop() {
+        let known = found.get(&oid).copied().unwrap_or_default();
+        if known | partitions != known {
+            found.insert(oid, known | partitions);
+            let readers = views.iter().filter(|view| view.sources.iter().any(|source| source.relation == oid));
+            pending.extend(readers.map(|view| (view.oid, partitions)));
+        }
+    }
+    found
+}
+
+/// Adds the children, whose inserts read these relations, and the ancestors, whose changes can cascade to them.
+fn linked_relations(schema: &Schema, mut pending: Vec<Oid>) -> impl Iterator<Item = Oid> {
+    let children: Vec<_> = pending.iter().flat_map(|oid| schema.references_to(*oid)).map(|it| it.0.oid).collect();
+    let mut found = BTreeSet::new();
+    while let Some(oid) = pending.pop() {
+        if let (true, Some(table)) = (found.insert(oid), schema.table(oid)) {
+            pending.extend(table.foreign_keys().map(|(_, key)| key.parent));
+        }
+    }
+    found.into_iter().chain(children)
+}
+
+impl Border {
+    fn check(&self, tables: &[String]) -> Result<()> {
+        match tables.iter().find(|name| self.relations.contains(*name)) {
+            Some(name) => Err(self.refusal(format_args!("the placement of \"{name}\" excludes that region"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the text of a prepared statement must not be sent.
+    pub(super) fn check_prepared(&self, session: &State, text: &str) -> Result<()> {
+        let (script, _memory) = crate::parse::script(session, text)?;
+        let mut statements = script.statements.iter().zip(&script.tables);
+        statements
+            .try_for_each(|((statement, _), tables)| if has_values(statement) { self.check(tables) } else { Ok(()) })
+    }
+
+    /// Whether DDL can give restricted rows a name that this border lacks.
+    fn is_outdated_by(&self, ddl: &Ddl, tables: &[String]) -> bool {
+        let may_restrict = |it: &Locality| !matches!(it, Locality::Global | Locality::RegionalByTable(None));
+        match ddl {
+            Ddl::CreateTable(table) => table.locality.as_ref().is_some_and(may_restrict),
+            Ddl::Alter { name, actions, .. } => actions.iter().any(|action| match action {
+                AlterAction::SetLocality(locality) => may_restrict(locality),
+                AlterAction::Rename(_) => self.relations.contains(&name.name),
+                action => matches!(action, AlterAction::ConfigureZone(_)),
+            }),
+            _ => self.check(tables).is_err(),
+        }
+    }
+
+    fn refusal(&self, reason: impl std::fmt::Display) -> Error {
+        error!(INSUFFICIENT_PRIVILEGE, "cannot send the statement to {}: {reason}", self.region)
+            .with_detail("DDL, temporary tables and session-level advisory locks run at the database's main primary.")
+            .with_hint("Use restricted tables in a separate query, transaction or connection.")
+    }
+}
+
+/// Definitions are stored in every region.
+fn has_values(statement: &Statement) -> bool {
+    !matches!(statement, Statement::Ddl(ddl) if !matches!(**ddl, Ddl::CreateTableAs(_)))
+}
+
+impl Session {
+    /// `None` if the region may have everything that the client's region may have.
+    pub fn border(&mut self, region: &str) -> Result<Option<Border>> {
+        // While this node repairs its replica, the last schema has to do.
+        if let Err(error) = self.regional_scope()
+            && (self.take_primary_fault().is_none() || self.residency.regions.is_none())
+        {
+            return Err(error);
+        }
+        let Residency { reported, .. } = &self.residency;
+        let is_outside = !reported.is_empty() || !self.residency.withheld_from(region).is_empty();
+        let relations = || &self.residency.relations_withheld_from(region) | reported;
+        Ok(is_outside.then(|| Border { region: region.to_owned(), relations: relations() }))
+    }
+
+    /// Fails if a query must not be sent across the border. That includes one that cannot be parsed.
+    pub fn check_text(&mut self, border: &Border, text: &str) -> Result<()> {
+        let ((script, _memory), mut is_outdated) = (crate::parse::script(&self.state, text)?, false);
+        for ((statement, _), tables) in script.statements.iter().zip(&script.tables) {
+            let executed = match statement {
+                Statement::Execute { name, .. } => self.state.prepared.get(name),
+                _ => None,
+            };
+            let outcome = match statement {
+                Statement::Ddl(ddl) if !has_values(statement) => {
+                    is_outdated |= border.is_outdated_by(ddl, tables);
+                    continue;
+                }
+                _ if is_outdated && (executed.is_some() || !tables.is_empty()) => {
+                    Err(border.refusal("an earlier statement of the query may restrict its tables"))
+                }
+                _ => executed.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it.text)),
+            };
+            outcome.map_err(|refusal| self.check_not_failed().err().unwrap_or(refusal))?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the parameters of a prepared statement must not be sent across the border.
+    pub fn check_statement(&mut self, border: &Border, name: &str) -> Result<()> {
+        let text = self.prepared(name)?.text.clone();
+        self.check_text(border, &text)
+    }
+
+    /// Whether the session's replies and statements may be stored in its home.
+    pub fn may_store_receipt(&self) -> bool {
+        self.residency.encloses(self.txn.home(), self.residency.used)
+    }
+
+    /// The relations that this copy must not get statements on, as its transaction sees them.
+    pub(super) fn relations_to_report(&mut self) -> BTreeSet<String> {
+        let Role::Forwarded { region, .. } = &self.routing.role else { return BTreeSet::new() };
+        if self.routing.regions.is_none() || !self.is_pinned() {
+            return BTreeSet::new();
+        }
+        self.residency.follow(self.state.schemas.last(), &self.state);
+        self.residency.relations_withheld_from(region)
+    }
+}

@@ -34,10 +34,9 @@ class Cluster:
         command = [str(program), "dev", "--regions", ",".join(regions), "--nodes-per-region", str(nodes_per_region)]
         command += ["--data", str(self.data), "--control-port", str(base_port), *options]
         command += ["--resp-base", str(base_port + 1), "--http-base", str(base_port + 51)]
-        # Earlier releases would refuse the flag, but ignore the variable.
-        sql_base = "off" if any(str(it).startswith("--shards") for it in options) else str(base_port + 76)
         self.command = command
-        self.environment = {**os.environ, "LIGHTCONE_DEV_SQL_BASE": sql_base, **(environment or {})}
+        # Earlier releases would refuse the flag, but ignore the variable.
+        self.environment = {**os.environ, "LIGHTCONE_DEV_SQL_BASE": str(base_port + 76), **(environment or {})}
         self.start()
 
     def start(self) -> None:

@@ -16,6 +16,7 @@ mod listener;
 mod map;
 mod messages;
 mod requests;
+mod sql;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -55,6 +56,7 @@ pub(crate) struct Shards {
     copier: definitions::Copier,
     messages: messages::Relay,
     admin_handler: OnceLock<AdminHandler>,
+    sql_acceptor: sql::Acceptor,
     /// The address that cluster clients are redirected to.
     cluster_address: OnceLock<String>,
     /// Why other shards cannot connect to this node.

@@ -49,8 +49,12 @@ impl Listener {
         let mut socket = Socket::new(self.socket.accept().await?.0.into_std()?, server.settings.keepalive)?;
         let (own, tls) = (socket.clone(), self.tls.clone());
         let serve = move |server: &Arc<SqlServer>| {
-            let mut sign_in = SignIn { server: server.clone(), socket: own.clone(), needs_tls: tls.is_some() };
-            lc_pg::serve(&mut ClientStream::new(own, tls), &mut sign_in);
+            let (mut sign_in, mut stream) =
+                (SignIn::new(server, &own, tls.is_some()), ClientStream::new(own.clone(), tls));
+            if let Some((received, shard)) = lc_pg::serve(&mut stream, &mut sign_in).zip(sign_in.shard) {
+                own.set_signed_in();
+                _ = crate::shards::proxy(server, (&own, &mut stream), &shard, received);
+            }
         };
         if !threads::spawn(server, Origin::Client, serve) {
             server.refused.fetch_add(1, Relaxed);

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +28,7 @@ const IDLE: &[u8] = b"Z\0\0\0\x05I";
 pub(crate) struct Socket(Arc<Shared>);
 
 struct Shared {
-    tcp: TcpStream,
+    stream: socket2::Socket,
     /// Counts from the moment of connecting.
     clock: RealClock,
     state: Mutex<State>,
@@ -43,10 +45,7 @@ struct State {
 
 impl Socket {
     pub fn new(tcp: TcpStream, keepalive: Option<Duration>) -> io::Result<Socket> {
-        tcp.set_nonblocking(false)?;
         tcp.set_nodelay(true)?;
-        tcp.set_read_timeout(Some(IO_TIMEOUT))?;
-        tcp.set_write_timeout(Some(IO_TIMEOUT))?;
         if let Some(after) = keepalive {
             let [time, interval] = [after, after / 3].map(|it| it.max(Duration::from_secs(1)));
             SockRef::from(&tcp)
@@ -55,7 +54,24 @@ impl Socket {
             #[cfg(target_os = "linux")]
             SockRef::from(&tcp).set_tcp_user_timeout(Some(2 * time))?;
         }
-        Ok(Socket(Arc::new(Shared { tcp, clock: RealClock::new(), state: Mutex::default() })))
+        Socket::blocking(tcp.into())
+    }
+
+    /// For a client that another shard passes on.
+    pub fn of_shard(stream: UnixStream) -> io::Result<Socket> {
+        Socket::blocking(stream.into())
+    }
+
+    fn blocking(stream: socket2::Socket) -> io::Result<Socket> {
+        stream.set_nonblocking(false)?;
+        stream.set_read_timeout(Some(IO_TIMEOUT))?;
+        stream.set_write_timeout(Some(IO_TIMEOUT))?;
+        Ok(Socket(Arc::new(Shared { stream, clock: RealClock::new(), state: Mutex::default() })))
+    }
+
+    /// From now on, the caller waits for the descriptor.
+    pub fn without_blocking(&self) -> io::Result<BorrowedFd<'_>> {
+        self.0.stream.set_nonblocking(true).map(|()| self.0.stream.as_fd())
     }
 
     /// Lifts the time limit of a new connection.
@@ -74,14 +90,14 @@ impl Socket {
 
     /// Whether the client has disconnected. Its last messages come before the end of the stream, so this reads ahead.
     pub fn is_closed(&self) -> bool {
-        let (tcp, mut state, mut bytes) = (&self.0.tcp, self.0.state.lock(), Vec::new());
+        let (stream, mut state, mut bytes) = (&self.0.stream, self.0.state.lock(), Vec::new());
         if self.age() < state.last_read + LONG_REQUEST {
             return false;
         }
         let space = READ_AHEAD_BYTES - state.ahead.len();
-        let outcome = tcp.set_nonblocking(true).and_then(|()| tcp.take(space as u64).read_to_end(&mut bytes));
+        let outcome = stream.set_nonblocking(true).and_then(|()| stream.take(space as u64).read_to_end(&mut bytes));
         state.ahead.extend(bytes);
-        let is_broken = tcp.set_nonblocking(false).is_err() || !matches!(tcp.take_error(), Ok(None));
+        let is_broken = stream.set_nonblocking(false).is_err() || !matches!(stream.take_error(), Ok(None));
         is_broken || outcome.map_or_else(|error| error.kind() != ErrorKind::WouldBlock, |count| count < space)
     }
 }
@@ -89,7 +105,7 @@ impl Socket {
 impl Read for Socket {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let ahead = self.0.state.lock().ahead.read(into)?;
-        let count = if ahead > 0 { ahead } else { (&self.0.tcp).read(into)? };
+        let count = if ahead > 0 { ahead } else { (&self.0.stream).read(into)? };
         let mut state = self.0.state.lock();
         (state.last_read, state.idle_since) = (self.age(), None);
         if state.is_signed_in || state.last_read < SIGN_IN_TIMEOUT {
@@ -102,11 +118,11 @@ impl Read for Socket {
 
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        (&self.0.tcp).write(bytes)
+        (&self.0.stream).write(bytes)
     }
 
     fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
-        (&self.0.tcp).write_vectored(parts)
+        (&self.0.stream).write_vectored(parts)
     }
 
     fn flush(&mut self) -> io::Result<()> {

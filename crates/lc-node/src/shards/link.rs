@@ -23,6 +23,8 @@ pub(super) const REQUEST: u8 = 1;
 pub(super) const COMMANDS: u8 = 2;
 /// Published messages; see `messages.rs`.
 pub(super) const MESSAGES: u8 = 3;
+/// The last frame in each direction. A stream between SQL servers follows; see `sql.rs`.
+pub(super) const SQL: u8 = 4;
 
 /// One end of a connection.
 pub(super) struct Link {
@@ -36,6 +38,11 @@ pub(super) struct Link {
 impl Link {
     pub(super) fn new((stream, peer): (ShardStream, NodeName)) -> Link {
         Link { stream, peer, input: BytesMut::new(), output: Vec::new() }
+    }
+
+    /// The connection without frames. The peer must be waiting for this end.
+    pub(super) fn into_stream(self) -> ShardStream {
+        self.stream
     }
 
     /// Adds a frame to those that [`Link::flush`] sends.

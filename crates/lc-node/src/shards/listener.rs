@@ -8,8 +8,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::executor::Executor;
-use super::link::{COMMANDS, CONNECT_MAX, FRAME_BYTES_MAX, HELLO, Link, MESSAGES, REQUEST};
-use super::{messages, requests};
+use super::link::{COMMANDS, CONNECT_MAX, FRAME_BYTES_MAX, HELLO, Link, MESSAGES, REQUEST, SQL};
+use super::{messages, requests, sql};
 use crate::Node;
 
 pub(super) async fn run(node: Arc<Node>) {
@@ -78,6 +78,7 @@ async fn serve(node: &Arc<Node>, stream: TcpStream) -> io::Result<()> {
                 executor.get_or_insert_with(|| Executor::new(node)).run(&mut link, body, is_member).await?;
             }
             MESSAGES if is_near && is_member => messages::on_frame(node, body).map_err(io::Error::other)?,
+            SQL if is_near && is_member => return sql::accept(node, link).await,
             _ => return Err(io::Error::other(format!("{} may not send a frame with tag {tag}", link.peer))),
         }
     }

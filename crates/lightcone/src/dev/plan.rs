@@ -364,10 +364,6 @@ fn claim(options: &DevOptions, members: &mut [Member]) -> Result<Claimed, Error>
     }
     match options.sql_base.as_deref() {
         Some("off") => {}
-        Some(_) if options.shards > 1 => {
-            return Err(Error::Usage("--sql-base: a cluster with shards does not serve SQL".to_owned()));
-        }
-        None if options.shards > 1 => {}
         Some(base) => {
             let base = base.parse().map_err(|_| Error::Usage(format!("--sql-base {base}: must be a port, or off")))?;
             ports.extend(claim_sql(base, members)?);

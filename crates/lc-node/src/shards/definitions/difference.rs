@@ -155,7 +155,8 @@ fn change_of_dials(old: &Policy, new: &Policy) -> Option<PolicyChange> {
 /// The tables as the operator wants them: with their target placements, and without temporary primaries.
 fn declared_tables(catalogue: &Catalogue) -> BTreeMap<String, Policy> {
     let tables = catalogue.tables();
-    let declared = tables.iter().map(|table| {
+    // A SQL database exists only in the shard of its slot.
+    let declared = tables.iter().filter(|table| lc_policy::sql_database(&table.name).is_none()).map(|table| {
         let mut policy = table.policy.clone();
         policy.placement = table.target.clone().unwrap_or(policy.placement);
         match (&mut policy.writers, tables.homes().declared.get(&table.name)) {

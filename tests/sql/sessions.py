@@ -6,6 +6,7 @@ import psycopg
 import pytest
 from databases import Database
 from harness import Cluster, wait_until
+from restoring import Node
 
 US, EU, AP = "us-east", "eu-west", "ap-northeast"
 NEARBY = ("--rtt-scale", "0.1")
@@ -13,6 +14,12 @@ NEARBY = ("--rtt-scale", "0.1")
 
 def at(cluster: Cluster, node: str, name: str = "shop", user: str = "default") -> Database:
     return Database(cluster.sql_port(node), name, user)
+
+
+def serve_sql(node: Node, settings: str = "", host: str = "127.0.0.1") -> Database:
+    """Gives a node the section `[sql]`, for its next start."""
+    node.config.write_text(f'{node.config.read_text()}\n[sql]\nlisten = "{host}:{node.port + 3}"\n{settings}\n')
+    return Database(node.port + 3)
 
 
 def create_shop(server: Database, name: str = "shop") -> psycopg.Connection:

@@ -6,9 +6,8 @@ from dataclasses import replace
 from urllib.parse import quote
 
 import pytest
-from databases import Database
 from harness import wait_until
-from restoring import Node, lightcone
+from restoring import lightcone
 from sessions import (
     EU,
     NEARBY,
@@ -17,6 +16,7 @@ from sessions import (
     create_shop,
     failure,
     refusal,
+    serve_sql,
     value,
     wait_closed,
 )
@@ -25,21 +25,16 @@ SCRAM = {"require_auth": "scram-sha-256"}
 WRONG = "password authentication failed"
 
 
-def configure(node: Node, resp: str = "", sql: str = "", host: str = "127.0.0.1") -> Database:
-    text = node.config.read_text().replace("[resp]\n", f"[resp]\n{resp}\n")
-    node.config.write_text(f'{text}\n[sql]\nlisten = "{host}:{node.port + 3}"\n{sql}\n')
-    return Database(node.port + 3)
-
-
 def test_a_listener_beyond_loopback_needs_tls_and_a_password(nodes):
-    configure(node := nodes.init(US), host="0.0.0.0")
+    serve_sql(node := nodes.init(US), host="0.0.0.0")
     error = lightcone("config", "check", node.config).stderr
     assert "sql.listen" in error and "certificate_file" in error and "password_file" in error
 
 
 def test_the_certificate_and_the_password_of_the_redis_listener_apply_and_are_reloaded(nodes):
     node, other = nodes.init(US), nodes.init(US)
-    server = configure(node, 'certificate_file = "sql.pem"\nkey_file = "sql.key"\npassword_file = "password"')
+    server, files = serve_sql(node), 'certificate_file = "sql.pem"\nkey_file = "sql.key"\npassword_file = "password"'
+    node.config.write_text(node.config.read_text().replace("[resp]\n", f"[resp]\n{files}\n"))
     (node.directory / "password").touch(mode=0o600)
     for source, password, wrong in [(node, "first", "second"), (other, "second", "first")]:
         for suffix in ("pem", "key"):
@@ -55,7 +50,7 @@ def test_the_certificate_and_the_password_of_the_redis_listener_apply_and_are_re
 
 
 def test_each_password_of_a_user_signs_in_and_refusals_look_alike(nodes):
-    server = configure(node := nodes.init(US))
+    server = serve_sql(node := nodes.init(US))
     ann, bob, nobody = (replace(server, user=name) for name in ("ann", "bob", "nobody"))
     node.start().cli("user", "set", "ann", "on >one +@all ~*")
     node.cli("audit", "enable")
@@ -122,7 +117,7 @@ def test_redis_and_http_clients_reach_no_row(start_cluster):
 
 
 def test_connections_and_memory_are_limited(nodes):
-    server = configure(node := nodes.init(US), sql="connections_max = 2\nmemory_bytes_max = 1048576")
+    server = serve_sql(node := nodes.init(US), "connections_max = 2\nmemory_bytes_max = 1048576")
     node.start()
     first, second = server.connect(), server.connect()
     assert "too many clients" in refusal(server)

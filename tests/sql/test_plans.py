@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from databases import Database
 from restoring import running_nodes
+from sessions import serve_sql
 
 pytestmark = pytest.mark.short
 
@@ -69,10 +69,9 @@ UNINDEXED = [
 def shop(tmp_path_factory) -> Iterator[psycopg.Connection]:
     """On a node of its own, because the default limit of memory depends on the machine."""
     with running_nodes(tmp_path_factory.mktemp("n")) as nodes:
-        node = nodes.init("us-east")
-        section = f'[sql]\nlisten = "127.0.0.1:{node.port + 3}"\nmemory_bytes_max = {256 << 20}'
-        node.config.write_text(f'{node.config.read_text()}\n{section}\n')
-        with Database(node.start().port + 3).connect(cursor_factory=psycopg.RawCursor) as connection:
+        server = serve_sql(node := nodes.init("us-east"), f"memory_bytes_max = {256 << 20}")
+        node.start()
+        with server.connect(cursor_factory=psycopg.RawCursor) as connection:
             connection.execute(SCHEMA)
             yield connection
 

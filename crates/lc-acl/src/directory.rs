@@ -1,5 +1,6 @@
 //! All users and roles of a cluster, and their changes.
 
+mod edits;
 mod restore;
 
 use std::collections::BTreeMap;
@@ -7,7 +8,8 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Rules, Selector, User, scram};
+pub use self::edits::{Edit, EditKind};
+use crate::{Error, Grants, Rules, Selector, User, scram};
 
 /// The user of connections that name none. It always exists, and starts with every command, key and channel.
 pub const DEFAULT_USER: &str = "default";
@@ -43,6 +45,8 @@ pub enum UserChange {
     },
     /// Deletes a role that no user has.
     DeleteRole(String),
+    /// Makes all of these changes, or none.
+    Edit(Vec<Edit>),
 }
 
 impl UserChange {
@@ -61,12 +65,16 @@ impl UserChange {
             UserChange::DeleteUsers(names) => format!("delete user {}", names.join(", ")),
             UserChange::SetRole { name, rules } => format!("set role {name}: {}", shown(rules)),
             UserChange::DeleteRole(name) => format!("delete role {name}"),
+            UserChange::Edit(edits) => {
+                let lines = edits.iter().map(|it| format!("{} {} {}", it.kind.verb(), it.name, shown(&it.rules)));
+                lines.map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("; ")
+            }
         }
     }
 
     /// Whether a rule adds or removes `right:gateway`, which the release 7458f05 refuses.
     pub fn names_gateway_right(&self) -> bool {
-        let mut words = self.rules().iter().flat_map(|rule| rule.split(' '));
+        let mut words = self.rules().into_iter().flat_map(|rule| rule.split(' '));
         words.any(|word| word.trim_matches(['(', ')', '-']).eq_ignore_ascii_case("right:gateway"))
     }
 
@@ -75,19 +83,29 @@ impl UserChange {
         self.rules().iter().any(|rule| scram::split_rule(rule).is_some())
     }
 
+    /// Whether only releases with SQL can apply the change.
+    pub fn needs_sql(&self) -> bool {
+        matches!(self, UserChange::Edit(_)) || self.rules().iter().any(|rule| Grants::is_rule(rule))
+    }
+
     /// Undoes [`crate::with_verifiers`].
     pub fn remove_verifiers(&mut self) {
-        let UserChange::SetUser { rules, .. } = self else { return };
-        for rule in rules {
+        let lists = match self {
+            UserChange::SetUser { rules, .. } => vec![rules],
+            UserChange::Edit(edits) => edits.iter_mut().map(|edit| &mut edit.rules).collect(),
+            _ => return,
+        };
+        for rule in lists.into_iter().flatten() {
             rule.truncate(scram::split_rule(rule).map_or(rule.len(), |(hash, _)| 1 + hash.len()));
         }
     }
 
     /// The change's rules.
-    pub fn rules(&self) -> &[String] {
+    pub fn rules(&self) -> Vec<&String> {
         match self {
-            UserChange::SetUser { rules, .. } | UserChange::SetRole { rules, .. } => rules,
-            UserChange::DeleteUsers(_) | UserChange::DeleteRole(_) => &[],
+            UserChange::SetUser { rules, .. } | UserChange::SetRole { rules, .. } => rules.iter().collect(),
+            UserChange::Edit(edits) => edits.iter().flat_map(|edit| &edit.rules).collect(),
+            UserChange::DeleteUsers(_) | UserChange::DeleteRole(_) => Vec::new(),
         }
     }
 }
@@ -129,6 +147,10 @@ impl Directory {
             UserChange::DeleteUsers(names) => {
                 after.users.retain(|name, _| !names.contains(name));
                 names.as_slice()
+            }
+            UserChange::Edit(edits) => {
+                edits.iter().try_for_each(|edit| after.edit(edit, is_admin))?;
+                &[]
             }
             _ if !is_admin => return Err(Error::Change("changing a role needs right:admin".to_owned())),
             UserChange::SetRole { name, rules } => {
@@ -225,7 +247,7 @@ fn bytes_of(content: &impl Serialize) -> usize {
 
 static INITIAL: LazyLock<User> = LazyLock::new(|| {
     let root = Selector::parse("~* &* +@all").expect("valid rules");
-    User { on: true, nopass: true, rules: Rules { root, selectors: Vec::new() }, ..User::default() }
+    User { on: true, nopass: true, rules: Rules { root, ..Rules::default() }, ..User::default() }
 });
 
 const NAME_BYTES_MAX: usize = 64;

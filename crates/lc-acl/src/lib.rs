@@ -1,4 +1,4 @@
-//! Users and roles: the rules of Redis' `ACL SETUSER`, with roles, places and operator rights added.
+//! Users and roles: the rules of Redis' `ACL SETUSER`, with roles, places, operator rights and SQL privileges added.
 //!
 //! In:    rules as words.
 //! Out:   a [`Directory`] of users and roles, which the catalogue replicates.
@@ -8,13 +8,15 @@
 
 mod directory;
 mod error;
+mod grants;
 mod password;
 mod scram;
 mod selector;
 mod user;
 
-pub use directory::{DEFAULT_USER, Directory, UserChange};
+pub use directory::{DEFAULT_USER, Directory, Edit, EditKind, UserChange};
 pub use error::Error;
+pub use grants::{Grants, Privileges, Securable};
 pub use password::{hash_passwords, hex};
 pub use scram::{ScramKeys, with_verifiers};
 pub use selector::{KeyPattern, Right, Selector};

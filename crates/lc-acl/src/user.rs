@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, ScramKeys, Selector, password, scram};
+use crate::{Error, Grants, ScramKeys, Selector, password, scram};
 
 /// The permissions of a user or a role. The places of `root` limit all of them, including those of a user's roles.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -16,6 +16,9 @@ pub struct Rules {
     /// The rules in parentheses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub selectors: Vec<Selector>,
+    /// The privileges from SQL's `GRANT`.
+    #[serde(default, skip_serializing_if = "Grants::is_empty")]
+    pub grants: Grants,
 }
 
 impl Rules {
@@ -34,6 +37,8 @@ impl Rules {
             self.selectors.clear();
         } else if rule.eq_ignore_ascii_case("reset") {
             *self = Rules::default();
+        } else if Grants::is_rule(rule) {
+            self.grants.apply(rule)?;
         } else {
             self.root.apply(rule)?;
         }
@@ -44,7 +49,8 @@ impl Rules {
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let selectors: String = self.selectors.iter().map(|selector| format!(" ({selector})")).collect();
-        f.write_str(format!("{}{selectors}", self.root).trim_start())
+        let grants: String = self.grants.rules(true).iter().map(|rule| format!(" {rule}")).collect();
+        f.write_str(format!("{}{selectors}{grants}", self.root).trim_start())
     }
 }
 

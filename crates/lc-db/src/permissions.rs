@@ -8,13 +8,14 @@ pub(crate) mod keys;
 mod observing;
 mod policy;
 mod script_scope;
+mod sql;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use lc_acl::{Directory, KeyPattern, Right, Rules, Selector};
+use lc_acl::{Directory, Grants, KeyPattern, Right, Rules, Selector};
 use smallvec::SmallVec;
 
 use crate::arguments::{Args, is};
@@ -25,6 +26,7 @@ use keys::Need;
 pub use categories::check_command_rules;
 pub use policy::{AccessPolicy, Audited};
 pub(crate) use script_scope::ScriptScope;
+pub use sql::SqlRights;
 
 /// A user's permissions on one node.
 #[derive(Default)]
@@ -34,6 +36,8 @@ pub struct Principal {
     grants: Vec<Grant>,
     /// The other selectors, each with the reason.
     elsewhere: Vec<(Grant, String)>,
+    /// The SQL privileges of the user and of its roles that apply on this node.
+    sql_grants: Grants,
     /// Why the user can do nothing on this node.
     barred: Option<String>,
     /// Whether one grant allows every command, key and channel.
@@ -77,6 +81,9 @@ impl Principal {
         let role = |role: &String| Some((format!("role {role}"), directory.roles().get(role)?));
         let owners = [(format!("user {name}"), &user.rules)].into_iter().chain(user.roles.iter().filter_map(role));
         for (owner, rules) in owners {
+            if limit(&rules.root).is_none() {
+                rules.grants.iter().for_each(|(database, id, it)| principal.sql_grants.add(database, id, it));
+            }
             for selector in Rules::all(rules) {
                 let grant = Grant { selector: selector.clone(), owner: owner.clone() };
                 let is_anywhere = [&user.rules.root, &rules.root, selector].iter().all(|it| it.places.is_empty());
@@ -149,18 +156,11 @@ impl Principal {
         if self.is_unrestricted { Ok(()) } else { self.check_rules(command, args, database, false) }
     }
 
-    /// The check that [`crate::Caller::read`] or [`crate::Caller::write`] would make.
-    pub fn check_access(&self, operation: Operation<'_>, writes: bool) -> Result<(), Error> {
-        self.check_operation(operation, if writes { Need::Both } else { Need::Read })
-    }
-
     /// Checks an operation that is no Redis command. It needs its keys, `+@read`, and `+@write` if it writes.
     pub(crate) fn check_operation(&self, Operation { name, keys }: Operation<'_>, need: Need) -> Result<(), Error> {
         self.check_enabled()?;
         let allows = |grant: &Grant| {
-            let rules = &grant.selector.commands;
-            let has =
-                |category: &str| rules.iter().rfind(|(_, it)| it == "@all" || it == category).is_some_and(|it| it.0);
+            let has = |category| grant.has_category(category);
             has("@read") && (has("@write") || !need.writes()) && keys.iter().all(|key| grant.allows_key(key, need))
         };
         let why = || format!("User {} has no permissions to {} the keys of '{name}'", self.name, need.verb());
@@ -226,6 +226,10 @@ impl Principal {
 }
 
 impl Grant {
+    fn has_category(&self, category: &str) -> bool {
+        self.selector.commands.iter().rfind(|(_, it)| it == "@all" || it == category).is_some_and(|it| it.0)
+    }
+
     fn allows_everything(&self) -> bool {
         self.selector.has_all_commands() && self.allows_all_keys(Need::Both) && self.selector.channels == ["*"]
     }

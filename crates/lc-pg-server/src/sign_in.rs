@@ -1,5 +1,6 @@
 //! A new client: its password, its database, and its session. It has the passwords that `AUTH` accepts.
 
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,11 +13,10 @@ use lc_sql_types::{Result, bail};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use crate::peers::{self, Request};
 use crate::router::PrimaryRouter;
 use crate::sessions::{self, Client, Identity};
 use crate::socket::Socket;
-use crate::{SqlServer, databases};
+use crate::{SqlServer, databases, shards};
 
 /// The name in the audit log.
 const ACTION: &str = "SQL sign-in";
@@ -26,6 +26,10 @@ pub(crate) struct SignIn {
     pub socket: Socket,
     /// Always set for a listener beyond loopback, so no password crosses a network unencrypted.
     pub needs_tls: bool,
+    /// Set for a query that the HTTP API of another shard has passed on.
+    pub is_operator: bool,
+    /// The stream to the shard that serves the client, if that is another one.
+    pub shard: Option<UnixStream>,
 }
 
 /// The password of the node's configuration as it was last used, and its verifier.
@@ -42,6 +46,10 @@ impl NodePassword {
 }
 
 impl SignIn {
+    pub fn new(server: &Arc<SqlServer>, socket: &Socket, needs_tls: bool) -> SignIn {
+        SignIn { server: server.clone(), socket: socket.clone(), needs_tls, is_operator: false, shard: None }
+    }
+
     /// While some users lack verifiers, half of all unknown names seem to lack them too.
     fn feigns_old_password(&self, directory: &Directory, name: &str) -> bool {
         let keys = self.server.node.catalogue().session_keys();
@@ -62,7 +70,7 @@ impl lc_pg::Server for SignIn {
     }
 
     fn cancel(&mut self, pid: u32, secret: u32) {
-        peers::ask::<bool>(&self.server, &[sessions::node_of(pid)], &Request::Cancel { pid, secret });
+        shards::cancel(&self.server, pid, secret);
     }
 
     fn credentials(&mut self, startup: &Startup) -> Result<Credentials> {
@@ -105,15 +113,32 @@ impl lc_pg::Server for SignIn {
         node.audit_refusal(name, ACTION, lc_db::Error::WrongPass.code());
     }
 
-    fn open(&mut self, Startup { user, database, settings, .. }: Startup) -> Result<(Session, Box<dyn Router>)> {
-        let server = &self.server;
-        self.socket.set_signed_in();
-        let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
-        let identity = Identity { user, database, oid: 0, pid, region, settings };
-        identity.require(server, ACTION, &identity.database, false)?;
-        let identity = Arc::new(Identity { oid: databases::oid_for_client(server, &identity.database)?, ..identity });
-        let session = sessions::open(server, &identity, Client::Own(self.socket.clone()))?;
-        let router = PrimaryRouter { server: server.clone(), identity, process: session.process().clone() };
-        Ok((session, Box::new(router)))
+    fn passes_on(&mut self, startup: &Startup) -> Result<bool> {
+        self.shard = shards::connect(&self.server, startup, false)?;
+        Ok(self.shard.is_some())
     }
+
+    fn open(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)> {
+        self.socket.set_signed_in();
+        open(&self.server, startup, self.is_operator, Client::Own(self.socket.clone()))
+    }
+}
+
+/// Starts the session of an authenticated client, if it may connect.
+pub(crate) fn open(
+    server: &Arc<SqlServer>,
+    Startup { user, database, settings, .. }: Startup,
+    is_operator: bool,
+    client: Client,
+) -> Result<(Session, Box<dyn Router>)> {
+    let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
+    let identity = Identity { user, database, oid: 0, pid, region, settings, is_operator };
+    if !crate::access::may_connect(server, &identity) {
+        server.node.0.audit_refusal(&identity.user, ACTION, "NOPERM");
+        return Err(identity.refusal(server, &identity.database, false));
+    }
+    let identity = Arc::new(Identity { oid: databases::oid_for_client(server, &identity.database)?, ..identity });
+    let session = sessions::open(server, &identity, client)?;
+    let router = PrimaryRouter { server: server.clone(), identity, process: session.process().clone() };
+    Ok((session, Box::new(router)))
 }

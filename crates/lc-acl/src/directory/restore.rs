@@ -37,7 +37,7 @@ impl Directory {
     /// Changes the rule `region:OLD` to `region:NEW` everywhere.
     pub fn rename_region(&mut self, old: &str, new: &str) {
         let all = self.users.values_mut().map(|user| &mut user.rules).chain(self.roles.values_mut());
-        for selector in all.flat_map(|Rules { root, selectors }| std::iter::once(root).chain(selectors)) {
+        for selector in all.flat_map(|Rules { root, selectors, .. }| std::iter::once(root).chain(selectors)) {
             if selector.places.remove(&format!("region:{old}")) {
                 selector.places.insert(format!("region:{new}"));
             }

@@ -24,6 +24,8 @@ pub(crate) struct Identity {
     pub audited: Option<Audited>,
     /// Whether the reads are part of an access that an earlier caller has noted.
     are_reads_noted: bool,
+    /// Set by [`Caller::unaudited`].
+    is_unaudited: bool,
     pub notes: AccessNotes,
 }
 
@@ -38,6 +40,14 @@ impl Caller {
         let mut caller = Caller::user(name);
         caller.identity.is_trusted = true;
         caller
+    }
+
+    /// The caller of a SQL session, which checks and audits each statement itself.
+    pub fn unaudited() -> Caller {
+        Caller {
+            identity: Identity { is_trusted: true, is_unaudited: true, ..Identity::default() },
+            ..Caller::default()
+        }
     }
 
     /// Uses these permissions, which may be those of another region. Call it again whenever the users change.
@@ -66,7 +76,7 @@ impl Identity {
     /// Adopts the node's current policy. Returns the permissions from before.
     pub(crate) fn refresh(&mut self, host: &dyn Host) -> Option<Arc<Principal>> {
         let policy = host.access();
-        (self.epoch, self.audited) = (policy.epoch, policy.audited.clone());
+        (self.epoch, self.audited) = (policy.epoch, policy.audited.clone().filter(|_| !self.is_unaudited));
         if self.keeps_principal {
             return self.principal.clone();
         }

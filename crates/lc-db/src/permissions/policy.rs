@@ -56,6 +56,11 @@ impl AccessPolicy {
         &self.directory
     }
 
+    /// The same, for a caller that keeps them.
+    pub fn shared_directory(&self) -> Arc<Directory> {
+        self.directory.clone()
+    }
+
     /// A user's permissions. An unknown user has none.
     pub fn principal(&self, name: &str) -> Arc<Principal> {
         self.principals.get(name).cloned().unwrap_or_else(|| Arc::new(Principal::barred(name, "was deleted")))

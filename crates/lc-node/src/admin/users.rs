@@ -98,7 +98,9 @@ impl Node {
             change.remove_verifiers();
         }
         if !self.reaches_level(change.level()).await {
-            return Err(Refusal::unavailable("right:gateway needs every node to run a release that supports it"));
+            return Err(Refusal::unavailable(
+                "a rule for gateways or SQL needs every node to run a release that supports it",
+            ));
         }
         let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), Change::Access(change)).await?;
         self.control_plane.wait_for(answer.version).await;

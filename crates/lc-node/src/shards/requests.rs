@@ -1,5 +1,7 @@
 //! Requests between shards about the cluster. A frame has a JSON head, followed by the body of an admin request.
 
+mod users;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +34,8 @@ pub(super) enum Request {
     Await { version: u64 },
     /// A request of the HTTP API. The response is an `AdminResponse`.
     Admin(AdminRequest),
+    /// Asks shard 0 for the change of a SQL statement. Needs level 14.
+    ChangeUsers { by: String, change: lc_acl::UserChange, is_admin: bool },
 }
 
 impl Node {
@@ -95,6 +99,10 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
         Request::Await { version } => {
             node.control_plane.wait_for(version).await;
             Ok(Value::Null)
+        }
+        Request::ChangeUsers { by, change, is_admin } => {
+            let outcome = crate::SqlNode(node.clone()).change_users(&by, change, is_admin).await;
+            outcome.map(|()| Value::Null).map_err(|refusal| refusal.text)
         }
         Request::Admin(request) => match node.shards.admin_handler.get() {
             Some(handler) => {

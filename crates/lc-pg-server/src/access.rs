@@ -1,0 +1,193 @@
+//! A session's user: its privileges in the region of its client, its changes of other users, and its audit records.
+
+use std::cell::{Ref, RefCell};
+use std::sync::Arc;
+
+use lc_acl::{DEFAULT_USER, Directory, Edit, Grants, Privileges, Right, Securable, UserChange};
+use lc_db::{Host, Principal, SqlRights};
+use lc_node::OPERATOR;
+use lc_policy::{sql_partition_table, sql_table};
+use lc_sql::{Access, Hashes, Use, UserInfo};
+use lc_sql_txn::Partition;
+use lc_sql_types::{Error, Result, error};
+use sha2::{Digest, Sha256};
+
+use crate::databases::{oid_from, sql_error};
+use crate::peers::{self, Request};
+use crate::sessions::Identity;
+use crate::{SqlServer, hashes};
+
+/// The oid of the user that owns PostgreSQL's catalog.
+const DEFAULT_USER_OID: u32 = 10;
+
+pub(crate) struct ClusterAccess {
+    server: Arc<SqlServer>,
+    identity: Arc<Identity>,
+    cached: RefCell<Cached>,
+}
+
+/// Valid during one epoch of the node's users.
+#[derive(Default)]
+struct Cached {
+    epoch: Option<u64>,
+    rights: SqlRights,
+    is_audited: bool,
+}
+
+impl Identity {
+    /// The name in the audit log.
+    pub fn audited_name(&self) -> &str {
+        if self.is_operator { OPERATOR } else { &self.user }
+    }
+
+    /// Whether the user's permissions pass a test. No rule limits an operator.
+    pub fn may(&self, server: &SqlServer, test: impl FnOnce(&Principal) -> bool) -> bool {
+        self.is_operator || test(&server.node.principal(&self.user, &self.region))
+    }
+
+    fn rights(&self, server: &SqlServer, database: &str) -> SqlRights {
+        match self.is_operator {
+            true => SqlRights::owner(),
+            false => rights_in(server, &server.node.principal(&self.user, &self.region), database),
+        }
+    }
+
+    /// The error for a user who may not read, or else change, a database.
+    pub fn refusal(&self, server: &SqlServer, database: &str, writes: bool) -> Error {
+        let (verb, rules) = if writes { ("change", "+@read +@write") } else { ("read", "+@read") };
+        let why = match server.node.principal(&self.user, &self.region).check_enabled() {
+            Ok(()) => format!("No rule lets user {} {verb} it in {}", self.user, self.region),
+            Err(barred) => barred.to_string(),
+        };
+        error!(INSUFFICIENT_PRIVILEGE, "permission denied for database \"{database}\"")
+            .with_detail(format!("{why}."))
+            .with_hint(format!("The user needs a GRANT, or the rules {rules} ~{}:*", sql_table(database)))
+    }
+}
+
+/// Only key patterns apply to a database that does not exist.
+fn rights_in(server: &SqlServer, principal: &Principal, database: &str) -> SqlRights {
+    let open = server.node.catalogue().database(database).filter(|it| it.state == lc_catalogue::DatabaseState::Open);
+    principal.sql_rights(database, open.map_or(0, |database| database.oid))
+}
+
+pub(crate) fn may_connect(server: &SqlServer, identity: &Identity) -> bool {
+    identity.rights(server, &identity.database).may_connect()
+}
+
+pub(crate) fn is_superuser(principal: &Principal) -> bool {
+    principal.is_superuser() || principal.has_right(Right::Admin)
+}
+
+impl ClusterAccess {
+    pub fn new(server: &Arc<SqlServer>, identity: &Arc<Identity>) -> ClusterAccess {
+        ClusterAccess { server: server.clone(), identity: identity.clone(), cached: RefCell::default() }
+    }
+
+    /// Fails unless the user may create, alter and drop a database.
+    pub fn require_owner(&self, database: &str) -> Result<()> {
+        let is_owner = self.identity.rights(&self.server, database).everywhere().intersects(Privileges::OWNER);
+        if is_owner { Ok(()) } else { Err(self.identity.refusal(&self.server, database, true)) }
+    }
+
+    /// The users and roles that the user may know of.
+    pub fn users(&self) -> Vec<UserInfo> {
+        let (directory, own, sees_all) = (self.directory(), self.identity.user.as_str(), self.is_superuser());
+        let roles = directory.roles().keys().map(String::as_str).filter(|name| directory.user(name).is_none());
+        let is_visible = |name: &&str| {
+            sees_all
+                || [own, DEFAULT_USER].contains(name)
+                || directory.user(own).is_some_and(|it| it.roles.contains(*name))
+        };
+        let info = |name: &str| {
+            let hash = Sha256::digest(name);
+            let oid = oid_from(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]));
+            UserInfo {
+                oid: if name == DEFAULT_USER { DEFAULT_USER_OID } else { oid },
+                name: name.to_owned(),
+                is_superuser: name == own && sees_all
+                    || is_superuser(&self.server.node.principal(name, &self.identity.region)),
+                can_login: directory.user(name).is_some_and(|user| user.on),
+            }
+        };
+        directory.users().into_keys().chain(roles).filter(is_visible).map(info).collect()
+    }
+
+    fn current(&self) -> Ref<'_, Cached> {
+        let epoch = Some(self.server.node.0.access_epoch());
+        if self.cached.borrow().epoch != epoch {
+            let rights = self.identity.rights(&self.server, &self.identity.database);
+            let is_audited =
+                self.server.node.0.access().audited.as_ref().is_some_and(|it| !it.tables.restricted().is_empty());
+            self.cached.replace(Cached { epoch, rights, is_audited });
+        }
+        self.cached.borrow()
+    }
+
+    fn has_admin_right(&self) -> bool {
+        self.identity.may(&self.server, |it| it.has_right(Right::Admin))
+    }
+}
+
+impl Access for ClusterAccess {
+    fn everywhere(&self) -> Privileges {
+        self.current().rights.everywhere()
+    }
+
+    fn privileges(&self, object: Securable) -> Privileges {
+        self.current().rights.privileges(object)
+    }
+
+    fn privileges_of(&self, role: &str, (database, oid): (&str, u32), object: Securable) -> Privileges {
+        let (directory, region) = (self.directory(), &self.identity.region);
+        if (role, database) == (&self.identity.user, &self.identity.database) {
+            return self.privileges(object);
+        } else if directory.user(role).is_some() {
+            return self.server.node.principal(role, region).sql_rights(database, oid).privileges(object);
+        }
+        let jurisdictions = self.server.node.catalogue().region(region).map(|it| it.jurisdictions.clone());
+        let member = Principal::new(&directory.with_only_role(role), role, region, &jurisdictions.unwrap_or_default());
+        member.sql_rights(database, oid).privileges(object)
+    }
+
+    fn is_admin(&self) -> bool {
+        // Without a token, the admin API is open too.
+        self.has_admin_right() || !self.server.settings.has_admin_token && self.is_superuser()
+    }
+
+    fn is_superuser(&self) -> bool {
+        self.identity.may(&self.server, is_superuser)
+    }
+
+    fn directory(&self) -> Arc<Directory> {
+        self.server.node.0.access().shared_directory()
+    }
+
+    fn is_dropped(&self, database: &str) -> bool {
+        let (catalogue, name) = (self.server.node.catalogue(), database.split('/').next().unwrap_or_default());
+        // Another shard may have it.
+        catalogue.database(name).map_or(catalogue.shard().is_none(), |it| Grants::database(name, it.oid) != database)
+    }
+
+    fn change_users(&self, edits: Vec<Edit>) -> Result<()> {
+        let (node, change) = (&self.server.node, UserChange::Edit(edits));
+        let change = node.change_users(self.identity.audited_name(), change, self.has_admin_right());
+        self.server.runtime.block_on(change).map_err(sql_error)?;
+        peers::ask_all::<bool>(&self.server, &Request::AwaitCatalogue { version: node.catalogue().version() });
+        Ok(())
+    }
+
+    fn is_audited(&self) -> bool {
+        self.current().is_audited
+    }
+
+    fn audit(&self, table: &str, partition: Partition, how: Use) {
+        let counts = [Use::Read, Use::Write, Use::Refused].map(|it| u64::from(it == how));
+        let partition = sql_partition_table(&self.identity.database, partition.0);
+        self.server.node.audit_statement(self.identity.audited_name(), &partition, table, counts);
+    }
+
+    fn hashes(&self, table: &str, progress: &mut dyn FnMut(usize) -> Result<()>) -> Result<Hashes> {
+        hashes::read(&self.server, &self.identity, table, progress)
+    }
+}

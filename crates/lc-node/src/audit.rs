@@ -22,7 +22,7 @@ pub(crate) use changes::note_change;
 pub(crate) use reporting::{is_audit_topic, respond};
 pub(crate) use writer::run;
 
-use crate::Node;
+use crate::{Node, SqlNode};
 
 /// The state of the audit log. The control plane shares it, because it applies changes before the node exists.
 #[derive(Default)]
@@ -146,6 +146,17 @@ impl Node {
     pub fn audit_refusal(&self, user: &str, action: &str, code: &'static str) {
         if self.audit.is_on() {
             *self.audit.totals.lock().refusals.entry((user.to_owned(), action.to_owned(), code)).or_default() += 1;
+        }
+    }
+}
+
+impl SqlNode {
+    /// Counts the reads, writes and refusals of a SQL table, if their partition is restricted.
+    pub fn audit_statement(&self, user: &str, partition: &str, table: &str, counts: [u64; 3]) {
+        if self.0.audit.is_on() && self.0.tables().restricted().iter().any(|it| it.name == partition) {
+            let mut totals = self.0.audit.totals.lock();
+            let (sums, _) = totals.access.entry((user.to_owned(), format!("{partition}/{table}"))).or_default();
+            sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
         }
     }
 }

@@ -8,5 +8,6 @@ pub(crate) mod measures;
 pub(crate) mod memory;
 pub(crate) mod metrics;
 pub(crate) mod overview;
+mod statements;
 pub(crate) mod status;
 pub(crate) mod traces;

@@ -49,6 +49,10 @@ impl Latencies {
         }
     }
 
+    pub(super) fn note_one(&self, table: &str, outcome: Outcome, took: Duration) {
+        self.of_table(table)[outcome as usize].add(took.as_micros() as u64, 1);
+    }
+
     fn of_table(&self, name: &str) -> Arc<OfTable> {
         if let Some(known) = self.by_table.read().get(name) {
             return known.clone();

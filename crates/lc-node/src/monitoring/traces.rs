@@ -27,7 +27,7 @@ pub struct TraceConfig {
 }
 
 impl TraceConfig {
-    fn send(&self, span: Span) {
+    pub(super) fn send(&self, span: Span) {
         if self.spans.try_send(span).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }

@@ -21,6 +21,7 @@ import { PlanPage } from "./plan/plan_page.tsx";
 import { ReportsPage } from "./reports/reports_page.tsx";
 import { ResidencyPage } from "./residency/residency_page.tsx";
 import { SignIn } from "./sign_in.tsx";
+import { SqlPage } from "./sql/sql_page.tsx";
 import { StrandedPage } from "./stranded/stranded_page.tsx";
 import { TablesPage } from "./tables/tables_page.tsx";
 import { TrafficPage } from "./traffic/traffic_page.tsx";
@@ -48,6 +49,7 @@ const MENU: Record<string, Page[]> = {
   Database: [
     { name: "tables", title: "Tables", show: TablesPage },
     { name: "data", title: "Data", show: DataPage },
+    { name: "sql", title: "SQL", show: SqlPage },
     { name: "conflicts", title: "Conflicts", show: ConflictsPage },
     { name: "reports", title: "Reports", show: ReportsPage },
   ],

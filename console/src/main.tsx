@@ -10,6 +10,7 @@ import "./style/loss.css";
 import "./style/conflicts.css";
 import "./style/data.css";
 import "./style/plan.css";
+import "./style/sql.css";
 
 const place = document.getElementById("console");
 if (place !== null) render(<App />, place);

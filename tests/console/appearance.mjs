@@ -19,6 +19,7 @@ const PAGES = [
   "residency",
   "erasures",
   "reports",
+  "sql",
   "users",
   "cost",
   "plan",

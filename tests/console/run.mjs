@@ -17,6 +17,7 @@ import { plansAreReckoned } from "./plan.mjs";
 import { pendingWorkIsNamed, residencyIsShown, usersAreManaged } from "./residency.mjs";
 import { mapShowsRoutes } from "./routing.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
+import { statementsAreRun } from "./sql.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
 import { cacheLimitIsShown, dialsAreTurned } from "./tables.mjs";
 import { trafficIsShown } from "./traffic.mjs";
@@ -51,6 +52,7 @@ try {
     backupsHaveAnAge,
     failuresMissTheTarget,
     cacheLimitIsShown,
+    statementsAreRun,
     everyoneCanUseIt,
     tokensAreAsked,
   ]) {

@@ -572,3 +572,37 @@ export interface WorldLink {
   loss_percent: number;
   cut: boolean;
 }
+
+export interface SqlResults {
+  results: SqlResult[];
+  notices: SqlMessage[];
+  error: SqlMessage | null;
+  rolled_back: boolean;
+  took_ms: number;
+}
+
+export interface SqlResult {
+  tag: string;
+  columns: string[];
+  rows: (string | null)[][];
+  truncated: boolean;
+}
+
+export interface SqlMessage {
+  code: string;
+  message: string;
+  detail: string | null;
+  hint: string | null;
+  position: number | null;
+}
+
+export interface SqlStatement {
+  user: string;
+  region: string;
+  query: string;
+  calls: number;
+  errors: number;
+  total_ms: number;
+  max_ms: number;
+  round_trips: number;
+}

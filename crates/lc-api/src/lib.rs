@@ -34,6 +34,7 @@ pub mod schemas;
 pub mod sessions;
 pub mod shards;
 pub mod splits;
+pub mod sql;
 pub mod stranded;
 pub mod table_sizes;
 pub mod transactions;

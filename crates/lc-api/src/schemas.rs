@@ -9,6 +9,7 @@ mod residency;
 mod routing;
 mod shards;
 mod splits;
+mod sql;
 mod surveys;
 mod users;
 
@@ -24,6 +25,7 @@ pub fn all() -> Map<String, Value> {
         quotas::all(),
         tables(),
         residency::schemas(),
+        sql::schemas(),
         control(),
         losses(),
         homes(),

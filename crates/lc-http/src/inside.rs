@@ -36,6 +36,12 @@ pub trait Inside: Send + Sync + 'static {
         Box::pin(async { Err(Problem::not_found("encryption is not available on this endpoint")) })
     }
 
+    /// Answers a request for the SQL server.
+    fn sql(&self, request: SqlRequest) -> BoxFuture<'_, Result<serde_json::Value, Problem>> {
+        let _ = request;
+        Box::pin(async { Err(Problem::not_found("SQL is not available on this endpoint")) })
+    }
+
     /// Whether links may be shaped. If not, the path for that does not exist.
     fn emulation_allowed(&self) -> bool;
 
@@ -52,6 +58,22 @@ pub enum KeysRequest {
     Rotate(lc_api::keys::Rotation),
     /// A new key for a backup.
     BackupKey,
+}
+
+/// A request for the SQL server.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SqlRequest {
+    /// The names of the databases.
+    Databases,
+    /// The slowest statements of a database.
+    Statements(String),
+    /// Runs statements.
+    Query {
+        /// The signed-in user; `None` for an operator.
+        user: Option<String>,
+        /// The statements and their database.
+        query: lc_api::sql::SqlQuery,
+    },
 }
 
 /// Body of `POST /emulation`: link shapes, each replacing the previous one.

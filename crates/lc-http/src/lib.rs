@@ -40,7 +40,7 @@ pub use api_page::api_page;
 pub use control::{Control, control_router};
 pub use database::{BoxFuture, Call, Database, Done, Receipt};
 pub use errors::{Error, Problem};
-pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation};
+pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation, SqlRequest};
 pub use listener::{InMemoryEndpoint, Listener, Settings, serve_router};
 pub use routes::guard;
 pub use watching::WatchRequest;

@@ -115,6 +115,7 @@ pub(crate) fn place_meaning(name: &str) -> &'static str {
         "value" => "The challenge's TXT value, in base64url.",
         "user" => "The user's name.",
         "role" => "The role's name.",
+        "database" => "The SQL database's name.",
         "uid" => "The database's id, always 1.",
         _ => "",
     }

@@ -68,6 +68,7 @@ pub(crate) enum Group {
     Scores,
     Quotas,
     Sessions,
+    Sql,
     Tables,
     Conflicts,
     Regions,
@@ -134,13 +135,14 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 17] = [
+    pub(crate) const ALL: [Group; 18] = [
         Group::Records,
         Group::Fields,
         Group::Members,
         Group::Scores,
         Group::Quotas,
         Group::Sessions,
+        Group::Sql,
         Group::Tables,
         Group::Conflicts,
         Group::Regions,
@@ -163,6 +165,7 @@ impl Group {
             Group::Scores => "Scores of a sorted set",
             Group::Quotas => "Bounded counters and rate limits",
             Group::Sessions => "Sessions",
+            Group::Sql => "SQL",
             Group::Tables => "Tables",
             Group::Conflicts => "Conflicts",
             Group::Regions => "Regions",
@@ -239,7 +242,8 @@ impl Route {
 
     /// Whether the route changes something other than records, which operators want to find in the log.
     fn is_operators_change(&self) -> bool {
-        let is_of_clients = self.group.of_records() || matches!(self.group, Group::Sessions | Group::Backups);
+        let is_of_clients =
+            self.group.of_records() || matches!(self.group, Group::Sessions | Group::Sql | Group::Backups);
         let is_report = self.verb == Verb::Post && self.path.starts_with("/v1/routes/");
         self.verb != Verb::Get && !is_of_clients && !is_report
     }

@@ -41,6 +41,7 @@ mod scores;
 mod sessions;
 mod shards;
 mod splits;
+mod sql;
 mod stamps;
 mod tables;
 mod traffic;
@@ -58,6 +59,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         scores::ROUTES,
         quotas::ROUTES,
         sessions::ROUTES,
+        sql::ROUTES,
         tables::ROUTES,
         changes::ROUTES,
         residency::ROUTES,

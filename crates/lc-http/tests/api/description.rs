@@ -48,6 +48,7 @@ fn body(schema: &str) -> Value {
         "AuditSearch" | "KeyRotation" => json!({}),
         "NewJurisdictions" => json!({ "jurisdictions": ["eu"] }),
         "NewRecordMove" => json!({ "key": "users:42", "to": "eu" }),
+        "SqlQuery" => json!({ "database": "shop", "sql": "SELECT 1" }),
         "Weight" => json!({ "weight": 50 }),
         "Silence" => json!({ "for_ms": 1000 }),
         "CommandOrder" => json!({ "words": ["GET", 42], "region": "oslo" }),
@@ -89,6 +90,7 @@ fn filled(path: &str, made: &Made) -> String {
         ("value", "abc"),
         ("user", "ann"),
         ("role", "support"),
+        ("database", "shop"),
         ("uid", "1"),
     ];
     places.into_iter().fold(path.to_owned(), |path, (name, value)| path.replace(&format!("{{{name}}}"), value))
@@ -131,6 +133,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "DELETE /v1/users/{user}" | "DELETE /v1/roles/{role}" => "not_found",
         // The program answers these, not the node.
         "GET /v1/keys" | "POST /v1/keys/rotate" | "POST /v1/keys/backup" => "not_found",
+        "GET /v1/sql/databases" | "GET /v1/sql/databases/{database}/statements" | "POST /v1/sql/queries" => "not_found",
         "POST /v1/record-moves" => "not_found",
         "POST /v1/drill" | "POST /v1/bundles/accept-clock" => "conflict",
         "DELETE /v1/drill" => "not_found",

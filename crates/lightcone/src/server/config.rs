@@ -183,7 +183,7 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
     let world_port = file.section("").whole_if_any("world_port")?.map(|port| port as u16);
     let log_filter = file.section("log").text("filter")?;
     Ok(Config {
-        sql: sql::sql(&file.section("sql"), &resp, memory)?,
+        sql: sql::sql(&file.section("sql"), &resp, &http, memory)?,
         node,
         resp,
         http,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_http::{BoxFuture, Inside, KeysRequest, LinkEmulation, Problem, WatchRequest};
+use lc_http::{BoxFuture, Inside, KeysRequest, LinkEmulation, Problem, SqlRequest, WatchRequest};
 use lc_net::LinkShape;
 use lc_node::{ClientExcess, Node, Sample};
 use serde_json::Value;
@@ -71,6 +71,10 @@ impl Inside for Operated {
 
     fn keys(&self, request: KeysRequest) -> BoxFuture<'_, Result<Value, Problem>> {
         Box::pin(encryption::answer(self.node.config(), self.encryption.as_ref(), request))
+    }
+
+    fn sql(&self, request: SqlRequest) -> BoxFuture<'_, Result<Value, Problem>> {
+        Box::pin(super::sql::answer(&self.sql, request))
     }
 
     fn emulation_allowed(&self) -> bool {

@@ -1,7 +1,9 @@
-//! The SQL server's listener and metrics.
+//! The SQL server's listener, HTTP routes and metrics.
 
 use std::sync::Arc;
 
+use lc_api::to_json;
+use lc_http::{Problem, SqlRequest};
 use lc_net::ListenerTls;
 use lc_node::Sample;
 use lc_pg_server::{Counts, Listener, Settings, SqlServer};
@@ -23,6 +25,16 @@ pub async fn serve(server: Arc<SqlServer>, listener: Option<Listener>, stop: imp
     stop.await;
     accepting.iter().for_each(tokio::task::JoinHandle::abort);
     server.stop().await;
+}
+
+/// If the future is dropped, a query ends as if its client had disconnected.
+pub async fn answer(server: &Arc<SqlServer>, request: SqlRequest) -> Result<serde_json::Value, Problem> {
+    let body = match request {
+        SqlRequest::Databases => server.databases().await.map(|it| to_json(&it)),
+        SqlRequest::Statements(database) => server.slowest(database).await.map(|it| to_json(&it)),
+        SqlRequest::Query { user, query } => server.query(user, query).await.map(|it| to_json(&it)),
+    };
+    body.map_err(|error| Problem::unavailable(&error.message))
 }
 
 pub fn samples(server: &SqlServer) -> Vec<Sample> {

@@ -1,0 +1,31 @@
+import { hold } from "./checks.mjs";
+import { rowOf, shows } from "./rows.mjs";
+
+/**
+ * Creates a database in the editor, and finds its tables and statements.
+ * @param {import("playwright-core").Page} page
+ * @param {import("./world.mjs").World} world
+ */
+export async function statementsAreRun(page, world) {
+  const editor = page.getByLabel("Statements", { exact: true });
+  const run = async (/** @type {string} */ sql, /** @type {string} */ expected) => {
+    await editor.fill(sql);
+    await page.getByRole("button", { name: "Run", exact: true }).click();
+    await page.locator(".tag, .notice").filter({ hasText: expected }).waitFor();
+  };
+  await page.goto(`${world.endpoint("us-east")}/#/sql`);
+  await run('CREATE DATABASE store PRIMARY REGION "us-east" REGIONS "eu-west", "ap-northeast"', "CREATE DATABASE");
+  await page.goto(`${world.endpoint("eu-west")}/#/sql/store`);
+  await run("CREATE TABLE products (id int PRIMARY KEY, name text) LOCALITY GLOBAL", "CREATE TABLE");
+  await shows(rowOf(page, "Schemas", "public.products"), /GLOBAL.*id integer, name text/, "a table has its locality");
+  await run("INSERT INTO products VALUES (1, '<b>kettle'), (2, NULL)", "INSERT 0 2");
+  await run("SELECT price FROM products", "42703");
+  await page.locator("textarea:focus").waitFor();
+  await page.keyboard.type("name");
+  hold((await editor.inputValue()) === "SELECT name FROM products", "the position of an error is selected");
+  await page.getByRole("button", { name: "public.products" }).click();
+  await editor.press("Control+Enter");
+  await shows(page.getByRole("table", { name: "Result" }), /<b>kettle.*NULL/, "rows are shown as text");
+  const insert = rowOf(page, "Slowest statements", "INSERT INTO products");
+  await shows(insert, /\(\?, \.\.\.\).*eu-west.*[1-9]\.0$/, "a statement has its round trips, and no values");
+}

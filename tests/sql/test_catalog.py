@@ -24,6 +24,8 @@ RELATIONS = f"(SELECT oid FROM pg_class WHERE oid >= {FIRST_USER_OID} AND relnam
 NAMESPACES = "('public', 'Other')"
 SYSTEM_NAMESPACES = ("pg_catalog", "information_schema", "pg_toast")
 SYSTEM_COLUMNS = ("cmax", "cmin", "ctid", "tableoid", "xmax", "xmin")
+# PostgreSQL lacks the first two. The last has a column of the type pg_lsn, which is text in Lightcone.
+UNCOMPARED = ("lightcone_", "pg_stat_statements", "pg_subscription")
 
 Pair = tuple[Database, Database]
 
@@ -89,6 +91,7 @@ def rows(database: Database, text: str) -> list[dict]:
             r"\df initcap",
         ),
         *(
+            r"\dd",
             r"\dm",
             r"\dD",
             r"\dp",
@@ -220,9 +223,10 @@ def test_each_system_relation_has_the_same_columns_and_can_be_read(
         ).fetchall()
         assert len(names) > 60
         for (name,) in names:
-            assert description(ours, f"TABLE {name}") == description(
-                theirs, f"TABLE {name}"
-            )
+            if not name.startswith(UNCOMPARED):
+                assert description(ours, f"TABLE {name}") == description(
+                    theirs, f"TABLE {name}"
+                )
             for is_binary in (False, True):
                 ours.execute(f"TABLE {name}", binary=is_binary).fetchall()
 
@@ -291,6 +295,7 @@ def test_types_are_described_the_same(servers: Pair) -> None:
             "pg_constraint.oid",
             "pg_constraint.confrelid",
             "pg_description.objoid",
+            "pg_depend.objid",
             "pg_type.oid",
             "pg_enum.enumtypid",
         ),

@@ -40,6 +40,7 @@ impl<'a> Budget<'a> {
             (_, "," | ")" | "]") => 0,
             (_, ";" | "select" | "table" | "values") => 1024,
             (Kind::Word(_) | Kind::QuotedName(_), text) if text != "null" => 256,
+            (Kind::String(_), _) | (_, "(") => 160,
             _ => 112,
         })
     }

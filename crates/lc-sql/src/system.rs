@@ -11,15 +11,21 @@ macro_rules! row {
     }};
 }
 
+mod acl;
 mod built_in;
 mod cluster;
 mod definition;
 mod deparse;
+mod dependencies;
 mod functions;
 mod information_schema;
 mod names;
+mod privileges;
+mod regions;
 mod relations;
 mod scan;
+mod sizes;
+mod statements;
 mod types;
 
 use std::sync::{Arc, LazyLock};
@@ -27,7 +33,7 @@ use std::sync::{Arc, LazyLock};
 use lc_sql_types::{Type, Value};
 
 use crate::schema::{Column, Expression, Header, Oid, View};
-pub(crate) use functions::ROUTINES;
+pub(crate) use functions::{NAME_BYTE, ROUTINES};
 pub(crate) use names::{reg_input, reg_output};
 use scan::{Key, Source};
 
@@ -41,6 +47,7 @@ const SYSTEM_OWNER: &str = "default";
 pub(crate) struct SystemTable {
     pub oid: Oid,
     pub name: &'static str,
+    /// Those of a table end with the hidden `tableoid`.
     pub columns: Vec<(&'static str, Type)>,
     /// The positions of the columns with a fast lookup, the most selective first.
     pub keys: Vec<usize>,
@@ -72,7 +79,7 @@ fn table_named(name: &str) -> Option<&'static SystemTable> {
 impl SystemTable {
     fn declare(text: &'static str) -> Option<SystemTable> {
         let mut words = text.split_whitespace();
-        let (namespace, name, oid) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
+        let (namespace, name, oid) = (words.next()?, words.next()?, words.next()?.parse::<Oid>().ok()?);
         let is_view = words.next()? == "view";
         let (mut columns, mut described, mut blank) = (Vec::new(), Vec::new(), Vec::new());
         for (word, id) in words.zip(1..) {
@@ -82,6 +89,10 @@ impl SystemTable {
             described.push(Column { not_null, ..Column::new(id, name, ty, -1) });
             blank.push(if not_null { zero(ty) } else { Value::Null });
         }
+        if !is_view {
+            columns.push(("tableoid", Type::OID));
+            blank.push(Value::from(oid));
+        }
         let source = source(name);
         let keys = source.keys().iter().map(|(key, _)| columns.iter().position(|(name, _)| name == key));
         let keys = keys.collect::<Option<_>>()?;
@@ -90,6 +101,7 @@ impl SystemTable {
             namespace: NAMESPACES.iter().find(|(_, name)| *name == namespace)?.0,
             name: name.to_owned(),
             owner: SYSTEM_OWNER.to_owned(),
+            grant_id: 0,
             comment: None,
         };
         let query = Expression { sql: String::new(), columns: Vec::new(), objects: Vec::new() };
@@ -123,7 +135,7 @@ fn source(table: &str) -> Source {
         }
         "pg_sequence" => Relations(relations::sequence, &[("seqrelid", Oid)]),
         "pg_rewrite" => Relations(relations::rule, &[("ev_class", Oid)]),
-        "pg_depend" => Relations(relations::dependencies, &[]),
+        "pg_depend" => Source::Objects(dependencies::of_object, &[("objid", Key::Dependent)]),
         "pg_description" => Source::Objects(relations::comments, &[("objoid", Part)]),
         "pg_tables" => Relations(relations::table_summary, &[("tablename", Name)]),
         "pg_views" => Relations(relations::view_summary, &[("viewname", Name)]),
@@ -142,6 +154,7 @@ fn source(table: &str) -> Source {
         "pg_proc" => Other(built_in::procedures),
         "pg_tablespace" => Other(built_in::tablespaces),
         "pg_timezone_names" => Other(built_in::time_zones),
+        "pg_auth_members" => Other(privileges::members),
         "pg_database" => Other(cluster::databases),
         "pg_db_role_setting" => Other(cluster::database_settings),
         "pg_locks" => Other(cluster::locks),
@@ -149,7 +162,12 @@ fn source(table: &str) -> Source {
         "pg_roles" => Other(cluster::roles),
         "pg_settings" => Other(cluster::settings),
         "pg_stat_activity" => Other(cluster::activity),
+        "pg_stat_statements" => Other(statements::statistics),
         "pg_user" => Other(cluster::users),
+        "lightcone_database" => Other(regions::database),
+        "lightcone_regions" => Other(regions::regions),
+        "lightcone_super_regions" => Other(regions::super_regions),
+        "lightcone_tables" => Relations(regions::table, TABLE_NAME),
         "check_constraints" => Tables(standard::checks, &[]),
         "columns" => Relations(standard::columns, TABLE_NAME),
         "constraint_column_usage" => Tables(standard::constraint_columns, &[]),
@@ -159,6 +177,7 @@ fn source(table: &str) -> Source {
         "schemata" => Other(standard::schemata),
         "sequences" => Relations(standard::sequence, &[("sequence_name", Name)]),
         "table_constraints" => Tables(standard::constraints, TABLE_NAME),
+        "table_privileges" => Other(privileges::table_privileges),
         "tables" => Relations(standard::table, TABLE_NAME),
         "views" => Relations(standard::view, TABLE_NAME),
         _ => Source::Empty,

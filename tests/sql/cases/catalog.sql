@@ -97,5 +97,13 @@ SELECT * FROM pg_get_keywords() WHERE catcode <> 'U';
 SELECT DISTINCT routine_schema, routine_name, routine_type, data_type FROM information_schema.routines
     WHERE routine_name IN ('md5', 'count', 'string_to_array') OR routine_schema = 'public';
 SELECT has_schema_privilege('nobody', 'public', 'usage');
--- refused
 SELECT has_schema_privilege('pg_database_owner', 'public', 'usage');
+
+-- What pg_dump uses.
+SELECT tableoid, a.tableoid::regclass, amname FROM pg_am a WHERE oid = 2;
+SELECT a.tableoid, b.tableoid FROM pg_am a LEFT JOIN pg_language b ON false WHERE a.oid = 2;
+SELECT count(*) FROM pg_am NATURAL JOIN (SELECT 0::oid AS tableoid) t WHERE oid = 2;
+SELECT n[-1], n[0], n[1], n[3], n[63], n[64], n[NULL] FROM (SELECT '_é'::name) t (n);
+SELECT kind, acldefault(kind, 6171) FROM unnest('{c,d,f,l,n,p,r,s,t,F,L,S,T}'::"char"[]) kind;
+SELECT * FROM pg_options_to_table('{a=b=c,d,e=}');
+SELECT pg_get_expr('ROW(1)', 0);

@@ -82,3 +82,4 @@ SELECT timestamptz '2024-01-01 00:00Z', current_setting('TimeZone');
 SET IntervalStyle = iso_8601;
 
 SELECT interval '0', interval '1-2 3 4:05:06.7', interval '-0.5 s', interval '-1 day';
+SELECT '2024-01-01 10:00'::interval;

@@ -165,6 +165,10 @@ pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
     class.map_or(0, |(.., oids)| oids[usize::from(index.hash)])
 }
 
+pub(super) fn is_operator_class(oid: Oid) -> bool {
+    CLASSES.iter().any(|(.., oids)| oids.contains(&oid))
+}
+
 pub(super) fn operator_classes(rows: &mut Rows) -> Result<()> {
     for &(name, ty, is_default, oids) in CLASSES {
         for (oid, method) in oids.into_iter().zip([BTREE, HASH]) {

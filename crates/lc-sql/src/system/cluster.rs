@@ -1,6 +1,6 @@
 //! The catalogs of databases, roles and sessions.
 
-use lc_sql_txn::{LockMode, LockName};
+use lc_sql_txn::{LockMode, LockName, Partition};
 use lc_sql_types::{Result, Value};
 
 use super::built_in::TABLESPACE;
@@ -109,6 +109,7 @@ pub(super) fn locks(rows: &mut Rows) -> Result<()> {
         let (relation, key) = match lock.name {
             LockName::Object(oid) => (Some(oid), None),
             LockName::Key(id, _) => {
+                let id = id.in_partition(Partition::MAIN);
                 (all_relations(&rows.cx.schema).find(|&it| storage(it) == Some(id)).map(|it| it.oid()), None)
             }
             LockName::Advisory { key, is_pair } => {

@@ -7,9 +7,10 @@ mod call;
 mod expr;
 mod query;
 mod source;
+mod stored;
 
 use lc_sql_syntax::ast::{Expr, Literal};
-use lc_sql_syntax::{parse_query, quote_ident};
+use lc_sql_syntax::{parse_query_within, quote_ident};
 use lc_sql_types::{Result, SqlState, Type, Value, common_type};
 
 use super::names;
@@ -43,6 +44,8 @@ struct Term {
     ty: Type,
     typmod: i32,
     form: Form,
+    /// A column that `*` leaves out.
+    hidden: bool,
 }
 
 /// Determines where a term needs parentheses.
@@ -67,7 +70,7 @@ enum Form {
 
 impl Term {
     fn new(text: impl Into<String>, ty: Type, form: Form) -> Term {
-        Term { text: text.into(), ty, typmod: -1, form }
+        Term { text: text.into(), ty, typmod: -1, form, hidden: false }
     }
 
     fn is_closed(&self) -> bool {
@@ -87,9 +90,11 @@ pub(super) fn view(cx: &Context, oid: Oid, pretty: bool) -> Result<Option<String
     let names = Vec::from_iter(view.columns.iter().map(|column| column.name.clone()));
     let types = Vec::from_iter(view.columns.iter().map(|column| column.ty));
     let output = query::Output { names: &names, is_named: true, types: Some(&types) };
-    match Printer::new(cx, Some(view), pretty).query(&parse_query(&view.query.sql)?, output) {
+    let mut printer = Printer::new(cx, Some(view), pretty);
+    let query = parse_query_within(&view.query.sql, &mut |bytes| printer.memory.grow(bytes))?;
+    match printer.query(&query, output) {
         Ok((text, _)) => Ok(Some(finish(&text) + ";")),
-        Err(error) if error.state == SqlState::FEATURE_NOT_SUPPORTED => Ok(Some(format!(" {};", view.query.sql))),
+        Err(error) if error.state == SqlState::FEATURE_NOT_SUPPORTED => Ok(Some(stored::definition(cx, view, query))),
         Err(error) => Err(error),
     }
 }
@@ -174,7 +179,7 @@ impl<'a> Printer<'a> {
             (Some(text), _) => (Literal::String(text).to_string(), false),
         };
         let text = if is_evident { text } else { format!("{text}::{}", names::type_name(self.cx, ty, Some(typmod))) };
-        Term { text, ty, typmod, form: Form::Constant }
+        Term { typmod, ..Term::new(text, ty, Form::Constant) }
     }
 
     fn cast(&self, term: Term, ty: Type, typmod: i32) -> Term {
@@ -192,7 +197,7 @@ impl<'a> Printer<'a> {
         } else {
             Form::Open
         };
-        Term { text: format!("{operand}::{}", names::type_name(self.cx, ty, Some(typmod))), ty, typmod, form }
+        Term { typmod, ..Term::new(format!("{operand}::{}", names::type_name(self.cx, ty, Some(typmod))), ty, form) }
     }
 
     /// Shows an implicit cast.

@@ -1,12 +1,12 @@
 //! The functions that read the catalog.
 
 use lc_sql_syntax::parse_name;
-use lc_sql_txn::{Direction, KeyRange, LockMode, Scan};
+use lc_sql_txn::LockMode;
 use lc_sql_types::{Error, Result, SqlState, Type, Value, bail};
 
 use super::cluster::UTF8;
 use super::scan::{all_relations, array};
-use super::{built_in, cluster, definition, deparse, names, relations, table_named, types};
+use super::{acl, built_in, cluster, definition, deparse, names, privileges, relations, sizes, table_named, types};
 use crate::context::Context;
 use crate::routine::Routine;
 use crate::schema::{Object, Oid, Relation};
@@ -47,6 +47,7 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
         Ok(cluster::role_name(cx, oid).unwrap_or_else(|| format!("unknown (OID={oid})")).into())
     };
     pg_get_function_sqlbody (OID) -> TEXT = no_such_object;
+    pg_opfamily_is_visible (OID) -> BOOL = no_such_object;
     pg_get_partkeydef (OID) -> TEXT = no_such_object;
     pg_get_statisticsobjdef_columns (OID) -> TEXT = no_such_object;
     pg_get_triggerdef (OID) | (OID, BOOL) -> TEXT = no_such_object;
@@ -73,6 +74,7 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_collation_is_visible (OID) -> BOOL = |cx, args| {
         Ok(names::reg_output(cx, Type::REGCOLLATION, oid(args)?)?.map(|_| true).into())
     };
+    pg_opclass_is_visible (OID) -> BOOL = |_, args| Ok(built_in::is_operator_class(oid(args)?).then_some(true).into());
     pg_operator_is_visible (OID) -> BOOL = |_, args| {
         Ok(lc_sql_types::operators().nth(oid(args)?.wrapping_sub(1) as usize).map(|_| true).into())
     };
@@ -84,24 +86,18 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     to_regrole (TEXT) -> REGROLE = |cx, args| find(cx, Type::REGROLE, args);
     to_regtype (TEXT) -> REGTYPE = |cx, args| find(cx, Type::REGTYPE, args);
 
-    has_table_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, ["select", "insert update delete truncate references trigger"], has_relation)
-    };
-    has_any_column_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, ["select", "insert update references"], has_relation)
-    };
-    has_sequence_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, ["select", "usage update"], has_relation)
-    };
-    has_schema_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL = |cx, args| {
-        privilege(cx, args, ["usage", "create"], |cx, namespace| match namespace {
-            Value::Int(oid) => Ok(names::namespace_name(&cx.schema, *oid as Oid).is_some()),
-            name => names::namespace_oid(&cx.schema, name.as_str()?).map(|_| true),
-        })
-    };
+    acldefault (CHAR, OID) -> [ACLITEM] = acl::default_list;
+    has_table_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+        privileges::of_table;
+    has_any_column_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+        privileges::of_column;
+    has_sequence_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+        privileges::of_sequence;
+    has_schema_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+        privileges::of_schema;
     has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
-        database_privilege;
-    pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT) -> BOOL = has_role;
+        privileges::of_database;
+    pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT) -> BOOL = privileges::has_role;
 
     pg_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
     pg_table_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
@@ -109,14 +105,14 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_total_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, true);
     pg_database_size (NAME) | (OID) -> INT8 = |cx, args| {
         let is_current = database(cx, &args[0])? == Some(cx.session.database.oid);
-        Ok(is_current.then(|| estimate_bytes(cx, all_relations(&cx.schema))).transpose()?.into())
+        Ok(is_current.then(|| sizes::bytes(cx, all_relations(&cx.schema))).transpose()?.into())
     };
     pg_tablespace_location (OID) -> TEXT = |_, args| Ok((oid(args)? == built_in::TABLESPACE).then_some("").into());
     pg_relation_is_publishable (REGCLASS) -> BOOL = |cx, args| {
         Ok(relation(cx, &args[0])?.map(|relation| matches!(relation, Relation::Table(_))).into())
     };
     pg_sequence_last_value (REGCLASS) -> INT8 = |cx, args| match cx.schema.sequence(oid(args)?) {
-        Some(sequence) => relations::last_value(cx.txn, sequence),
+        Some(sequence) => relations::last_value(cx, sequence),
         None => bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a sequence", args[0].to_text(Type::REGCLASS, cx)?),
     };
     pg_blocking_pids (INT4) -> [INT4] = blocking_sessions;
@@ -128,6 +124,13 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     ..Routine::new("format_type", &[Type::OID, Type::INT4], Type::TEXT, format_type).lax()
 };
 
+/// The subscript of a `name`, which counts bytes from 0.
+pub(crate) static NAME_BYTE: Routine = Routine::new("name_byte", &[Type::NAME, Type::INT4], Type::CHAR, |cx, args| {
+    let position @ 0..64 = args[1].as_int()? else { return Ok(Value::Null) };
+    let byte = args[0].as_str()?.as_bytes().get(position as usize).unwrap_or(&0);
+    Value::from_text_with(&format!("\\{byte:03o}"), Type::CHAR, -1, cx)
+});
+
 /// The first argument.
 fn oid(args: &[Value]) -> Result<Oid> {
     Ok(args[0].as_int()? as Oid)
@@ -138,18 +141,14 @@ fn is_pretty(args: &[Value]) -> bool {
 }
 
 /// An unknown oid gives None, but an unknown name is an error.
-fn relation<'a>(cx: &'a Context, wanted: &Value) -> Result<Option<Relation<'a>>> {
+pub(super) fn relation<'a>(cx: &'a Context, wanted: &Value) -> Result<Option<Relation<'a>>> {
     match wanted {
         Value::Int(oid) => Ok(names::relation(&cx.schema, *oid as Oid)),
         name => names::relation_named(cx, &parse_name(name.as_str()?)?).map(Some),
     }
 }
 
-fn has_relation(cx: &Context, wanted: &Value) -> Result<bool> {
-    Ok(relation(cx, wanted)?.is_some())
-}
-
-fn database(cx: &Context, wanted: &Value) -> Result<Option<Oid>> {
+pub(super) fn database(cx: &Context, wanted: &Value) -> Result<Option<Oid>> {
     let found =
         cx.session.host.databases().into_iter().find(|it| [it.oid.into(), Value::text(&*it.name)].contains(wanted));
     match (found, wanted) {
@@ -198,7 +197,7 @@ fn comment(cx: &Context, object: &Value, catalog: Option<&str>, column: &Value) 
     let catalog = catalog.map(|name| Value::from(table_named(name).map(|table| table.oid)));
     let comments = table_named("pg_description").ok_or_else(|| Error::internal("pg_description is missing"))?;
     let found = comments.rows(cx, Some((0, object)))?.into_iter().find_map(|row| {
-        let [_, class, part, text] = <[Value; 4]>::try_from(row).ok()?;
+        let [_, class, part, text, _] = <[Value; 5]>::try_from(row).ok()?;
         (part == *column && catalog.as_ref().is_none_or(|catalog| *catalog == class)).then_some(text)
     });
     Ok(found.into())
@@ -237,90 +236,13 @@ fn find(cx: &Context, ty: Type, args: &[Value]) -> Result<Value> {
     }
 }
 
-/// The arguments are an optional user, an object and privileges, of which one suffices. Rights are those of the ACL, and
-/// apply to a whole database. `kinds` lists the privileges of every user who can connect, and those of writers.
-fn privilege(
-    cx: &Context,
-    args: &[Value],
-    kinds: [&str; 2],
-    exists: fn(&Context, &Value) -> Result<bool>,
-) -> Result<Value> {
-    let user = if let [user, _, _] = args { user.as_str()? } else { &cx.session.user };
-    let is_superuser = is_superuser(cx, user)?;
-    if !is_superuser && user != cx.session.user {
-        return Err(Error::unsupported("testing the privileges of another user"));
-    }
-    let exists = exists(cx, &args[args.len() - 2])?;
-    let may_write = cx.session.host.may_write();
-    let is_held = |(kind, grants): (usize, bool)| is_superuser || !grants && (kind == 0 || may_write);
-    let wanted = privileges(&args[args.len() - 1], &kinds)?;
-    Ok(exists.then(|| wanted.into_iter().any(is_held)).into())
-}
-
-/// For each name in the list, its position in `kinds`, and whether the right to grant it is meant.
-fn privileges(list: &Value, kinds: &[&str]) -> Result<Vec<(usize, bool)>> {
-    let parse = |written: &str| {
-        let name = written.to_ascii_lowercase();
-        let granted = name.strip_suffix(" with grant option");
-        match kinds.iter().position(|kind| kind.split(' ').any(|known| known == granted.unwrap_or(&name))) {
-            Some(kind) => Ok((kind, granted.is_some())),
-            None => bail!(INVALID_PARAMETER_VALUE, "unrecognized privilege type: \"{written}\""),
-        }
-    };
-    list.as_str()?.split(',').map(str::trim).map(parse).collect()
-}
-
-fn is_superuser(cx: &Context, user: &str) -> Result<bool> {
-    if user != "public" && user != cx.session.user {
-        names::role_oid(cx, user)?;
-    }
-    Ok(cluster::all_roles(cx).iter().any(|role| role.name == user && role.is_superuser))
-}
-
-fn database_privilege(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    let is_other = database(cx, &args[args.len() - 2])?.is_some_and(|oid| oid != cx.session.database.oid);
-    if is_other && !is_superuser(cx, &cx.session.user)? {
-        // The session knows only its rights on its own database.
-        return Ok(Value::Null);
-    }
-    privilege(cx, args, ["connect", "create temp temporary"], |cx, wanted| Ok(database(cx, wanted)?.is_some()))
-}
-
-fn has_role(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    privileges(&args[args.len() - 1], &["member usage"])?;
-    let name = if let [user, _, _] = args { user.as_str()? } else { &cx.session.user };
-    let role = match &args[args.len() - 2] {
-        Value::Int(oid) => *oid as Oid,
-        role => names::role_oid(cx, role.as_str()?)?,
-    };
-    Ok((names::role_oid(cx, name)? == role || is_superuser(cx, name)?).into())
-}
-
 fn size(cx: &Context, wanted: &Value, with_itself: bool, with_indexes: bool) -> Result<Value> {
     let Some(relation) = relation(cx, wanted)? else { return Ok(Value::Null) };
     let mut parts = Vec::from_iter(with_itself.then_some(relation));
     if with_indexes && let Relation::Table(table) = relation {
         parts.extend(table.indexes.iter().map(|index| Relation::Index(table, index)));
     }
-    estimate_bytes(cx, parts.into_iter()).map(Value::from)
-}
-
-/// Extrapolates from the first rows of each relation.
-fn estimate_bytes<'a>(cx: &Context, relations: impl Iterator<Item = Relation<'a>>) -> Result<i64> {
-    let mut total = 0;
-    for storage in relations.filter_map(relations::storage) {
-        cx.check_interrupts()?;
-        let mut scan = Scan::new(&cx.snapshot, storage, KeyRange::all(), Direction::Forward);
-        let (mut sampled, mut bytes) = (0, 0);
-        while sampled < 100
-            && let Some((key, value)) = scan.next(cx.txn)?
-        {
-            sampled += 1;
-            bytes += (key.len() + value.len()) as u64;
-        }
-        total += bytes.div_ceil(sampled.max(1)) * cx.txn.count(storage)?.max(sampled);
-    }
-    Ok(total as i64)
+    sizes::bytes(cx, parts).map(Value::from)
 }
 
 fn blocking_sessions(cx: &mut Context, args: &[Value]) -> Result<Value> {

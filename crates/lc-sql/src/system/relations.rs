@@ -3,21 +3,23 @@
 use std::borrow::Cow;
 
 use lc_sql_syntax::parse_expr;
-use lc_sql_txn::{StorageId, Transaction};
+use lc_sql_txn::StorageId;
 use lc_sql_types::{FIRST_USER_OID, Result, Type, Value};
 
 use super::scan::{Rows, array, vector};
-use super::{built_in, definition, deparse, names, table_named, types};
+use super::{built_in, definition, deparse, names, privileges, sizes, table_named, types};
+use crate::access::{self, Privileges};
+use crate::context::Context;
 use crate::schema::{
     Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Index, IndexKey, KeySource, Object, Oid, Relation,
     Schema, Sequence, Table,
 };
 
-const PG_TYPE: Oid = 1247;
-const PG_CLASS: Oid = 1259;
-const PG_CONSTRAINT: Oid = 2606;
-const PG_NAMESPACE: Oid = 2615;
-const PG_REWRITE: Oid = 2618;
+pub(super) const PG_TYPE: Oid = 1247;
+pub(super) const PG_CLASS: Oid = 1259;
+pub(super) const PG_CONSTRAINT: Oid = 2606;
+pub(super) const PG_NAMESPACE: Oid = 2615;
+const COLUMN_ID_BITS: u32 = 11;
 
 /// `relkind`.
 pub(super) fn kind(relation: Relation) -> &'static str {
@@ -104,7 +106,7 @@ pub(super) fn is_identity(schema: &Schema, sequence: &Sequence) -> bool {
 
 pub(super) fn namespaces(rows: &mut Rows) -> Result<()> {
     for (oid, name, owner) in names::namespaces(&rows.cx.schema) {
-        row! { rows; oid: oid, nspname: name, nspowner: rows.role(owner) }
+        row! { rows; oid: oid, nspname: name, nspowner: rows.role(owner), nspacl: privileges::acl(rows.cx, oid) }
     }
     Ok(())
 }
@@ -119,7 +121,7 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         Relation::View(view) => (None, 0, view.columns.len(), &[]),
         Relation::Sequence(_) => (None, 0, SEQUENCE_COLUMNS.len(), &[]),
     };
-    let count = table.map(|table| rows.cx.txn.count(table.storage)).transpose()?;
+    let count = table.map(|table| sizes::row_count(rows.cx, table)).transpose()?;
     let checks =
         table.iter().flat_map(|table| &table.constraints).filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
     row! { rows;
@@ -131,7 +133,7 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         relpersistence: if is_temporary(schema, relation.namespace()) { "t" } else { "p" },
         relkind: kind, relnatts: width as i16, relchecks: checks.count() as i16, relhasrules: kind == "v",
         relhastriggers: table.is_some_and(|table| has_triggers(schema, table)), relispopulated: true,
-        relreplident: table.map_or("n", |_| "d"),
+        relreplident: table.map_or("n", |_| "d"), relacl: privileges::acl(rows.cx, relation.oid()),
         reloptions: (!options.is_empty()).then(|| array(options.iter().map(String::as_str))),
     }
     Ok(())
@@ -168,12 +170,21 @@ pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
     Ok(())
 }
 
+/// Defaults have no oids of their own.
+pub(super) fn default_oid(table: &Table, column: ColumnId) -> Oid {
+    table.oid << COLUMN_ID_BITS | Oid::from(column)
+}
+
+/// The tables that can have a default with this oid, which lacks the top bits of theirs.
+pub(super) fn tables_of_default(schema: &Schema, oid: Oid) -> impl Iterator<Item = Oid> {
+    let last = schema.objects().last().map_or(0, |object| object.header().oid);
+    (oid >> COLUMN_ID_BITS..=last).step_by(1 << (Oid::BITS - COLUMN_ID_BITS))
+}
+
 pub(super) fn defaults(rows: &mut Rows, table: &Table) -> Result<()> {
     for column in &table.columns {
         if let Some(tree) = definition::default_tree(rows.cx, column)? {
-            // Defaults have no oids of their own. A column's id has at most 11 bits.
-            let oid = table.oid.rotate_left(11) ^ Oid::from(column.id);
-            row! { rows; oid: oid, adrelid: table.oid, adnum: i32::from(column.id), adbin: tree }
+            row! { rows; oid: default_oid(table, column.id), adrelid: table.oid, adnum: i32::from(column.id), adbin: tree }
         }
     }
     Ok(())
@@ -240,48 +251,6 @@ pub(super) fn rule(rows: &mut Rows, relation: Relation) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn dependencies(rows: &mut Rows, relation: Relation) -> Result<()> {
-    let (schema, oid) = (&rows.cx.schema, relation.oid());
-    let mut add = |(class, oid): (Oid, Oid), (on_class, on, column): (Oid, Oid, ColumnId), kind: &str| {
-        row! { rows;
-            classid: class, objid: oid, refclassid: on_class, refobjid: on, refobjsubid: i32::from(column),
-            deptype: kind,
-        }
-        Ok(())
-    };
-    match relation {
-        Relation::Index(table, index) => {
-            return match table.constraint_of(oid) {
-                Some(constraint) => add((PG_CLASS, oid), (PG_CONSTRAINT, constraint.oid, 0), "i"),
-                None => index.columns().try_for_each(|id| add((PG_CLASS, oid), (PG_CLASS, table.oid, id), "a")),
-            };
-        }
-        Relation::Table(table) => {
-            for constraint in &table.constraints {
-                for id in constraint_columns(table, constraint) {
-                    add((PG_CONSTRAINT, constraint.oid), (PG_CLASS, oid, id), "a")?;
-                }
-            }
-            for (constraint, key) in table.foreign_keys() {
-                for &id in &key.parent_columns {
-                    add((PG_CONSTRAINT, constraint.oid), (PG_CLASS, key.parent, id), "n")?;
-                }
-            }
-        }
-        Relation::View(view) => {
-            for source in view.sources.iter().filter(|source| source.used) {
-                add((PG_REWRITE, oid), (PG_CLASS, source.relation, source.id), "n")?;
-            }
-        }
-        Relation::Sequence(sequence) => {
-            if let Some((table, id)) = sequence.owned_by {
-                add((PG_CLASS, oid), (PG_CLASS, table, id), if is_identity(schema, sequence) { "i" } else { "a" })?;
-            }
-        }
-    }
-    if oid < FIRST_USER_OID { Ok(()) } else { add((PG_CLASS, oid), (PG_NAMESPACE, relation.namespace(), 0), "n") }
-}
-
 pub(super) fn comments(rows: &mut Rows, object: &Object) -> Result<()> {
     let mut add = |oid: Oid, class: Oid, column: ColumnId, comment: &Option<String>| {
         if let Some(text) = comment {
@@ -333,9 +302,12 @@ pub(super) fn index_summary(rows: &mut Rows, table: &Table) -> Result<()> {
     Ok(())
 }
 
-/// NULL until the sequence has been used.
-pub(super) fn last_value(txn: &Transaction, sequence: &Sequence) -> Result<Value> {
-    let state = crate::sequence::state(txn, sequence)?;
+/// NULL until the sequence has been used, and for a user who may not read it.
+pub(super) fn last_value(cx: &Context, sequence: &Sequence) -> Result<Value> {
+    if !access::holds(cx, sequence.oid, Privileges::SELECT | Privileges::USAGE) {
+        return Ok(Value::Null);
+    }
+    let state = crate::sequence::state(cx.txn, sequence)?;
     Ok(state.is_called.then_some(state.value).into())
 }
 
@@ -345,7 +317,7 @@ pub(super) fn sequence_summary(rows: &mut Rows, relation: Relation) -> Result<()
         schemaname: rows.namespace(sequence.namespace), sequencename: &*sequence.name, sequenceowner: &*sequence.owner,
         data_type: sequence.ty.oid(), start_value: sequence.start, min_value: sequence.min, max_value: sequence.max,
         increment_by: sequence.increment, cycle: sequence.cycle, cache_size: sequence.cache,
-        last_value: last_value(rows.cx.txn, sequence)?,
+        last_value: last_value(rows.cx, sequence)?,
     }
     Ok(())
 }
@@ -353,7 +325,7 @@ pub(super) fn sequence_summary(rows: &mut Rows, relation: Relation) -> Result<()
 pub(super) fn statistics(rows: &mut Rows, table: &Table) -> Result<()> {
     row! { rows;
         relid: table.oid, schemaname: rows.namespace(table.namespace), relname: &*table.name,
-        n_live_tup: rows.cx.txn.count(table.storage)? as i64, n_dead_tup: 0,
+        n_live_tup: sizes::row_count(rows.cx, table)?, n_dead_tup: 0,
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::mem;
 
 use lc_sql_types::{Error, Result, Type, Value};
 
-use super::{SystemTable, TABLES, cluster, names, table_named, types};
+use super::{SystemTable, TABLES, cluster, names, relations, table_named, types};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Object, Oid, Relation, Schema, Table};
@@ -33,6 +33,8 @@ pub(super) enum Key {
     Name,
     /// The oid of an object, or of one of its indexes or constraints.
     Part,
+    /// Like `Part`, or the oid of an array type or a default.
+    Dependent,
     /// The oid of the table that a foreign key refers to.
     Referenced,
 }
@@ -145,6 +147,10 @@ fn candidates(schema: &Schema, key: Key, value: &Value) -> Option<BTreeSet<Oid>>
             let table = schema.constraint(oid).map(|(table, _)| table.oid);
             [table.or_else(|| Some(schema.relation(oid)?.header().oid)).unwrap_or(oid)].into()
         }
+        Key::Dependent => {
+            let others = relations::tables_of_default(schema, oid).chain(oid.checked_sub(1));
+            candidates(schema, Key::Part, value)?.into_iter().chain(others).collect()
+        }
         Key::Referenced if oid == 0 => return None,
         Key::Referenced => schema.references_to(oid).map(|(child, ..)| child.oid).collect(),
         Key::Name => {
@@ -161,7 +167,7 @@ pub(super) fn all_relations(schema: &Schema) -> impl Iterator<Item = Relation<'_
             Object::Table(table) => (Some(Relation::Table(table)), Some(table)),
             Object::View(view) => (Some(Relation::View(view)), None),
             Object::Sequence(sequence) => (Some(Relation::Sequence(sequence)), None),
-            Object::Namespace(_) | Object::Enum(_) => (None, None),
+            Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) => (None, None),
         };
         let indexes =
             table.into_iter().flat_map(|table| table.indexes.iter().map(|index| Relation::Index(table, index)));

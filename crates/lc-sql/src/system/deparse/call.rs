@@ -35,6 +35,9 @@ impl Printer<'_> {
             }
         }
         let mut args = Vec::from_iter(args.into_iter().zip(types).map(|(arg, ty)| self.coerce(arg, ty)));
+        if let Some(text) = self.portable_form(name, &args) {
+            return Ok(Term::new(text, ty, Form::Call));
+        }
         for (arg, name) in args.iter_mut().rev().zip(call.arg_names.iter().rev()) {
             arg.text = format!("{} => {}", quote_ident(name), arg.text);
         }
@@ -71,6 +74,22 @@ impl Printer<'_> {
             text += &format!(" OVER {}", self.window(window)?);
         }
         Ok(Term::new(text, ty, Form::Call))
+    }
+
+    /// The functions about regions, in terms that PostgreSQL has too. They are for `pg_dump`, which asks for text that
+    /// works anywhere by emptying the search path.
+    fn portable_form(&self, name: &str, args: &[Term]) -> Option<String> {
+        match (name, args) {
+            _ if !self.cx.session.search_path().is_empty() => None,
+            ("gateway_region", []) => Some("current_setting('lightcone.gateway_region'::text, true)".to_owned()),
+            ("default_to_database_primary_region", [region]) => {
+                let own = self.cx.schema.regions()?;
+                let names = Vec::from_iter(own.regions.iter().map(|it| &*it.name)).join("|");
+                let [pattern, primary] = [format!("^({names})$"), own.primary.clone()].map(Literal::String);
+                Some(format!("COALESCE(\"substring\"({}, {pattern}::text), {primary}::text)", region.text))
+            }
+            _ => None,
+        }
     }
 
     /// Restores the forms that the parser has turned into qualified calls.

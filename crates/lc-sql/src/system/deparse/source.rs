@@ -1,6 +1,6 @@
 //! The `FROM` clause, and the columns that it makes visible.
 //!
-//! A few rare forms fail with 0A000, and the view is then shown as it is stored.
+//! A few rare forms fail with 0A000, and stored.rs then prints the view.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -40,13 +40,18 @@ struct Range {
 }
 
 pub(super) fn column_term(column: &Column) -> Term {
-    Term { typmod: column.typmod, ..Term::new(quote_ident(&column.name), column.ty, Form::Column(column.name.clone())) }
+    Term {
+        typmod: column.typmod,
+        hidden: column.hidden,
+        ..Term::new(quote_ident(&column.name), column.ty, Form::Column(column.name.clone()))
+    }
 }
 
 /// The columns as their reader sees them, with new names for the first ones.
 pub(super) fn renamed(columns: Columns, names: &[String]) -> Columns {
+    let mut names = names.iter().peekable();
     let columns =
-        columns.into_iter().enumerate().map(|(i, (name, term))| (names.get(i).cloned().unwrap_or(name), term));
+        columns.into_iter().map(|(name, term)| (names.next_if(|_| !term.hidden).cloned().unwrap_or(name), term));
     columns
         .map(|(name, term)| (name.clone(), Term { text: quote_ident(&name).into(), form: Form::Column(name), ..term }))
         .collect()
@@ -81,15 +86,20 @@ impl Printer<'_> {
             [table @ .., name] => named(&self.range(table)?.columns, name),
             [] => None,
         };
-        found.cloned().map_or_else(|| self.whole_row(parts), Ok)
+        found.map_or_else(|| self.whole_row(parts), |term| Ok(Term { hidden: false, ..term.clone() }))
     }
 
     pub(super) fn whole_row(&self, parts: &[String]) -> Result<Term> {
-        Ok(Term::new(format!("{}.*", quote_ident(&self.range(parts)?.shown)), Type::RECORD, Form::Closed))
+        let range = self.range(parts)?;
+        if range.columns.iter().any(|(_, term)| term.hidden) {
+            return Err(Error::unsupported("printing a whole row with hidden columns"));
+        }
+        Ok(Term::new(format!("{}.*", quote_ident(&range.shown)), Type::RECORD, Form::Closed))
     }
 
     pub(super) fn star(&self, parts: &[String]) -> Result<Columns> {
-        Ok(if parts.is_empty() { &self.scope.columns } else { &self.range(parts)?.columns }.clone())
+        let all = if parts.is_empty() { &self.scope.columns } else { &self.range(parts)?.columns };
+        Ok(all.iter().filter(|(_, term)| !term.hidden).cloned().collect())
     }
 
     /// A query names all its ranges before its subqueries name theirs.
@@ -221,8 +231,9 @@ impl Printer<'_> {
     /// Merges the named columns of both sides, or all that they share. Returns the join's condition.
     fn merge(&mut self, kind: JoinKind, left_width: usize, names: Option<&[String]>) -> Result<String> {
         let (right, left) = (self.scope.columns.split_off(left_width), mem::take(&mut self.scope.columns));
-        let shared =
-            Vec::from_iter(left.iter().map(|(name, _)| name).filter(|name| named(&right, name).is_some()).cloned());
+        let is_shared =
+            |name: &&String| [&left, &right].iter().all(|side| named(side, name).is_some_and(|it| !it.hidden));
+        let shared = Vec::from_iter(left.iter().map(|(name, _)| name).filter(is_shared).cloned());
         let names = names.unwrap_or(&shared);
         for name in names {
             let form = Form::Column(name.clone());
@@ -233,7 +244,7 @@ impl Printer<'_> {
                 JoinKind::Inner | JoinKind::Right if b.ty == shared_type([a, b]) => b.clone(),
                 _ => Term::new(quote_ident(name), shared_type([a, b]), form),
             };
-            self.scope.columns.push((name.clone(), term));
+            self.scope.columns.push((name.clone(), Term { hidden: false, ..term }));
         }
         self.scope.columns.extend(left.into_iter().chain(right).filter(|(name, _)| !names.contains(name)));
         Ok(if names.is_empty() { " ON TRUE".to_owned() } else { format!(" USING ({})", identifiers(names)) })

@@ -1,7 +1,7 @@
 //! The permissions that a table's change feed needs: those for listing and dumping its keys.
 
 use lc_acl::KeyPattern;
-use lc_policy::DEFAULT_TABLE;
+use lc_policy::{DEFAULT_TABLE, sql_table};
 
 use super::keys::Need;
 use super::{Grant, Principal};
@@ -24,6 +24,19 @@ impl Principal {
             "User {} has no permissions to read the changes of table {table}: that needs the rules +scan +dump \
              %R~{prefix}*",
             self.name
+        )))
+    }
+
+    /// Refuses a user who may not read all present and future tables of a SQL database.
+    pub fn check_database_feed(&self, database: &str, oid: u32) -> Result<(), Error> {
+        self.check_enabled()?;
+        if self.sql_rights(database, oid).reads_all() {
+            return Ok(());
+        }
+        Err(Error::NoPerm(format!(
+            "User {} has no permissions to read the changes of database {database}: that needs the rules +@read %R~{}:*",
+            self.name,
+            sql_table(database)
         )))
     }
 

@@ -1,6 +1,7 @@
 //! A table's change feed, as server-sent events.
 
 mod events;
+mod sql_events;
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -77,7 +78,7 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
         user: asked.exchange.user.clone(),
     };
     let follows = asked.parameter("follow").is_none() || asked.flag("follow")?;
-    check_shard(asked, &node, request.cursor.is_some())?;
+    check_shard(asked, &node, request.implies_shard())?;
     let mut feed = node.open_change_feed(request)?;
     let first = feed.next().await?;
     let (sender, receiver) = mpsc::channel(1);
@@ -94,8 +95,8 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
     Ok((StatusCode::OK, headers, axum::body::Body::new(Chunks { receiver, _share: None })).into_response())
 }
 
-/// Refuses a request that would take the feed of one shard for that of the whole table. A cursor names its shard.
-fn check_shard(asked: &Asked, node: &Node, has_cursor: bool) -> Result<(), Problem> {
+/// Refuses a request that would take the feed of one shard for that of the whole table.
+fn check_shard(asked: &Asked, node: &Node, is_implied: bool) -> Result<(), Problem> {
     let own = node.shard().map_or(0, |shard| shard.number);
     match asked.number("shard", 0, u16::MAX)? {
         Some(shard) if shard != own && !node.shard_numbers().contains(&shard) => {
@@ -104,7 +105,7 @@ fn check_shard(asked: &Asked, node: &Node, has_cursor: bool) -> Result<(), Probl
         Some(shard) if shard != own => Err(Problem::invalid(format!(
             "this node belongs to shard {own}; send this request directly to a node of shard {shard}"
         ))),
-        None if node.has_other_shards() && !has_cursor && !asked.headers.contains_key("lightcone-shard") => {
+        None if node.has_other_shards() && !is_implied && !asked.headers.contains_key("lightcone-shard") => {
             Err(Problem::invalid(format!(
                 "each of the shards {:?} has its own change feed; read this node's with --shard {own} or shard={own}, \
                  and the others from their own nodes",
@@ -150,7 +151,7 @@ impl Stream {
     /// Returns whether the stream ends with this chunk.
     fn encode(&self, delivery: &Delivery) -> Result<(Chunk, bool), Problem> {
         self.readmission.as_ref().map_or(Ok(()), Readmission::check)?;
-        let (bytes, mut share) = (lc_node::run_blocking(|| events::of_delivery(delivery)), self.body_memory.share());
+        let (bytes, mut share) = (lc_node::run_blocking(|| events::of_delivery(delivery))?, self.body_memory.share());
         share.grow(bytes.len())?;
         Ok(((bytes, share), delivery.has_caught_up && !self.follows))
     }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A feed only reads its member, and the member knows nothing of it. docs/internals/change-feed.md has the reasons for
-//! the design. Start at [`Feed::poll`].
+//! the design. Start at [`Feed::poll`]. A SQL database has rows instead of keys: see sql.rs.
 
 mod batch;
 mod cursor;
@@ -18,10 +18,11 @@ mod notices;
 mod progress;
 mod records;
 mod retention;
+mod sql;
 
 use lc_core::{ReplicaId, VersionVector};
 use lc_journal::Position;
-use lc_policy::{DEFAULT_TABLE, KeyClass, Shard, Table, Tables, parent_of};
+use lc_policy::{DEFAULT_TABLE, KeyClass, Shard, Table, Tables, parent_of, sql_database};
 
 use super::Member;
 use crate::log::begins_after;
@@ -32,12 +33,14 @@ use erased::Erased;
 use journal::{JournalReader, Slice};
 use progress::{Advance, Source};
 use records::{Part, RecordReader};
+use sql::SqlReader;
 
 pub use batch::Batch;
 pub use cursor::Cursor;
 pub use erased::ErasedWrites;
 pub use event::{Change, Element, Event, Record, Value};
 pub(super) use retention::FeedRetention;
+pub use sql::{DecodeTables, SqlCommit, SqlEvent, SqlRow, SqlTable};
 
 /// Where a feed begins.
 #[derive(Clone, Debug)]
@@ -89,6 +92,10 @@ pub struct Feed {
     cursor: Cursor,
     journal: JournalReader,
     records: RecordReader,
+    /// Set for a SQL database.
+    decode_tables: Option<DecodeTables>,
+    /// `None` until a database's schema has been read.
+    sql: Option<Box<SqlReader>>,
     held: Option<Held>,
     erased: Erased,
     /// The end of the journal when the feed was opened; `None` once everything before it has been delivered.
@@ -97,6 +104,7 @@ pub struct Feed {
 
 /// Records that wait until the writes in them are durable and committed.
 struct Held {
+    table: String,
     items: Vec<Item>,
     applied: VersionVector,
     position: Position,
@@ -120,6 +128,8 @@ impl Feed {
             journal: JournalReader::after(member, &cursor.passed),
             cursor,
             records: RecordReader::default(),
+            decode_tables: None,
+            sql: None,
             held: None,
             erased: Erased::default(),
             backlog_end: Some(member.appended()),
@@ -128,6 +138,11 @@ impl Feed {
             Some(why) => Err(lc_db::Error::Unavailable(why).into()),
             None => Ok(feed),
         }
+    }
+
+    /// Opens the feed of a SQL database, given the table of its main partition.
+    pub fn open_database(member: &Member, name: &str, start: Start, decode: DecodeTables) -> Result<Feed, FeedError> {
+        Ok(Feed { decode_tables: Some(decode), ..Feed::open(member, name, start)? })
     }
 
     /// The cursor after all events so far.
@@ -163,15 +178,19 @@ impl Feed {
         match self.cursor.mode {
             _ if !self.records.is_empty() => Ok(self.read_records(member, may_show)),
             Mode::SnapshotDue => Ok(self.announce(member, Event::SnapshotBegins, Mode::Snapshot(0))),
-            Mode::Snapshot(_) => Ok(self.read_records(member, may_show)),
             Mode::SnapshotSent => Ok(self.announce(member, Event::SnapshotEnds, Mode::Records)),
+            _ if self.decode_tables.is_some() => self.follow_database(member),
+            Mode::Snapshot(_) => Ok(self.read_records(member, may_show)),
             Mode::Changes | Mode::Records => self.follow_journal(member, table, may_show),
         }
     }
 
     /// Reads and decodes the part of the journal that [`Step::Read`] stands for. May block on the disk.
     pub fn read(&mut self) -> Result<(), FeedError> {
-        self.journal.read(&self.cursor.table, &self.cursor.passed)
+        match self.sql.as_mut().zip(self.decode_tables) {
+            Some((reader, decode)) => reader.read(&mut self.journal, &self.cursor, decode),
+            None => self.journal.read(&self.cursor.table, &self.cursor.passed),
+        }
     }
 
     /// Fails if the feed cannot continue here. Returns a reason if it cannot continue yet.
@@ -181,6 +200,11 @@ impl Feed {
         if cursor.shard != shard {
             return Err(FeedError::Expired("its shard has been split, and each half has a feed of its own"));
         }
+        if sql_database(&cursor.table).is_some()
+            && cursor.definition != notices::definition(member, held_table(member, &cursor.table)?)
+        {
+            return Err(FeedError::Expired("its feed has other partitions of the database than this region stores"));
+        }
         if let Err(error) = member.readable() {
             return Ok(Some(error.to_string()));
         }
@@ -189,16 +213,17 @@ impl Feed {
             return Ok(Some("this node is copying records from another node".to_owned()));
         }
         if !cursor.passed.covers_all(&begins_after(&member.write_path.journal, &member.state_transfer.adopted)) {
-            return Err(FeedError::Expired("the journal does not have all later changes"));
+            return Err(FeedError::Expired(GAP));
         }
-        let is_behind = notices::discards(&member.tables, &cursor.table).len() < cursor.discards;
+        let is_behind = notices::discards(&member.tables, &cursor.table)
+            .any(|(number, ranges)| ranges.len() < cursor.discards_of(number));
         Ok(is_behind.then(|| "this node has not learned of the table's last failover yet".to_owned()))
     }
 
     /// Forgets everything that was read and not delivered.
     fn rewind(&mut self, member: &Member) {
         self.journal = JournalReader::after(member, &self.cursor.passed);
-        (self.records, self.held) = (RecordReader::default(), None);
+        (self.records, self.sql, self.held) = (RecordReader::default(), None, None);
     }
 
     fn announce(&mut self, member: &Member, event: Event, mode: Mode) -> Step {
@@ -266,14 +291,14 @@ impl Feed {
     ) -> Result<(), FeedError> {
         let entry = &slice.entry;
         if entry.prev_seq > taken.get(entry.dot.replica) {
-            return Err(FeedError::Expired("the journal does not have all later changes"));
+            return Err(FeedError::Expired(GAP));
         }
         // Before a table is declared, its keys are withheld under the name of the enclosing table.
         let may_have_arrived = !self.has_caught_up() && table.placement_version > self.cursor.placement;
         let encloses = |name: &str| name == DEFAULT_TABLE || parent_of(&table.name) == Some(name);
         let is_ours = |name: &str| tables.named_or_enclosing(name).name == table.name;
-        if slice.withheld().any(|name| is_ours(name) || may_have_arrived && encloses(name)) {
-            return Err(FeedError::Expired("this region did not receive the table when later changes were made"));
+        if journal::withheld(entry).any(|name| is_ours(name) || may_have_arrived && encloses(name)) {
+            return Err(FeedError::Expired(NOT_RECEIVED));
         }
         if !slice.ops.is_empty() && self.erased.cannot_filter(entry.dot) {
             return Err(FeedError::Expired("later changes may include erased keys"));
@@ -313,8 +338,8 @@ impl Feed {
 
     /// Reads queued records, or the next page of the snapshot.
     fn read_records(&mut self, member: &Member, may_show: &dyn Fn(&[u8]) -> bool) -> Step {
-        if !member.has_exact_rows() || !member.has_rolled_back() {
-            return Step::Waiting("this node is repairing records".to_owned());
+        if !has_readable_rows(member) {
+            return Step::Waiting(REPAIRING.to_owned());
         }
         let applied = member.replicator.applied().clone();
         // The records lack the writes that the consumer got from another node and this node has not applied. Those
@@ -341,7 +366,8 @@ impl Feed {
         if !keys.is_empty() {
             dependency.merge(member.dependency_on(&keys));
         }
-        self.held = Some(Held { items, applied, position: member.appended(), dependency });
+        let table = self.cursor.table.clone();
+        self.held = Some(Held { table, items, applied, position: member.appended(), dependency });
         self.release_records(member)
     }
 
@@ -358,7 +384,7 @@ impl Feed {
                 false => "the journal's sync has not finished",
             },
             CommitState::Committed => {
-                let table = &self.cursor.table;
+                let table = &held.table;
                 self.cursor.shown.merge(&lowered(&held.applied, |replica| member.committed_upto(table, replica)));
                 return self.deliver(member, held.items);
             }
@@ -373,6 +399,10 @@ fn held_table<'a>(member: &'a Member, name: &str) -> Result<&'a Table, FeedError
     let table = member.tables.named(name).ok_or_else(|| FeedError::NoSuchTable(name.to_owned()))?;
     let region = &member.settings.region;
     if table.is_held_in(region) { Ok(table) } else { Err(lc_db::Error::elsewhere(table, region).into()) }
+}
+
+fn has_readable_rows(member: &Member) -> bool {
+    member.has_exact_rows() && member.has_rolled_back()
 }
 
 fn shard_of(tables: &Tables) -> Shard {
@@ -396,4 +426,7 @@ fn lowered(vector: &VersionVector, limit: impl Fn(ReplicaId) -> u64) -> VersionV
     vector.iter().map(|(replica, seq)| (replica, seq.min(limit(replica)))).collect()
 }
 
+const GAP: &str = "the journal does not have all later changes";
+const NOT_RECEIVED: &str = "this region did not receive the table when later changes were made";
+const REPAIRING: &str = "this node is repairing records";
 const UNCOMMITTED: &str = "a write to the table is not known to be committed";

@@ -1,17 +1,18 @@
 //! Runs change feeds: the member's lock, the waits, the user's permissions and the signatures of cursors.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, ErasureStage};
 use lc_core::{Level, ReplicaId, VersionVector};
 use lc_db::{Principal, SessionKey};
-use lc_member::changes::{Cursor, Feed, Start, Step};
+use lc_member::changes::{Cursor, DecodeTables, Feed, Start, Step};
+use lc_policy::{Shard, SqlKey};
 use tokio::sync::watch;
 
 pub use lc_crdt::Kind;
-pub use lc_member::changes::{Change, Element, Event, FeedError, Record, Value};
+pub use lc_member::changes::{Change, Element, Event, FeedError, Record, SqlCommit, SqlEvent, SqlRow, SqlTable, Value};
 pub use lc_policy::client_key;
 
 use crate::storage::durable::Durable;
@@ -23,12 +24,18 @@ pub(crate) struct Feeds {
     open: AtomicUsize,
     /// When the other nodes are next told that there is a consumer, ms since the start.
     announce_at_ms: AtomicU64,
+    decode_tables: OnceLock<DecodeTables>,
 }
 
 impl Feeds {
     pub(crate) fn open_count(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }
+}
+
+/// Lets a node serve the feeds of SQL databases. The node knows nothing of SQL itself.
+pub fn decode_sql_with(node: &Node, decode: DecodeTables) {
+    let _ = node.feeds.decode_tables.set(decode);
 }
 
 /// A consumer's request.
@@ -44,6 +51,13 @@ pub struct FeedRequest {
     pub snapshot: bool,
     /// The signed-in user; `None` for a caller with a token.
     pub user: Option<String>,
+}
+
+impl FeedRequest {
+    /// Whether it can mean the feed of only one shard: that of its cursor, or of its SQL database.
+    pub fn implies_shard(&self) -> bool {
+        self.cursor.is_some() || lc_policy::sql_database(&self.table).is_some()
+    }
 }
 
 /// Events with their signed cursors. Without events, it only shows that the feed is alive.
@@ -75,11 +89,6 @@ impl Node {
     pub fn open_change_feed(self: &Arc<Node>, request: FeedRequest) -> Result<ChangeFeed, FeedError> {
         let FeedRequest { table, cursor, records, snapshot, user } = request;
         self.feed_reader(user.as_deref(), &table)?;
-        if lc_policy::sql_database(&table).is_some() {
-            return Err(
-                lc_db::Error::caller(format!("table {table} is a SQL database, which has no change feed")).into()
-            );
-        }
         let start = match cursor.map(|text| self.open_cursor(&text)).transpose()? {
             Some(cursor) if (records || snapshot) && !cursor.has_records() => {
                 return Err(FeedError::BadCursor("its feed was started without records".to_owned()));
@@ -88,7 +97,23 @@ impl Node {
             None if snapshot => Start::Snapshot,
             None => Start::Now { records },
         };
-        let feed = Feed::open(&self.member.read(), &table, start)?;
+        let is_elsewhere = |shard: Shard| !shard.owns(&SqlKey::Database.in_table(&table));
+        let feed = match (lc_policy::sql_partition(&table), self.feeds.decode_tables.get()) {
+            (None, _) => Feed::open(&self.member.read(), &table, start)?,
+            _ if self.tables().shard().is_some_and(is_elsewhere) => {
+                let slot = lc_policy::slot_of(&SqlKey::Database.in_table(&table)).unwrap_or_default();
+                let why = format!("{table} belongs to the shard with slot {slot}; ask one of that shard's nodes");
+                return Err(lc_db::Error::caller(why).into());
+            }
+            (Some((_, 0)), Some(&decode)) => Feed::open_database(&self.member.read(), &table, start, decode)?,
+            (Some((_, 0)), None) => return Err(unavailable("this node does not serve SQL yet".to_owned())),
+            (Some((database, _)), _) => {
+                let whole = lc_policy::sql_table(database);
+                return Err(
+                    lc_db::Error::caller(format!("table {table} is a partition; read the feed of {whole}")).into()
+                );
+            }
+        };
         let open = self.feeds.open.fetch_add(1, Ordering::Relaxed);
         let (node, durable, checkpoint_at) = (self.clone(), self.durable.subscribe(), Duration::ZERO);
         let feed =
@@ -119,8 +144,10 @@ impl Node {
     fn feed_reader(&self, user: Option<&str>, table: &str) -> Result<Option<Arc<Principal>>, lc_db::Error> {
         let Some(user) = user else { return Ok(None) };
         let principal = self.access.policy().principal(user);
-        principal
-            .check_change_feed(table)
+        let database = lc_policy::sql_database(table);
+        database
+            .and_then(|name| Some((name, self.control_plane.catalogue().database(name)?.oid)))
+            .map_or_else(|| principal.check_change_feed(table), |(name, oid)| principal.check_database_feed(name, oid))
             .inspect_err(|error| self.audit_refusal(user, "change feed", error.code()))?;
         Ok(Some(principal))
     }

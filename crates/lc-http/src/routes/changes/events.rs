@@ -1,26 +1,26 @@
 //! The text of a change feed: server-sent events with one JSON object each.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 
 use bytes::Bytes;
 use lc_node::changes::{Change, Delivery, Element, Event, Kind, Record, Value, client_key};
 use serde_json::{Value as Json, json};
 
+use super::sql_events;
 use crate::Problem;
 use crate::json_bytes::{show, show_number, show_score};
 
 /// The events of a delivery. The `id` of each is its cursor.
-pub(super) fn of_delivery(delivery: &Delivery) -> Bytes {
+pub(super) fn of_delivery(delivery: &Delivery) -> Result<Bytes, Problem> {
     let mut text = String::new();
     for (event, cursor) in &delivery.events {
-        let (name, fields) = fields_of(event);
-        put(&mut text, name, Some(cursor), fields);
+        put_event(&mut text, event, cursor)?;
     }
     if delivery.events.is_empty() {
         let name = if delivery.has_caught_up { "caught_up" } else { "checkpoint" };
-        put(&mut text, name, Some(&delivery.cursor), Vec::new());
+        put(&mut text, name, Some(&delivery.cursor), Fields::new());
     }
-    text.into()
+    Ok(text.into())
 }
 
 /// The event that ends a stream with an error.
@@ -35,7 +35,7 @@ pub(super) fn of_problem(problem: &Problem) -> Bytes {
 /// The members of an object, in the order in which people read them.
 type Fields = Vec<(&'static str, Json)>;
 
-fn put(text: &mut String, name: &str, id: Option<&str>, fields: Fields) {
+fn put(text: &mut String, name: &str, id: Option<&str>, fields: Vec<(&str, impl Display)>) {
     // Writing to a string cannot fail.
     let _ = writeln!(text, "event: {name}");
     text.extend(id.into_iter().flat_map(|id| ["id: ", id, "\n"]));
@@ -46,8 +46,14 @@ fn put(text: &mut String, name: &str, id: Option<&str>, fields: Fields) {
     text.push_str("}\n\n");
 }
 
-fn fields_of(event: &Event) -> (&'static str, Fields) {
-    match event {
+fn put_event(text: &mut String, event: &Event, cursor: &str) -> Result<(), Problem> {
+    let (name, fields) = match event {
+        Event::Sql(table, event) => {
+            let (name, fields) = sql_events::fields_of(table, event).map_err(lc_db::Error::Unavailable)?;
+            put(text, name, Some(cursor), fields);
+            return Ok(());
+        }
+        Event::Partial(partitions) => ("partial", vec![("elsewhere", json!(partitions))]),
         Event::Change(change) => ("change", of_change(change)),
         Event::Record(record) => ("record", of_record(record)),
         Event::Erased(hash) => ("erased", vec![("key_hash", hex(hash))]),
@@ -57,7 +63,9 @@ fn fields_of(event: &Event) -> (&'static str, Fields) {
             ("discarded", vec![("replica", json!(replica.0)), ("after", json!(after)), ("upto", json!(upto))])
         }
         Event::Redefined => ("redefined", Vec::new()),
-    }
+    };
+    put(text, name, Some(cursor), fields);
+    Ok(())
 }
 
 fn of_change(change: &Change) -> Fields {

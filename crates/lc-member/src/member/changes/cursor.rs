@@ -1,9 +1,11 @@
 //! A consumer's place in a feed. It names writes and no journal position, so it is valid on every node.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, VersionVector};
-use lc_policy::{Shard, SlotRange, Table};
+use lc_policy::{Shard, SlotRange, Table, sql_database};
 
 use super::progress::Progress;
 use super::{FeedError, notices, shard_of};
@@ -18,8 +20,9 @@ pub struct Cursor {
     pub(super) definition: u32,
     /// The table's placement version when the consumer last had all changes.
     pub(super) placement: u64,
-    /// How many of the table's ranges of discarded writes have been taken into account.
-    pub(super) discards: usize,
+    /// How many ranges of discarded writes have been taken into account, for each partition with any. Only a SQL
+    /// database has other partitions than 0.
+    pub(super) discards: BTreeMap<u8, usize>,
     pub(super) mode: Mode,
     /// The entries whose events have all been delivered.
     pub(super) passed: VersionVector,
@@ -45,17 +48,22 @@ pub(super) enum Mode {
 impl Cursor {
     /// The cursor after everything that a member has applied.
     pub(super) fn now(member: &Member, table: &Table, mode: Mode) -> Cursor {
+        let discards = notices::discards(&member.tables, &table.name).filter(|(_, ranges)| !ranges.is_empty());
         Cursor {
             table: table.name.clone(),
             shard: shard_of(&member.tables),
-            definition: notices::definition(&member.tables, table),
+            definition: notices::definition(member, table),
             placement: table.placement_version,
-            discards: notices::discards(&member.tables, &table.name).len(),
+            discards: discards.map(|(number, ranges)| (number, ranges.len())).collect(),
             mode,
             passed: member.replicator.applied().clone(),
             shown: VersionVector::new(),
             progress: Progress::default(),
         }
+    }
+
+    pub(super) fn discards_of(&self, partition: u8) -> usize {
+        self.discards.get(&partition).copied().unwrap_or(0)
     }
 
     /// Fails for the cursor of another shard than this node's.
@@ -91,13 +99,17 @@ impl Cursor {
             Mode::SnapshotSent => 3,
             Mode::Snapshot(hash) => FIRST_HASH + u64::from(hash),
         };
-        for number in [u64::from(self.definition), self.placement, self.discards as u64, mode] {
+        for number in [u64::from(self.definition), self.placement, self.discards_of(0) as u64, mode] {
             put_varint(&mut out, number);
         }
         self.passed.encode(&mut out);
         self.shown.encode(&mut out);
         if has_progress {
             self.progress.encode(&mut out);
+        }
+        for (&partition, &count) in self.discards.range(1..) {
+            out.push(partition);
+            put_varint(&mut out, count as u64);
         }
         out
     }
@@ -113,7 +125,8 @@ impl Cursor {
         let shard = Shard { number, slots: slots.map_err(|_| Malformed::OutOfBounds("slots"))? };
         let definition = reader.bounded(u64::from(u32::MAX), "definition")? as u32;
         let placement = reader.varint("placement version")?;
-        let discards = reader.bounded(u64::from(u32::MAX), "discards")? as usize;
+        let count = |reader: &mut Reader| reader.bounded(u64::from(u32::MAX), "discards").map(|count| count as usize);
+        let mut discards = BTreeMap::from([(0, count(&mut reader)?)]);
         let mode = match reader.bounded(FIRST_HASH + u64::from(u32::MAX), "mode")? {
             0 => Mode::Changes,
             1 => Mode::Records,
@@ -123,6 +136,10 @@ impl Cursor {
         };
         let (passed, shown) = (VersionVector::decode(&mut reader)?, VersionVector::decode(&mut reader)?);
         let progress = if has_progress { Progress::decode(&mut reader)? } else { Progress::default() };
+        while sql_database(&table).is_some() && reader.remaining() > 0 {
+            discards.insert(reader.byte("partition")?, count(&mut reader)?);
+        }
+        discards.retain(|_, count| *count > 0);
         reader.end("cursor")?;
         Ok(Cursor { table, shard, definition, placement, discards, mode, passed, shown, progress })
     }
@@ -154,7 +171,7 @@ mod tests {
             shard: Shard::WHOLE,
             definition: 7,
             placement: 3,
-            discards: 1,
+            discards: [(0, 1)].into(),
             mode: Mode::Snapshot(9),
             passed: [(ReplicaId(1), 5), (ReplicaId(2), 6)].into_iter().collect(),
             shown: [(ReplicaId(1), 4)].into_iter().collect(),

@@ -1,9 +1,13 @@
 //! The events of a feed. docs/guides/change-feed.md describes them for consumers.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_crdt::{Address, Entry, Kind, Op, score_of_value};
 use lc_db::erasure::KeyHash;
+
+use super::{SqlEvent, SqlTable};
 
 /// One message to a consumer.
 #[derive(Clone, PartialEq, Debug)]
@@ -29,6 +33,10 @@ pub enum Event {
     },
     /// Other keys belong to the table now, or its values merge by another rule.
     Redefined,
+    /// An event of a table in a SQL database.
+    Sql(Arc<SqlTable>, SqlEvent),
+    /// The feed lacks these partitions of a SQL database, because this region does not store them.
+    Partial(Vec<String>),
 }
 
 /// One op of a write.

@@ -93,6 +93,17 @@ impl JournalReader {
 
     /// Decodes the next ops on a table, in entries that `passed` does not cover.
     pub(super) fn read(&mut self, table: &str, passed: &VersionVector) -> Result<(), FeedError> {
+        self.run_job(passed)?;
+        let Some(tables) = self.tables.take() else { return Ok(()) };
+        self.decode(&|key| is_in_feed(&tables, table, key)).map_err(|_| FeedError::Expired(CORRUPT))
+    }
+
+    /// The next entries that `passed` does not cover, for a caller that decodes them itself.
+    pub(super) fn read_entries(&mut self, passed: &VersionVector) -> Result<VecDeque<Bytes>, FeedError> {
+        self.run_job(passed).map(|()| std::mem::take(&mut self.payloads))
+    }
+
+    fn run_job(&mut self, passed: &VersionVector) -> Result<(), FeedError> {
         if let Some(job) = self.job.take() {
             let read = job.run(|record| {
                 if !passed.covers(Dot::new(ReplicaId(record.replica), record.seq)) {
@@ -105,8 +116,7 @@ impl JournalReader {
                 _ => lc_db::Error::Unavailable(error.to_string()).into(),
             })?;
         }
-        let Some(tables) = self.tables.take() else { return Ok(()) };
-        self.decode(&|key| is_in_feed(&tables, table, key)).map_err(|_| FeedError::Expired(CORRUPT))
+        Ok(())
     }
 
     fn decode(&mut self, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<(), Malformed> {
@@ -156,14 +166,12 @@ impl OpenEntry {
     }
 }
 
-impl Slice {
-    /// The tables whose ops this node's copy of the entry lacks.
-    pub(super) fn withheld(&self) -> impl Iterator<Item = &str> {
-        self.entry.ops.iter().filter_map(|op| match op {
-            Op::Withheld { table, .. } => std::str::from_utf8(table).ok(),
-            _ => None,
-        })
-    }
+/// The tables whose ops this node's copy of an entry lacks.
+pub(super) fn withheld(entry: &Entry) -> impl Iterator<Item = &str> {
+    entry.ops.iter().filter_map(|op| match op {
+        Op::Withheld { table, .. } => std::str::from_utf8(table).ok(),
+        _ => None,
+    })
 }
 
 pub(super) fn has_flush(entry: &Entry) -> bool {
@@ -173,4 +181,4 @@ pub(super) fn has_flush(entry: &Entry) -> bool {
 /// A read takes at least one entry, however large it is.
 const READ_BYTES: usize = 256 << 10;
 const OPS_MAX: usize = 512;
-const CORRUPT: &str = "the journal is corrupt where it has later changes";
+pub(super) const CORRUPT: &str = "the journal is corrupt where it has later changes";

@@ -1,22 +1,25 @@
 //! What changes a table without an entry: a failover, the loss of a node, and a new definition.
 
 use lc_core::ReplicaId;
-use lc_policy::{DEFAULT_TABLE, DiscardedRange, Table, Tables, merge_text, parent_of};
+use lc_policy::{DEFAULT_TABLE, DiscardedRange, Table, Tables, merge_text, parent_of, sql_database};
 
 use super::cursor::Mode;
 use super::progress::{Advance, Progress};
-use super::{Cursor, Event, lowered};
+use super::{Cursor, Event, lowered, sql};
 use crate::Member;
 
 /// The next notice that a consumer lacks, if it concerns the consumer, and the cursor after it. `None` if the cursor is
 /// up to date.
 pub(super) fn next(member: &Member, table: &Table, cursor: &Cursor) -> Option<(Option<Event>, Cursor)> {
-    let (applied, definition) = (member.replicator.applied(), definition(&member.tables, table));
+    let (applied, definition) = (member.replicator.applied(), definition(member, table));
     let is_lost = |&(replica, seq): &(ReplicaId, u64)| seq > applied.get(replica) && has_ended(member, replica);
-    let range = discards(&member.tables, &table.name).get(cursor.discards);
-    let (event, mut next) = if let Some(&DiscardedRange { replica, after, upto }) = range {
+    let range = discards(&member.tables, &table.name)
+        .find_map(|(number, ranges)| Some((number, ranges.get(cursor.discards_of(number))?)));
+    let (event, mut next) = if let Some((number, &DiscardedRange { replica, after, upto })) = range {
         let event = (cursor.shown.get(replica) > after).then_some(Event::Discarded { replica, after, upto });
-        (event, Cursor { discards: cursor.discards + 1, ..cursor.clone() })
+        let mut next = cursor.clone();
+        *next.discards.entry(number).or_default() += 1;
+        (event, next)
     } else if let Some((replica, upto)) = cursor.shown.iter().find(is_lost) {
         let after = applied.get(replica);
         let limit = |other: ReplicaId| if other == replica { after } else { u64::MAX };
@@ -35,16 +38,20 @@ pub(super) fn next(member: &Member, table: &Table, cursor: &Cursor) -> Option<(O
     Some((event, next))
 }
 
-/// The ranges of a table's discarded writes. The catalogue only ever appends to them.
-pub(super) fn discards<'a>(tables: &'a Tables, table: &str) -> &'a [DiscardedRange] {
-    tables.homes().discards.get(table).map_or(&[], Vec::as_slice)
+/// The ranges of discarded writes in a table, or in each partition of a database. The catalogue only ever appends to them.
+pub(super) fn discards<'a>(tables: &'a Tables, table: &'a str) -> impl Iterator<Item = (u8, &'a [DiscardedRange])> {
+    let ranges = |table: &Table| tables.homes().discards.get(&table.name).map_or(&[][..], Vec::as_slice);
+    sql::partitions(tables, table).map(move |(number, table)| (number, ranges(table)))
 }
 
 /// A checksum of everything that determines which keys a table has, and which values they show.
-pub(super) fn definition(tables: &Tables, table: &Table) -> u32 {
+pub(super) fn definition(member: &Member, table: &Table) -> u32 {
+    if sql_database(&table.name).is_some() {
+        return crc32c::crc32c(sql::elsewhere(member, &table.name).join(" ").as_bytes());
+    }
     let takes_keys = |other: &Table| table.name == DEFAULT_TABLE || parent_of(&other.name) == Some(&table.name);
     let mut text = merge_text::print(&table.policy.merge);
-    for other in tables.iter().filter(|other| other.name == table.name || takes_keys(other)) {
+    for other in member.tables.iter().filter(|other| other.name == table.name || takes_keys(other)) {
         text.extend([" ", &other.name, if other.policy.hash_tags { "{}" } else { "" }]);
     }
     crc32c::crc32c(text.as_bytes())

@@ -1,0 +1,214 @@
+//! The feed of a SQL database: the changed rows of all partitions that this region stores.
+//!
+//! ```text
+//! descriptors (rows.rs) ──► undo the DDL after the cursor ──► the schema at the cursor
+//!                                                                   │
+//! journal ──► writes.rs ──► wait for the commit ──► reader.rs ──► tasks.rs ──► events, and pages of snapshots (rows.rs)
+//! ```
+//!
+//! This file has the steps that hold the member. docs/internals/change-feed.md has the reasons.
+
+mod event;
+mod reader;
+mod rows;
+mod tasks;
+mod writes;
+
+use lc_core::Dot;
+use lc_policy::{SqlKey, Table, Tables, sql_database, sql_partition, sql_partition_table};
+
+use super::batch::Item;
+use super::cursor::Mode;
+use super::journal::{JournalReader, withheld};
+use super::progress::{Advance, Source};
+use super::{Event, Feed, FeedError, GAP, NOT_RECEIVED, REPAIRING, Step, UNCOMMITTED, has_readable_rows, lowered};
+use crate::{CommitState, Member};
+use tasks::{Place, Task};
+use writes::Writes;
+
+pub use event::{DecodeTables, SqlCommit, SqlEvent, SqlRow, SqlTable};
+pub(super) use reader::SqlReader;
+
+impl Feed {
+    /// The step of [`Feed::poll`] for a database.
+    pub(super) fn follow_database(&mut self, member: &Member) -> Result<Step, FeedError> {
+        let Some(mut reader) = self.sql.take() else { return Ok(self.read_schema(member)) };
+        let held = partitions(&member.tables, &self.cursor.table).filter(|(_, table)| is_held(member, table));
+        reader.partitions = held.map(|(number, _)| number).collect();
+        let step = if !reader.queue.is_empty() {
+            self.run_tasks(member, &mut reader)
+        } else if reader.undo.is_some() {
+            self.undo_ddl(member, &mut reader)?
+        } else if reader.schema.is_none() || !reader.committed.is_empty() {
+            Step::Read
+        } else if !reader.decoded.is_empty() {
+            self.take_committed(member, &mut reader)?
+        } else {
+            self.backlog_end.take_if(|end| self.journal.has_passed(*end));
+            self.journal.prepare(member)
+        };
+        self.sql = Some(reader);
+        Ok(step)
+    }
+
+    fn read_schema(&mut self, member: &Member) -> Step {
+        if !has_readable_rows(member) {
+            return Step::Waiting(REPAIRING.to_owned());
+        }
+        let (table, applied) = (self.cursor.table.clone(), member.replicator.applied());
+        let (descriptors, last_ddl) = match rows::schema(member, &table) {
+            Ok(schema) => schema,
+            Err(error) => return Step::Waiting(error.to_string()),
+        };
+        if matches!(self.cursor.mode, Mode::Snapshot(_)) {
+            // The rest of the snapshot lacks the entries that this node lacks, so they must follow as changes.
+            self.cursor.lower(|replica| applied.get(replica));
+        }
+        let taken = lowered(&self.cursor.passed, |replica| applied.get(replica));
+        let undo = last_ddl.filter(|dot| !taken.covers(*dot)).map(|dot| (dot, Default::default()));
+        let database = sql_database(&table).unwrap_or_default().to_owned();
+        self.journal = JournalReader::after(member, &taken);
+        self.sql = Some(Box::new(SqlReader { database, taken, descriptors, undo, ..SqlReader::default() }));
+        let elsewhere = Some(elsewhere(member, &table)).filter(|names| !names.is_empty());
+        let items = elsewhere.map(|names| Item::Event(Event::Partial(names))).into_iter().collect();
+        self.held = Some(rows::held(member, table, SqlKey::SCHEMA, items));
+        self.release_records(member)
+    }
+
+    /// Reads ahead to the last DDL. The first previous value of each descriptor is the one at the cursor.
+    fn undo_ddl(&mut self, member: &Member, reader: &mut SqlReader) -> Result<Step, FeedError> {
+        while let Some((entry, writes)) = reader.decoded.pop_front()
+            && let Some((_, previous)) = &mut reader.undo
+        {
+            if member.commit_state(entry.anchor().unwrap_or(&self.cursor.table), entry.dot) == CommitState::Discarded {
+                continue;
+            }
+            check_exists(&writes)?;
+            writes.previous_descriptors.into_iter().for_each(|(key, value)| _ = previous.entry(key).or_insert(value));
+            if let Some((_, previous)) = reader.undo.take_if(|(last, _)| *last == entry.dot) {
+                reader.change_descriptors(previous);
+                reader.decoded.clear();
+                self.journal = JournalReader::after(member, &reader.taken);
+                return Ok(Step::Read);
+            }
+        }
+        match self.journal.prepare(member) {
+            Step::Idle => Err(FeedError::Expired(GAP)),
+            step => Ok(step),
+        }
+    }
+
+    /// Passes on the decoded entries up to the first that a failover could still discard.
+    fn take_committed(&mut self, member: &Member, reader: &mut SqlReader) -> Result<Step, FeedError> {
+        let excluded = partitions(&member.tables, &self.cursor.table).filter(|(_, table)| !is_held(member, table));
+        let excluded: Vec<u8> = excluded.map(|(number, _)| number).collect();
+        while let Some((entry, mut writes)) = reader.decoded.pop_front() {
+            let dot = entry.dot;
+            let table = writes.partition.as_deref().map(|partition| entry.anchor().unwrap_or(partition));
+            match table.map(|table| member.commit_state(&member.tables.named_or_enclosing(table).name, dot)) {
+                Some(CommitState::Pending) => {
+                    reader.decoded.push_front((entry, writes));
+                    break;
+                }
+                Some(CommitState::Committed) => self.cursor.shown.raise(dot.replica, dot.seq),
+                Some(CommitState::Discarded) | None => writes = Writes::default(),
+            }
+            check_exists(&writes)?;
+            if entry.prev_seq > reader.taken.get(dot.replica) {
+                return Err(FeedError::Expired(GAP));
+            }
+            let is_ours = |(name, number)| name == reader.database && reader.partitions.contains(&number);
+            if withheld(&entry).filter_map(sql_partition).any(is_ours) {
+                return Err(FeedError::Expired(NOT_RECEIVED));
+            }
+            // The journal may be older than a placement.
+            for rows in [&mut writes.deleted, &mut writes.set] {
+                rows.retain(|write| !excluded.contains(&write.partition));
+            }
+            reader.taken.raise(dot.replica, dot.seq);
+            let region = member.region_of(dot.replica.node()).to_owned();
+            reader.committed.push_back((SqlCommit { dot, time_ms: entry.hlc.ms(), region }, writes));
+        }
+        Ok(if reader.committed.is_empty() { Step::Waiting(UNCOMMITTED.to_owned()) } else { Step::Read })
+    }
+
+    fn run_tasks(&mut self, member: &Member, reader: &mut SqlReader) -> Step {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while let Some((source, tasks)) =
+            reader.queue.front_mut().filter(|_| items.len() < ITEMS_MAX && bytes < BYTES_MAX)
+        {
+            match tasks.pop_front() {
+                Some(Task { place, table, event: Some(event) }) => {
+                    bytes += if let SqlEvent::Set(row, _) = &event { row.stored.len() } else { 0 };
+                    items.extend([Item::Event(Event::Sql(table, event)), Item::Advance(place.advance(*source))]);
+                }
+                Some(scan) if Place::reached(&self.cursor, *source) >= Some(scan.place) => {}
+                Some(scan) => {
+                    // A page depends on the cursor, so the items before it are delivered first.
+                    let page = items.is_empty().then(|| self.read_page(member, &reader.database, *source, &scan));
+                    tasks.push_front(scan);
+                    return page.unwrap_or_else(|| self.deliver(member, items));
+                }
+                None => {
+                    items.push(Item::Advance(match *source {
+                        Source::Op(dot, _) => Advance::Entry(dot),
+                        Source::Key { .. } => Advance::Mode(Mode::SnapshotSent),
+                    }));
+                    reader.queue.pop_front();
+                }
+            }
+        }
+        self.deliver(member, items)
+    }
+
+    /// Reads rows of a snapshot. A row that a later entry has written may need a later schema, and comes as a change.
+    fn read_page(&mut self, member: &Member, database: &str, source: Source, scan: &Task) -> Step {
+        if !has_readable_rows(member) {
+            return Step::Waiting(REPAIRING.to_owned());
+        }
+        let (table, map) = (sql_partition_table(database, scan.place.partition()), SqlKey::Map(scan.table.map));
+        let reached = Place::reached(&self.cursor, source).filter(|place| *place >= scan.place.at_row(0));
+        let (rows, last) = match rows::page(member, &map.in_table(&table), reached.map_or(0, |place| place.row + 1)) {
+            Ok(page) => page,
+            Err(error) => return Step::Waiting(error.to_string()),
+        };
+        let is_due = |dot: Dot| self.cursor.passed.covers(dot) || source == Source::Op(dot, 0);
+        let step_to = |row| Item::Advance(scan.place.at_row(row).advance(source));
+        let mut items = Vec::new();
+        for (_, row) in rows.into_iter().filter(|(dot, _)| is_due(*dot)) {
+            let id = row.id;
+            items.extend([Item::Event(Event::Sql(scan.table.clone(), SqlEvent::Record(row))), step_to(id)]);
+        }
+        items.push(step_to(last));
+        self.backlog_end = self.backlog_end.map(|_| member.appended());
+        self.held = Some(rows::held(member, table, map, items));
+        self.deliver(member, Vec::new())
+    }
+}
+
+/// The declared partitions of a database's table, with their numbers. Any other table is its own partition 0.
+pub(super) fn partitions<'a>(tables: &'a Tables, name: &'a str) -> impl Iterator<Item = (u8, &'a Table)> {
+    let others = sql_database(name).into_iter().flat_map(move |database| {
+        tables.iter().filter_map(move |table| {
+            sql_partition(&table.name).filter(|it| it.0 == database && it.1 > 0).map(|(_, number)| (number, &**table))
+        })
+    });
+    tables.named(name).map(|table| (0, &**table)).into_iter().chain(others)
+}
+
+/// The tables of the partitions that this region does not store.
+pub(super) fn elsewhere(member: &Member, name: &str) -> Vec<String> {
+    partitions(&member.tables, name).filter(|(_, it)| !is_held(member, it)).map(|(_, it)| it.name.clone()).collect()
+}
+
+fn is_held(member: &Member, table: &Table) -> bool {
+    table.is_held_in(&member.settings.region)
+}
+
+fn check_exists(writes: &Writes) -> Result<(), FeedError> {
+    if writes.drops_database { Err(FeedError::Expired("the database was dropped")) } else { Ok(()) }
+}
+
+/// In one batch.
+const ITEMS_MAX: usize = 2048;
+const BYTES_MAX: usize = 256 << 10;

@@ -67,9 +67,10 @@ impl Transaction {
         (partitions - remote).iter().try_for_each(|partition| self.prepare(partition, attempt))?;
         (partitions - remote).iter().try_for_each(|partition| self.await_commits(partition, None))?;
         remote.iter().try_for_each(|partition| {
-            self.receive(partition)?;
+            let (position, _) = self.receive(partition)?;
             self.locks.borrow_mut().take_partition(partition);
-            Ok(())
+            // Whoever has the entry must have the record too.
+            self.storage.borrow_mut().await_position(&position)
         })
     }
 
@@ -94,20 +95,19 @@ impl Transaction {
         for (partition, started) in started.into_iter().filter(|&(partition, _)| awaited.contains(partition)) {
             let mut started = Some(started);
             _ = self.through_failover(|| {
-                let is_local = started.take().unwrap_or_else(|| self.start_finish(partition, attempt, true))?;
-                self.await_finish(partition, is_local)
+                let is_local = started.take().unwrap_or_else(|| self.start_finish(partition, attempt, true));
+                let outcome = is_local.and_then(|is_local| self.await_finish(partition, is_local));
+                outcome.map_err(|fault| Fault { primary: Some(PrimaryFault::NotPrimary), ..fault })
             });
         }
         self.fault.take();
     }
 
-    /// Rule 5 for a commit whose coordinator has failed: every reachable primary applies what this node has.
+    /// Rule 5 for a commit whose coordinator has failed: the primaries that may not have it apply what this node has.
     pub(super) fn finish_for_predecessor(&self) {
-        let others = self.partitions().unwrap_or_default() - self.home();
-        let started: Vec<_> = others.iter().map(|it| (it, self.start_finish(it, &Bytes::new(), true))).collect();
-        for (partition, started) in started {
-            _ = started.and_then(|is_local| self.await_finish(partition, is_local));
-        }
+        let has_records = |&partition: &Partition| self.count(StorageId::PREPARED.in_partition(partition)) != Ok(0);
+        let others = (self.partitions().unwrap_or_default() - self.home()).iter().filter(has_records).collect();
+        self.finish_all(others, &Bytes::new(), others);
     }
 
     fn await_finish(&self, partition: Partition, is_local: bool) -> Result<(), Fault> {
@@ -138,8 +138,7 @@ impl Transaction {
     /// Returns whether the partition's primary is this node.
     fn start_finish(&self, partition: Partition, attempt: &Bytes, is_awaited: bool) -> Result<bool, Fault> {
         if self.place(partition)?.is_primary {
-            let outcome = self.finish(partition, attempt).map(|()| true);
-            return outcome.map_err(|fault| Fault { primary: Some(PrimaryFault::NotPrimary), ..fault });
+            return self.finish(partition, attempt).map(|()| true);
         }
         let position = self.storage.borrow_mut().position()?;
         self.send(partition, &Request::Finish { attempt: attempt.clone(), position, is_awaited }).map(|()| false)

@@ -14,6 +14,9 @@ impl Transaction {
             if self.place(partition).is_ok_and(|place| place.is_primary) {
                 _ = self.recover(partition);
                 self.end();
+            } else if let Some(former) = self.database.active(partition).filter(|it| !it.prepared.lock().is_empty()) {
+                // The next primary reads the records, also if it is this node again.
+                former.end();
             }
         }
         self.collect(true);

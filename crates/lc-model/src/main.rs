@@ -1,5 +1,5 @@
-//! Checks the rules for failover, locks, read leases and splits in every order of events in small clusters. README.md has
-//! the rules.
+//! Checks the rules for failover, locks, read leases, splits and SQL in every order of events in small clusters.
+//! README.md has the rules.
 //!
 //! In:    `check` the rules, or `break` some of them, with the size of the world: `regions=3 ack=2 writes=1 restarts=1 ...`
 //! Out:   how many worlds were seen, and the shortest way to the first that breaks a promise.
@@ -18,6 +18,7 @@ mod protocol;
 mod read_leases;
 mod rules;
 mod split;
+mod sql;
 mod world;
 
 use std::process::ExitCode;
@@ -28,7 +29,7 @@ use protocol::Weakening;
 
 /// Looks at every order of events in small worlds of home tables.
 #[derive(Parser)]
-#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP, split::HELP].join("\n\n"))]
+#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP, split::HELP, sql::HELP].join("\n\n"))]
 struct Options {
     /// The protocol to check.
     #[arg(long, global = true, value_enum, default_value = "failover")]
@@ -43,6 +44,7 @@ enum Protocol {
     Locks,
     ReadLeases,
     Split,
+    Sql,
 }
 
 #[derive(Subcommand)]
@@ -67,6 +69,7 @@ fn main() -> ExitCode {
         Protocol::Locks => run::<locks::Mistake>(&task),
         Protocol::ReadLeases => run::<read_leases::Mistake>(&task),
         Protocol::Split => run::<split::Mistake>(&task),
+        Protocol::Sql => run::<sql::Mistake>(&task),
     };
     match done {
         Ok(true) => ExitCode::SUCCESS,

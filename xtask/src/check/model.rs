@@ -1,4 +1,4 @@
-//! The step `model`: the rules for failover, locks and read leases in every order of events (`crates/lc-model`), and
+//! The step `model`: the rules for failover, locks, leases and SQL in every order of events (`crates/lc-model`), and
 //! whether the models would notice if the rules were wrong.
 
 use crate::failure::Failure;
@@ -35,6 +35,11 @@ const SHORT: &[&[&str]] = &[
     &["--model=read-leases", "break", "all"],
     &["--model=split", "check", "writes=1"],
     &["--model=split", "break", "all"],
+    &["--model=sql", "check", "part=commit", "faults=4"],
+    &["--model=sql", "check", "part=hot-rows"],
+    &["--model=sql", "check", "part=validation", "requests=A,B,ab,ab"],
+    &["--model=sql", "check", "part=validation", "requests=Ab,aB,B,ab", "global=true"],
+    &["--model=sql", "break", "all"],
 ];
 
 /// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.
@@ -57,6 +62,11 @@ const LONG: &[&[&str]] = &[
     &["--model=split", "check", "seconds=1200"],
     &["--model=split", "check", "writes=1", "attempts=2", "seconds=1200"],
     &["--model=split", "break", "all"],
+    &["--model=sql", "check", "part=commit", "faults=12"],
+    &["--model=sql", "check", "part=hot-rows", "faults=4"],
+    &["--model=sql", "check", "part=validation", "requests=aB,Ab,A,B,ab", "seconds=1200"],
+    &["--model=sql", "check", "part=validation", "requests=Ab,A,B,ab,ab", "global=true", "seconds=1200"],
+    &["--model=sql", "break", "all"],
 ];
 
 /// Runs the model; each search counts.

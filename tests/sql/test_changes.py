@@ -124,6 +124,7 @@ def test_a_late_consumer_gets_each_change_with_the_schema_of_its_time(feed):
     }
 
 
+@pytest.mark.long
 def test_loads_and_rewrites_are_snapshots_once_they_are_committed(feed):
     feed.read("CREATE TABLE t (id int PRIMARY KEY, n text)")
     with feed.sql.transaction():

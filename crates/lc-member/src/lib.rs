@@ -51,8 +51,8 @@ pub use member::storage::salvage::{open_encrypted_records, open_records};
 pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Collapse, Conflicts, Counters, Delivered, Differences, DiskRepairView,
     DiskSpace, Divergence, Elsewhere, FailoverStep, Health, JournalView, Kept, Member, PeerClock, PoppedTwice,
-    Redaction, Repair, RepairRefused, RepairState, Restoring, Settled, Snapshot, StateTransferView, Ticket, Traced,
-    Traffic, Unreplicated, UnreplicatedRequest, UnreplicatedSearch, UnreplicatedTable, frozen_rows,
+    Redaction, Repair, RepairRefused, RepairState, Restoring, Settled, Snapshot, SqlRemains, StateTransferView, Ticket,
+    Traced, Traffic, Unreplicated, UnreplicatedRequest, UnreplicatedSearch, UnreplicatedTable, frozen_rows,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
 pub use outline::{Outline, Outlines};

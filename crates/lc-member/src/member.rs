@@ -68,7 +68,7 @@ pub use backup::{BackupMoment, frozen_rows};
 pub use blocking::popped_twice::PoppedTwice;
 pub use clock_watch::PeerClock;
 pub use conflicts::{Collapse, Conflicts};
-pub use erasure::Redaction;
+pub use erasure::{Redaction, SqlRemains};
 pub use failover::promotion::FailoverStep;
 pub use failover::rpo::{Unreplicated, UnreplicatedRequest, UnreplicatedSearch, UnreplicatedTable};
 pub use reads::requests::{Delivered, Settled, Ticket};

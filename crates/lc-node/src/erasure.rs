@@ -5,6 +5,7 @@ mod deletion;
 mod edges;
 pub(crate) mod lists;
 mod purge;
+mod sql;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! A thread for each database with localities of which this node has a primary. It recovers the locks of failed
-//! coordinators, and deletes garbage. Other databases leave that to their clients' sessions.
+//! coordinators, and deletes garbage. Other databases leave that to their clients' sessions, except during a purge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -22,8 +22,10 @@ pub(crate) struct Maintenance(Mutex<BTreeMap<String, Arc<()>>>);
 
 /// Starts and ends the threads.
 pub(crate) fn review(server: &Arc<SqlServer>) {
-    let (catalogue, tables) = (server.node.catalogue(), server.node.0.tables());
+    let (catalogue, tables) = (server.node.catalogue(), server.node.tables());
     let partitions = tables.iter().filter_map(|table| sql_partition(&table.name)).filter(|it| it.1 > 0);
+    let purged = catalogue.erasures().iter().filter(|erasure| erasure.is_fenced()).flat_map(|erasure| &erasure.tables);
+    let partitions = partitions.chain(purged.filter_map(|table| sql_partition(table)));
     let is_primary = |name, partition| server.node.primary_of(name, partition) == Some(server.node_id());
     let due: BTreeSet<_> =
         partitions.filter(|it| is_primary(it.0, it.1) || is_primary(it.0, 0)).map(|it| it.0).collect();

@@ -62,7 +62,7 @@ pub(super) static ROUTES: &[Route] = &[
         group: Group::Erasures,
         right: Needs::Right(Right::Erase),
         scope: Scope::Every(Merge::Erasures),
-        summary: "Makes the nodes purge their files now, for every unfinished erasure and narrowed placement.",
+        summary: "Makes the nodes purge their files now, for every unfinished erasure, narrowed placement and deleted SQL row.",
         query: &[],
         headers: &[],
         takes: Takes::Nothing,

@@ -1,6 +1,8 @@
 //! A member's part in an erasure: it refuses writes to the keys, deletes their records, ledger rows and stranded
 //! writes, and ends the journal segment that has their old values. docs/internals/erasure.md has the protocol.
 
+mod sql;
+
 use bytes::Bytes;
 use lc_core::{Dot, Level, NodeId, ReplicaId};
 use lc_crdt::{Entry, EvictionMarker, Kind, Op};
@@ -13,6 +15,8 @@ use super::Member;
 use super::forwarding::primary_lookup::Executor;
 use crate::Write;
 use crate::placement::encoded;
+
+pub use sql::SqlRemains;
 
 /// What became of a stored reply that must be emptied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -81,16 +81,16 @@ impl Node {
         self.erasures().await.erasures.into_iter().find(|erasure| erasure.id == id).ok_or_else(unknown)
     }
 
-    /// Makes the purge of every unfinished erasure due, and purges the placements that were narrowed since the last
-    /// time. `id` is the id of that purge in every shard. If the future is dropped, both may still happen.
+    /// Makes the purge of every unfinished erasure due, and purges narrowed placements and deleted SQL rows.
+    /// `id` is the id of that purge in every shard. If the future is dropped, both may still happen.
     pub async fn purge_erasures(&self, id: Option<u64>) -> Result<Erasures, Refusal> {
         let catalogue = self.control_plane.catalogue();
         if !catalogue.erasures().is_empty() {
             self.change_erasures(ErasureChange::PurgeNow).await?;
         }
-        if !catalogue.unpurged_narrowings().is_empty() {
+        if !catalogue.unpurged_tables().is_empty() {
             if self.config.bucket.is_some() {
-                let text = "a narrowed placement cannot be purged from records in a bucket";
+                let text = "narrowed placements and deleted SQL rows cannot be purged from records in a bucket";
                 return Err(Refusal::new(RefusalKind::NotOffered, text));
             }
             if self.reaches_level(Level::LIFECYCLE).await {

@@ -8,9 +8,9 @@ use lc_core::ReplicaId;
 use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, keep_request_id};
 use lc_db::{Reply, Txn};
 use lc_member::Redaction;
-use lc_policy::{KeyClass, Quotes};
+use lc_policy::{KeyClass, Quotes, sql_database};
 
-use super::hashes_of;
+use super::{hashes_of, sql};
 use crate::Node;
 
 pub(super) async fn follow(node: Arc<Node>) {
@@ -39,9 +39,16 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
         confirm_catalogue(node).await?;
     }
     let catalogue = node.control_plane.catalogue();
-    let ready = node.startable(&catalogue, node.awaiting_erasures(&catalogue, stage))?;
+    let (mut ready, mut delay) = (Vec::new(), Ok(()));
+    for erasure in node.startable(&catalogue, node.awaiting_erasures(&catalogue, stage))? {
+        let is_due = stage == ErasureStage::Deleting && erasure.narrowed_upto.is_some();
+        match if is_due { sql::sweep(node, &catalogue, &erasure).await } else { Ok(()) } {
+            Ok(()) => ready.push(erasure),
+            waits => delay = waits,
+        }
+    }
     if ready.is_empty() {
-        return Ok(());
+        return delay;
     }
     let lists = fenced_keys(node, &ready).await?;
     let left = sweep(node, &hashes_of(&lists), &ready).await?;
@@ -196,8 +203,10 @@ fn redact(node: &Node, key: &[u8], erased: &KeyHashes, erasures: &[Erasure]) -> 
     })
 }
 
+/// Whether a table with clients' keys is purged after a narrowing.
 fn has_narrowing(erasures: &[Erasure]) -> bool {
-    erasures.iter().any(|erasure| erasure.narrowed_upto.is_some())
+    let tables = erasures.iter().filter(|erasure| erasure.narrowed_upto.is_some()).flat_map(|erasure| &erasure.tables);
+    tables.map(|table| sql_database(table)).any(|database| database.is_none())
 }
 
 /// Writers get the member's lock between two steps of a scan.

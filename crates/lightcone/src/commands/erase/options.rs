@@ -53,7 +53,7 @@ pub enum EraseAction {
         /// The erasure's id.
         id: Option<String>,
     },
-    /// Purge the nodes' files now, for every unfinished erasure and narrowed placement.
+    /// Purge the nodes' files now, for every unfinished erasure, narrowed placement and deleted SQL row.
     Purge,
     /// Store the list of erased keys in each place of --backups, or else print it for `restore --erasures`.
     Export,

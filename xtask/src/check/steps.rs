@@ -262,7 +262,15 @@ fn format() -> Result<Tally, Failure> {
 }
 
 fn python() -> Result<Tally, Failure> {
-    verdict(process::command(python::environment()?).args(["-m", "ruff", "check", "--quiet", "--no-cache", "tests"]))
+    verdict(process::command(python::environment()?).args([
+        "-m",
+        "ruff",
+        "check",
+        "--quiet",
+        "--no-cache",
+        "examples",
+        "tests",
+    ]))
 }
 
 fn deny() -> Result<Tally, Failure> {

@@ -81,10 +81,7 @@ impl Commits {
 
     /// True if no table is guarded and nothing waits.
     pub(super) fn is_idle(&self) -> bool {
-        self.guards.is_empty()
-            && self.waiting.is_empty()
-            && self.uncommitted.is_empty()
-            && self.unguarded.writes.is_empty()
+        self.guards.is_empty() && self.waiting.is_empty() && self.uncommitted.is_empty() && self.unguarded.is_empty()
     }
 
     /// Whether a reply waits for a commit.
@@ -258,10 +255,11 @@ impl Member {
         }
         self.count_copies();
         let mut uncommitted = std::mem::take(&mut self.commits.uncommitted);
-        let mut unguarded = std::mem::take(&mut self.commits.unguarded.writes);
+        let mut unguarded = std::mem::take(&mut self.commits.unguarded);
         let (mut has_own, mut has_own_leased) = (false, false);
         // Only this record tells which unguarded keys still show a discarded write.
-        for writes in [&mut uncommitted].into_iter().chain(self.has_rolled_back().then_some(&mut unguarded)) {
+        let of_anchors = self.has_rolled_back().then_some([&mut unguarded.writes, &mut unguarded.of_partitions]);
+        for writes in [&mut uncommitted].into_iter().chain(of_anchors.into_iter().flatten()) {
             writes.remove_committed(
                 |table, replica| self.commits.reached(&self.tables, table, replica),
                 |table, replica| {
@@ -270,12 +268,19 @@ impl Member {
                 },
             );
         }
-        (self.commits.uncommitted, self.commits.unguarded.writes) = (uncommitted, unguarded);
+        (self.commits.uncommitted, self.commits.unguarded) = (uncommitted, unguarded);
         versions::advance(self);
         // The report goes first, so that the receiver of a forwarded reply can read its key without waiting.
         self.send_commit_reports(now, has_own_leased || has_own && !self.can_count_for_others(), out);
         self.release_waiting(now);
     }
+}
+
+/// The last writes in the rows of a SQL partition that may be uncommitted, each with the table whose rule commits it.
+pub(super) fn inherited_writes(member: &Member, table: &str) -> Vec<(Arc<str>, Dot)> {
+    let of_primaries = member.last_writes_to(table).into_iter().map(|dot| (table.into(), dot));
+    let of_anchors = member.commits.unguarded.of_partitions.last_writes(table, None);
+    of_primaries.chain(of_anchors.map(|(anchor, dot)| (anchor.clone(), dot))).collect()
 }
 
 /// Whether the catalogue's changes concern only the health of nodes, and leave every key with its primary.

@@ -114,8 +114,10 @@ impl Member {
         let has_home = self.tables.iter().filter(|table| table.policy.writers != Writers::Any);
         let unguarded = has_home.filter(|table| !self.commits.is_guarded(&table.name));
         let pending = self.dependency_on(&[]).writes.into_iter().map(|(_, dot)| dot);
+        let partitions = &self.commits.unguarded.of_partitions;
+        let of_anchors = partitions.tables().flat_map(|table| partitions.last_writes(table, None)).map(|(_, dot)| dot);
         let mut last = VersionVector::new();
-        for dot in unguarded.flat_map(|table| self.last_writes_to(&table.name)).chain(pending) {
+        for dot in unguarded.flat_map(|table| self.last_writes_to(&table.name)).chain(pending).chain(of_anchors) {
             last.raise(dot.replica, dot.seq);
         }
         last

@@ -89,6 +89,15 @@ impl Uncommitted {
         self.tables.keys().map(|table| &**table)
     }
 
+    /// Moves the writes to the chosen tables into another list, where they count for every key.
+    pub(super) fn move_to(&mut self, other: &mut Uncommitted, is_chosen: impl Fn(&str) -> bool) {
+        let chosen: Vec<Arc<str>> = self.tables.keys().filter(|table| is_chosen(table)).cloned().collect();
+        for table in chosen {
+            self.last_writes(&table, None).for_each(|(ruled_by, dot)| other.changed_all((&table, ruled_by), dot));
+            self.count -= self.tables.remove(&table).iter().flatten().map(|writes| writes.order.len()).sum::<usize>();
+        }
+    }
+
     /// Encodes the writes to the chosen tables as in `docs/formats/rows.md`; no bytes if there are none. Beyond
     /// `writes_max` writes, the others count as writes to every key of their tables.
     pub(super) fn encode(&self, is_chosen: impl Fn(&str) -> bool, mut writes_max: usize) -> Vec<u8> {

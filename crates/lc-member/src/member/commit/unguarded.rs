@@ -3,6 +3,8 @@
 //! A failover discards such a transaction in all its tables, so replies that show these keys wait for its commit. That is
 //! not enough for writes: no failover discards a later write of such a key, which would keep whatever it has copied. A
 //! write is therefore undone and waits in the lock queue, unless its ops are independent of the uncommitted data.
+//!
+//! The rows of a SQL partition do not show such a transaction either, so its writes are stored and sent in the same list.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -14,7 +16,7 @@ use lc_core::{Dot, Level, NodeId};
 use lc_crdt::{Address, Entry, Kind, Op};
 use lc_db::{Error, KeyUses};
 use lc_journal::Position;
-use lc_policy::{KeyClass, Writers};
+use lc_policy::{KeyClass, Writers, sql_database};
 
 use super::touched::Touched;
 use super::uncommitted::Uncommitted;
@@ -26,6 +28,8 @@ use crate::unsynced::key_hash;
 pub(super) struct Unguarded {
     /// By the hashes of the keys, and of the elements that were added or changed.
     pub writes: Uncommitted,
+    /// The last writes to SQL partitions under the anchor of another one. Only their histories wait for these.
+    pub of_partitions: Uncommitted,
     /// The reason why the last write was refused.
     refusal: Option<AwaitedWrites>,
     /// Whether the store may have [`WRITES_ROW`].
@@ -40,6 +44,14 @@ pub(in crate::member) struct AwaitedWrites {
 }
 
 impl Unguarded {
+    pub(super) fn is_empty(&self) -> bool {
+        self.writes.is_empty() && self.of_partitions.is_empty()
+    }
+
+    fn encode(&self, is_chosen: impl Fn(&str) -> bool, writes_max: usize) -> Vec<u8> {
+        [&self.writes, &self.of_partitions].map(|writes| writes.encode(&is_chosen, writes_max)).concat()
+    }
+
     /// The last uncommitted writes of the touched keys: the key's hash, the table whose rule commits the write, and its dot.
     pub(super) fn writes_to<'a>(&'a self, touched: &'a Touched) -> Vec<(Option<u64>, &'a Arc<str>, Dot)> {
         if self.writes.is_empty() {
@@ -70,15 +82,18 @@ impl Member {
         self.commits.unguarded.writes.last_writes(&self.tables.of_key(key).name, Some(hash)).next().is_some()
     }
 
-    /// Records the `writers=any` keys of an applied entry, if it is a transaction over several primaries.
+    /// Records the `writers=any` keys and SQL partitions of an applied entry, if it is a transaction over several primaries.
     pub(super) fn note_unguarded(&mut self, entry: &Entry) {
         let Some((anchor, _)) = entry.anchor().and_then(|anchor| self.commits.guards.get_key_value(anchor)) else {
             return;
         };
-        let writes = &mut self.commits.unguarded.writes;
+        let Unguarded { writes, of_partitions, .. } = &mut self.commits.unguarded;
         for ops in lc_crdt::key_runs(&entry.ops) {
             let Some(key) = ops[0].key().filter(|_| !matches!(ops, [Op::Answered { .. }])) else { continue };
             let table = self.tables.of_key(key);
+            if sql_database(&table.name).is_some() && table.name != **anchor {
+                of_partitions.changed_all((&table.name.as_str().into(), anchor), entry.dot);
+            }
             if table.policy.writers != Writers::Any || KeyClass::of(key).is_global() {
                 continue;
             }
@@ -163,22 +178,25 @@ impl Member {
     pub(in crate::member) fn unguarded_writes_for(&self, peer: NodeId) -> Bytes {
         let is_received = |name: &str| self.tables.named(name).is_some_and(|it| it.receives(self.region_of(peer)));
         let can_list = self.tables.level() >= Level::LIFECYCLE;
-        self.commits.unguarded.writes.encode(|table| can_list && is_received(table), SENT_WRITES_MAX).into()
+        self.commits.unguarded.encode(|table| can_list && is_received(table), SENT_WRITES_MAX).into()
     }
 
     /// Adds the list that has come with a peer's records.
     pub(in crate::member) fn note_unguarded_writes(&mut self, list: Bytes) -> Result<(), Malformed> {
-        self.commits.unguarded.writes.add_encoded(list)
+        let Unguarded { writes, of_partitions, .. } = &mut self.commits.unguarded;
+        let added = writes.add_encoded(list);
+        writes.move_to(of_partitions, |table| sql_database(table).is_some());
+        added
     }
 
     /// Adds the list of uncommitted writes to the next flush, for a node that restarts.
     pub(in crate::member) fn store_unguarded(&mut self) {
         let unguarded = &mut self.commits.unguarded;
-        if unguarded.writes.is_empty() && !unguarded.has_row || self.tables.level() < Level::LIFECYCLE {
+        if unguarded.is_empty() && !unguarded.has_row || self.tables.level() < Level::LIFECYCLE {
             return;
         }
-        unguarded.has_row = !unguarded.writes.is_empty();
-        let row = [&[VERSION][..], &unguarded.writes.encode(|_| true, STORED_WRITES_MAX)].concat();
+        unguarded.has_row = !unguarded.is_empty();
+        let row = [&[VERSION][..], &unguarded.encode(|_| true, STORED_WRITES_MAX)].concat();
         self.records.table.put(Bytes::from_static(WRITES_ROW), unguarded.has_row.then(|| row.into()));
     }
 

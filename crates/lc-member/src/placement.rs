@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_crdt::{Entry, Op};
-use lc_policy::{Table, Tables};
+use lc_policy::{KeyClass, Table, Tables, sql_database};
 
 use crate::settings::Settings;
 
@@ -75,7 +75,11 @@ pub(crate) fn entry_for<'a>(entry: &'a Entry, tables: &Tables, region: &str) -> 
     let (mut ops, mut withheld): (Vec<Op>, Vec<Op>) = (Vec::new(), Vec::new());
     let mut withhold = |key: &Bytes| {
         let table = tables.of_key(key);
-        let note = Op::Withheld { table: table.name.clone().into(), version: table.placement_version };
+        let mut name = table.name.clone();
+        if sql_database(&name).is_some() && KeyClass::of(key).survives_failover() {
+            name.push(SURVIVES_FAILOVER);
+        }
+        let note = Op::Withheld { table: name.into(), version: table.placement_version };
         if !withheld.contains(&note) {
             withheld.push(note);
         }
@@ -123,13 +127,13 @@ pub(crate) fn first_withheld<'a>(entry: &'a Entry, tables: &Tables, region: &str
 
 /// Whether an entry that was stripped for some region lacks parts that a region of this name should have.
 pub(crate) fn lacks_for(entry: &Entry, tables: &Tables, region: &str) -> bool {
-    notes(entry).any(|(table, _)| holds(tables, region, table))
+    notes(entry).any(|(table, _)| needs(entry, tables, region, table))
 }
 
 /// Whether a receiver in this region knows why the entry comes without some of its ops: it has the version of the
-/// catalogue by which they were withheld, and does not hold those tables itself.
+/// catalogue by which they were withheld, and does not need them.
 pub(crate) fn is_understood(entry: &Entry, tables: &Tables, region: &str) -> bool {
-    notes(entry).all(|(table, version)| version <= tables.version && !holds(tables, region, table))
+    notes(entry).all(|(table, version)| version <= tables.version && !needs(entry, tables, region, table))
 }
 
 /// An entry of a departed node, as it goes from the region `here` to `region`, which should have more of it. Its notes get the current placement version,
@@ -196,14 +200,27 @@ pub(crate) fn notes(entry: &Entry) -> impl Iterator<Item = (&[u8], u64)> {
     })
 }
 
+/// Whether a region must get the ops behind a note. Discarded ops of a SQL partition are not needed. Only the failed
+/// primary may have them, and its successor would wait for it with every entry that depends on this one.
+fn needs(entry: &Entry, tables: &Tables, region: &str, table: &[u8]) -> bool {
+    let is_discarded = |name: &str| {
+        let ranges = tables.homes().discards.get(entry.anchor().unwrap_or(name));
+        sql_database(name).is_some() && ranges.is_some_and(|ranges| ranges.iter().any(|range| range.has(entry.dot)))
+    };
+    holds(tables, region, table) && !std::str::from_utf8(table).is_ok_and(is_discarded)
+}
+
 fn holds(tables: &Tables, region: &str, table: &[u8]) -> bool {
     table_named(tables, table).receives(region)
 }
 
 /// The table of this name. Keys of a table that is not declared any more belong to its parent or the default table.
 fn table_named<'a>(tables: &'a Tables, table: &[u8]) -> &'a Arc<Table> {
-    tables.named_or_enclosing(std::str::from_utf8(table).unwrap_or_default())
+    tables.named_or_enclosing(std::str::from_utf8(table).unwrap_or_default().trim_end_matches(SURVIVES_FAILOVER))
 }
+
+/// Follows the name of a SQL partition in the note for keys whose writes no failover discards.
+const SURVIVES_FAILOVER: char = '\0';
 
 #[cfg(test)]
 mod tests {

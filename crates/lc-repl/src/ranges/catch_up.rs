@@ -440,7 +440,8 @@ impl CatchUp {
                 // Merge only if no source has every entry of this region. A merging region keeps asking the other
                 // sources in turn: the stranded peer may need its records just as much.
                 self.merges |= ground.strands(&applied) && goes_first && self.behind >= self.sources.len();
-                self.turn += 1;
+                // Further answers of the same peer must not lead back to it.
+                self.turn += usize::from(self.source() == Some(from));
                 self.not_before = now + self.settings.timeout / 8;
             }
         }
@@ -551,10 +552,18 @@ impl CatchUp {
         self.asked.len() * self.settings.answer_bytes < self.window_bytes
     }
 
+    /// How many of the next ranges share a request because they lie in one key. After a refusal by every source they
+    /// are requested singly, because each source may lack another one.
+    fn spans_of_next_key(&self) -> usize {
+        let hash = self.todo.front().map(|span| hash_of(&span.from)).filter(|_| self.behind < self.sources.len());
+        let is_within = |span: &&Span| [&span.from, &span.to].iter().all(|place| Some(hash_of(place)) == hash);
+        self.todo.iter().take(SPANS_AT_ONCE).take_while(is_within).count().max(1)
+    }
+
     /// Makes a request for the next ranges. It takes no further range once `cells_left` cells were read.
     fn ask(&mut self, now: Time, to: NodeId, ground: &dyn Ground, cells_left: &mut usize) -> RangeAsk {
         let (count, salt) = match self.mode {
-            Mode::Whole => (1, 0),
+            Mode::Whole => (self.spans_of_next_key(), 0),
             Mode::Differences { salt, .. } => (SPANS_AT_ONCE, salt),
         };
         let mut spans = in_order(self.todo.drain(..count.min(self.todo.len())).collect());
@@ -607,8 +616,15 @@ fn in_order(mut spans: Vec<Span>) -> Vec<Span> {
 /// Cuts ranges at evenly spread hashes.
 fn in_lanes(left: &[Span], lanes: u32) -> VecDeque<Span> {
     let bits = (u32::BITS - lanes.max(1).leading_zeros() - 1).min(16) as u8;
-    let lanes = (0..1u32 << bits).map(|lane| MerkleTree::span(bits, lane));
-    lanes.flat_map(|lane| left.iter().filter_map(move |span| span.meet(&lane)).collect::<Vec<_>>()).collect()
+    let lane_of = |hash: u32| (u64::from(hash) >> (32 - bits)) as u32;
+    let mut parts = VecDeque::new();
+    for span in left {
+        let last = if span.to.is_empty() { u32::MAX } else { hash_of(&span.to) };
+        // A position that is shorter than a hash sorts before the lane of that hash.
+        let lanes = lane_of(hash_of(&span.from)).saturating_sub(1)..=lane_of(last);
+        parts.extend(lanes.filter_map(|lane| span.meet(&MerkleTree::span(bits, lane))));
+    }
+    parts
 }
 
 /// The number of hashes in a range; at least 1.

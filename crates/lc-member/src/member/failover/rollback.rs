@@ -2,7 +2,8 @@
 //!
 //! A region that knows of the failover skips these writes when they arrive. A region that has already applied them,
 //! above all the old primary's, rolls them back: it lists the writes as stranded, and fetches the records of their keys
-//! from another region. Writes to a consensus table are not listed, because none of them was acknowledged.
+//! from another region. Of a SQL map it fetches only the written elements. Writes to a consensus table are not listed,
+//! because none of them was acknowledged.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -18,6 +19,7 @@ use lc_repl::PeerView;
 use crate::Write;
 use crate::log::begins_after;
 use crate::member::Member;
+use crate::member::storage::missing::{Missing, element_span};
 use crate::placement::encoded;
 
 /// Identifies a range of discarded writes by table, replica and last sequence number. Two ranges can start at the same
@@ -180,7 +182,7 @@ impl Member {
         if self.replicator.durable().get(discard.replica) < last {
             return None;
         }
-        let (mut spans, mut notes) = (Vec::new(), Vec::new());
+        let (mut missing, mut spans, mut notes) = (Missing::default(), Vec::new(), Vec::new());
         let is_complete = self.visit_entries(discard, &mut |entry| {
             let dot = entry.dot;
             let of_table = |op: &&Op| {
@@ -190,7 +192,10 @@ impl Member {
                 })
             };
             let mut ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
-            spans.extend(ops.iter().filter_map(|op| op.key()).map(|key| key_span(key)));
+            spans.extend(ops.iter().filter_map(|op| element_span(op).or_else(|| Some(key_span(op.key()?)))));
+            if spans.len() >= SPANS_AT_ONCE {
+                missing.add(spans.drain(..));
+            }
             // A replay of the record's ops updates its global copy again.
             ops.retain(|op| !op.key().is_some_and(|key| KeyClass::of(key).is_global()));
             if is_listed(&entry, &ops) && self.tables.lists_as_stranded(table, dot) {
@@ -204,6 +209,7 @@ impl Member {
         }
         self.counters.writes_stranded += notes.len() as u64;
         self.upkeep.rollback.notes.extend(notes);
+        spans.extend_from_slice(missing.spans());
         if !spans.is_empty() {
             self.records.roll_back(spans);
         }
@@ -297,5 +303,7 @@ pub(crate) fn is_listed(entry: &Entry, ops: &[Op]) -> bool {
 pub(crate) const ROLLBACK_ROW: &[u8] = b"m\0voids";
 const VERSION: u8 = 1;
 const NAME_BYTES_MAX: usize = 1024;
+/// The ranges that are collected before they are joined: about 40 MB.
+const SPANS_AT_ONCE: usize = 250_000;
 const CHUNK_BYTES: usize = 1 << 20;
 const BATCH_BYTES: usize = 1 << 20;

@@ -15,13 +15,15 @@
 use std::sync::Arc;
 
 use lc_core::{NodeId, ReplicaId, Span};
-use lc_crdt::{Entry, Op, RowError, Rows, key_of_span, key_span};
+use lc_crdt::{Entry, Op, RowError, Rows, key_span};
 use lc_journal::{Damage, Held, Position};
 use lc_repl::Time;
 use lc_store::FlushJob;
 use lc_store::{Gap, Store};
 use parking_lot::Mutex;
 
+use super::map_lengths::MapLengths;
+use super::missing::{Missing, element_span};
 use super::records::{Records, Standing};
 use super::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_opening, rebuild};
 use crate::ledger::Ledger;
@@ -48,6 +50,8 @@ pub(crate) struct DiskRepair {
     known: Vec<Gap>,
     /// The store's checkpoint once the current flush has succeeded.
     flushed: Standing,
+    /// The list of missing keys in that flush.
+    flushed_missing: Missing,
     now: Time,
     again_at: Time,
     trouble: Option<String>,
@@ -81,6 +85,8 @@ enum Stage {
 enum Outcome {
     Looked(Result<Lost, lc_store::Error>),
     Rebuilt(Result<Sums, lc_store::Error>),
+    /// The store was not rebuilt, because the flush has put the rows of further maps into the gaps.
+    Unlisted(Missing),
     Dropped(Result<(), lc_store::Error>),
 }
 
@@ -126,7 +132,7 @@ pub struct DiskRepairView {
 
 /// Applies an entry, except to missing keys, whose replacement records will include it. During the transfer of those
 /// records the entry is applied to missing keys too, as in a manual repair: records sent before the entry lack it, and
-/// records sent after it overwrite its effect. A key whose rows cannot be read is missing from now on.
+/// records sent after it overwrite its effect. A key or an element that cannot be read is missing from now on.
 pub(crate) fn apply_readable(records: &mut Records, ranges: &Ranges, entry: &Entry) -> Result<(), RowError> {
     apply_ops_readable(records, ranges, entry, &entry.ops)
 }
@@ -150,31 +156,37 @@ pub(crate) fn change_readable<T>(
     op: &Op,
     change: impl FnOnce(&mut dyn Rows) -> Result<T, RowError>,
 ) -> Result<Option<T>, RowError> {
-    let is_missing = is_of_missing(records, op);
-    if is_missing && !is_fetching_missing(ranges) {
+    let is_missing = records.missing.has_target_of(op);
+    if is_missing && !is_applied_to_missing(records, ranges, op) {
         records.touched(op.key().map(AsRef::as_ref));
         op.key().into_iter().for_each(|key| records.watches.changed(key, Change::Noticeable));
         if matches!(op, Op::Clear { .. }) {
             // This node cannot tell which missing keys the clear removes, so all keys become missing. Few records
             // are left to fetch after a clear.
             records.miss([Span::all()]);
+        } else if let Some(key) = deleted_partial_map(records, op) {
+            records.miss([key_span(key)]);
         }
         return Ok(None);
     }
-    let failed_before = records.table.store().corrupt_reads();
+    let (failed_before, digest_before) = (records.table.store().corrupt_reads(), records.digest);
     records.filling = is_missing;
     let outcome = change(records);
     records.filling = false;
     if outcome.is_ok() || records.table.store().corrupt_reads() == failed_before {
         return outcome.map(Some);
     }
-    records.miss([op.key().map_or_else(Span::all, |key| key_span(key))]);
+    // If the element has changed, it is the head that could not be read.
+    let element = element_span(op).filter(|_| records.digest == digest_before);
+    records.miss([element.unwrap_or_else(|| op.key().map_or_else(Span::all, |key| key_span(key)))]);
     Ok(None)
 }
 
 /// Whether [`apply_readable`] applies an op although its key is missing.
 pub(crate) fn is_applied_to_missing(records: &Records, ranges: &Ranges, op: &Op) -> bool {
-    is_of_missing(records, op) && is_fetching_missing(ranges)
+    // After a rollback all rows are readable, and deleting a map is faster than replacing it.
+    records.missing.has_target_of(op)
+        && (is_fetching_missing(ranges) || records.rolled_back && deleted_partial_map(records, op).is_some())
 }
 
 pub(crate) fn is_fetching_missing(ranges: &Ranges) -> bool {
@@ -186,11 +198,17 @@ pub(crate) fn clear_marks_all_missing(records: &Records, ranges: &Ranges) -> boo
     !records.missing.is_empty() && !is_fetching_missing(ranges)
 }
 
-/// Whether an op changes missing keys.
-fn is_of_missing(records: &Records, op: &Op) -> bool {
-    match op.key() {
-        Some(key) => records.missing.has(key),
-        None => matches!(op, Op::Clear { .. }) && !records.missing.is_empty(),
+/// The key of an op on missing elements that also changes the rest of their map.
+fn deleted_partial_map<'a>(records: &Records, op: &'a Op) -> Option<&'a [u8]> {
+    let (Op::Delete { key, .. } | Op::RemoveSpan { key, .. }) = op else { return None };
+    (!records.missing.has_whole(key)).then_some(key.as_ref())
+}
+
+/// The scan has seen only the maps that were flushed before it, so this checks the gaps again.
+fn rebuild_if_listed(store: &dyn Store, plan: &Plan) -> Outcome {
+    match Missing::of(store, &plan.lost.gaps) {
+        Ok(lost) if !plan.missing.has_elements_of(&lost) => Outcome::Unlisted(lost),
+        lost => Outcome::Rebuilt(lost.and_then(|_| rebuild(store, plan))),
     }
 }
 
@@ -271,6 +289,7 @@ impl Member {
             _ => return,
         }
         self.upkeep.disk_repair.flushed = standing.clone();
+        self.upkeep.disk_repair.flushed_missing = self.records.missing.clone();
     }
 
     /// The next step of the repair that needs exclusive use of the store, as a job that runs like a flush.
@@ -292,15 +311,23 @@ impl Member {
                 Some(job)
             }
             Stage::Rebuild => {
+                let maps = match MapLengths::begin(&mut self.records, repair.flushed_missing.partial_maps()) {
+                    Ok(maps) => maps,
+                    Err(error) => {
+                        self.retry_disk_repair(Stage::Look, Some(&error));
+                        return None;
+                    }
+                };
                 let plan = Plan {
                     lost: repair.lost.clone(),
-                    missing: self.records.missing.clone(),
+                    missing: repair.flushed_missing.clone(),
+                    maps,
                     standing: repair.flushed.clone(),
                     // During a state transfer only a part of the ledger can be lost, at startup. The rest of it is copied then.
                     notes: (repair.lost.own && self.knows_own_notes()).then(|| self.own_notes()),
                 };
                 let bytes = usize::try_from(self.records.table.store().approximate_bytes()).unwrap_or(usize::MAX);
-                let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Rebuilt(rebuild(store, &plan)));
+                let work = move |store: &dyn Store| *outcome.lock() = Some(rebuild_if_listed(store, &plan));
                 let job = self.records.table.begin_work(bytes, Box::new(work))?;
                 self.upkeep.disk_repair.stage = Stage::Rebuilding;
                 Some(job)
@@ -324,6 +351,10 @@ impl Member {
             (Stage::Looking, _) => self.retry_disk_repair(Stage::Look, None),
             (Stage::Flushing, _) => self.upkeep.disk_repair.stage = Stage::Rebuild,
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Ok(sums)))) => return self.rebuilt(&sums),
+            (Stage::Rebuilding, Some(Outcome::Unlisted(lost))) => {
+                self.records.miss(lost.spans().iter().cloned());
+                self.upkeep.disk_repair.stage = Stage::Flush;
+            }
             // More rows have become unreadable since the scan.
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Corrupt { .. })))) => {
                 self.retry_disk_repair(Stage::Look, Some(&error));
@@ -410,6 +441,7 @@ impl Member {
         self.upkeep.disk_repair.keys_missing += was.1.saturating_sub(sums.keys);
         let region = self.settings.region.clone();
         self.records.rebuilt(&region, was, (sums.digest, sums.keys));
+        sums.maps.correct(&mut self.records)?;
         if self.upkeep.disk_repair.lost.own {
             // The rebuilt store lacks a part of the conflict ledger, or all of it.
             self.ledger = Ledger::open(&self.records.table)?;
@@ -451,8 +483,7 @@ impl Member {
     pub(crate) fn sources_of_missing(&self) -> Vec<NodeId> {
         let peers = self.replicator.sources();
         // Where the missing keys are known, a region with their tables is enough.
-        let spans = self.records.missing.spans().iter().filter(|_| !self.tables.restricted().is_empty());
-        let keys: Option<Vec<Vec<u8>>> = spans.map(key_of_span).collect();
+        let keys = self.records.missing.keys().filter(|_| !self.tables.restricted().is_empty());
         let sources = match keys.filter(|keys| !keys.is_empty()) {
             None => self.holders_of_all(&peers),
             Some(keys) => {
@@ -472,7 +503,7 @@ impl Member {
     pub(crate) fn finish_disk_repair(&mut self, spans: &[Span], bytes: u64) {
         self.counters.mended_bytes += bytes;
         let more = self.records.misses != self.upkeep.disk_repair.misses;
-        let whole = !more && self.records.missing.spans().iter().all(|span| spans.contains(span));
+        let whole = !more && self.records.missing.spans().iter().all(|span| spans.binary_search(span).is_ok());
         if !whole || self.upkeep.disk_repair.stage != Stage::Healthy {
             return;
         }

@@ -1,27 +1,37 @@
 //! Keys whose contents this node does not know, because some of their rows are unreadable. They are not absent.
 //! Commands on them are refused until another region has sent their records.
 //!
-//! Only whole keys are missing, as ranges in the order in which records are sent:
+//! Keys are missing as a whole, except for SQL maps (maps.rs). The list has ranges in the order in which records are sent:
 //!
 //! ```text
 //! m 0 "missing"  ->  1  count varint  span...
 //! ```
 
+mod maps;
+
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::Span;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_crdt::{
-    Head, Kind, PLACE_BYTES_MAX, RowError, element_prefix, expiry_of, expiry_row, hash_span, head_of, key_of_row,
-    key_span, score_prefix,
+    Head, Kind, Op, PLACE_BYTES_MAX, RowError, element_prefix, expiry_of, expiry_row, hash_span, head_of, key_of_row,
+    key_of_span, key_span, past, place_of, score_prefix,
 };
+use lc_policy::SqlKey;
 use lc_store::{Gap, Store};
 
-/// Ranges of missing keys, in order; no two of them touch.
+pub(crate) use maps::element_span;
+
+/// Ranges of missing keys and elements, in order; no two of them touch. A clone is cheap.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Missing {
-    spans: Vec<Span>,
+    spans: Arc<[Span]>,
+    /// The keys of the ranges that lie within one key.
+    keys: Arc<[Vec<u8>]>,
+    /// Whether there are ranges of hashes too, whose keys are unknown.
+    has_unknown_keys: bool,
 }
 
 /// The keys that were missing when a snapshot was taken, and the error for reading them.
@@ -50,35 +60,96 @@ impl Missing {
     }
 
     /// Adds ranges; they may overlap.
-    pub(crate) fn add(&mut self, spans: impl IntoIterator<Item = Span>) {
-        self.spans.extend(spans);
-        self.spans.sort();
-        self.spans.dedup_by(|next, before| {
+    pub(crate) fn add(&mut self, more: impl IntoIterator<Item = Span>) {
+        let mut spans: Vec<Span> = self.spans.iter().cloned().chain(more).collect();
+        spans.sort();
+        spans.dedup_by(|next, before| {
             let touches = before.to.is_empty() || next.from <= before.to;
             if touches && !before.to.is_empty() && (next.to.is_empty() || next.to > before.to) {
                 before.to = std::mem::take(&mut next.to);
             }
             touches
         });
-        if self.spans.len() > SPANS_MAX {
-            self.spans = vec![Span::all()];
+        maps::join_closest(&mut spans, BYTES_MAX);
+        let (mut keys, mut hash_ranges, mut rest) = (Vec::new(), 0, spans.as_slice());
+        while let Some((span, later)) = rest.split_first() {
+            rest = later;
+            let Some(key) = key_of_span(span).or_else(|| maps::map_of(span)) else {
+                hash_ranges += 1;
+                continue;
+            };
+            let of_key = key_span(&key);
+            rest = &rest[rest.partition_point(|span| of_key.contains_all(span))..];
+            keys.push(key);
         }
+        *self = match keys.len() + hash_ranges > KEYS_MAX {
+            true => Missing { spans: [Span::all()].into(), keys: Arc::default(), has_unknown_keys: true },
+            false => Missing { spans: spans.into(), keys: keys.into(), has_unknown_keys: hash_ranges > 0 },
+        };
     }
 
-    /// Whether a key is missing.
+    /// The keys that are missing at least in part, if all of them are known.
+    pub(crate) fn keys(&self) -> Option<&[Vec<u8>]> {
+        (!self.has_unknown_keys).then_some(&*self.keys)
+    }
+
+    /// The maps of which only some elements are missing.
+    pub(crate) fn partial_maps(&self) -> Vec<Vec<u8>> {
+        self.keys.iter().filter(|key| !self.has_whole(key)).cloned().collect()
+    }
+
+    /// Whether rows of a SQL database's partition may be missing.
+    pub(crate) fn touches_sql_table(&self, table: &str) -> bool {
+        let is_of_table = |key: &Vec<u8>| SqlKey::parse(key).is_some_and(|(name, _)| name == table.as_bytes());
+        self.keys().is_none_or(|keys| keys.iter().any(is_of_table))
+    }
+
+    /// Whether every range of a map's elements in `other` is missing here too.
+    pub(crate) fn has_elements_of(&self, other: &Missing) -> bool {
+        let is_listed = |span: &Span| self.first_ending_after(&span.from).is_some_and(|own| own.contains_all(span));
+        other.spans.iter().filter(|span| maps::map_of(span).is_some()).all(is_listed)
+    }
+
+    /// Whether an op changes something that is missing.
+    #[inline]
+    pub(crate) fn has_target_of(&self, op: &Op) -> bool {
+        !self.is_empty()
+            && match maps::element_place(op) {
+                Some(place) => self.contains(&place),
+                None => op.key().map_or(matches!(op, Op::Clear { .. }), |key| self.has(key)),
+            }
+    }
+
+    /// Whether a key is missing with its head and all its elements.
+    pub(crate) fn has_whole(&self, key: &[u8]) -> bool {
+        !self.is_empty() && self.contains(&place_of(key, Kind::String, b""))
+    }
+
+    /// Whether any part of a key is missing.
     pub(crate) fn has(&self, key: &[u8]) -> bool {
         !self.is_empty() && self.touches(&key_span(key))
     }
 
     /// Whether any key of a range is missing.
     pub(crate) fn touches(&self, span: &Span) -> bool {
-        let first = self.spans.partition_point(|other| !other.ends_after(&span.from));
-        self.spans.get(first).is_some_and(|other| other.meet(span).is_some())
+        self.first_ending_after(&span.from).is_some_and(|other| other.meet(span).is_some())
     }
 
-    /// Whether a row belongs to a missing key.
+    fn contains(&self, place: &[u8]) -> bool {
+        self.first_ending_after(place).is_some_and(|span| span.contains(place))
+    }
+
+    fn first_ending_after(&self, place: &[u8]) -> Option<&Span> {
+        self.spans.get(self.spans.partition_point(|span| !span.ends_after(place)))
+    }
+
+    /// Whether the value of a row is unknown.
     pub(crate) fn has_row(&self, row: &[u8]) -> bool {
-        !self.is_empty() && key_of_any(row).is_some_and(|key| self.has(key))
+        !self.is_empty()
+            && match maps::element_of_row(row) {
+                Some((key, name)) => self.contains(&place_of(key, Kind::Map, name)),
+                None => key_of_any(row).is_some_and(|key| self.has_whole(key)),
+            }
     }
 
     /// Whether a scan of these rows would skip missing keys as if they were absent. A scan over several kinds of rows
@@ -90,7 +161,10 @@ impl Missing {
         match (rows.start.first(), rows.end.first()) {
             (Some(b'h'), Some(b'h')) => self.touches(&heads(rows.start, Some(rows.end))),
             (Some(b'h'), Some(b'i')) if rows.end.len() == 1 => self.touches(&heads(rows.start, None)),
-            (Some(start @ (b'e' | b'z')), Some(end)) if start == end => self.has_row(rows.start),
+            (Some(start @ (b'e' | b'z')), Some(end)) if start == end => match maps::element_of_row(rows.start) {
+                Some((key, _)) => self.touches(&maps::span_of_rows(key, rows.start, Some(rows.end))),
+                None => key_of_any(rows.start).is_some_and(|key| self.has(key)),
+            },
             _ => false,
         }
     }
@@ -113,7 +187,7 @@ impl Missing {
         Ok(missing)
     }
 
-    /// The keys that may have had a row in one of the gaps, which are in order.
+    /// The keys and elements that may have had a row in one of the gaps, which are in order.
     pub(crate) fn of(store: &dyn Store, gaps: &[Gap]) -> Result<Missing, lc_store::Error> {
         let mut spans: Vec<Span> = Vec::new();
         let of_heads = gaps.iter().filter(|gap| gap.touches(b"h", Some(b"i")));
@@ -124,8 +198,14 @@ impl Missing {
             for row in heads_between(store, gaps) {
                 let (row, value) = row?;
                 let key = head_of(&row);
-                if Head::decode(value).map_or(true, |head| may_have_had(key, &head, &others)) {
-                    spans.push(key_span(key));
+                match Head::decode(value) {
+                    Ok(head) if head.length(Kind::Map) > 0 => {
+                        let prefix = element_prefix(key, Kind::Map);
+                        let within = others.iter().filter(|gap| gap.touches(&prefix, Some(&past(&prefix))));
+                        spans.extend(within.map(|gap| maps::span_of_rows(key, &gap.from, gap.to.as_deref())));
+                    }
+                    Ok(head) if !may_have_had(key, &head, &others) => {}
+                    _ => spans.push(key_span(key)),
                 }
             }
         }
@@ -205,8 +285,10 @@ pub(crate) fn key_of_any(row: &[u8]) -> Option<&[u8]> {
 }
 
 const VERSION: u8 = 1;
-/// With more ranges than this, all records are fetched.
-const SPANS_MAX: usize = 20_000;
+/// With more keys and ranges of keys than this, all records are fetched.
+const KEYS_MAX: usize = 20_000;
+/// About 100,000 ranges of elements. Beyond that, the elements between some of them are fetched too.
+const BYTES_MAX: usize = 8 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -274,11 +274,12 @@ impl Records {
         self.may_have_locks = true;
     }
 
-    /// Marks these keys as missing, because a failover discarded writes to them.
+    /// Marks these keys or elements as missing, because a failover discarded writes to them.
     pub(crate) fn roll_back(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         let rolled_back = self.rolled_back || self.missing.is_empty();
         self.miss(missing);
         self.set_rolled_back(rolled_back);
+        self.histories.interrupt_where(|table| self.missing.touches_sql_table(table));
     }
 
     /// Stores why keys are missing, so that a restart does not mistake a rollback for corruption.

@@ -13,7 +13,8 @@ use lc_env::encryption::Keys;
 use lc_policy::KeyClass;
 use lc_store::{EncryptedStore, Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
-use super::missing::{Missing, clipped};
+use super::map_lengths::MapLengths;
+use super::missing::{Missing, clipped, key_of_any};
 use super::records::{ADOPTED_ROW, MISSING_ROW, ROLLED_BACK_ROW, STANDING_ROW, Standing};
 
 /// The part of a store that cannot be read.
@@ -29,8 +30,10 @@ pub(crate) struct Lost {
 /// How a store is to be rebuilt.
 pub(crate) struct Plan {
     pub lost: Lost,
-    /// Keys whose rows are not copied.
+    /// The list that the store has. The rows of its whole keys are not copied.
     pub missing: Missing,
+    /// Its other keys.
+    pub maps: MapLengths,
     /// The store's checkpoint; the digest and key count are recomputed.
     pub standing: Standing,
     /// The node's local metadata, if the copy in the store is unreadable.
@@ -44,10 +47,11 @@ pub(crate) struct Notes {
 }
 
 /// Digest and number of keys of the rows that were written.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Sums {
     pub digest: Digest,
     pub keys: u64,
+    pub maps: MapLengths,
 }
 
 /// Opens the record store in `dir` despite corruption, as long as every loss can be identified. Table files that cannot
@@ -168,13 +172,15 @@ pub(crate) fn look(store: &dyn Store, known: &[Gap]) -> Result<Lost, Error> {
 
 /// Rewrites all readable rows except those of missing keys, which takes twice as long as a scan.
 pub(crate) fn rebuild(store: &dyn Store, plan: &Plan) -> Result<Sums, Error> {
-    let sums = RefCell::new(Sums::default());
+    let sums = RefCell::new(Sums { maps: plan.maps.clone(), ..Sums::default() });
+    let is_missing = |row: &[u8]| key_of_any(row).is_some_and(|key| plan.missing.has_whole(key));
     let gaps = &plan.lost.gaps;
     let of_keys = |from: &'static [u8], to: Option<&'static [u8]>| {
         clipped(gaps, from, to)
             .into_iter()
             .flat_map(|(from, to)| store.look(&from, to.as_deref(), false))
-            .filter(|row| row.as_ref().map_or(true, |(row, _)| !plan.missing.has_row(row)))
+            .filter(|row| row.as_ref().map_or(true, |(row, _)| !is_missing(row)))
+            .filter_map(|row| row.map(|row| sums.borrow_mut().maps.rewrite(row)).transpose())
             .inspect(|row| {
                 if let Ok((row, value)) = row {
                     sums.borrow_mut().add(row, value);
@@ -182,7 +188,7 @@ pub(crate) fn rebuild(store: &dyn Store, plan: &Plan) -> Result<Sums, Error> {
             })
     };
     let standing = || {
-        let Sums { digest, keys } = *sums.borrow();
+        let Sums { digest, keys, .. } = *sums.borrow();
         Standing { digest, keys, ..plan.standing.clone() }.encode()
     };
     // Heads and elements are written before the metadata, so that their digest is known by then.

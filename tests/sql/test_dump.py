@@ -62,8 +62,7 @@ def original(postgresql: Database) -> Iterator[Database]:
         yield loaded
 
 
-@pytest.mark.short
-@pytest.mark.parametrize("options", ["", "--inserts", "--clean --if-exists", "-Fc"])
+@pytest.mark.parametrize("options", [pytest.param("", marks=pytest.mark.short), "--inserts", "--clean --if-exists", "-Fc"])
 def test_a_database_moves_in_and_out_unchanged(original, database, reference, options):
     for source, target in [(original, database), (database, reference)]:
         for _ in range(2 if "--clean" in options else 1):
@@ -105,7 +104,7 @@ def test_owners_and_grants_move_in_and_out(postgresql, database, reference):
             f"""CREATE SCHEMA app; CREATE TABLE app.notes (id serial); CREATE TABLE app.secrets (id int);
             CREATE VIEW total AS SELECT count(*) FROM app.notes; ALTER TABLE app.secrets OWNER TO {owner};
             GRANT USAGE ON SCHEMA app TO {reader}; GRANT SELECT, INSERT ON app.notes TO {reader};
-            GRANT USAGE ON app.notes_id_seq TO {reader}; GRANT SELECT ON total TO {reader}""",
+            GRANT SELECT, USAGE ON app.notes_id_seq TO {reader}; GRANT SELECT ON total TO {reader}""",
         )
         transfer(source, database)
         transfer(database, reference)
@@ -113,6 +112,15 @@ def test_owners_and_grants_move_in_and_out(postgresql, database, reference):
     with replace(database, user=reader).connect(password="secret") as connection:
         assert value(connection, "INSERT INTO app.notes DEFAULT VALUES RETURNING id") == 1
         assert failure(connection, "TABLE app.secrets") == "42501"
+    limited = replace(database, user=reader)
+    assert "stdin;\n1\n" in limited.run_client(PROGRAMS / "pg_dump", "-t", "app.notes", PGPASSWORD="secret")
+
+
+def test_a_table_above_the_limit_of_a_transaction_moves_in(database, reference):
+    execute(reference, "CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t, body text)")
+    execute(reference, "INSERT INTO t SELECT n, n / 2, repeat(md5(n::text), 30) FROM generate_series(0, 20000) n")
+    transfer(reference, database)
+    assert contents(database) == contents(reference)
 
 
 @pytest.fixture

@@ -48,7 +48,7 @@ pub(super) fn users(rows: &mut Rows) -> Result<()> {
 pub(super) fn databases(rows: &mut Rows) -> Result<()> {
     for database in rows.cx.session.host.databases() {
         row! { rows;
-            oid: database.oid, datname: database.name, datdba: rows.role(&database.owner), encoding: UTF8,
+            oid: database.oid, datname: database.name, datdba: rows.owner(&database.owner), encoding: UTF8,
             datlocprovider: "c", datallowconn: true, datconnlimit: -1, dattablespace: TABLESPACE,
             datcollate: "C", datctype: "C",
         }

@@ -106,7 +106,7 @@ pub(super) fn is_identity(schema: &Schema, sequence: &Sequence) -> bool {
 
 pub(super) fn namespaces(rows: &mut Rows) -> Result<()> {
     for (oid, name, owner) in names::namespaces(&rows.cx.schema) {
-        row! { rows; oid: oid, nspname: name, nspowner: rows.role(owner), nspacl: privileges::acl(rows.cx, oid) }
+        row! { rows; oid: oid, nspname: name, nspowner: rows.owner(owner), nspacl: privileges::acl(rows.cx, oid) }
     }
     Ok(())
 }
@@ -126,7 +126,7 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         table.iter().flat_map(|table| &table.constraints).filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
     row! { rows;
         oid: relation.oid(), relname: relation.name(), relnamespace: relation.namespace(),
-        relowner: rows.role(&relation.header().owner), relam: method,
+        relowner: rows.owner(&relation.header().owner), relam: method,
         relfilenode: storage(relation).map_or(0, |storage| storage.0 as Oid),
         reltuples: count.map_or(-1.0, |count| f64::from(count as f32)),
         relhasindex: table.is_some_and(|table| !table.indexes.is_empty()),
@@ -184,7 +184,8 @@ pub(super) fn tables_of_default(schema: &Schema, oid: Oid) -> impl Iterator<Item
 pub(super) fn defaults(rows: &mut Rows, table: &Table) -> Result<()> {
     for column in &table.columns {
         if let Some(tree) = definition::default_tree(rows.cx, column)? {
-            row! { rows; oid: default_oid(table, column.id), adrelid: table.oid, adnum: i32::from(column.id), adbin: tree }
+            let oid = default_oid(table, column.id);
+            row! { rows; oid: oid, adrelid: table.oid, adnum: i32::from(column.id), adbin: tree }
         }
     }
     Ok(())

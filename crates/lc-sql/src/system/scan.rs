@@ -7,6 +7,7 @@ use std::mem;
 use lc_sql_types::{Error, Result, Type, Value};
 
 use super::{SystemTable, TABLES, cluster, names, relations, table_named, types};
+use crate::access::OWNER_ROLE;
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Object, Oid, Relation, Schema, Table};
@@ -80,6 +81,15 @@ impl<'a> Rows<'a> {
     pub fn role(&self, name: &str) -> Oid {
         let roles = self.roles.get_or_init(|| cluster::all_roles(self.cx));
         roles.iter().find(|role| role.name == name).map_or(0, |role| role.oid)
+    }
+
+    /// The oid of an object's owner. `pg_dump` fails unless it is in `pg_roles`, so a deleted or hidden role is
+    /// replaced with the one that has an owner's rights.
+    pub fn owner(&self, name: &str) -> Oid {
+        match self.role(name) {
+            0 => self.role(OWNER_ROLE),
+            oid => oid,
+        }
     }
 
     pub fn database(&self) -> &'a str {

@@ -72,7 +72,7 @@ pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
     let category = if ty.is_pseudo() { ty.base().category() } else { ty.category() };
     let [input, output, receive, send] = built_in::conversion_oids(ty);
     row! { rows;
-        oid: ty.oid(), typname: name, typnamespace: namespace, typowner: rows.role(owner), typlen: ty.length(),
+        oid: ty.oid(), typname: name, typnamespace: namespace, typowner: rows.owner(owner), typlen: ty.length(),
         typbyval: by_value, typtype: kind, typcategory: category.to_string(), typispreferred: ty.is_preferred(),
         typisdefined: true, typdelim: ",", typelem: element.map_or(0, Type::oid),
         typarray: if ty.is_array() { 0 } else { ty.array().oid() },

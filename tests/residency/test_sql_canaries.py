@@ -47,7 +47,8 @@ def write(scene: Scene, client: psycopg.Connection) -> None:
 def be_refused_outside(scene: Scene, client: psycopg.Connection) -> None:
     name, new = scene.canary(), "CREATE TABLE notes (note text) LOCALITY REGIONAL BY ROW"
     assert failure(client, f"{new}; INSERT INTO notes VALUES ('{name}')") == "42501"
-    client.execute(f"BEGIN; {new}; ALTER TABLE patients RENAME TO clients; SAVEPOINT s")
+    # After ALTER or ROLLBACK, psycopg would deallocate the prepared statements.
+    client.pgconn.exec_(f"BEGIN; {new}; ALTER TABLE patients RENAME TO clients; SAVEPOINT s".encode())
     for statement, state in [
         (f"INSERT INTO notes VALUES ('{name}')", "42501"),
         (f"WITH gone AS (DELETE FROM clients WHERE name = '{name}') SELECT", "42501"),
@@ -55,6 +56,7 @@ def be_refused_outside(scene: Scene, client: psycopg.Connection) -> None:
         (f"CREATE TABLE copied AS SELECT FROM users WHERE email = '{name}'", "42501"),
         (f"INSERT users '{name}'", "42601"),
         ("EXECUTE find", "42501"),
+        (f"EXECUTE missing('{name}')", "26000"),
         ("COPY users FROM STDIN", "42501"),
     ]:
         assert (failure(client, statement), failure(client, "SELECT")) == (state, "25P02"), statement

@@ -117,13 +117,12 @@ def test_a_region_takes_orders_while_the_primary_region_is_down(regional_cluster
         assert value(spanning, "SELECT count(*) FROM orders") == 2
 
 
-@pytest.mark.parametrize(("region", "parameters"), [(EU, None), (EU, [1]), (US, [1])])
+@pytest.mark.parametrize(("region", "parameters"), [(US, None), (US, [1]), (EU, [1])])
 def test_an_autocommit_statement_runs_again_after_losing_a_participant(regional_cluster, shop, region, parameters):
-    holder, observer = shop[US].connect(), shop[EU].connect()
-    holder.execute(f'CREATE TABLE near (n int) LOCALITY REGIONAL BY TABLE IN "{EU}"; INSERT INTO near VALUES (0)')
-    holder.execute("BEGIN; SELECT FROM near FOR UPDATE")
-    # NOWAIT takes the lock in ap-northeast at once. The statement then waits in eu-west.
-    statement = f"UPDATE near SET n = n + {'%s' if parameters else 1} WHERE EXISTS (SELECT FROM far FOR UPDATE NOWAIT) RETURNING n"
+    holder, observer = shop[US].connect(), shop[US].connect()
+    holder.execute("BEGIN; SELECT FROM t FOR UPDATE")
+    # NOWAIT takes the lock in ap-northeast at once. The statement then waits in us-east.
+    statement = f"UPDATE t SET n = n + {'%s' if parameters else 1} WHERE EXISTS (SELECT FROM far FOR UPDATE NOWAIT) RETURNING n"
     with ThreadPoolExecutor() as pool:
         running = pool.submit(lambda: shop[region].connect().execute(statement, parameters).fetchall())
         try:
@@ -134,7 +133,7 @@ def test_an_autocommit_statement_runs_again_after_losing_a_participant(regional_
                 assert running.result() == [(1,)]
         finally:
             holder.close()
-    assert value(observer, "SELECT n FROM near") == 1
+    assert value(observer, "SELECT n FROM t") == 1
 
 
 def test_a_forwarded_write_takes_effect_once_when_its_home_fails_over(regional_cluster, shop):

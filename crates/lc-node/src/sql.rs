@@ -55,6 +55,11 @@ impl SqlNode {
         self.0.control_plane.catalogue()
     }
 
+    /// The tables that are in force on this node.
+    pub fn tables(&self) -> Arc<lc_policy::Tables> {
+        self.0.tables()
+    }
+
     /// The version of the catalogue that is in force on this node.
     pub fn version(&self) -> watch::Receiver<u64> {
         self.0.control_plane.followed.subscribe()

@@ -139,7 +139,7 @@ fn answer(server: &Arc<SqlServer>, request: &Request) -> Value {
         Request::AwaitCatalogue { version } => awaits_catalogue(server, *version),
         Request::AwaitEntries { database, partition, entries } => {
             // A node outside the placement only has to apply the entries.
-            let (tables, table) = (server.node.0.tables(), lc_policy::sql_partition_table(database, *partition));
+            let (tables, table) = (server.node.tables(), lc_policy::sql_partition_table(database, *partition));
             let is_stored = tables.named(&table).is_some_and(|table| table.is_held_in(server.region()));
             let partition = if is_stored { Partition(*partition) } else { Partition::MAIN };
             let mut storage = driver::storage(server, database, None);

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
-use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,9 +68,10 @@ impl Socket {
         Ok(Socket(Arc::new(Shared { stream, clock: RealClock::new(), state: Mutex::default() })))
     }
 
-    /// From now on, the caller waits for the descriptor.
-    pub fn without_blocking(&self) -> io::Result<BorrowedFd<'_>> {
-        self.0.stream.set_nonblocking(true).map(|()| self.0.stream.as_fd())
+    /// From now on, the caller waits for the events of the returned copy.
+    pub fn without_blocking(&self) -> io::Result<tokio::net::TcpStream> {
+        self.0.stream.set_nonblocking(true)?;
+        tokio::net::TcpStream::from_std(self.0.stream.try_clone()?.into())
     }
 
     /// Lifts the time limit of a new connection.

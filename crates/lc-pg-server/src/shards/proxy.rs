@@ -2,12 +2,10 @@
 //! with a pipeline reads while it writes.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
+use tokio::io::{Interest, Ready};
 
 use crate::SqlServer;
 use crate::socket::{ClientStream, Socket};
@@ -29,7 +27,8 @@ pub(crate) fn proxy(
     mut received: Vec<u8>,
 ) -> io::Result<()> {
     shard.set_nonblocking(true)?;
-    let (client_events, shard_events) = (AsyncFd::new(socket.without_blocking()?)?, AsyncFd::new(shard.as_fd())?);
+    let (client_events, shard_events) =
+        (socket.without_blocking()?, tokio::net::UnixStream::from_std(shard.try_clone()?)?);
     let unsent = 0..received.len();
     received.resize(unsent.end.max(BUFFER_BYTES), 0);
     let (mut requests, mut replies) =
@@ -38,18 +37,17 @@ pub(crate) fn proxy(
     while !server.is_stopping() {
         // Replies come first: TLS does not read while it has bytes to send.
         if !(replies.advance(shard, &mut *client)? | requests.advance(&mut *client, shard)?) {
-            let is_closed = server.runtime.block_on(async {
-                let mut event = tokio::select! {
-                    event = client_events.ready(any) => event?,
-                    event = shard_events.ready(any) => event?,
-                    () = tokio::time::sleep(STOP_CHECK) => return io::Result::Ok(false),
-                };
-                let is_closed = event.ready().is_read_closed() || event.ready().is_write_closed();
-                event.clear_ready();
-                Ok(is_closed)
+            let event = server.runtime.block_on(async {
+                tokio::select! {
+                    event = client_events.ready(any) => event,
+                    event = shard_events.ready(any) => event,
+                    () = tokio::time::sleep(STOP_CHECK) => Ok(Ready::EMPTY),
+                }
             })?;
-            // That event cannot be cleared, and the other side may be slow to take the last bytes.
-            if is_closed {
+            let clear = || io::Result::<()>::Err(ErrorKind::WouldBlock.into());
+            _ = (client_events.try_io(any, clear), shard_events.try_io(any, clear));
+            // These events cannot be cleared, and the other side may be slow to take the last bytes.
+            if event.is_read_closed() || event.is_write_closed() {
                 lc_env::pause(Duration::from_millis(5));
             }
         }

@@ -59,13 +59,18 @@ impl Residency {
         self.regions.as_ref().and_then(|it| it.placement_of(partition)).unwrap_or_default()
     }
 
-    pub fn withheld_from(&self, region: &str) -> Partitions {
+    fn withheld_from(&self, region: &str) -> Partitions {
         self.partitions.iter().filter(|it| !self.placement(*it).iter().any(|inside| inside == region)).collect()
     }
 
     /// Whether all regions of `home` may store these partitions.
-    pub fn encloses(&self, home: Partition, partitions: Partitions) -> bool {
+    fn encloses(&self, home: Partition, partitions: Partitions) -> bool {
         self.regions.as_ref().is_none_or(|regions| partitions.iter().all(|it| regions.is_within(home, it)))
+    }
+
+    /// Whether all regions of `home` may store whatever the client's region may.
+    pub fn is_inside(&self, home: Partition) -> bool {
+        self.encloses(home, self.partitions)
     }
 
     pub fn may_touch(&self, parsed: &Parsed) -> bool {
@@ -171,9 +176,14 @@ impl Session {
     /// Fails if a query must not be sent across the border. That includes one that cannot be parsed.
     pub fn check_text(&mut self, border: &Border, text: &str) -> Result<()> {
         let ((script, _memory), mut is_outdated) = (crate::parse::script(&self.state, text)?, false);
+        let mut prepared = BTreeSet::new();
         for ((statement, _), tables) in script.statements.iter().zip(&script.tables) {
             let executed = match statement {
-                Statement::Execute { name, .. } => self.state.prepared.get(name),
+                Statement::Execute { name, .. } if !prepared.contains(name) => Some(self.prepared(name)?.text.clone()),
+                Statement::Prepare { name, .. } => {
+                    prepared.insert(name);
+                    None
+                }
                 _ => None,
             };
             let outcome = match statement {
@@ -181,10 +191,10 @@ impl Session {
                     is_outdated |= border.is_outdated_by(ddl, tables);
                     continue;
                 }
-                _ if is_outdated && (executed.is_some() || !tables.is_empty()) => {
+                _ if is_outdated && (matches!(statement, Statement::Execute { .. }) || !tables.is_empty()) => {
                     Err(border.refusal("an earlier statement of the query may restrict its tables"))
                 }
-                _ => executed.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it.text)),
+                _ => executed.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it)),
             };
             outcome.map_err(|refusal| self.check_not_failed().err().unwrap_or(refusal))?;
         }

@@ -218,7 +218,7 @@ impl Session {
         self.routing.destination = None;
         let Some(partition) = partition else { return Ok(()) };
         let place = self.txn.place(partition)?;
-        if place.is_readable && (!self.residency.may_touch(parsed) || self.is_inside(partition)?) {
+        if place.is_readable && (!self.residency.may_touch(parsed) || self.residency.is_inside(partition)) {
             self.routing.destination = Some(partition);
             if place.is_near && !place.is_primary && !place.has_lease && self.state.freshness == Freshness::Strong {
                 return self.leave();
@@ -257,20 +257,19 @@ impl Session {
             return Ok(*home);
         }
         let own = regions.partition_of(&self.state.region);
-        for home in needs.home.into_iter().chain(own).chain(self.residency.partitions.iter()) {
-            if self.txn.place(home)?.is_readable && (!may_be_restricted || self.is_inside(home)?) {
+        let restricted = self.residency.partitions;
+        for home in needs.home.into_iter().chain(own).chain(restricted.iter()) {
+            if self.txn.place(home)?.is_readable && (!may_be_restricted || self.residency.is_inside(home)) {
                 return Ok(home);
             }
         }
-        Ok(own.unwrap_or(Partition::MAIN))
-    }
-
-    /// Whether a partition's primary may have all data that the client's region may have.
-    fn is_inside(&self, home: Partition) -> Result<bool> {
-        if self.residency.encloses(home, self.residency.partitions) {
-            return Ok(true);
-        }
-        Ok(self.txn.place(home)?.primary_region.is_some_and(|region| self.residency.withheld_from(&region).is_empty()))
+        // Of placements that only overlap, none is inside all others.
+        Ok(needs
+            .home
+            .filter(|home| restricted.contains(*home))
+            .or(own)
+            .or(restricted.first())
+            .unwrap_or(Partition::MAIN))
     }
 
     pub(super) fn move_to(&mut self, home: Partition) -> Result<()> {

@@ -32,6 +32,7 @@ struct Remote {
     directory: PathBuf,
     resp_port: u16,
     http_port: u16,
+    sql_port: Option<u16>,
     delay: Duration,
     node_id: u64,
     /// The section `[encryption]` of its settings, or nothing.
@@ -51,6 +52,7 @@ impl Remotes {
                 directory: plan.directory.join(name),
                 resp_port: options.resp_base.saturating_add(offset),
                 http_port: options.http_base.saturating_add(offset),
+                sql_port: plan.members[0].sql_port.map(|base| base.saturating_add(offset)),
                 delay: match name {
                     "moon" => MOON.mul_f64(options.rtt_scale).min(Duration::from_secs(10)),
                     _ => MARS / options.mars_speedup,
@@ -74,7 +76,9 @@ impl Remotes {
             self.processes.push(spawn(&remote.directory, &self.node_toml(remote, link_port))?);
             let Remote { name, resp_port, http_port, delay, .. } = remote;
             let carrier = if remote.is_linked() { "a link" } else { "bundles" };
-            text += &format!("{name} (remote): RESP {resp_port}, HTTP {http_port}, {delay:.1?} away by {carrier}\n");
+            let sql = remote.sql_port.map(|port| format!(", SQL {port}")).unwrap_or_default();
+            text +=
+                &format!("{name} (remote): RESP {resp_port}, HTTP {http_port}{sql}, {delay:.1?} away by {carrier}\n");
         }
         for remote in &self.regions {
             // A node without a link is healthy only after its first bundle.
@@ -129,7 +133,8 @@ impl Remotes {
              joined = true\ndata_dir = \"data\"\nemulation_allowed = true\n\n[resp]\nlisten = \"127.0.0.1:{resp_port}\"\n\n\
              [http]\nlisten = \"127.0.0.1:{http_port}\"\n\n[link]\nlisten = \"127.0.0.1:{link_port}\"\n\
              certificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"authority.pem\"\n\n\
-             [storage]\nmemory_percent = 10.0\n{}{}{}",
+             [storage]\nmemory_percent = 10.0\n{}{}{}{}",
+            remote.sql_port.map(|port| format!("\n[sql]\nlisten = \"127.0.0.1:{port}\"\n")).unwrap_or_default(),
             remote.encryption,
             remote_toml(remote.link_delay_ms()),
             self.near.iter().map(peer).collect::<String>()

@@ -23,8 +23,12 @@ impl Transaction {
         }
         let places = written.iter().map(|partition| self.place(partition)).collect::<Result<Vec<_>>>()?;
         let mut is_lossy = places.iter().any(|place| place.is_lossy);
-        for candidate in (here & written).iter().chain(here.iter()) {
+        let unused = if is_ddl { Partitions::NONE } else { self.partitions()? - here - progress.remote };
+        for candidate in [here & written, here - written, unused].into_iter().flat_map(Partitions::iter) {
             let anchor = self.place(candidate)?;
+            if unused.contains(candidate) && !anchor.is_primary {
+                continue;
+            }
             if places.iter().all(|place| anchor.is_within(place) && !anchor.is_lossy && !place.is_lossy) {
                 return Ok(candidate);
             }

@@ -38,11 +38,17 @@ impl VersionedMaps for Member {
             let to = past(&rows(10u64.pow(digits + 1) - 1));
             while let Some(start) = from {
                 from = self.records.scan_unlocked(&start..&to, false, &mut |row, _| {
-                    found = key_of_row(row).and_then(SqlKey::parse).map(|(_, key)| key);
+                    found = key_of_row(row).map(|key| (key.to_vec(), past(row)));
                     found.is_none()
                 })?;
-                if let Some(SqlKey::Map(next)) = found {
-                    return Ok(Some(next));
+                let Some((key, after_row)) = found.take() else { continue };
+                match SqlKey::parse(&key) {
+                    Some((of, SqlKey::Map(next))) if of == table.as_bytes() => return Ok(Some(next)),
+                    // The keys of other partitions sort among those of the main one.
+                    _ => {
+                        from =
+                            Some(after_row.max(past(&element_prefix(&key, Kind::Map))).into()).filter(|from| *from < to)
+                    }
                 }
             }
         }

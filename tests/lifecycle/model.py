@@ -14,7 +14,7 @@ REGIONS = (ANCHOR, "eu-central", "us-east", "ap-south")
 REMOTE_REGION = "mars"
 # One hash tag in each half of the slots, so that both shards of a split have every kind of data.
 TAGS = ("{bar}", "{foo}")
-# The tables of the SQL databases. `postgres` stays empty, and has the same home.
+# The main tables of the SQL databases. `postgres` stays empty, and has the same home.
 SQL_TABLES = ("sql@bank", "sql@postgres")
 
 
@@ -67,6 +67,8 @@ class Table:
 class Database:
     table: Table
     ledger: Members
+    # Empty if its tables have no localities.
+    regions: list[str] = field(default_factory=list)
 
 
 @dataclass
@@ -104,7 +106,7 @@ class Model:
 
     records: dict[str, Record] = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=lambda: {"default": Table()})
-    # The SQL database. There is none before an upgrade is complete, or with shards.
+    # The SQL database. There is none before an upgrade is complete.
     bank: Database | None = None
     canaries: dict[str, Canary] = field(default_factory=dict)
     # Whether each user is enabled. No user may read a canary.
@@ -154,7 +156,8 @@ class Model:
     def rewind(self, point: RestorePoint, is_restored: Callable[[str], bool]) -> None:
         for key in filter(is_restored, self.records):
             self.records[key] = point.records.get(key) or absent(key)
-        self.bank = point.bank
+        if is_restored(SQL_TABLES[0]):
+            self.bank = point.bank
         self.erase([text for text, canary in self.canaries.items() if canary.is_erased])
         for canary in self.canaries.values():
             canary.unpurged |= set() if canary.is_erased else canary.holders

@@ -1,7 +1,9 @@
 """Changes of tables, in the cluster and in the model."""
 
+import re
+
 from context import Run
-from model import ANCHOR, SQL_TABLES, Table
+from model import ANCHOR, Table
 from server import Server
 
 
@@ -35,20 +37,14 @@ def move_home(run: Run, name: str, region: str, node: Server) -> None:
         run.model.tables[moved].home = region
 
 
-def move_databases(run: Run, region: str, node: Server) -> None:
-    for name in SQL_TABLES:
-        node.cli("home", "move", name, "--to", region)
-    run.model.bank.table.home = region
-
-
 def end_temporary_primaries(run: Run) -> None:
     """A table waits minutes before it returns to a node that has failed several times, and then raises an alarm."""
     node = run.cluster.anchor()
     for alarm in node.alarms():
         kind, _, name = alarm.partition("@")[0].partition(":")
-        if alarm.startswith("temporary-primary:sql@"):
-            if run.model.bank:
-                move_databases(run, run.model.bank.table.home, node)
+        if partition := re.match("temporary-primary:(sql@[^@]+)", alarm):
+            home = re.search(r"\((.*)\)", node.tables()[partition[1]]["policy"]["writers"])[1]
+            node.cli("home", "move", partition[1], "--to", home)
         elif kind == "temporary-primary":
             move_home(run, name, run.model.tables[name].home, node)
 

@@ -1,4 +1,7 @@
-"""A SQL database of accounts and transfers, with an index, foreign keys and a sequence."""
+"""A SQL database of accounts and transfers, with an index, foreign keys and a sequence.
+
+Most seeds with several regions spread the accounts over them, so that most transfers have several primaries.
+"""
 
 import random
 from collections.abc import Callable, Iterator
@@ -7,19 +10,27 @@ from uuid import uuid4
 
 import psycopg
 from context import Run, password_of
-from model import SQL_TABLES, Database, Table
+from model import ANCHOR, SQL_TABLES, Database, Table
 from server import Server
 
 from .kind import Kind
 from .transfers import ACCOUNTS, OPENING_BALANCE, Ledger
 
 SCHEMA = f"""
+CREATE TABLE currencies (code text PRIMARY KEY);
+INSERT INTO currencies VALUES ('EUR');
 CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL);
 CREATE TABLE transfers (
-    id serial PRIMARY KEY, name text, source int REFERENCES accounts, target int REFERENCES accounts, amount int
+    id serial PRIMARY KEY, name text, source int REFERENCES accounts, target int REFERENCES accounts, amount int,
+    currency text DEFAULT 'EUR' REFERENCES currencies
 );
 CREATE INDEX by_source ON transfers (source, id);
 INSERT INTO accounts SELECT generate_series(0, {len(ACCOUNTS) - 1}), {OPENING_BALANCE}
+"""
+LOCALITIES = """
+ALTER TABLE currencies SET LOCALITY GLOBAL;
+ALTER TABLE accounts SET LOCALITY REGIONAL BY ROW;
+ALTER TABLE transfers SET LOCALITY REGIONAL BY ROW
 """
 INSERT = "INSERT INTO transfers (name, source, target, amount) VALUES (%s, %s, %s, %s)"
 TRANSFERS = "SELECT concat_ws(' ', name, source, target, amount) FROM transfers"
@@ -32,7 +43,7 @@ class Bank(Kind):
         return run.sql_random
 
     def write(self, run: Run) -> None:
-        if not run.model.bank and run.cluster.is_upgraded and run.cluster.shards == 1:
+        if not run.model.bank and run.cluster.is_upgraded:
             create_database(run, run.sql_random.choice(run.cluster.nodes))
         for node in serving_nodes(run):
             run.until(f"{node} commits a SQL transfer", new_transfer(run.model.bank, run.sql_random, node))
@@ -43,7 +54,7 @@ class Bank(Kind):
                 with suppress(ConnectionError):
                     new_transfer(bank, dice, dice.choice(nodes))()
             except psycopg.errors.InvalidCatalogName:
-                assert run.model.bank is not bank, "the database is missing, but no step has dropped it"
+                assert run.model.bank is not bank, "the database is missing, but no restore has removed it"
 
     def check(self, run: Run) -> None:
         for node in serving_nodes(run):
@@ -53,7 +64,7 @@ class Bank(Kind):
 
 
 def serving_nodes(run: Run) -> list[Server]:
-    return run.nodes_for_table(run.model.bank.table, shard=0) if run.model.bank else []
+    return run.nodes_for_table(run.model.bank.table, run.cluster.shard_of(SQL_TABLES[0])) if run.model.bank else []
 
 
 @contextmanager
@@ -71,6 +82,7 @@ def administer(run: Run, node: Server, database: str, statement: str) -> None:
     def attempt() -> None:
         # An attempt that timed out may have been committed.
         with session(node, database) as connection, suppress(psycopg.errors.DuplicateDatabase, psycopg.errors.DuplicateTable):
+            connection.execute("SET statement_timeout = '30s'")
             connection.execute(statement)
 
     run.shell.note(f"psql -h 127.0.0.1 -p {node.sql_port} -U default {database} -c '{' '.join(statement.split())}'")
@@ -78,17 +90,46 @@ def administer(run: Run, node: Server, database: str, statement: str) -> None:
 
 
 def create_database(run: Run, node: Server) -> None:
-    assert not set(SQL_TABLES) & set(node.tables()), f"{node} has a database from after its restore point"
+    assert SQL_TABLES[0] not in node.tables(), f"{node} has a database from after its restore point"
     administer(run, node, "postgres", "CREATE DATABASE bank")
     administer(run, node, "bank", SCHEMA)
     run.model.bank = Database(Table(home=node.region, is_consensus=len(run.cluster.regions) >= 3), Ledger(read=()))
+    if len(run.cluster.regions) > 1 and run.sql_random.random() < 0.7:
+        administer(run, node, "bank", f'ALTER DATABASE bank SET PRIMARY REGION "{node.region}"')
+        administer(run, node, "bank", LOCALITIES)
+        spread_accounts(run, run.cluster.regions)
 
 
-def drop_databases(run: Run, node: Server) -> None:
-    run.model.bank = None
-    for name in ("bank", "postgres"):
-        administer(run, node, "postgres", f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
-    run.until("no node has a database", lambda: [it for it in run.cluster.nodes if set(SQL_TABLES) & set(it.tables())])
+def spread_accounts(run: Run, regions: list[str]) -> None:
+    region = f"(ARRAY{regions})[id % {len(regions)} + 1]::crdb_internal_region"
+    administer(run, run.sql_random.choice(run.cluster.nodes), "bank", f"UPDATE accounts SET crdb_region = {region}")
+    run.model.bank.regions = list(regions)
+
+
+def add_region(run: Run, region: str) -> None:
+    if run.model.bank and run.model.bank.regions:
+        administer(run, run.cluster.anchor(), "bank", f'ALTER DATABASE bank ADD REGION IF NOT EXISTS "{region}"')
+        spread_accounts(run, [*run.model.bank.regions, region])
+
+
+def leave_region(run: Run, region: str) -> None:
+    bank, node = run.model.bank, run.cluster.anchor()
+    if bank and bank.table.home == region:
+        move(run, ANCHOR)
+    if bank and region in bank.regions:
+        spread_accounts(run, [other for other in bank.regions if other != region])
+        administer(run, node, "bank", f"UPDATE transfers SET crdb_region = '{ANCHOR}' WHERE crdb_region = '{region}'")
+        administer(run, node, "bank", f'ALTER DATABASE bank DROP REGION IF EXISTS "{region}"')
+
+
+def move(run: Run, region: str) -> None:
+    for name in SQL_TABLES:
+        node = run.sql_random.choice(run.cluster.select(shard=run.cluster.shard_of(name)))
+        if name == SQL_TABLES[0] and run.model.bank.regions:
+            administer(run, node, "bank", f'ALTER DATABASE bank SET PRIMARY REGION "{region}"')
+        elif name in node.tables():
+            node.cli("home", "move", name, "--to", region)
+    run.model.bank.table.home = region
 
 
 def new_transfer(bank: Database, dice: random.Random, node: Server) -> Callable[[], None]:

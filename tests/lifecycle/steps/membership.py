@@ -36,6 +36,7 @@ def add_region(run: Run) -> None:
     region = run.random.choice([region for region in REGIONS if region not in run.cluster.regions])
     for shard in range(run.cluster.shards):
         run.cluster.join(region, shard).start()
+    bank.add_region(run, region)
 
 
 # The manual asks the operator to stop a node's clients before its removal.
@@ -55,8 +56,7 @@ def remove_region(run: Run) -> None:
     for name in list(run.model.tables):
         if run.model.tables[name].home == region:
             tables.move_home(run, name, ANCHOR, run.cluster.anchor())
-    if run.model.bank and run.model.bank.table.home == region:
-        tables.move_databases(run, ANCHOR, run.cluster.anchor())
+    bank.leave_region(run, region)
     run.cluster.signer([node for node in run.cluster.nodes if node.region != region])
     run.cluster.anchor().cli("region", "remove", region)
     run.cluster.destroy(run.cluster.select(region))
@@ -89,7 +89,7 @@ def can_split(run: Run) -> bool:
 
 @step(when=can_split, weight=3)
 def split(run: Run) -> None:
-    """The manual requires two nodes in each region, no unfinished erasure, no report and no SQL database."""
+    """The manual requires two nodes in each region, no unfinished erasure and no report."""
     if has_remains(run):
         purge(run)
     for report in run.cluster.anchor().get("/v1/reports")["reports"]:
@@ -99,16 +99,8 @@ def split(run: Run) -> None:
             run.cluster.join(region).start()
     moving = [run.random.choice(run.cluster.select(region)) for region in run.cluster.regions]
     node = run.random.choice([node for node in run.cluster.nodes if node not in moving])
-    run.until("shards are refused because of the SQL databases", lambda: other_refusal_of_shards(run, node))
-    bank.drop_databases(run, node)
     node.cli("shard", "enable")
     node.cli("shard", "split", "--nodes", ",".join(str(it.id) for it in moving))
     for it in moving:
         it.shard = 1
     run.cluster.shards = 2
-
-
-def other_refusal_of_shards(run: Run, node: Server) -> str | None:
-    done = run.shell.run(node.program, "shard", "enable", "--at", node.url)
-    assert done.returncode != 0, "a cluster with SQL databases has enabled shards"
-    return None if "SQL databases" in done.stderr else f"refused with {done.stderr!r}"

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import tables
 from context import Run
+from data import bank
 from model import ANCHOR, Table
 
 from .registry import step
@@ -78,4 +79,4 @@ def move_home(run: Run) -> None:
     tables.move_home(run, name, run.random.choice(others), run.random.choice(run.cluster.nodes))
     if run.model.bank:
         others = [region for region in run.cluster.regions if region != run.model.bank.table.home]
-        tables.move_databases(run, run.sql_random.choice(others), run.sql_random.choice(run.cluster.nodes))
+        bank.move(run, run.sql_random.choice(others))

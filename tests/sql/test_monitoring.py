@@ -26,11 +26,12 @@ def test_each_statement_counts_once_and_without_its_values(regional_cluster):
     near.execute(f"CREATE USER ann PASSWORD '{SECRET}'")
     near.execute("GRANT SELECT ON t TO ann")
     near.execute(f"SELECT '{SECRET * 5000}'")
+    near.execute(f'SET app.customer = "{SECRET}"')
     near.execute("INSERT INTO t VALUES (2, 0), (3, 0), (4, 0)")
     rows = far.execute("SELECT query, region, calls, errors, round_trips FROM pg_stat_statements WHERE datname = 'shop'")
     found = {row[:2]: row[2:] for row in rows}
     read, write = "SELECT n FROM t WHERE id IN (?, ...) AND ? <> ?", "UPDATE t SET n = ? / ?"
-    assert (found[read, US], found[read, EU], found[write, US], found[write, EU]) == ((2, 0, 0), (2, 0, 2), (2, 1, 1), (2, 1, 3))
+    assert (found[read, US], found[read, EU], found[write, US], found[write, EU]) == ((2, 0, 0), (2, 0, 2), (2, 1, 0), (2, 1, 2))
     assert ("INSERT INTO t VALUES (?, ...), ...", US) in found and SECRET not in str(found)
     ann = at(regional_cluster, EU, user="ann").connect(password=SECRET)
     ann.execute("TABLE t")

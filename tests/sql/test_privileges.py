@@ -9,7 +9,6 @@ import psycopg
 import pytest
 import redis
 from databases import Database, unique_name
-from harness import wait_until
 from restoring import moment, utc
 from sessions import EU, US, at, failure, refusal, serve_sql, value, wait_closed
 
@@ -86,6 +85,7 @@ def warnings(connection: psycopg.Connection, statement: str) -> list[str]:
     return list(found)
 
 
+@pytest.mark.short
 def test_each_privilege_allows_what_it_does_in_postgresql(compare):
     def run(database: Database) -> str:
         lines = []
@@ -214,7 +214,8 @@ def test_with_a_token_only_an_admin_chooses_regions(node):
 
 @pytest.mark.long
 def test_a_restore_keeps_grants_and_a_new_table_inherits_none(nodes, tmp_path):
-    server = serve_sql(old := nodes.init(US).archive_to(url=tmp_path / "archive", location=US))
+    (archive := tmp_path / "archive").mkdir()
+    server = serve_sql(old := nodes.init(US).archive_to(url=archive, location=US))
     old.start().wait_archived(1)
     with two_users(server.create("shop"), server.port) as (admin, _, name):
         old.wait_archived()
@@ -223,7 +224,7 @@ def test_a_restore_keeps_grants_and_a_new_table_inherits_none(nodes, tmp_path):
         admin.execute(f"GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}")
     old.wait_archived()
     old.stop()
-    (new := nodes.init(US)).restore("--from", tmp_path / "archive", "--to-time", utc(before))
+    (new := nodes.init(US)).restore("--from", archive, "--to-time", utc(before))
     shop = replace(serve_sql(new), name="shop")
     new.start()
     shop.connect().execute("CREATE TABLE later0 ()")

@@ -43,8 +43,8 @@ impl Session {
             Statement::DropRole { names, if_exists } => drop_roles(state, &directory, names, *if_exists)?,
             Statement::GrantRoles { roles, members } => set_members(state, &directory, roles, members, true)?,
             Statement::RevokeRoles { roles, members } => set_members(state, &directory, roles, members, false)?,
-            Statement::Grant(it) => grant::execute(&mut self.context()?, &directory, it, true)?,
-            Statement::Revoke(it) => grant::execute(&mut self.context()?, &directory, it, false)?,
+            Statement::Grant(it) => grant::execute(&mut self.schema_context()?, &directory, it, true)?,
+            Statement::Revoke(it) => grant::execute(&mut self.schema_context()?, &directory, it, false)?,
         }
         Ok(tag)
     }

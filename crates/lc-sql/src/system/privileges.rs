@@ -127,7 +127,7 @@ fn grants(cx: &Context, object: &Header) -> Vec<(String, Privileges)> {
 pub(super) fn acl(cx: &Context, oid: Oid) -> Value {
     let Some(object) = cx.schema.object(oid) else { return Value::Null };
     let (header, grants) = (object.header(), grants(cx, object.header()));
-    if grants.is_empty() {
+    if grants.is_empty() && header.grant_id != Securable::PUBLIC {
         return Value::Null;
     }
     let kind = match object {
@@ -135,10 +135,11 @@ pub(super) fn acl(cx: &Context, oid: Oid) -> Value {
         Object::Sequence(_) => "s",
         _ => "r",
     };
+    let owner = if names::role_oid(cx, &header.owner).is_ok() { &header.owner } else { OWNER_ROLE };
     let of_public = (header.grant_id == Securable::PUBLIC).then(|| (String::new(), Privileges::USAGE));
-    let others = of_public.iter().chain(&grants).filter(|it| it.0 != header.owner);
-    let others = others.filter_map(|(role, it)| item(role, &it.to_string(), &header.owner));
-    array(defaults(kind, &header.owner).into_iter().flatten().chain(others))
+    let others = of_public.iter().chain(&grants).filter(|it| it.0 != owner);
+    let others = others.filter_map(|(role, it)| item(role, &it.to_string(), owner));
+    array(defaults(kind, owner).into_iter().flatten().chain(others))
 }
 
 pub(super) fn members(rows: &mut Rows) -> Result<()> {

@@ -17,7 +17,11 @@ export async function statementsAreRun(page, world) {
   await run('CREATE DATABASE store PRIMARY REGION "us-east" REGIONS "eu-west", "ap-northeast"', "CREATE DATABASE");
   await page.goto(`${world.endpoint("eu-west")}/#/sql/store`);
   await run("CREATE TABLE products (id int PRIMARY KEY, name text) LOCALITY GLOBAL", "CREATE TABLE");
-  await shows(rowOf(page, "Schemas", "public.products"), /GLOBAL.*id integer, name text/, "a table has its locality");
+  await shows(
+    rowOf(page, "Schemas", "public.products"),
+    /GLOBAL.*all regions.*id integer, name text/,
+    "a table has its locality",
+  );
   await run("INSERT INTO products VALUES (1, '<b>kettle'), (2, NULL)", "INSERT 0 2");
   await run("SELECT price FROM products", "42703");
   await page.locator("textarea:focus").waitFor();

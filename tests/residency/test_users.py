@@ -212,7 +212,9 @@ def test_http_checks_commands_and_rights(shared: Cluster, tmp_path: Path) -> Non
     assert status("web", "POST", "/v1/commands", {"words": ["GET", "orders:not-web"], "region": EU}) == 403
     assert [status("watch", "GET", path) for path in ("/v1/overview", "/metrics", "/v1/conflicts")] == [200, 200, 403]
     assert status("watch", "GET", "/status") == 200 and status("watch", "GET", "/v1/reports") == 200
-    public = {"/health", "/v1/join", "/v1/openapi.json", "/v1/commands", "/v1/transactions"}
+    answer = shared.http("POST", "/v1/sql/queries", {"database": "postgres", "sql": "SELECT 1"}, headers=basic("web"))
+    assert answer[1]["error"]["code"] == "42501"
+    public = {"/health", "/v1/join", "/v1/openapi.json", "/v1/commands", "/v1/transactions", "/v1/sql/queries"}
     for path, methods in shared.http("GET", "/v1/openapi.json")[1]["paths"].items():
         if path not in public and not path.startswith(("/v1/sessions", "/v1/bdbs", "/v1/tables/{table}/records")):
             for method in set(methods) - {"parameters"}:

@@ -10,7 +10,9 @@ type Row = SqlResult["rows"][number];
 
 /** A follower read, so that the list also works while the primary is down. */
 const TABLES = `SELECT format('%I.%I', schema_name, table_name), coalesce(locality, type),
-  array_to_string(home_regions, ', '), array_to_string(regions, ', '),
+  array_to_string(home_regions, ', '),
+  coalesce(array_to_string(regions, ', '), CASE WHEN locality LIKE '%BY ROW%' THEN 'depends on the row'
+    WHEN type = 'table' THEN 'all regions' END),
   (SELECT string_agg(attname || ' ' || format_type(atttypid, atttypmod), ', ' ORDER BY attnum) FROM pg_attribute
     WHERE attrelid = to_regclass(format('%I.%I', schema_name, table_name)) AND NOT attisdropped)
   FROM pg_catalog.lightcone_tables AS OF SYSTEM TIME follower_read_timestamp() WHERE type <> 'sequence' ORDER BY 1`;

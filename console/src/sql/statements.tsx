@@ -24,7 +24,8 @@ export function Statements({ database }: { database: string }) {
         id={({ user, region, query }) => `${user} ${region} ${query}`}
       />
       <p class="quiet">
-        Since each node's start. Times are measured on the node that ran the statement; round trips are per call.
+        Since each node's start. Times are measured on the node that ran the statement; round trips are per call,
+        without a commit's wait for its majority.
       </p>
     </section>
   );

@@ -46,6 +46,13 @@ fn erasures_and_reports_are_compatible() {
 }
 
 #[test]
+fn sql_bodies_are_compatible() {
+    assert_compatible_since::<lc_api::sql::SqlDatabases>(&[], "sql_databases");
+    assert_compatible_since::<lc_api::sql::SqlResults>(&[], "sql_results");
+    assert_compatible_since::<lc_api::sql::SqlStatements>(&[], "sql_statements");
+}
+
+#[test]
 fn cost_is_compatible() {
     assert_compatible::<Cost>("cost");
 }

@@ -95,6 +95,30 @@ def test_a_session_that_stays_can_use_its_own_rows_and_stale_ones(shop):
         assert failure(reader, ORDER) == "25006"
 
 
+def test_stale_reads_need_no_localities(regional_cluster):
+    create_shop(at(regional_cluster, US, "postgres"), "plain").close()
+    client = at(regional_cluster, EU, "plain").connect()
+    client.execute("UPDATE t SET n = 7")
+    with forwards(regional_cluster, 0):
+        for time in ("follower_read_timestamp()", "with_max_staleness('1h')", "'-1h'"):
+            assert value(client, f"SELECT n FROM t AS OF SYSTEM TIME {time}") == 7
+            client.execute(f"BEGIN AS OF SYSTEM TIME {time}")
+            assert value(client, "SELECT n FROM t") == 7
+            client.execute("COMMIT")
+        client.execute("SET lightcone.stay = on")
+        assert failure(client, "TABLE t") == "55000"
+
+
+def test_cursors_and_temporary_tables_hold_a_session_that_can_still_write_anywhere(shop):
+    for opening in ("DECLARE c CURSOR WITH HOLD FOR TABLE far", "CREATE TEMP TABLE scratch ()", "BEGIN; DECLARE c CURSOR FOR TABLE t"):
+        with shop[EU].connect() as client:
+            client.execute(opening)
+            assert value(client, ORDER) == EU
+            client.execute("UPDATE far SET n = n + 1")
+            assert "CURSOR" not in opening or client.execute("FETCH c").fetchone() == (1, 0)
+    assert value(shop[US].connect(), "SELECT n FROM far") == 3
+
+
 def test_a_timeout_ends_the_wait_for_a_lock_in_another_region(shop):
     holder, client = shop[AP].connect(), shop[EU].connect()
     holder.execute("BEGIN; UPDATE far SET n = 1")

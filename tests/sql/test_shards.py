@@ -3,10 +3,24 @@
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 
+import psycopg
 import pytest
 from harness import wait_until
 from redis.crc import key_slot
-from sessions import EU, NEARBY, US, at, create_shop, failure, refusal, value, wait_closed, wait_running
+from restoring import lightcone
+from sessions import (
+    EU,
+    NEARBY,
+    US,
+    at,
+    create_shop,
+    failure,
+    refusal,
+    serve_sql,
+    value,
+    wait_closed,
+    wait_running,
+)
 from sharded import sharded
 from splitting import enable_shards
 
@@ -25,6 +39,12 @@ def shards(tmp_path_factory):
         yield cluster
 
 
+def check_large_pipeline(client: psycopg.Connection) -> None:
+    with client.pipeline():
+        results = [client.execute("SELECT %s::text", [str(it % 10) * 500_000]) for it in range(40)]
+    assert all(result.fetchone() == (str(it % 10) * 500_000,) for it, result in enumerate(results))
+
+
 def test_every_node_serves_lists_and_changes_every_database(shards):
     shards.create_table("copied")
     for name, other in (NAMES, NAMES[::-1]):
@@ -40,9 +60,7 @@ def test_every_node_serves_lists_and_changes_every_database(shards):
 
 def test_a_connection_through_another_shard_has_pipelines_and_cancel_requests(shards):
     client, observer = (at(shards, node, NAMES[1]).connect() for node in (US, f"{US}/s1"))
-    with client.pipeline():
-        results = [client.execute("SELECT %s::text", [str(it % 10) * 500_000]) for it in range(40)]
-    assert all(result.fetchone() == (str(it % 10) * 500_000,) for it, result in enumerate(results))
+    check_large_pipeline(client)
     with ThreadPoolExecutor() as pool:
         sleeping = pool.submit(failure, client, SLEEP)
         wait_running(observer, SLEEP)
@@ -78,6 +96,19 @@ def test_a_failed_shard_takes_only_its_own_databases(shards):
     finally:
         shards.fault("start", f"{US}/s1")
         shards.wait_ready()
+
+
+def test_a_client_with_tls_reads_and_writes_at_once_through_another_shard(nodes):
+    server = serve_sql(node := nodes.init(US))
+    files = 'certificate_file = "node.pem"\nkey_file = "node.key"'
+    node.config.write_text(node.config.read_text().replace("[resp]\n", f"[resp]\n{files}\n"))
+    node.start()
+    nodes.join(node, US).start()
+    for command in ("enable", "split"):
+        wait_until(lambda it=command: lightcone("shard", it, "--at", node.url).returncode == 0, f"shard {command}")
+    wait_until(lambda: not refusal(server), "both shards serve")
+    for name in NAMES:
+        check_large_pipeline(server.create(name).connect(sslmode="require"))
 
 
 def test_a_split_divides_the_databases(start_cluster):

@@ -6,6 +6,7 @@ mod answers;
 mod causal_order;
 mod collapsed;
 mod convergence;
+pub(crate) mod isolation;
 mod ledger;
 mod machine_loss;
 mod quorum;

@@ -6,7 +6,7 @@ use crate::Options;
 use crate::kind::{Kind, Shown};
 
 #[derive(Clone, Copy)]
-pub(crate) struct Failovers(FailoverOptions);
+pub(crate) struct Failovers(pub FailoverOptions);
 
 impl Failovers {
     pub(crate) fn new(options: &Options) -> Failovers {

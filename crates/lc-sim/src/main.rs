@@ -6,7 +6,6 @@ mod kind;
 mod placement;
 mod quotas;
 mod run;
-mod sql;
 mod sum;
 mod transactions;
 
@@ -73,7 +72,7 @@ struct Options {
     /// Run the quota scenario instead: a bounded counter and a rate limit. `--faults` is `all` or `none`.
     #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions"])]
     quotas: bool,
-    /// Run the failover scenario with SQL sessions, and check their snapshots, indexes and commits.
+    /// Run the failover scenario with SQL sessions, and check their isolation, constraints and commits.
     #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions", "quotas"])]
     sql: bool,
     /// Simulate nothing: check a list-append history of real processes for strict serializability.
@@ -97,10 +96,10 @@ fn main() -> ExitCode {
         return transactions::check_history(path);
     }
     if options.transactions {
-        return kind::start(&options, transactions::Transactions::new(&options));
+        return kind::start(&options, transactions::Transactions::<lc_sim::TransactionBug>::new(&options));
     }
     if options.sql {
-        return kind::start(&options, sql::Sql::new(&options));
+        return kind::start(&options, transactions::Transactions::<lc_sim::SqlBug>::new(&options));
     }
     if options.quotas {
         return kind::start(&options, quotas::Quotas::new(&options));

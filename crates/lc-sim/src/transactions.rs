@@ -1,40 +1,58 @@
-//! `sim --transactions`: transactions over consensus tables. `sim --history`: their checker alone.
+//! `sim --transactions` and `sim --sql`: transactions over consensus tables. `sim --history`: their checker alone.
 
+use std::fmt::Debug;
+use std::marker::PhantomData;
 use std::path::Path;
 use std::process::ExitCode;
 
 use lc_sim::checkers::serializability;
-use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, TransactionBug, Violation};
+use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, SqlBug, TransactionBug, Violation};
 
 use crate::failover::Failovers;
 use crate::kind::{Kind, Shown};
 use crate::{Options, exit};
 
-#[derive(Clone, Copy)]
-pub(crate) struct Transactions(FailoverOptions);
+/// A workload of transactions in the failover scenario, as the type of its seeded bugs.
+pub(crate) trait Workload: Copy + Debug + Send + 'static {
+    const OPTION: &'static str;
+    const ABOUT: &'static str;
+    const BUGS: &'static [Self];
+    const RUN: fn(u64, FailoverOptions, Option<Self>) -> FailoverReport;
+}
 
-impl Transactions {
-    pub(crate) fn new(options: &Options) -> Transactions {
-        let nodes_per_region = options.nodes_per_region.map(usize::from);
-        Transactions(FailoverOptions {
-            regions: options.regions,
-            nodes_per_region,
-            slices: options.slices,
-            ..FailoverOptions::default()
-        })
+impl Workload for TransactionBug {
+    const OPTION: &'static str = "--transactions";
+    const ABOUT: &'static str = "the transaction workload";
+    const BUGS: &'static [Self] = &Self::ALL;
+    const RUN: fn(u64, FailoverOptions, Option<Self>) -> FailoverReport = FailoverScenario::run_transactions;
+}
+
+impl Workload for SqlBug {
+    const OPTION: &'static str = "--sql";
+    const ABOUT: &'static str = "the SQL workloads";
+    const BUGS: &'static [Self] = &Self::ALL;
+    const RUN: fn(u64, FailoverOptions, Option<Self>) -> FailoverReport = FailoverScenario::run_sql;
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Transactions<W>(FailoverOptions, PhantomData<W>);
+
+impl<W> Transactions<W> {
+    pub(crate) fn new(options: &Options) -> Self {
+        Transactions(Failovers::new(options).0, PhantomData)
     }
 }
 
-impl Kind for Transactions {
-    type Bug = TransactionBug;
+impl<W: Workload> Kind for Transactions<W> {
+    type Bug = W;
     type Report = FailoverReport;
 
-    const OPTION: &'static str = "--transactions";
-    const ABOUT: &'static str = "the transaction workload";
-    const BUGS: &'static [TransactionBug] = &TransactionBug::ALL;
+    const OPTION: &'static str = W::OPTION;
+    const ABOUT: &'static str = W::ABOUT;
+    const BUGS: &'static [W] = W::BUGS;
 
-    fn run(self, seed: u64, bug: Option<TransactionBug>, keep_trace: bool) -> FailoverReport {
-        FailoverScenario::run_transactions(seed, FailoverOptions { keep_trace, ..self.0 }, bug)
+    fn run(self, seed: u64, bug: Option<W>, keep_trace: bool) -> FailoverReport {
+        W::RUN(seed, FailoverOptions { keep_trace, ..self.0 }, bug)
     }
 
     fn shown(report: &FailoverReport) -> Shown<'_> {

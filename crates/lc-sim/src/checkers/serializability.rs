@@ -10,7 +10,6 @@ use adya::{History, Opts, Workload};
 
 use crate::report::Violation;
 
-const CHECKER: &str = "serializability";
 const EXAMPLES_PER_ANOMALY: usize = 2;
 
 /// Checks a history with one JSON object per line, in the order of real time.
@@ -18,12 +17,18 @@ const EXAMPLES_PER_ANOMALY: usize = 2;
 /// An object has a `type` (`invoke`, then `ok`, `fail` or `info`), a `process`, and a `value` such as
 /// `[["append", "x", 3], ["r", "y", [1, 2]]]`. A history that allows no conclusion is a violation too.
 pub fn check(lines: &str) -> Vec<Violation> {
-    let violation = |what| Violation { checker: CHECKER, what };
+    check_models("serializability", lines, &["strict-serializable"])
+}
+
+/// Checks such a history against consistency models, by the names that Elle gives them.
+pub(crate) fn check_models(checker: &'static str, lines: &str, models: &[&str]) -> Vec<Violation> {
+    let violation = |what| Violation { checker, what };
     let history = match History::from_json(lines) {
         Ok(history) => history,
         Err(error) => return vec![violation(format!("the history is malformed: {error}"))],
     };
-    let report = adya::check(&history, Workload::ListAppend, &Opts::default());
+    let options = Opts { models: models.iter().map(ToString::to_string).collect(), ..Opts::default() };
+    let report = adya::check(&history, Workload::ListAppend, &options);
     let examples = report.anomalies.values().flat_map(|found| found.iter().take(EXAMPLES_PER_ANOMALY));
     let anomalies = examples.map(|anomaly| format!("{}: {}", anomaly.kind, anomaly.explanation));
     invented_element(&history).into_iter().chain(anomalies).map(violation).collect()

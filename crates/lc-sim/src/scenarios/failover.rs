@@ -76,7 +76,7 @@ pub struct FailoverReport {
     pub strong_reads: u64,
     /// Transactions and scripts that were acknowledged.
     pub transactions: u64,
-    /// Of the transaction workload: list-append transactions over several primaries that succeeded.
+    /// Of the transaction and SQL workloads: list-append transactions over several primaries that succeeded.
     pub spanning: u64,
     /// Of the transaction and SQL workloads: transfers that succeeded.
     pub transfers: u64,
@@ -269,7 +269,7 @@ impl FailoverScenario {
         seed: u64,
         options: FailoverOptions,
         transactions: Option<Transactions>,
-        sql: Option<Sql>,
+        mut sql: Option<Sql>,
     ) -> FailoverScenario {
         let FailoverOptions { regions, nodes_per_region, bug, blocks, slices, keep_trace } = options;
         let rng = Rng::new(seed);
@@ -278,9 +278,11 @@ impl FailoverScenario {
         let layout = Layout::drawn(seed, regions, nodes_per_region);
         let mut network = Network::new(&rng, layout.regions);
         network.add_neighbours(&rng, layout);
-        let tables = [control::NEAR, control::FAR].into_iter().chain(sql.as_ref().map(|_| sql::TABLE));
+        let tables = [control::NEAR, control::FAR]
+            .into_iter()
+            .chain(sql.iter_mut().flat_map(|sql| sql.choose_tables(&rng, regions)));
         let control = Control::new(layout, tables, |table| match &transactions {
-            _ if table == sql::TABLE => sql::dials(&rng, regions),
+            _ if table.starts_with(sql::TABLE) => sql::dials(&rng, table, regions),
             Some(transactions) => transactions.dials(&rng, table, regions),
             None => control::dials(&rng, table, regions),
         });

@@ -1,4 +1,4 @@
-//! The SQL workload is deterministic although it has threads, and its checkers find each seeded bug.
+//! The SQL workloads are deterministic although they have threads, and their checkers find each seeded bug.
 
 use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, SqlBug};
 
@@ -14,8 +14,8 @@ fn assert_found(bug: SqlBug, checker: &str) {
 
 #[test]
 fn one_seed_gives_one_run() {
-    let [first, second] = [run(1, None), run(1, None)];
-    assert!(first.violations.is_empty() && first.transfers > 0 && first.audits > 0, "{first:?}");
+    let [first, second] = [run(2, None), run(2, None)];
+    assert!(first.violations.is_empty() && first.spanning > 0 && first.audits > 0, "{first:?}");
     assert_eq!(first.trace_hash, second.trace_hash);
 }
 
@@ -33,4 +33,41 @@ fn a_lock_that_is_released_before_its_entry_is_applied_is_found() {
 #[test]
 fn a_transaction_that_survives_a_move_is_found() {
     assert_found(SqlBug::TransactionSurvivesMove, "balances");
+}
+
+#[test]
+fn a_weakened_isolation_level_is_found() {
+    assert_found(SqlBug::ChangedRowOverwritten, "read committed");
+    assert_found(SqlBug::RepeatableReadWeakened, "repeatable read");
+    assert_found(SqlBug::SerializableWeakened, "serializable");
+}
+
+mod long_form {
+    use super::{SqlBug, assert_found};
+
+    #[test]
+    fn a_phantom_is_found() {
+        assert_found(SqlBug::PhantomsIgnored, "serializable");
+    }
+
+    #[test]
+    fn a_hot_row_that_is_shown_before_its_commit_is_found() {
+        assert_found(SqlBug::HotRowNotConfirmed, "statements");
+    }
+
+    #[test]
+    fn a_read_that_misses_another_primarys_commit_is_found() {
+        assert_found(SqlBug::NoCatchUp, "strong reads");
+    }
+
+    #[test]
+    fn keys_that_are_not_locked_in_other_regions_are_found() {
+        assert_found(SqlBug::RemoteLocksIgnored, "unique keys");
+        assert_found(SqlBug::RemoteLocksIgnored, "foreign keys");
+    }
+
+    #[test]
+    fn a_lock_that_stays_is_found() {
+        assert_found(SqlBug::NoRecovery, "locks");
+    }
 }

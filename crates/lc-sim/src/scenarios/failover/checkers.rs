@@ -176,7 +176,8 @@ impl FailoverScenario {
             .iter()
             .map(|place| place.machine.member.as_ref().map(|member| member.snapshot().digest))
             .collect();
-        let holders = self.holders_of(FAR);
+        // No other table can have a restricted placement.
+        let holders = self.holders_of(self.sql.as_ref().and_then(|sql| sql.tables.last()).unwrap_or(&FAR));
         let are_alike = |one: &usize, other: &usize| holders.contains(one) == holders.contains(other);
         let differs = |one: usize| (0..one).any(|other| are_alike(&one, &other) && digests[one] != digests[other]);
         if (0..digests.len()).any(differs) {

@@ -8,7 +8,7 @@ use lc_catalogue::{
 };
 use lc_core::{Level, NodeId};
 use lc_member::{FailoverStep, Member};
-use lc_policy::{Policy, PolicyChange, Tables};
+use lc_policy::{Placement, Policy, PolicyChange, Tables};
 
 use super::FailoverBug;
 use crate::layout::Layout;
@@ -62,21 +62,36 @@ impl Control {
             let dials = dials_of(name);
             let policy = Policy::from_words(dials.iter().map(|(dial, value)| (*dial, value.as_str())));
             let policy = policy.expect("dials of this world");
-            if let Some(database) = lc_policy::sql_database(name) {
-                let change = DatabaseChange::Create { owner: "default".to_owned(), policy: Box::new(policy) };
-                control.must(Change::Database { name: database.to_owned(), oid: 0, change });
-                continue;
+            match lc_policy::sql_partition(name) {
+                Some((database, number)) => control.add_partition(database, number, policy, &nodes),
+                None => control
+                    .must_prepare(Change::CreateTable { name: name.to_owned(), policy, note: String::new() }, &nodes),
             }
-            let create = Box::new(Change::CreateTable { name: name.to_owned(), policy, note: String::new() });
-            control.must(Change::Prepare { change: create.clone() });
-            let version = control.catalogue.version();
-            for node in &nodes {
-                control.must(Change::Ready { node: *node, version, decided: Some((node.0, 0)) });
-            }
-            control.must(Change::Prepared { version, change: create });
         }
         control.versions = vec![Arc::new(control.catalogue.tables())];
         control
+    }
+
+    fn add_partition(&mut self, database: &str, number: u8, mut policy: Policy, nodes: &[NodeId]) {
+        let placement = std::mem::replace(&mut policy.placement, Placement::Everywhere);
+        let change = match number {
+            0 => DatabaseChange::Create { owner: "default".to_owned(), policy: Box::new(policy) },
+            _ => DatabaseChange::AddPartition { number, policy: Box::new(policy) },
+        };
+        self.must(Change::Database { name: database.to_owned(), oid: 0, change });
+        if placement != Placement::Everywhere {
+            let dials = PolicyChange { placement: Some(placement), ..PolicyChange::default() };
+            self.must_prepare(alter(&lc_policy::sql_partition_table(database, number), dials), nodes);
+        }
+    }
+
+    fn must_prepare(&mut self, change: Change, nodes: &[NodeId]) {
+        self.must(Change::Prepare { change: Box::new(change.clone()) });
+        let version = self.catalogue.version();
+        for node in nodes {
+            self.must(Change::Ready { node: *node, version, decided: Some((node.0, 0)) });
+        }
+        self.must(Change::Prepared { version, change: Box::new(change) });
     }
 
     fn must(&mut self, change: Change) {
@@ -165,7 +180,10 @@ pub(super) fn change_of(me: NodeId, step: FailoverStep) -> Change {
 /// The change that gives a table another home.
 pub(super) fn move_to(table: &str, region: &str) -> Change {
     let writers = format!("home({region})");
-    let dials = PolicyChange::from_words([("writers", writers.as_str())]).expect("a dial of this world");
+    alter(table, PolicyChange::from_words([("writers", writers.as_str())]).expect("a dial of this world"))
+}
+
+fn alter(table: &str, dials: PolicyChange) -> Change {
     Change::AlterTable {
         name: table.to_owned(),
         alteration: Alteration::Change(dials),

@@ -5,11 +5,14 @@ use std::time::Duration;
 use super::control::{FAR, NEAR, primary_in};
 use super::place::DiskFault;
 use super::workload::About;
-use super::{BUSY, Event, FailoverScenario, sql};
+use super::{BUSY, Event, FailoverScenario};
 use crate::cluster::{ClusterEvent, EventLoop, Faults, Phase, ms};
 
 impl Faults for FailoverScenario {
     fn on_fault(&mut self) {
+        if self.sql.as_ref().is_some_and(|sql| sql.skips_fault(&self.sim.rng)) {
+            return;
+        }
         if self.blocks && self.sim.rng.chance(if self.transactions.is_some() { 20.0 } else { 60.0 }) {
             self.block(if self.sim.rng.chance(50.0) { self.a_home() } else { self.any() });
         }
@@ -59,8 +62,10 @@ impl FailoverScenario {
 
     /// The table that a fault or a move concerns.
     pub(super) fn a_table(&self) -> &'static str {
-        if self.sql.is_some() && self.sim.rng.chance(80.0) {
-            return sql::TABLE;
+        if let Some(sql) = &self.sql
+            && self.sim.rng.chance(80.0)
+        {
+            return sql.tables[self.sim.rng.below(sql.tables.len() as u64) as usize];
         }
         if self.sim.rng.chance(50.0) { NEAR } else { FAR }
     }
@@ -97,7 +102,7 @@ impl FailoverScenario {
         others[self.sim.rng.below(others.len() as u64) as usize]
     }
 
-    fn strike(&mut self, region: usize, lasts: Duration) {
+    pub(super) fn strike(&mut self, region: usize, lasts: Duration) {
         self.report.faults += 1;
         let other = (region + 1 + self.sim.rng.below(self.places.len() as u64 - 1) as usize) % self.places.len();
         match self.sim.rng.below(16) {

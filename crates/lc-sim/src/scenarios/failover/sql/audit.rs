@@ -1,11 +1,11 @@
-//! The checkers. An audit reads everything on one snapshot, while other transactions commit.
+//! The bank's checkers. An audit reads everything on one snapshot, while other transactions commit.
 
 use std::collections::BTreeSet;
 
 use lc_sql_types::{Result, SqlState};
 
+use super::bank::{ACCOUNTS, CARDS, REPORTS};
 use super::client::{Client, Rows};
-use super::workload::{ACCOUNTS, CARDS, REPORTS};
 use crate::cluster::ms;
 
 impl Client {

@@ -1,8 +1,13 @@
-//! Seeded bugs, as a storage that breaks one of its promises.
+//! Seeded bugs, mostly as a storage or a link that breaks one of its promises.
 
 use bytes::Bytes;
 use lc_sql_storage::NodeStorage;
-use lc_sql_txn::{At, Change, Direction, Fault, Freshness, KeyRange, Page, Storage, StorageId, Term, Version, Write};
+use lc_sql_txn::{
+    At, Change, Direction, Fault, Isolation, KeyRange, Page, Partition, Partitions, Place, Storage, StorageId, Term,
+    Version, Wanted, Write,
+};
+
+use super::Workload;
 
 /// A mistake that the SQL workload must find.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,12 +18,55 @@ pub enum SqlBug {
     UnlockBeforeApply,
     /// A node that becomes the primary again continues its earlier term.
     TransactionSurvivesMove,
+    /// A statement does not run again when a row has changed before its lock.
+    ChangedRowOverwritten,
+    /// A client gets a hot row before that is committed.
+    HotRowNotConfirmed,
+    /// A node does not wait for the entries that another primary has named.
+    NoCatchUp,
+    /// Other primaries grant locks without taking them.
+    RemoteLocksIgnored,
+    /// Nobody releases the prepared locks of a failed coordinator.
+    NoRecovery,
+    /// REPEATABLE READ runs as READ COMMITTED.
+    RepeatableReadWeakened,
+    /// SERIALIZABLE runs as REPEATABLE READ.
+    SerializableWeakened,
+    /// The validation of a read with a predicate overlooks new rows.
+    PhantomsIgnored,
 }
 
 impl SqlBug {
     /// All of them.
-    pub const ALL: [SqlBug; 3] =
-        [SqlBug::SnapshotMissesDeletedRow, SqlBug::UnlockBeforeApply, SqlBug::TransactionSurvivesMove];
+    pub const ALL: [SqlBug; 11] = [
+        SqlBug::SnapshotMissesDeletedRow,
+        SqlBug::UnlockBeforeApply,
+        SqlBug::TransactionSurvivesMove,
+        SqlBug::ChangedRowOverwritten,
+        SqlBug::HotRowNotConfirmed,
+        SqlBug::NoCatchUp,
+        SqlBug::RemoteLocksIgnored,
+        SqlBug::NoRecovery,
+        SqlBug::RepeatableReadWeakened,
+        SqlBug::SerializableWeakened,
+        SqlBug::PhantomsIgnored,
+    ];
+
+    /// The workload that finds it.
+    pub(super) fn workload(self) -> Workload {
+        match self {
+            Self::SnapshotMissesDeletedRow | Self::UnlockBeforeApply | Self::TransactionSurvivesMove => Workload::Bank,
+            Self::RepeatableReadWeakened => Workload::Lists(Isolation::RepeatableRead),
+            Self::SerializableWeakened | Self::PhantomsIgnored => Workload::Lists(Isolation::Serializable),
+            _ => Workload::Lists(Isolation::ReadCommitted),
+        }
+    }
+
+    /// The request that another primary gets instead. docs/formats/sql-storage.md has the encoding.
+    pub(super) fn falsified(self, request: &[u8]) -> Option<Bytes> {
+        const LOCK_NOTHING: &[u8] = &[1, 1, 0, 0, 0, 0, 0];
+        (self == Self::RemoteLocksIgnored && request.starts_with(&LOCK_NOTHING[..2])).then(|| LOCK_NOTHING.into())
+    }
 }
 
 pub(super) struct Mistaken {
@@ -35,17 +83,19 @@ impl Mistaken {
 }
 
 impl Storage for Mistaken {
-    fn term(&mut self) -> Result<Term, Fault> {
-        self.storage.term().map(|term| if self.bug == SqlBug::TransactionSurvivesMove { Term(0) } else { term })
+    fn term(&mut self, partition: Partition) -> Result<Term, Fault> {
+        self.storage
+            .term(partition)
+            .map(|term| if self.bug == SqlBug::TransactionSurvivesMove { Term(partition, 0) } else { term })
     }
 
-    fn version(&mut self, freshness: Freshness) -> Result<Version, Fault> {
+    fn version(&mut self, wanted: Wanted) -> Result<Version, Fault> {
         if !self.delayed.is_empty() {
-            let (delayed, term) = (std::mem::take(&mut self.delayed), self.term()?);
+            let (delayed, term) = (std::mem::take(&mut self.delayed), self.term(Partition::MAIN)?);
             let changes = delayed.iter().map(|(id, key, value)| Change { storage: *id, key, value: value.as_deref() });
             self.storage.write(term, Write::Commit(&changes.collect::<Vec<_>>()))?;
         }
-        self.storage.version(freshness)
+        self.storage.version(wanted)
     }
 
     fn scan(
@@ -73,21 +123,46 @@ impl Storage for Mistaken {
     fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault> {
         match (self.bug, write) {
             // Counters and DDL are left alone.
-            (SqlBug::UnlockBeforeApply, Write::Commit(changes @ [first, _, ..]))
-                if first.storage != StorageId::SCHEMA =>
-            {
+            (
+                SqlBug::UnlockBeforeApply,
+                Write::Commit(changes @ [first, _, ..]) | Write::Announced(changes @ [first, _, ..], _),
+            ) if first.storage != StorageId::SCHEMA => {
                 self.delayed.extend(changes.iter().map(|it| (it.storage, it.key.to_vec(), it.value.map(Vec::from))));
                 Ok(())
             }
             (SqlBug::TransactionSurvivesMove, _) => {
-                self.storage.term().and_then(|term| self.storage.write(term, write))
+                self.storage.term(term.0).and_then(|term| self.storage.write(term, write))
             }
             _ => self.storage.write(term, write),
         }
     }
 
-    fn settle(&mut self) -> Result<(), Fault> {
-        self.storage.settle()
+    fn settle(&mut self, partition: Partition, number: Option<u64>) -> Result<(), Fault> {
+        if self.bug == SqlBug::HotRowNotConfirmed && number.is_some() {
+            Ok(())
+        } else {
+            self.storage.settle(partition, number)
+        }
+    }
+
+    fn await_position(&mut self, position: &Bytes) -> Result<(), Fault> {
+        if self.bug == SqlBug::NoCatchUp { Ok(()) } else { self.storage.await_position(position) }
+    }
+
+    fn position(&mut self) -> Result<Bytes, Fault> {
+        self.storage.position()
+    }
+
+    fn partitions(&mut self) -> Result<Partitions, Fault> {
+        self.storage.partitions()
+    }
+
+    fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
+        self.storage.place(partition)
+    }
+
+    fn own_applied(&mut self, partition: Partition) -> Result<Option<u64>, Fault> {
+        self.storage.own_applied(partition)
     }
 
     fn oldest_version(&mut self) -> Result<u64, Fault> {
@@ -103,7 +178,11 @@ impl Storage for Mistaken {
     }
 
     fn has_changed(&mut self, since: u64, id: StorageId, range: &KeyRange) -> Result<bool, Fault> {
-        self.storage.has_changed(since, id, range)
+        match self.bug {
+            SqlBug::ChangedRowOverwritten => Ok(false),
+            SqlBug::PhantomsIgnored if range.end != KeyRange::key(&range.start).end => Ok(false),
+            _ => self.storage.has_changed(since, id, range),
+        }
     }
 
     fn wall_ms(&self) -> u64 {

@@ -4,17 +4,45 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_db::{Caller, Error, Reply};
-use lc_sql::{DatabaseChange, DatabaseInfo, Host, UserInfo};
-use lc_sql_storage::{Driver, Release, Work};
+use lc_sql::{Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Host, Login, RegionInfo, Session, UserInfo};
+use lc_sql_storage::{Driver, NodeStorage, Release, Work};
+use lc_sql_txn::Storage;
 
-use super::DATABASE;
+use super::bug::Mistaken;
+use super::links::Links;
 use super::lockstep::Fiber;
+use super::{DATABASE, region_names};
 use crate::clients::words;
 use crate::cluster::call::Call;
 use crate::cluster::{Calls, EventLoop, Nodes, ms};
 use crate::scenarios::failover::workload::About;
 
-pub(super) struct Connection {
+/// A node, and the life of its process.
+pub(super) type Process = (usize, u64);
+
+/// Starts a session, which has a region if it is a client's.
+pub(super) fn open(fiber: &Arc<Fiber>, process: Process, pid: u32, region: Option<String>) -> Session {
+    let start = || (Arc::new(Engine::new(64 << 20)), Arc::new(Database::new(DATABASE, 0)));
+    let (engine, database) = fiber.world().sql().processes.entry(process).or_insert_with(start).clone();
+    let connection = || Box::new(Connection::new(fiber, process));
+    let (mut storage, bug) = (NodeStorage::new(connection(), DATABASE), fiber.world().sql().bug);
+    if let Some(region) = &region {
+        storage = storage.for_client(region);
+    }
+    let storage: Box<dyn Storage> = match bug {
+        Some(bug) => Box::new(Mistaken::new(storage, bug)),
+        None => Box::new(storage),
+    };
+    // Otherwise a few deadlocks between regions would take up most of a run.
+    let settings = region.iter().map(|_| ("lock_timeout".to_owned(), (300 << fiber.below(3)).to_string())).collect();
+    let region = region.unwrap_or_else(|| fiber.world().sim.layout.region_name_of(process.0));
+    let login = Login { user: "default".to_owned(), pid, region, settings };
+    let session = Session::new(engine, database, storage, connection(), fiber.clone(), login).expect("valid settings");
+    session.transaction().set_peers(Box::new(Links { fiber: fiber.clone(), process, pid }));
+    session
+}
+
+struct Connection {
     fiber: Arc<Fiber>,
     node: usize,
     life: u64,
@@ -22,7 +50,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(fiber: &Arc<Fiber>, (node, life): (usize, u64)) -> Connection {
+    fn new(fiber: &Arc<Fiber>, (node, life): Process) -> Connection {
         Connection { fiber: fiber.clone(), node, life, caller: Caller::system("sql") }
     }
 
@@ -64,6 +92,7 @@ impl Driver for Connection {
         (call.steps, call.replies) = (vec![words("COMMIT")], vec![Reply::OK]);
         call.waits.holds.extend(hold.map(|ticket| (ticket, 0)));
         self.fiber.world().submit(node, call);
+        self.fiber.world().endanger_commit(node);
         self.fiber
             .wait(move |world| world.sql().released.contains_key(&number) || !world.machine(node).is_running(life));
         self.fiber.world().sql().released.remove(&number).ok_or_else(ended)?.map_or(outcome, Err)
@@ -97,6 +126,17 @@ impl Host for Connection {
 
     fn change_database(&self, _: &str, _: DatabaseChange) -> lc_sql_types::Result<()> {
         Err(lc_sql_types::Error::unsupported("changing a simulated database"))
+    }
+
+    fn cluster(&self) -> Option<&dyn Cluster> {
+        Some(self)
+    }
+}
+
+/// The catalogue has all partitions from the start.
+impl Cluster for Connection {
+    fn regions(&self) -> Vec<RegionInfo> {
+        region_names().map(|name| RegionInfo { name, ..RegionInfo::default() }).into()
     }
 }
 

@@ -13,34 +13,39 @@ use crate::cluster::{EventLoop, ms};
 
 /// What a thread waits for.
 type Condition = Box<dyn Fn(&mut FailoverScenario) -> bool + Send>;
+type Job<'a> = Box<dyn FnOnce(Arc<Fiber>) + Send + 'a>;
 
 /// One such thread.
 pub(super) struct Fiber {
     world: Arc<Mutex<FailoverScenario>>,
     yields: Sender<Condition>,
     resumes: Mutex<Receiver<()>>,
+    spawns: Sender<Job<'static>>,
     is_unparked: Arc<AtomicBool>,
+    pub is_client_gone: Mutex<Option<Condition>>,
     deadline: Duration,
 }
 
 /// Runs `count` threads, and the cluster between their steps, until all have returned.
-pub(super) fn run(
+pub(super) fn run<'a>(
     world: &Arc<Mutex<FailoverScenario>>,
     count: usize,
     limit: Duration,
-    body: &(dyn Fn(usize, Arc<Fiber>) + Sync),
+    body: &'a (dyn Fn(usize, Arc<Fiber>) + Sync),
 ) {
     let deadline = world.lock().sim.now + limit;
     std::thread::scope(|scope| {
-        let mut waiting = Vec::new();
-        for number in 0..count {
+        let (spawns, spawned) = channel();
+        let start = |job: Job<'a>| {
             let ((yields, yielded), (resume, resumes)) = (channel(), channel());
-            let (world, resumes) = (world.clone(), Mutex::new(resumes));
-            let fiber = Arc::new(Fiber { world, yields, resumes, is_unparked: Arc::default(), deadline });
-            let thread = Builder::new().name("sql-client".to_owned()).stack_size(lc_sql::STACK_BYTES);
-            thread.spawn_scoped(scope, move || body(number, fiber)).expect("the system can start a thread");
-            waiting.extend(yielded.recv().map(|condition| (condition, resume, yielded)));
-        }
+            let (world, resumes, spawns) = (world.clone(), Mutex::new(resumes), spawns.clone());
+            let (is_unparked, is_client_gone) = Default::default();
+            let fiber = Arc::new(Fiber { world, yields, resumes, spawns, is_unparked, is_client_gone, deadline });
+            let thread = Builder::new().name("sql-session".to_owned()).stack_size(lc_sql::STACK_BYTES);
+            thread.spawn_scoped(scope, move || job(fiber)).expect("the system can start a thread");
+            yielded.recv().ok().map(|condition| (condition, resume, yielded))
+        };
+        let mut waiting: Vec<_> = (0..count).filter_map(|number| start(Box::new(move |it| body(number, it)))).collect();
         while !waiting.is_empty() {
             let now = world.lock().sim.now + STEP;
             world.lock().advance_to(now);
@@ -48,6 +53,9 @@ pub(super) fn run(
                 let is_due = now > deadline || condition(&mut world.lock());
                 !is_due || resume.send(()).is_ok() && yielded.recv().map(|next| *condition = next).is_ok()
             });
+            for job in spawned.try_iter() {
+                waiting.extend(start(job));
+            }
         }
     });
     let sim = &mut world.lock().sim;
@@ -60,6 +68,11 @@ impl Fiber {
     /// The guard must be dropped before the thread waits.
     pub(super) fn world(&self) -> MutexGuard<'_, FailoverScenario> {
         self.world.try_lock().expect("only one thread runs")
+    }
+
+    /// Starts another thread, once this one waits.
+    pub(super) fn spawn(&self, job: impl FnOnce(Arc<Fiber>) + Send + 'static) {
+        _ = self.spawns.send(Box::new(job));
     }
 
     /// Lets the cluster and the other threads run until the condition holds, or the run is overdue.
@@ -105,7 +118,7 @@ impl lc_sql::Thread for Fiber {
     }
 
     fn is_client_gone(&self) -> bool {
-        self.is_overdue()
+        self.is_overdue() || self.is_client_gone.lock().as_ref().is_some_and(|is_gone| is_gone(&mut self.world()))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lc_sql_txn::CommitId;
+use lc_sql_txn::Partition;
 use lc_sql_types::{Result, SqlState};
 
 use super::TABLE;
@@ -18,13 +18,13 @@ pub(super) const REPORTS: u64 = 20;
 
 impl Client {
     /// Runs random transactions until the faults end. The operator also creates the tables, and moves the database.
-    pub(super) fn work(mut self, is_operator: bool) {
+    pub(super) fn run_bank(mut self, is_operator: bool) {
         match is_operator {
             true => self.create_tables(),
             false => self.fiber.wait(|world| !world.sql().acknowledged.is_empty()),
         }
         while self.fiber.world().sim.is_busy() {
-            self.connect_to_primary();
+            self.connect_to_primary(Partition::MAIN);
             let outcome = match self.fiber.below(20) {
                 0..2 if is_operator => self.transfer(Client::move_away_and_back),
                 0..9 => self.transfer(|client| client.think(10)),
@@ -81,15 +81,8 @@ impl Client {
              INSERT INTO transfers VALUES ({number}, {payer}, {payee}, {amount})"
         ))?;
         before_commit(self);
-        let id = CommitId { session: self.id.into(), number };
-        let outcome = self.session().commit(Some((id, b"")));
-        let mut is_committed = outcome.is_ok();
-        if outcome.as_ref().is_err_and(|error| error.state == SqlState::TRANSACTION_RESOLUTION_UNKNOWN) {
-            self.insist(|client| {
-                is_committed = client.session().transaction().outcome(id)?.is_some_and(|(last, _)| last == number);
-                Ok(())
-            });
-        }
+        let outcome = self.commit_with_receipt();
+        let is_committed = outcome.is_ok();
         let mut world = self.fiber.world();
         world.sim.note(format_args!("transfer {number} is committed: {is_committed}"));
         world.note_fate(number as i64, is_committed);

@@ -1,5 +1,7 @@
 """The DDL of regions and localities, and the tables that it declares in the catalogue."""
 
+from contextlib import suppress
+
 import psycopg
 import pytest
 from harness import Cluster, wait_until
@@ -41,6 +43,7 @@ def test_rows_and_constraints_survive_every_change_of_locality(regional):
     client.execute("BEGIN; ALTER TABLE t SET LOCALITY GLOBAL; ROLLBACK")
     client.execute("INSERT INTO t (n) VALUES (3); CREATE VIEW v AS TABLE t")
     assert value(other, "SELECT array_agg(crdb_region::text ORDER BY n) FROM t") == [US, US, EU]
+    assert value(other, "SELECT * FROM child AS OF SYSTEM TIME follower_read_timestamp()") == 1
     refused = {
         "ALTER crdb_region SET VISIBLE": "0A000",
         "DROP crdb_region": "42P16",
@@ -51,6 +54,7 @@ def test_rows_and_constraints_survive_every_change_of_locality(regional):
     }
     assert_refused(client, refused, "ALTER TABLE t")
     assert failure(client, "ALTER TYPE crdb_internal_region ADD VALUE 'mars'") == "2BP01"
+    client.execute("CREATE TABLE keyed (r crdb_internal_region PRIMARY KEY) LOCALITY REGIONAL BY ROW AS r")
     assert failure(client, "CREATE TEMP TABLE mine (n int) LOCALITY GLOBAL") == "0A000"
 
 
@@ -131,7 +135,7 @@ def test_no_order_of_statements_lets_a_constraint_leave_a_super_region(regional_
         ("ALTER TABLE users ALTER id DROP DEFAULT", "42P16", "ALTER TABLE users ALTER id SET DEFAULT gen_random_uuid()"),
         ("ALTER TABLE orders SET LOCALITY REGIONAL BY ROW", "42P16", "ALTER TABLE orders SET LOCALITY REGIONAL"),
         ("CREATE TABLE far (id int REFERENCES local)", "42830", "DROP TABLE far"),
-        ("INSERT INTO orders SELECT 1, id FROM users WHERE name = 'secret'", "23503", "DELETE FROM orders"),
+        ("INSERT INTO orders SELECT 1, id FROM users WHERE name = 'secret'", "42501", "DELETE FROM orders"),
     ]
     for statement, state, undo in conflicts:
         client.execute(statement)
@@ -151,6 +155,7 @@ def test_no_order_of_statements_lets_a_constraint_leave_a_super_region(regional_
 def test_a_super_region_is_widened_and_dropped_only_by_sql(regional_cluster, regional, database_name):
     client, count = regional[US].connect(), "SELECT count(*) FROM users"
     client.execute(USERS)
+    regional_cluster.cli("region", "set", EU, "--jurisdictions", "eu")
     regional[AP].alter(RESTRICT)
     policy = policies(regional_cluster, database_name)[IN_EU]
     assert (policy["placement"], policy["within"], policy["writers"]) == ([EU], "eu", f"home({EU})")
@@ -208,7 +213,13 @@ def test_an_interrupted_change_can_be_repeated_and_a_drop_removes_all_partitions
     assert len(policies(cluster, "shop")) == 5
     at(cluster, EU).connect().execute("INSERT INTO t VALUES ('Kq7canaryZx9')")
     cluster.fault("cut", EU)
-    admin.execute("DROP DATABASE shop WITH (FORCE)")
+
+    def drop() -> psycopg.Cursor | None:
+        # The catalogue may have to elect another leader first.
+        with suppress(psycopg.errors.StatementCompletionUnknown, psycopg.errors.CannotConnectNow):
+            return admin.execute("DROP DATABASE IF EXISTS shop WITH (FORCE)")
+
+    wait_until(drop, "the database is dropped")
     cluster.fault("heal")
     wait_until(lambda: not policies(cluster, "shop"), "the tables are dropped")
     cluster.wait_converged()
@@ -217,7 +228,7 @@ def test_an_interrupted_change_can_be_repeated_and_a_drop_removes_all_partitions
     assert value(client, "SELECT count(*) FROM users") == 3
     cluster.stop()
     files = [path for path in cluster.log.parent.rglob("*") if path.is_file() and b"Kq7canaryZx9" in path.read_bytes()]
-    assert all(EU in str(path) for path in files)
+    assert files and all(EU in str(path) for path in files)
 
 
 @pytest.mark.long

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{CreateTable, CreateTableAs, Identity, Like, NamedOption, ObjectKind};
+use lc_sql_syntax::ast::{self, CreateTable, CreateTableAs, Identity, Like, NamedOption, ObjectKind};
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::{LockMode, Partitions};
 use lc_sql_types::{Result, SqlState, bail};
@@ -50,6 +50,12 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
         }
     }
     if let Some(given) = &create.locality {
+        // The region column must be NOT NULL, and the primary key is added later.
+        for constraint in &create.constraints {
+            if let ast::ConstraintKind::Key(key) = &constraint.kind {
+                table.columns.iter_mut().for_each(|it| it.not_null |= key.primary && key.columns.contains(&it.name));
+            }
+        }
         let locality = locality::resolve(cx, &mut table, given)?;
         locality::assign(cx, &mut table, locality)?;
     }

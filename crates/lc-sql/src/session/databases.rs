@@ -1,7 +1,7 @@
 //! `CREATE`, `ALTER` and `DROP DATABASE`. They change the cluster's catalogue, outside any transaction.
 
 use lc_sql_syntax::ast::{self, DatabaseRegions, NamedOption, RegionAction, Set};
-use lc_sql_types::{Error, Result, bail, error};
+use lc_sql_types::{Error, Result, SqlState, bail, error};
 
 use super::{DatabaseChange, DatabaseInfo, RegionChange, Session, settings};
 use crate::ddl::check_first_regions;
@@ -88,7 +88,9 @@ impl Session {
             bail!(OBJECT_IN_USE, "cannot drop the currently open database");
         }
         match self.find_database(name) {
-            Err(error) if if_exists => self.state.notice(error!(SUCCESSFUL_COMPLETION, "{}, skipping", error.message)),
+            Err(error) if if_exists && error.state == SqlState::INVALID_CATALOG_NAME => {
+                self.state.notice(error!(SUCCESSFUL_COMPLETION, "{}, skipping", error.message))
+            }
             found => self.state.host.change_database(&found?.name, DatabaseChange::Drop { ends_sessions })?,
         }
         Ok(tag)

@@ -43,7 +43,7 @@ def end_temporary_primaries(run: Run) -> None:
     for alarm in node.alarms():
         kind, _, name = alarm.partition("@")[0].partition(":")
         if partition := re.match("temporary-primary:(sql@[^@]+)", alarm):
-            home = re.search(r"\((.*)\)", node.tables()[partition[1]]["policy"]["writers"])[1]
+            home = re.search(r"\((.*)\)", node.get(f"/v1/tables/{partition[1]}")["policy"]["writers"])[1]
             node.cli("home", "move", partition[1], "--to", home)
         elif kind == "temporary-primary":
             move_home(run, name, run.model.tables[name].home, node)

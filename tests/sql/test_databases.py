@@ -17,6 +17,7 @@ from sessions import (
     create_shop,
     failure,
     refusal,
+    serve_sql,
     value,
     wait_closed,
 )
@@ -27,8 +28,9 @@ def tables(cluster: Cluster, node: str = US) -> list[str]:
 
 
 def start_with_sql(node: Node) -> Database:
-    node.config.write_text(f'{node.config.read_text()}\n[sql]\nlisten = "127.0.0.1:{node.port + 3}"\n')
-    return Database(node.start().port + 3)
+    server = serve_sql(node)
+    node.start()
+    return server
 
 
 def test_each_change_of_a_database_is_in_force_everywhere_when_it_returns(cluster):

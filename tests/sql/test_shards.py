@@ -85,6 +85,16 @@ def test_grants_hashes_and_http_queries_span_shards(shards):
     assert value(admin, "SELECT count(*) FROM redis_hashes('carts')") == 20
 
 
+def test_admin_commands_find_the_shard_of_a_database_and_only_that_has_its_feed(shards):
+    for number, (own, other) in enumerate([(US, f"{US}/s1"), (f"{US}/s1", US)]):
+        table = f"sql@{NAMES[number]}"
+        for home in (EU, US):
+            shards.cli("home", "move", table, "--to", home, node=other)
+            assert home in shards.json("table", "show", table, node=other)["policy"]["writers"]
+        assert '"key":{"id":1}' in shards.cli("changes", table, "--snapshot", node=own)
+        assert f"a node of shard {number}" in shards.run("changes", table, node=other).stderr
+
+
 def test_a_failed_shard_takes_only_its_own_databases(shards):
     kept, lost = (at(shards, US, name).connect() for name in NAMES)
     shards.fault("kill", f"{US}/s1")

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use lc_env::{Random, RealRandom};
-use lc_node::{AdminRequest, AdminResponse, Node};
+use lc_node::{AdminRequest, AdminResponse, Node, SqlNode};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -46,7 +46,13 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
         let unknown = || Problem::not_found("there is no such shard; this cluster has only shard 0");
         return if named == Some(0) { (route.answer)(asked).await } else { Err(unknown()) };
     }
-    let (shard, any_region) = match (route.scope, named) {
+    let table = route.path.starts_with("/v1/tables/{table}").then(|| asked.place_text("table")).transpose()?;
+    let of_database = table.and_then(|table| SqlNode(node.clone()).shard_of_table(&table));
+    let (shard, any_region) = match (route.scope, of_database.or(named)) {
+        // A SQL database is defined only in its own shard.
+        (Scope::Definition | Scope::First | Scope::Every(_), Some(shard)) if of_database.is_some() => {
+            (if asked.relayed.is_some() { own } else { shard }, true)
+        }
         (Scope::Refused(why), _) => return Err(Problem::new(Kind::NOT_OFFERED, why)),
         (Scope::Definition, _) if own == 0 => return change_definition(route, asked, &node).await,
         (Scope::Definition, _) if asked.relayed.is_some() && !asked.flag("dry_run")? => {

@@ -61,9 +61,6 @@ pub enum Error {
         /// The configured slots.
         slots: crate::SlotRange,
     },
-    /// The configuration would found a shard in a cluster with this SQL database.
-    #[error("a cluster with the SQL database {0:?} cannot have shards; remove [shard] from the configuration")]
-    ShardWithSql(String),
     /// Link shaping was requested on a node that does not allow it.
     #[error("network emulation is available only in a dev cluster (emulation_allowed = true)")]
     NoEmulation,

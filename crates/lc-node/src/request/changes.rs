@@ -8,7 +8,6 @@ use lc_catalogue::{Catalogue, ErasureStage};
 use lc_core::{Level, ReplicaId, VersionVector};
 use lc_db::{Principal, SessionKey};
 use lc_member::changes::{Cursor, DecodeTables, Feed, Start, Step};
-use lc_policy::{Shard, SqlKey};
 use tokio::sync::watch;
 
 pub use lc_crdt::Kind;
@@ -97,14 +96,8 @@ impl Node {
             None if snapshot => Start::Snapshot,
             None => Start::Now { records },
         };
-        let is_elsewhere = |shard: Shard| !shard.owns(&SqlKey::Database.in_table(&table));
         let feed = match (lc_policy::sql_partition(&table), self.feeds.decode_tables.get()) {
             (None, _) => Feed::open(&self.member.read(), &table, start)?,
-            _ if self.tables().shard().is_some_and(is_elsewhere) => {
-                let slot = lc_policy::slot_of(&SqlKey::Database.in_table(&table)).unwrap_or_default();
-                let why = format!("{table} belongs to the shard with slot {slot}; ask one of that shard's nodes");
-                return Err(lc_db::Error::caller(why).into());
-            }
             (Some((_, 0)), Some(&decode)) => Feed::open_database(&self.member.read(), &table, start, decode)?,
             (Some((_, 0)), None) => return Err(unavailable("this node does not serve SQL yet".to_owned())),
             (Some((database, _)), _) => {

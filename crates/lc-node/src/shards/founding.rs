@@ -18,8 +18,10 @@ pub(crate) fn check_records(
     member: &Member,
 ) -> Result<(), Error> {
     let Some(shard) = config.shard.founds.filter(|_| catalogue.shard().is_none()) else { return Ok(()) };
-    if let Some(database) = tables.iter().find_map(|table| lc_policy::sql_database(&table.name)) {
-        return Err(Error::ShardWithSql(database.to_owned()));
+    let databases = tables.iter().filter(|table| lc_policy::sql_database(&table.name).is_some());
+    let mut schemas = databases.map(|table| lc_policy::SqlKey::SCHEMA.in_table(&table.name));
+    if schemas.any(|key| !shard.owns(&key) && member.is_gone(&key) == Ok(false)) {
+        return Err(Error::ForeignKeys { slots: shard.slots });
     }
     // Keys are stored in the order of a hash, so the first ones are a random sample.
     let (mut examined, mut has_foreign) = (0, false);

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use lc_db::Ownership;
-use lc_policy::{slot_of, sql_table};
+use lc_policy::{slot_of, sql_database, sql_table};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::link::{CONNECT_MAX, Link, SQL};
@@ -32,6 +32,11 @@ impl SqlNode {
     pub fn other_owner(&self, database: &str) -> Option<u16> {
         let map = self.0.shards.map.read();
         map.owner(slot(database)).map(|(number, _)| number).filter(|number| Some(*number) != map.own)
+    }
+
+    /// The only shard that has a table, if the table stores a database.
+    pub fn shard_of_table(&self, table: &str) -> Option<u16> {
+        sql_database(table).map(|database| self.other_owner(database).unwrap_or_else(|| self.0.shard_number()))
     }
 
     /// The other shards that respond in this region.

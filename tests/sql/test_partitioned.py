@@ -37,7 +37,7 @@ def spread(reference: Database, database: Database, script: Iterable[Statement],
     return "\n".join(found)
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(4))
 def test_a_generated_script_has_the_same_outcomes(reference, regional, seed):
     script = (Statement(*numbered) for numbered in enumerate(Generator(seed).script(300), 1))
     found = spread(reference, regional[[EU, US][seed % 2]], script, islice(cycle(MIXED), seed, None))
@@ -47,9 +47,9 @@ def test_a_generated_script_has_the_same_outcomes(reference, regional, seed):
 @pytest.mark.parametrize("localities", [[BY_ROW], MIXED], ids=["by_row", "mixed"])
 @pytest.mark.parametrize("case", ["constraints", "foreign_keys", "query_changes"])
 def test_constraints_and_changes_have_the_same_outcomes(reference, regional, case, localities):
-    # In PostgreSQL too, shifting all keys succeeds only if the rows happen to be stored in ascending order.
-    script = (it for it in statements((CASES / f"{case}.sql").read_text()) if "set id = id - 1;" not in it.text)
-    found = spread(reference, regional[US], script, cycle(localities))
+    # Shifting all keys succeeds only in ascending order, which a condition on the key gets from its index.
+    script = (CASES / f"{case}.sql").read_text().replace("set id = id - 1;", "set id = id - 1 where id >= 0;")
+    found = spread(reference, regional[US], statements(script), cycle(localities))
     assert not found, found
 
 

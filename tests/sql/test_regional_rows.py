@@ -86,7 +86,7 @@ def test_local_rows_need_no_other_primary(clients):
         assert plan["Plan"]["Actual Rows"] > 0, statement
     copy_lines(eu, "orders (owner, product)", (f"{user},{product}" for product in range(3)))
     assert eu.execute("SELECT count(*) FROM orders WHERE crdb_region = %s", [EU]).fetchone() == (5,)
-    assert failure(eu, "SELECT * FROM orders") == "0A000"
+    assert failure(eu, "SELECT * FROM orders") == "55000"
 
 
 def test_round_trips_do_not_grow_with_the_rows(clients):
@@ -103,6 +103,24 @@ def test_round_trips_do_not_grow_with_the_rows(clients):
     assert trips(ap, "INSERT INTO orders (owner) SELECT id FROM users") == 1
     assert trips(us, "DELETE FROM users") == 3
     assert value(ap, "SELECT count(*) FROM orders") == 0
+
+
+def test_a_deep_cascade_takes_one_batch_and_misses_no_new_child(clients):
+    us, eu, ap = clients
+    us.execute(f"{COUNTERS}; ALTER TABLE t ADD FOREIGN KEY (n) REFERENCES t ON DELETE CASCADE; CREATE INDEX ON t (n)")
+    chain, delete = "INSERT INTO t SELECT n + 1, n FROM generate_series(0, 49) n", "DELETE FROM t WHERE id = 0"
+    us.execute("INSERT INTO t VALUES (0, NULL)")
+    eu.execute(chain)
+    assert trips(us, delete) == 2
+    us.execute("INSERT INTO t VALUES (0, NULL)")
+    eu.execute(chain)
+    with ThreadPoolExecutor() as pool:
+        with ap.transaction():
+            ap.execute("INSERT INTO t VALUES (99, 50)")
+            waiting = pool.submit(us.execute, delete)
+            wait_until(lambda: value(ap, "SELECT count(*) FROM pg_locks WHERE NOT granted"), "the cascade waits")
+        waiting.result()
+    assert value(eu, "SELECT count(*) FROM t") == 0
 
 
 @pytest.mark.parametrize("isolation", ["read committed", "repeatable read", "serializable"])

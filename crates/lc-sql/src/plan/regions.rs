@@ -53,7 +53,8 @@ pub(super) fn generated_region(table: &Table, rules: &Rules, source: impl Fn(usi
 pub(super) fn distance_cost(node: &Node) -> f64 {
     let mut cost = 0.0;
     node.visit(&mut |node| {
-        if matches!(&node.step, Step::Scan(it) if it.table.partitions.len() > 1 && !it.is_lookup && it.regions.is_empty()) {
+        let Step::Scan(scan) = &node.step else { return };
+        if scan.table.partitions.len() > 1 && !scan.is_lookup && scan.regions.is_empty() {
             cost = ALL_REGIONS_COST;
         }
     });

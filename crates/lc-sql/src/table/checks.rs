@@ -70,6 +70,23 @@ impl Queue {
         self.checks.truncate(len);
     }
 
+    /// Empties the queue. The checks that are not returned wait for the end of the transaction.
+    fn take_due(&mut self, cx: &mut Context) -> Result<Vec<Check>> {
+        let mut due = Vec::new();
+        for check in std::mem::take(&mut self.checks) {
+            let schema = locked_schema(cx)?;
+            if cx.session.deferred.modes.defers(&schema, &check) {
+                let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
+                let outcome = deferred.push(cx, check);
+                cx.session.deferred.queue = deferred;
+                outcome?;
+            } else {
+                due.push(check);
+            }
+        }
+        Ok(due)
+    }
+
     pub fn push(&mut self, cx: &mut Context, check: Check) -> Result<()> {
         let values = match &check.kind {
             CheckKind::Parent(Removal { old, new, .. }) => {
@@ -130,28 +147,14 @@ impl Modes {
     }
 }
 
-/// Works through the queue, one level of cascades at a time. So a long chain of rows needs no deep stack, and each
-/// level sends one batch of locks.
+/// Works through the queue. Cascades append to it, so a long chain of rows needs no deep stack.
 pub(super) fn end_statement(cx: &mut Context, mut queue: Queue) -> Result<()> {
-    while !queue.checks.is_empty() {
-        let (schema, mut due) = (locked_schema(cx)?, Vec::new());
-        for check in std::mem::take(&mut queue.checks) {
-            if cx.session.deferred.modes.defers(&schema, &check) {
-                let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
-                let outcome = deferred.push(cx, check);
-                cx.session.deferred.queue = deferred;
-                outcome?;
-            } else {
-                due.push(check);
-            }
-        }
-        if due.iter().any(|check| matches!(check.kind, CheckKind::Parent(_))) {
-            run_all(cx, &due, &mut queue)?;
-        } else {
-            verify(cx, &due)?;
-        }
+    let due = queue.take_due(cx)?;
+    if due.iter().any(|check| matches!(check.kind, CheckKind::Parent(_))) {
+        run_all(cx, &due, &mut queue)
+    } else {
+        verify(cx, &due)
     }
-    Ok(())
 }
 
 /// Runs all deferred checks, before a commit.
@@ -189,26 +192,32 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
 
 /// Runs checks that write nothing, and so can run again without their statement.
 fn verify(cx: &mut Context, checks: &[Check]) -> Result<()> {
-    while rerunnable(cx, |cx| run_all(cx, checks, &mut Queue::default()))?.is_none() {
+    while !checks.is_empty() && rerunnable(cx, |cx| run_all(cx, checks, &mut Queue::default()))?.is_none() {
         cx.check_interrupts()?;
     }
     Ok(())
 }
 
+/// Runs checks and all their consequences with one batch of locks. Tasks need those locks, so they come last.
 fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> {
     let (mut links, mut unseen) = (Links::default(), Unseen::default());
-    batched(cx, |cx| {
-        checks.iter().try_for_each(|&Check { constraint, ref kind }| {
-            cx.check_interrupts()?;
-            match kind {
-                CheckKind::Unique(id) => require_unique(cx, constraint, *id),
-                CheckKind::Child(id) => require_parent(cx, &mut links, constraint, *id),
-                CheckKind::Parent(removal) => {
-                    let link = links.open_removal(cx, constraint, removal)?;
-                    link.map_or(Ok(()), |link| link.act(cx, removal, queue, &mut unseen))
-                }
+    let mut run = |cx: &mut Context, check: &Check, queue: &mut Queue| {
+        cx.check_interrupts()?;
+        match &check.kind {
+            CheckKind::Unique(id) => require_unique(cx, check.constraint, *id),
+            CheckKind::Child(id) => require_parent(cx, &mut links, check.constraint, *id),
+            CheckKind::Parent(removal) => {
+                let link = links.open_removal(cx, check.constraint, removal)?;
+                link.map_or(Ok(()), |link| link.act(cx, removal, queue, &mut unseen))
             }
-        })
+        }
+    };
+    batched(cx, |cx| {
+        checks.iter().try_for_each(|check| run(cx, check, queue))?;
+        while !queue.checks.is_empty() {
+            queue.take_due(cx)?.iter().try_for_each(|check| run(cx, check, queue))?;
+        }
+        Ok(())
     })?;
     unseen.require_none(cx)
 }

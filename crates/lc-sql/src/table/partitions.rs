@@ -56,6 +56,9 @@ pub(super) fn restriction(schema: &Schema, partition: Partition) -> String {
         Some(rule) => {
             format!("the placement of super region \"{}\" keeps the rows of {home} in {placement}", rule.name)
         }
+        None if regions.enforced.contains_key(&partition) => {
+            format!("the placement of an unfinished or restored super region keeps the rows of {home} in {placement}")
+        }
         None => format!("the placement of CONFIGURE ZONE keeps the rows in {placement}"),
     }
 }

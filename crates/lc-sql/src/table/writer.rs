@@ -275,7 +275,7 @@ impl Writer {
             let values = |row| values_of(&self.table, &key.parent_columns, row);
             let removal = Removal { old: values(old), new: new.map(|(_, new)| values(new)), from, kept_in };
             if self.schema.regions().is_some() {
-                // The locks join this batch, so that the search for children runs with them.
+                // The locks join this batch, so that a check that finds no children needs no other one.
                 self.links.open_removal(cx, constraint.oid, &removal)?;
             }
             self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Parent(removal) })?;

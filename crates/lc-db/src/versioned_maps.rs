@@ -59,6 +59,8 @@ pub struct MapAt<'a> {
     pub key: &'a [u8],
     /// The state to read.
     pub version: MapVersion,
+    /// Whether the read has got [`MapError::Behind`] already. Later entries cannot concern its locks.
+    pub has_waited: bool,
 }
 
 /// Chooses a version of a map.
@@ -66,10 +68,8 @@ pub struct MapAt<'a> {
 pub enum MapVersion {
     /// One that the reader keeps readable. `u64::MAX` includes uncommitted entries.
     Exactly(u64),
-    /// This one, or the latest committed one if that is later.
+    /// This one, or the latest committed one if that is later. It waits for [`Versions::anchored`].
     AtLeast(u64),
-    /// The latest committed one, unless it lacks [`Versions::anchored`].
-    Committed,
 }
 
 /// A version that may not be committed yet.

@@ -192,14 +192,14 @@ impl NodeStorage {
         }
         let table = self.table(partition);
         let key = self.keys.entry(storage).or_insert_with(|| map_key(storage, &table.name).into()).clone();
-        let mut version = match at {
+        let version = match at {
             At::Version(number) => MapVersion::Exactly(number),
-            At::Committed => MapVersion::Committed,
+            At::Committed => MapVersion::AtLeast(0),
             At::AtLeast(number) => MapVersion::AtLeast(number),
             At::Applied => MapVersion::Exactly(u64::MAX),
         };
+        let mut map = MapAt { table: &table.name, key: &key, version, has_waited: false };
         loop {
-            let map = MapAt { table: &table.name, key: &key, version };
             let outcome = self.read(partition, Read::Eventual, |maps, _| match run(maps, map) {
                 Err(MapError::Behind(number)) => Ok(Err(number)),
                 outcome => outcome.map(Ok),
@@ -208,7 +208,7 @@ impl NodeStorage {
                 Ok(result) => return Ok(result),
                 Err(number) => self.wait_for_number(partition, number, true)?,
             }
-            version = MapVersion::AtLeast(0);
+            map.has_waited = true;
         }
     }
 }

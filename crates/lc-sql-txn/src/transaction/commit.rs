@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_types::Result;
+use lc_sql_types::{Result, bail};
 
 use super::writes::NewStorage;
 use super::{Isolation, Scan, Snapshot, Transaction};
@@ -53,8 +53,10 @@ impl Transaction {
                 primary.committing.lock().retain(|other| !Arc::ptr_eq(other, &footprint));
             }
         }
-        outcome?;
         let mut progress = self.progress.borrow_mut();
+        if outcome.is_err() && !progress.is_committed {
+            return outcome;
+        }
         progress.created.clear();
         progress.uncommitted = None;
         self.is_writer.set(true);
@@ -65,7 +67,7 @@ impl Transaction {
         {
             progress.dropped.iter().for_each(|&(id, _)| main.add_garbage(id, version.number(Partition::MAIN)));
         }
-        Ok(())
+        outcome
     }
 
     fn write_entry(&self, footprint: &Arc<Footprint>) -> Result<()> {
@@ -91,7 +93,13 @@ impl Transaction {
         let others = self.locks.borrow().partitions() - anchor;
         if !others.is_empty() || followed.is_some_and(|(partition, _)| partition != anchor) {
             self.confirm()?;
-            return self.commit_anchored(anchor, &changes, if is_ddl { others } else { written });
+            let silent = self.commit_anchored(anchor, &changes, if is_ddl { others } else { written - anchor })?;
+            if !(silent & written).is_empty() {
+                let why =
+                    "the transaction was committed, but one of its regions has not confirmed that it has the changes";
+                bail!(TRANSACTION_RESOLUTION_UNKNOWN, "{why}");
+            }
+            return Ok(());
         } else if is_ddl || self.isolation() != Isolation::ReadCommitted {
             return self.access(|storage| primary.write(storage, Write::Commit(&changes)));
         }

@@ -19,7 +19,7 @@ pub(super) struct HeldLocks {
     pub remote: BTreeMap<Partition, BTreeSet<Lock>>,
     /// With the number of times that each was taken.
     session: BTreeMap<Lock, u64>,
-    object_grants: u64,
+    pub object_grants: u64,
     memory_bytes: usize,
 }
 
@@ -97,7 +97,7 @@ impl Transaction {
             || is_elsewhere(progress.joined | progress.remote) && is_elsewhere(self.locks.borrow().partitions())
     }
 
-    /// How many locks on objects the session has ever been granted.
+    /// How many locks on objects the session has ever been granted, or has collected.
     pub fn object_grants(&self) -> u64 {
         self.locks.borrow().object_grants
     }

@@ -86,8 +86,12 @@ impl Transaction {
         let schema = is_first.then(|| self.current_version(Partitions::NONE)).transpose()?.map(|it| it.schema);
         if let Some(deferred) = self.progress.borrow_mut().deferred.as_mut().filter(|_| wait == LockWait::Wait) {
             deferred.schema = schema.unwrap_or(deferred.schema);
-            let bytes = lock.0.memory_bytes();
-            deferred.memory_bytes += if deferred.batch.entry(partition).or_default().insert(lock) { bytes } else { 0 };
+            let (bytes, is_object) = (lock.0.memory_bytes(), matches!(lock.0, LockName::Object(_)));
+            if deferred.batch.entry(partition).or_default().insert(lock) {
+                deferred.memory_bytes += bytes;
+                // The statement then rereads the schema, which covers the changes before `deferred.schema`.
+                self.locks.borrow_mut().object_grants += u64::from(is_object);
+            }
             if deferred.memory_bytes > DEFERRED_BYTES_MAX {
                 bail!(OUT_OF_MEMORY, "out of memory for locks in other regions; lock fewer rows at a time");
             }

@@ -24,7 +24,11 @@ impl Transaction {
         let places = written.iter().map(|partition| self.place(partition)).collect::<Result<Vec<_>>>()?;
         let mut is_lossy = places.iter().any(|place| place.is_lossy);
         let unused = if is_ddl { Partitions::NONE } else { self.partitions()? - here - progress.remote };
-        for candidate in [here & written, here - written, unused].into_iter().flat_map(Partitions::iter) {
+        // Only an entry of the global partition waits for the holders of its read leases.
+        for candidate in [here & written & Partition::GLOBAL, here & written, here - written, unused]
+            .into_iter()
+            .flat_map(Partitions::iter)
+        {
             let anchor = self.place(candidate)?;
             if unused.contains(candidate) && !anchor.is_primary {
                 continue;
@@ -42,8 +46,13 @@ impl Transaction {
         bail!(FEATURE_NOT_SUPPORTED, "the transaction cannot span primaries: some of its rows have {rule}; split it")
     }
 
-    /// Rules 2 to 5. The client waits for the partitions in `awaited`.
-    pub(super) fn commit_anchored(&self, anchor: Partition, changes: &[Change<'_>], awaited: Partitions) -> Result<()> {
+    /// Rules 2 to 5. The client waits for the partitions in `awaited`; returns those that have not answered.
+    pub(super) fn commit_anchored(
+        &self,
+        anchor: Partition,
+        changes: &[Change<'_>],
+        awaited: Partitions,
+    ) -> Result<Partitions> {
         let (primary, others) = (self.join(anchor)?, self.locks.borrow().partitions() - anchor);
         let (unique, wall_ms) = (self.database.new_owner(self.owner.session), self.storage.borrow().wall_ms());
         let id = [&[anchor.0][..], &wall_ms.to_be_bytes(), &unique.session.to_be_bytes(), &unique.id.to_be_bytes()];
@@ -57,12 +66,13 @@ impl Transaction {
         // This removes nothing, but makes the entry a write of the anchor's table.
         let changes = [&[record(anchor, &attempt, None)], changes].concat();
         let outcome = primary.write(&mut **self.storage.borrow_mut(), Write::Anchored(&changes));
+        let mut silent = Partitions::NONE;
         if !matches!(outcome, Err(Fault { primary: Some(PrimaryFault::OutcomeUnknown), .. })) {
             self.progress.borrow_mut().is_committed = outcome.is_ok();
             self.release_locks(0);
-            self.finish_all(others, &attempt, if outcome.is_ok() { awaited } else { Partitions::NONE });
+            silent = self.finish_all(others, &attempt, if outcome.is_ok() { awaited } else { Partitions::NONE });
         }
-        outcome.map_err(|fault| self.report(fault))
+        outcome.map(|()| silent).map_err(|fault| self.report(fault))
     }
 
     fn prepare_all(&self, partitions: Partitions, attempt: &Bytes) -> Result<(), Fault> {
@@ -92,24 +102,32 @@ impl Transaction {
         outcome
     }
 
-    /// The outcome is final, so failures change nothing: a participant that is not reached recovers by rule 6.
-    fn finish_all(&self, partitions: Partitions, attempt: &Bytes, awaited: Partitions) {
+    /// Returns the awaited participants that were not reached. They recover by rule 6.
+    fn finish_all(&self, partitions: Partitions, attempt: &Bytes, mut awaited: Partitions) -> Partitions {
         let started: Vec<_> =
             partitions.iter().map(|it| (it, self.start_finish(it, attempt, awaited.contains(it)))).collect();
-        for (partition, started) in started.into_iter().filter(|&(partition, _)| awaited.contains(partition)) {
+        for (partition, started) in started.into_iter().filter(move |&(partition, _)| awaited.contains(partition)) {
             let mut started = Some(started);
-            _ = self.through_failover(|| {
+            let finished = self.through_failover(|| {
                 let is_local = started.take().unwrap_or_else(|| self.start_finish(partition, attempt, true));
                 let outcome = is_local.and_then(|is_local| self.await_finish(partition, is_local));
                 outcome.map_err(|fault| Fault { primary: Some(PrimaryFault::NotPrimary), ..fault })
             });
+            awaited = if finished.is_ok() { awaited - partition } else { awaited };
         }
         self.fault.take();
+        awaited
     }
 
     /// Rule 5 for a commit whose coordinator has failed: the primaries that may not have it apply what this node has.
     pub(super) fn finish_for_predecessor(&self) {
-        let has_records = |&partition: &Partition| self.count(StorageId::PREPARED.in_partition(partition)) != Ok(0);
+        let is_empty = |partition| self.count(StorageId::PREPARED.in_partition(partition)) == Ok(0);
+        // A removal counts once it is committed. The session cannot have written a partition that it may not read.
+        let has_records = |&partition: &Partition| {
+            let is_settled = || self.storage.borrow_mut().settle(partition, None).is_ok();
+            self.place(partition).is_ok_and(|place| place.is_readable)
+                && !(is_empty(partition) && is_settled() && is_empty(partition))
+        };
         let others = (self.partitions().unwrap_or_default() - self.home()).iter().filter(has_records).collect();
         self.finish_all(others, &Bytes::new(), others);
     }

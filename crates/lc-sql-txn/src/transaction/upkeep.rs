@@ -32,7 +32,10 @@ impl Transaction {
         if let (Ok(all), Ok(oldest)) = (self.partitions(), oldest)
             && (may_wait || all == Partitions::MAIN || !self.has_peers())
         {
-            let mut due: Vec<Garbage> = main.garbage.lock().extract_if(.., |it| it.unused_from <= oldest).collect();
+            // A failover may have discarded the drops of an earlier term.
+            let is_current = self.join(Partition::MAIN).is_ok_and(|current| current.term == main.term);
+            let mut due: Vec<Garbage> =
+                main.garbage.lock().extract_if(.., |it| is_current && it.unused_from <= oldest).collect();
             for partition in all.iter() {
                 let maps: Vec<_> = due.iter().filter(|it| !it.cleared.contains(partition)).map(|it| it.id).collect();
                 if !maps.is_empty() && self.clear_at_primary(partition, maps).unwrap_or(false) {

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_sql_txn::{
-    Database, Fault, Freshness, Isolation, LockMode, LockName, LockWait, MemoryStorage, Partition, Partitions,
-    PeerLink, Peers, Sequence, SequenceState, Served, Snapshot, StorageId, Transaction,
+    Change, Database, Fault, Freshness, Isolation, LockMode, LockName, LockWait, MemoryStorage, Partition, Partitions,
+    PeerLink, Peers, Sequence, SequenceState, Served, Snapshot, Storage, StorageId, Term, Transaction, Write,
 };
 
 use crate::{Polling, World, code};
@@ -88,13 +88,13 @@ impl PeerLink for Link {
 
 #[test]
 fn a_commit_whose_link_is_cut_at_any_step_is_atomic_and_its_locks_are_recovered() {
-    for (requests, outcome, stays_locked) in [(0, "40001", false), (1, "ok", true), (2, "ok", false)] {
+    for (requests, outcome, stays_locked) in [(0, "40001", false), (1, "08007", true), (2, "ok", false)] {
         let cluster = Cluster::new();
         let session = cluster.session(WEST);
         [WEST, EAST].into_iter().for_each(|partition| cluster.write(&session, partition, b"k"));
         cluster.requests_left.set(requests);
         assert_eq!(code(session.commit(None)), outcome);
-        assert_eq!([WEST, EAST].map(|partition| cluster.has(partition, b"k")), [outcome == "ok"; 2]);
+        assert_eq!([WEST, EAST].map(|partition| cluster.has(partition, b"k")), [outcome != "40001"; 2]);
         // Each write counts as a millisecond.
         (0..1100).for_each(|_| cluster.commit(WEST, b"clock"));
         cluster.storage.fail_over();
@@ -158,4 +158,31 @@ fn a_borrowed_block_repeats_no_value_and_ends_when_the_sequence_is_moved() {
     assert!(sessions[1].round_trips() < 10, "{}", sessions[1].round_trips());
     sessions[0].set_sequence(cluster.map, SequenceState { value: 1_000_000, is_called: true }).unwrap();
     assert_eq!(next(1), 1_000_001);
+}
+
+#[test]
+fn collecting_a_table_lock_makes_the_statement_reread_the_schema() {
+    let session = Cluster::new().session(WEST);
+    session.defer_locks();
+    for _ in 0..2 {
+        session.lock_in(EAST, LockName::Object(7), LockMode::Shared, LockWait::Wait).unwrap();
+        assert_eq!((session.object_grants(), session.round_trips()), (1, 0));
+    }
+}
+
+#[test]
+fn a_map_stays_if_a_failover_has_discarded_its_drop() {
+    let mut cluster = Cluster::new();
+    cluster.commit(EAST, b"k");
+    let session = cluster.session(Partition::MAIN);
+    session.drop_storage(cluster.map).and_then(|()| session.commit(None)).unwrap();
+    let marker =
+        Change { storage: StorageId(1), key: &[&b"g"[..], &cluster.map.0.to_be_bytes()].concat(), value: None };
+    cluster.storage.write(Term(Partition::MAIN, 0), Write::Note(&[marker])).unwrap();
+    cluster.storage.fail_over();
+    let replaced = Box::new(cluster.storage.primary_of(WEST.into()));
+    let replaced = Transaction::new(cluster.nodes[0].clone(), replaced, Arc::new(Polling::default()), 2);
+    replaced.set_peers(Box::new(cluster.clone()));
+    replaced.maintain();
+    assert!(cluster.has(EAST, b"k"));
 }

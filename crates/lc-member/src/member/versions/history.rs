@@ -244,19 +244,54 @@ impl History {
         }))
     }
 
+    /// Fails until the entries are committed whose locks may have been released already.
+    fn check_anchored(&self, map: MapAt<'_>) -> Result<(), MapError> {
+        let is_behind = !map.has_waited && self.committed < self.last_anchored.0;
+        if is_behind { Err(MapError::Behind(self.last_anchored.0)) } else { Ok(()) }
+    }
+
+    /// Fails while such an entry is in the backlog, where its changes have no images yet.
+    pub(super) fn check_images(&self, map: MapAt<'_>) -> Result<(), MapError> {
+        let is_incomplete = |pending: &Pending| pending.is_in_backlog && pending.anchor.is_some();
+        self.check_anchored(map)
+            .or_else(|error| if self.pending.iter().any(is_incomplete) { Err(error) } else { Ok(()) })
+    }
+
     /// The number of a read's version, if the map can be read at it.
     pub(super) fn resolve(&self, map: MapAt<'_>) -> Result<u64, MapError> {
         let version = match map.version {
             MapVersion::Exactly(number) => number,
-            MapVersion::AtLeast(number) => number.max(self.committed),
-            MapVersion::Committed if self.committed < self.last_anchored.0 => {
-                return Err(MapError::Behind(self.last_anchored.0));
-            }
-            MapVersion::Committed => self.committed,
+            MapVersion::AtLeast(number) => self.check_anchored(map).map(|()| number.max(self.committed))?,
         };
         if version < self.first_readable()? || self.replaced.get(map.key).is_some_and(|&first| version < first) {
             return Err(MapError::Replaced);
         }
         if version < self.oldest() { Err(MapError::TooOld) } else { Ok(version) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
+    use lc_crdt::{Entry, Op};
+    use lc_db::{MapAt, MapError, MapVersion};
+
+    use super::{History, Origin};
+
+    #[test]
+    fn reads_under_locks_wait_for_an_anchored_entry_and_checks_for_changes_wait_for_its_images() {
+        let (mut history, dot) = (History::new("sql@shop:2", 0), Dot::new(ReplicaId(1), 1));
+        let ops = vec![Op::Anchor { table: "sql@shop:3".into() }];
+        history.restart(1, Vec::new());
+        history.add_entry(5, &Entry { dot, hlc: Hlc::default(), deps: VersionVector::new(), ops }, Origin::Peer, false);
+        let map = MapAt { table: "sql@shop:2", key: b"map", version: MapVersion::AtLeast(1), has_waited: false };
+        assert_eq!((history.resolve(map), history.check_images(map)), (Err(MapError::Behind(5)), Ok(())));
+        history.set_in_backlog(dot, true);
+        assert_eq!(history.check_images(map), Err(MapError::Behind(5)));
+        history.set_in_backlog(dot, false);
+        history.advance(|table, _| table == "sql@shop:2");
+        assert_eq!(history.resolve(map), Err(MapError::Behind(5)));
+        history.advance(|table, _| table == "sql@shop:3");
+        assert_eq!(history.resolve(map), Ok(5));
     }
 }

@@ -91,6 +91,7 @@ impl VersionedMaps for Member {
     fn has_later_change(&self, map: MapAt<'_>, names: Names<'_>) -> Result<bool, MapError> {
         let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
         let version = history.resolve(map)?;
+        history.check_images(map)?;
         let mut images = history.images.range(&from..&to);
         Ok(version < history.versions()?.applied && images.any(|(_, images)| images.at(version).is_some()))
     }

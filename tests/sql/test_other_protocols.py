@@ -72,3 +72,13 @@ def test_hashes_stay_within_their_placement(regional_cluster, admin):
     assert value(admin, "SELECT key FROM redis_hashes('american')") == "american:1"
     far.execute("SET lightcone.read = session")
     assert value(far, "SELECT key FROM redis_hashes('european')") == "european:1"
+
+
+def test_restricted_hashes_are_not_forwarded_even_within_their_placement(regional_cluster, admin):
+    regional_cluster.create_table("atlantic", "--placement", f"{US},{EU}")
+    regional_cluster.redis(EU).hset("atlantic:1", "a", 1)
+    far, read = at(regional_cluster, EU).connect(), "SELECT key FROM redis_hashes('atlantic')"
+    with pytest.raises(psycopg.errors.InsufficientPrivilege, match="SET lightcone.read = session"):
+        far.execute(f"{read}; UPDATE t SET n = 0")
+    far.execute("SET lightcone.read = session")
+    assert value(far, read) == "atlantic:1"

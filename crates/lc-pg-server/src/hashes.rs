@@ -7,7 +7,7 @@ use lc_node::{Connection, OPERATOR};
 use lc_sql::Hashes;
 use lc_sql_types::{Error, Result, SqlState, error, utf8};
 
-use crate::sessions::Identity;
+use crate::sessions::{Identity, node_of};
 use crate::threads::uncontained;
 use crate::{SqlServer, driver};
 
@@ -36,10 +36,16 @@ pub(crate) fn read(
     let tables = connection.tables();
     let partitions = tables.restricted().iter().filter(|it| it.name.starts_with(&prefix));
     for key in partitions.map(|it| format!("{}:", it.name)).chain([prefix.clone()]) {
-        [&identity.region, server.region()]
-            .iter()
-            .try_for_each(|it| held_here(&tables, it, &[key.as_bytes()]))
-            .map_err(sql_error)?;
+        held_here(&tables, &identity.region, &[key.as_bytes()]).map_err(sql_error)?;
+        // Forwarded replies are relayed, and stored in receipts, by the placement of the database alone.
+        let is_restricted = tables.restricted().iter().any(|it| it.name == tables.of_key(key.as_bytes()).name);
+        if is_restricted && node_of(identity.pid) != server.node_id() {
+            return Err(error!(
+                INSUFFICIENT_PRIVILEGE,
+                "a forwarded statement cannot read restricted table \"{table}\""
+            )
+            .with_hint("On a new connection, SET lightcone.read = session, then send the SELECT by itself."));
+        }
     }
     let mut caller = Caller::system(OPERATOR);
     if !identity.is_operator {

@@ -1,11 +1,14 @@
 """Statements in statistics, metrics, traces and the audit log."""
 
+import os
+import socket
 from dataclasses import replace
 
 import pytest
 from harness import wait_until
 from receivers import Receiver
 from sessions import EU, NEARBY, US, at, create_shop, failure, serve_sql, value
+from test_protocol import SYNC, parse, run
 
 SECRET = "Zq7-private"
 
@@ -38,6 +41,38 @@ def test_each_statement_counts_once_and_without_its_values(regional_cluster):
     assert ann.execute("SELECT query FROM pg_stat_statements").fetchall() == [("TABLE t",)]
 
 
+def test_no_session_sees_a_password(database):
+    client, observer = database.connect(), database.connect()
+    shown = "SELECT array(SELECT query FROM pg_stat_activity UNION SELECT query FROM pg_stat_statements)"
+    client.execute(f"CREATE USER eve PASSWORD '{SECRET}'", prepare=True)
+    assert ("CREATE USER eve PASSWORD ?",) in observer.execute("SELECT query FROM pg_stat_activity").fetchall()
+    for statement, state in {
+        f"ALTER USER nobody ENCRYPTED PASSWORD $${SECRET}$$": "42704",
+        f"SELECT 1 / (random() * 0); ALTER ROLE eve PASSWORD E'{SECRET}'": "22012",
+        f'ALTER USER eve PASSWORD "{SECRET}"': "42601",
+        f"ALTER USER eve PASSWORD '{SECRET}": "42601",
+    }.items():
+        assert failure(client, statement) == state and SECRET not in str(value(observer, shown))
+
+
+def test_no_receipt_or_log_has_a_password(regional_cluster, database_name):
+    def is_stored(text: str) -> bool:
+        return any(text.encode() in it.read_bytes() for it in regional_cluster.data.parent.rglob("*") if it.is_file())
+
+    create_shop(at(regional_cluster, US, "postgres"), database_name)
+    password, harmless, write = os.urandom(12).hex(), os.urandom(12).hex(), run(b"UPDATE t SET n = n + 1")
+    with at(regional_cluster, EU, database_name).connect() as far, socket.socket(fileno=os.dup(far.fileno())) as raw:
+        assert failure(far, f"ALTER USER eve '{password}'") == "42601"
+        raw.settimeout(30)
+        for text in (f"ALTER USER eve PASSWORD '{password}'", f"SELECT '{harmless}'"):
+            raw.sendall(write + parse(text.encode(), text[:5].encode()) + SYNC)
+            replies = b""
+            while not replies.endswith(b"Z\0\0\0\5I"):
+                replies += raw.recv(4096) or pytest.fail("the connection was closed")
+    wait_until(lambda: is_stored(harmless), "the second receipt is stored")
+    assert not is_stored(password)
+
+
 def test_statistics_are_bounded_and_keep_the_costly_statements(database):
     client = database.connect()
     client.execute("SELECT pg_sleep(0.2)")
@@ -52,6 +87,8 @@ def test_statements_are_traced(nodes):
         node.start()
         client = server.connect()
         client.execute(f"SELECT '{SECRET}'")
+        client.execute(f"CREATE USER ann PASSWORD '{SECRET}'")
+        assert failure(client, f'ALTER USER ann PASSWORD "{SECRET}"') == "42601"
         assert failure(client, f'SELECT "{SECRET}"') == "42703"
         wait_until(lambda: "'42703'" in str(collector.accepted), "the last span arrives")
         assert "SELECT ?" in str(collector.accepted) and SECRET not in str(collector.accepted)

@@ -146,7 +146,8 @@ impl Session {
         Ok(())
     }
 
-    fn show_active(&self, text: &str) {
+    fn show_active(&self, parsed: &Parsed) {
+        let text = &*parsed.shown;
         let end = (0..=text.len().min(QUERY_BYTES_SHOWN)).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
         let mut activity = self.state.process.activity.lock();
         text[..end].clone_into(&mut activity.query);

@@ -47,7 +47,8 @@ pub(super) struct Done {
 
 /// What the client's node needs in order to continue if the reply to this commit is lost.
 pub(crate) fn receipt(session: &Session, phase: Phase, consumed: usize, output: &[u8]) -> Bytes {
-    let (state, output) = (session.export_for_commit().into(), Bytes::copy_from_slice(output));
+    let Some(state) = session.export_for_commit() else { return Bytes::new() };
+    let (state, output) = (state.into(), Bytes::copy_from_slice(output));
     let done = Done { phase, has_transaction: false, has_resources: session.has_resources(), consumed, state, output };
     Some(Message::Done(done).encode()).filter(|bytes| bytes.len() <= RECEIPT_BYTES_MAX).unwrap_or_default()
 }

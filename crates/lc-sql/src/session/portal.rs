@@ -225,7 +225,7 @@ impl Session {
         self.begin_statement(&portal.parsed);
         self.admit(portal.parsed.statement.as_ref())?;
         self.routing.is_home_given = false;
-        self.show_active(&portal.parsed.text);
+        self.show_active(&portal.parsed);
         let txn = self.txn.clone();
         let outcome = confirmed(&txn, self.run(&mut portal, limit, &mut Confirmed { txn: &txn, out }))?;
         self.state.meter.has_run = true;

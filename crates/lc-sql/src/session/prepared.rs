@@ -6,7 +6,7 @@ use lc_sql_syntax::ast::{Access, Statement, Transaction};
 use lc_sql_types::{Error, Result, Type, bail, error};
 
 use super::meter::Shape;
-use super::{Scope, Session, commands};
+use super::{Scope, Session, commands, users};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::statement::{Plan, ResultColumn};
@@ -20,6 +20,8 @@ pub(super) type Columns = Option<Arc<[ResultColumn]>>;
 /// A statement with its text.
 pub struct Parsed {
     pub(super) text: Arc<str>,
+    /// The text for other sessions. It has no values if one of them is a password.
+    pub(super) shown: Arc<str>,
     /// `None` for an empty query.
     pub(super) statement: Option<Statement>,
     /// The bare names of the relations whose rows it reads or changes.
@@ -33,7 +35,8 @@ impl Parsed {
     /// The statement inside a `PREPARE`.
     pub(super) fn part(&self, statement: &Statement, text: &str) -> Parsed {
         let (tables, shape, memory) = (self.tables.clone(), Shape::new(0..text.len()), self.memory.clone());
-        Parsed { text: text.into(), statement: Some(statement.clone()), tables, shape, memory }
+        let text = Arc::<str>::from(text);
+        Parsed { shown: text.clone(), text, statement: Some(statement.clone()), tables, shape, memory }
     }
 
     /// Whether the statement acts only on the session or the list of databases, so that any node can run it.
@@ -107,10 +110,16 @@ impl Session {
             self.state.notice(error!(NAME_TOO_LONG, "identifier \"{long}\" will be truncated to \"{short}\""));
         }
         let (text, memory) = (Arc::<str>::from(text), Arc::new(memory));
+        let mut shown = text.clone();
+        if script.statements.iter().any(|(statement, _)| users::has_password(statement)) {
+            self.transferred.has_new_password = true;
+            shown = lc_sql_syntax::normalize(&text).into();
+        }
         let empty = script.statements.is_empty().then_some(((None, 0..0), Vec::new()));
         let statements = script.statements.into_iter().map(|it| (Some(it.0), it.1)).zip(script.tables).chain(empty);
         let parsed = |((statement, bytes), tables)| Parsed {
             text: text.clone(),
+            shown: shown.clone(),
             statement,
             tables,
             shape: Shape::new(bytes),

@@ -20,6 +20,8 @@ const CHANGES_MAX: usize = 1000;
 pub(super) struct Transferred {
     settings: Option<Layers>,
     changed_statements: Option<BTreeSet<String>>,
+    /// Whether a statement with a password has been parsed since the last transfer.
+    pub has_new_password: bool,
 }
 
 impl Transferred {
@@ -98,8 +100,10 @@ impl Session {
     }
 
     /// The changes that are stored with a commit. They leave out a long unnamed statement, which clients use only once.
-    pub fn export_for_commit(&self) -> Vec<u8> {
-        self.changes(1024).encode()
+    /// `None` if they may have a statement with a password.
+    pub fn export_for_commit(&self) -> Option<Vec<u8>> {
+        let Transferred { changed_statements, has_new_password, .. } = &self.transferred;
+        (changed_statements.is_some() && !has_new_password).then(|| self.changes(1024).encode())
     }
 
     fn changes(&self, unnamed_bytes_max: usize) -> Changes {
@@ -164,6 +168,7 @@ impl Session {
         self.transferred = Transferred {
             settings: Some(self.state.settings.layers().clone()),
             changed_statements: Some(BTreeSet::new()),
+            has_new_password: false,
         };
     }
 }

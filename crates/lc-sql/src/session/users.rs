@@ -3,7 +3,7 @@
 mod grant;
 
 use lc_acl::{DEFAULT_USER, Directory, Edit, EditKind, Grants, Privileges, Securable, hash_passwords, with_verifiers};
-use lc_sql_syntax::ast::{Access as Statement, Grantee, NamedOption};
+use lc_sql_syntax::ast::{self, Access as Statement, Grantee, NamedOption};
 use lc_sql_types::{Error, Result, bail, error};
 
 use super::{Session, State};
@@ -81,6 +81,14 @@ fn name_of(state: &State, directory: &Directory, grantee: &Grantee) -> Result<St
 
 fn has(options: &[NamedOption], name: &str) -> bool {
     options.iter().any(|option| option.name == name)
+}
+
+pub(super) fn has_password(statement: &ast::Statement) -> bool {
+    let ast::Statement::Access(it) = statement else { return false };
+    match &**it {
+        Statement::CreateRole { options, .. } | Statement::AlterRole { options, .. } => has(options, "password"),
+        _ => false,
+    }
 }
 
 fn create(state: &State, directory: &Directory, name: &str, is_user: bool, options: &[NamedOption]) -> Result<()> {

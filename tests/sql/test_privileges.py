@@ -161,6 +161,31 @@ def test_roles_and_owners(shop, users):
     assert failure(ann, "TABLE s.u") == "42501"
 
 
+@pytest.mark.parametrize("rules", ["notransit", "(+@read ~carts:*)"])
+def test_only_an_admin_removes_a_role_with_other_rules_than_grants(regional_cluster, shop, users, rules):
+    (superuser, _, name), role = users, unique_name()
+    regional_cluster.cli("role", "set", role, rules)
+    regional_cluster.cli("user", "set", "chief", "on >secret +@all ~* right:admin")
+    superuser.execute(f"GRANT {role} TO {name}")
+    removals = (f"REVOKE {role} FROM {name}", f"DROP ROLE {role}")
+    with replace(shop, user="chief").connect(password="secret") as chief:
+        for statement in removals:
+            assert failure(superuser, statement) == "22023"
+            chief.execute(statement)
+    for statement in (f"CREATE ROLE {role}", f"GRANT SELECT ON t TO {role}", f"GRANT {role} TO {name}", *removals):
+        superuser.execute(statement)
+
+
+def test_a_view_with_an_offset_hides_rows_from_the_conditions_of_its_reader(users):
+    admin, ann, name = users
+    admin.execute("CREATE TABLE notes (id int, body text); INSERT INTO notes VALUES (1, '0'), (2, 'private')")
+    for view, fence in (("plain", ""), ("fenced", "OFFSET 0")):
+        admin.execute(f"CREATE VIEW {view} AS SELECT body FROM notes JOIN t ON notes.id + t.id = 2 {fence}")
+        admin.execute(f"GRANT SELECT ON {view} TO {name}")
+    assert failure(ann, "SELECT * FROM plain WHERE body::int = 0") == "22P02"
+    assert value(ann, "SELECT count(*) FROM fenced WHERE body::int = 0") == 1
+
+
 def test_users_are_those_of_the_cluster(regional_cluster, shop, users):
     admin, ann, name = users
     admin.execute(f"ALTER USER {name} PASSWORD 'a (new) >one' SUPERUSER")

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Directory, UserChange, check_size};
-use crate::{Error, Grants, Rules, User};
+use crate::{Error, Grants, Rules, Selector, User};
 
 /// A change of one user or role.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,6 +39,11 @@ impl EditKind {
     }
 }
 
+/// Other rules come from an administrator, and can restrict the role's members, as `notransit` does.
+fn has_only_grants(role: &Rules) -> bool {
+    role.all().all(|selector| *selector == Selector::default())
+}
+
 impl Directory {
     /// The own rules of the user of this name, or else of the role.
     pub fn rules(&self, name: &str) -> Option<&Rules> {
@@ -67,6 +72,10 @@ impl Directory {
         let refuse = |why: &str| Err(Error::Change(format!("role \"{name}\" {why}")));
         // A privilege in SQL opens no route of the admin API.
         let is_allowed = is_admin || *kind != Drop && rules.iter().all(|rule| Grants::is_rule(rule));
+        let mut revoked = rules.iter().filter_map(|rule| self.roles.get_key_value(rule.strip_prefix("-role:")?));
+        if let Some((role, _)) = revoked.find(|(_, role)| !is_admin && !has_only_grants(role)) {
+            return Err(Error::Change(format!("role \"{role}\" needs right:admin for this change")));
+        }
         match (kind, self.user(name).is_some(), self.roles.get(name).cloned()) {
             (CreateUser, false, None) | (Alter, true, None) => {
                 *self = self.apply(&UserChange::SetUser { name: name.clone(), rules: rules.clone() }, is_allowed)?;
@@ -78,7 +87,7 @@ impl Directory {
                 check_size("role", name, &role)?;
                 self.roles.insert(name.clone(), role);
             }
-            (Drop, false, Some(role)) if is_admin || role.all().all(|selector| selector.rights.is_empty()) => {
+            (Drop, false, Some(role)) if is_admin || has_only_grants(&role) => {
                 self.users.values_mut().for_each(|user| _ = user.roles.remove(name));
                 self.roles.remove(name);
             }

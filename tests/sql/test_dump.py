@@ -93,6 +93,22 @@ def test_a_view_keeps_its_meaning_after_its_table_has_changed(database, referenc
     assert contents(reference) == contents(database)
 
 
+def test_a_star_in_a_view_gains_no_hidden_column(database, reference):
+    lines = "jsonb_to_recordset(lines) line (n int)"
+    execute(
+        database,
+        f"""CREATE TABLE t (id int, tag int NOT VISIBLE DEFAULT 7, lines jsonb); INSERT INTO t VALUES (1, '[{{"n": 2}}]');
+        CREATE VIEW everything AS SELECT *, tag FROM t, {lines};
+        CREATE VIEW aliased AS SELECT u.*, n FROM t u (a, lines), {lines} WHERE tag = 7;
+        CREATE VIEW nested AS SELECT own.* FROM t, {lines}, LATERAL (SELECT t.*) own WHERE t.tag = 7""",
+    )
+    transfer(database, reference)
+    assert contents(reference) == contents(database)
+    execute(database, "CREATE VIEW merged AS SELECT j.* FROM (t JOIN (SELECT 7 AS n) other ON n = tag) j")
+    with database.connect() as connection:
+        assert failure(connection, "SELECT pg_get_viewdef('merged')") == "0A000"
+
+
 def test_owners_and_grants_move_in_and_out(postgresql, database, reference):
     owner, reader = unique_name(), unique_name()
     for server in (postgresql, database):

@@ -7,6 +7,7 @@ mod call;
 mod expr;
 mod query;
 mod source;
+mod stars;
 mod stored;
 
 use lc_sql_syntax::ast::{Expr, Literal};
@@ -94,7 +95,7 @@ pub(super) fn view(cx: &Context, oid: Oid, pretty: bool) -> Result<Option<String
     let query = parse_query_within(&view.query.sql, &mut |bytes| printer.memory.grow(bytes))?;
     match printer.query(&query, output) {
         Ok((text, _)) => Ok(Some(finish(&text) + ";")),
-        Err(error) if error.state == SqlState::FEATURE_NOT_SUPPORTED => Ok(Some(stored::definition(cx, view, query))),
+        Err(error) if error.state == SqlState::FEATURE_NOT_SUPPORTED => stored::definition(cx, view, query).map(Some),
         Err(error) => Err(error),
     }
 }

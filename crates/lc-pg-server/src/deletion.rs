@@ -112,6 +112,10 @@ fn drop_partition(server: &Arc<SqlServer>, Target { name, oid, number }: &Target
     let catalogue = server.node.catalogue();
     catalogue.database(name).filter(|database| database.oid == *oid)?;
     let (table, topology) = (catalogue.history(&sql_partition_table(name, *number))?, catalogue.topology());
+    // Stranded writes have rows too. The next attempt waits until every node has applied their deletion.
+    if threads::uncontained(|| server.runtime.block_on(server.node.drop_all_stranded(table.name()))).ok()? {
+        return None;
+    }
     if table.policy()?.not_held_in(&topology).is_empty() {
         return databases::propose(server, OPERATOR, name, *oid, DatabaseChange::PartitionDeleted(*number)).ok();
     }

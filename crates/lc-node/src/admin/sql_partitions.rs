@@ -1,12 +1,18 @@
 //! The dials of a SQL database's tables. Only SQL changes their placement, because constraints depend on it.
 
 use lc_catalogue::{Alteration, Change};
-use lc_policy::{Placement, Policy, PolicyChange, sql_database};
+use lc_db::Reply;
+use lc_policy::{Placement, Policy, PolicyChange, sql_database, stranded_key};
 
 use super::{Refusal, RefusalKind};
 use crate::SqlNode;
 
 impl SqlNode {
+    /// Forgets a table's stranded writes. False if it had none. Safe to cancel.
+    pub async fn drop_all_stranded(&self, table: &str) -> Result<bool, Refusal> {
+        Ok(!matches!(self.0.of_notes(&[b"DEL".to_vec(), stranded_key(table)]).await?, Reply::Int(0)))
+    }
+
     /// Changes a partition's table at `version`, once every node is ready. Returns the catalogue's version. If the future is
     /// dropped, the change may still be committed.
     pub async fn alter_partition(

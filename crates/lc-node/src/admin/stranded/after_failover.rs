@@ -121,7 +121,7 @@ impl Node {
         self.read_records(|member| member.counts_after_all(stranded)).map_err(Refusal::unavailable)
     }
 
-    async fn of_notes(self: &Arc<Node>, words: &[Vec<u8>]) -> Result<Reply, Refusal> {
+    pub(in crate::admin) async fn of_notes(self: &Arc<Node>, words: &[Vec<u8>]) -> Result<Reply, Refusal> {
         let mut connection: Connection =
             self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
         let words: Vec<Bytes> = words.iter().cloned().map(Bytes::from).collect();

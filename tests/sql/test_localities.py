@@ -5,7 +5,8 @@ from contextlib import suppress
 import psycopg
 import pytest
 from harness import Cluster, wait_until
-from sessions import AP, EU, NEARBY, US, at, failure, value
+from restoring import restore_cluster
+from sessions import AP, EU, NEARBY, US, at, failure, refusal, value
 
 USERS = f"""
     CREATE TABLE users (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), name text, n int) LOCALITY REGIONAL BY ROW;
@@ -250,3 +251,44 @@ def test_zone_survival_needs_no_other_region(start_cluster):
     at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}" SURVIVE ZONE FAILURE')
     assert {(it["ack"], it["failover"]) for it in policies(cluster, "shop").values()} == {("zones(2)", "auto")}
     assert failure(at(cluster, US).connect(), "ALTER DATABASE shop SURVIVE REGION FAILURE") == "22023"
+
+
+@pytest.mark.long
+def test_a_restriction_that_only_the_catalogue_has_is_in_force(start_cluster, tmp_path):
+    cluster = start_cluster(regions=[US, EU], options=NEARBY)
+    (admin := at(cluster, US, "postgres").connect()).execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
+    at(cluster, US).run("psql", "-c", "CREATE TABLE t (n int UNIQUE) LOCALITY REGIONAL BY ROW")
+    cluster.wait_converged()
+    cluster.cli("backup", "--region", EU, "--to", str(backups := tmp_path / "backups"), node=EU)
+    (earlier,) = [path for path in backups.iterdir() if path.is_dir()]
+    at(cluster, US).run("psql", "-c", "DROP TABLE t")
+    admin.execute(f"ALTER DATABASE shop {RESTRICT}")
+    cluster.cli("backup", "--region", EU, "--to", str(backups), node=EU)
+    restore_cluster(cluster, "--from", earlier)
+    wait_until(lambda: not refusal(at(cluster, EU)), "the database is restored")
+    inside = at(cluster, EU).connect()
+    assert inside.execute("SHOW SUPER REGIONS FROM DATABASE shop").fetchall() == []
+    assert_refused(inside, {"INSERT INTO t VALUES (1)": "42501", "CREATE TABLE copy AS TABLE t": "42501"})
+    inside.execute("ALTER TABLE t DROP CONSTRAINT t_n_key")
+    inside.execute(f"ALTER DATABASE shop {RESTRICT}")
+    inside.execute(f"INSERT INTO t (n, crdb_region) VALUES (1, '{EU}')")
+
+
+@pytest.mark.long
+def test_a_drop_keeps_stranded_writes_in_their_placement(start_cluster):
+    cluster, table = start_cluster(options=NEARBY), f"sql@shop:{IN_EU}"
+    (admin := at(cluster, US, "postgres").connect()).execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
+    admin.execute(f'ALTER DATABASE shop ADD SUPER REGION pair VALUES "{EU}", "{AP}"')
+    (client := at(cluster, EU).connect()).execute("CREATE TABLE t (name text) LOCALITY REGIONAL BY ROW")
+    cluster.cli("table", "alter", table, "--failover", "auto")
+    client.execute("BEGIN; INSERT INTO t VALUES ('Kq7canaryZx9')")
+    cluster.fault("cut", EU)
+    failure(client, "COMMIT")
+    wait_until(lambda: policies(cluster, "shop")[IN_EU]["writers"] == f"home({AP})", "the partition fails over")
+    cluster.fault("heal")
+    wait_until(lambda: table in cluster.run("stranded", "list", node=EU).stdout, "the write is listed")
+    admin.execute("DROP DATABASE shop WITH (FORCE)")
+    wait_until(lambda: not policies(cluster, "shop"), "the tables are dropped")
+    cluster.stop()
+    files = [path for path in cluster.log.parent.rglob("*") if path.is_file() and b"Kq7canaryZx9" in path.read_bytes()]
+    assert files and not any(US in str(path) for path in files)

@@ -1,5 +1,6 @@
 //! Turns the plans of a database's partitions into tables and their dials.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +33,20 @@ impl Cluster for PartitionTables {
             .into_iter()
             .map(|region| RegionInfo { name: region.name, zones: region.zones, jurisdictions: region.jurisdictions })
             .collect()
+    }
+
+    fn version(&self) -> u64 {
+        self.server.node.catalogue().version()
+    }
+
+    fn restrictions(&self) -> BTreeMap<Partition, Vec<String>> {
+        let (catalogue, database) = (self.server.node.catalogue(), &self.identity.database);
+        let restricted = |number| match &catalogue.history(&sql_partition_table(database, number))?.policy()?.placement
+        {
+            Placement::Regions(regions) => Some((Partition(number), regions.clone())),
+            Placement::Everywhere => None,
+        };
+        catalogue.partitions_of_database(database).filter_map(restricted).collect()
     }
 
     fn add_partition(&self, unused: Partitions, plan: &PartitionPlan) -> Result<Option<Partition>> {

@@ -18,8 +18,8 @@ pub(crate) use descriptor::{
     IndexKey, KeySource, Namespace, Object, Oid, Sequence, SourceColumn, Table, View,
 };
 pub use feed::FeedTable;
-pub use regions::Survival;
 pub(crate) use regions::{Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig};
+pub use regions::{Restrictions, Survival};
 
 /// The namespace `public`.
 pub(crate) const PUBLIC: Oid = 2200;

@@ -80,6 +80,8 @@ fn require_goal(goal: Option<Survival>, home: &str, survives: Option<Survival>) 
 impl RegionPlan {
     /// Checks a change, and creates the partitions that it needs.
     pub fn new(cx: &mut Context, change: &RegionChange) -> Result<Self> {
+        // The change is judged by the definitions, which the catalogue is to follow.
+        cx.schema = cx.session.schemas.follow(None);
         let mut plan = Self::unchanged(cx)?;
         if !matches!(change, RegionChange::SetPrimary { .. }) {
             locality::regions(cx)?;
@@ -136,7 +138,9 @@ impl RegionPlan {
             regions: Vec::new(),
             super_regions: Vec::new(),
             zones: Vec::new(),
+            enforced: Default::default(),
         });
+        new.enforced.clear();
         new.zones.retain(|(_, partition)| cx.schema.tables().any(|table| table.partitions.contains(*partition)));
         Ok(Self { old, new, cluster: cluster(cx)?.regions(), steps: Vec::new() })
     }

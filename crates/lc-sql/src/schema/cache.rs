@@ -8,7 +8,8 @@ use lc_sql_txn::{Direction, KeyRange, Scan, SchemaVersion, Snapshot, StorageId, 
 use lc_sql_types::Result;
 use parking_lot::Mutex;
 
-use super::{Header, Namespace, Object, Oid, PUBLIC, Schema, encoding};
+use super::{Header, Namespace, Object, Oid, PUBLIC, REGIONS, Restrictions, Schema, encoding};
+use crate::session::Cluster;
 
 /// The newest committed schema of a database that a session on this node has read.
 #[derive(Default)]
@@ -26,11 +27,13 @@ pub(crate) struct SchemaReader {
     last: Loaded,
     /// A count of granted locks, and a version that was the latest after them.
     checked: Option<(u64, SchemaVersion)>,
+    /// With the version of the catalogue that has them.
+    restrictions: (u64, Restrictions),
 }
 
 impl SchemaReader {
     pub fn new(shared: Arc<SchemaCache>) -> Self {
-        Self { shared, last: Loaded::default(), checked: None }
+        Self { shared, last: Loaded::default(), checked: None, restrictions: Default::default() }
     }
 
     /// The schema that the session has read or written last.
@@ -47,7 +50,7 @@ impl SchemaReader {
         let shared = self.shared.0.lock().clone();
         if shared.version == Some(version) {
             self.last = shared;
-            return Ok(self.last.schema.clone());
+            return Ok(self.restricted());
         }
         let committed = |loaded: &Loaded| loaded.version.map(|version| version.committed);
         let nearest = if committed(&shared) > committed(&self.last) { &shared } else { &self.last };
@@ -56,7 +59,25 @@ impl SchemaReader {
         if version.own == 0 && committed(&shared) < committed(&self.last) {
             *shared = self.last.clone();
         }
-        Ok(self.last.schema.clone())
+        drop(shared);
+        Ok(self.restricted())
+    }
+
+    /// Makes the last schema and later ones show the cluster's restrictions; without a cluster, only their own.
+    pub fn follow(&mut self, cluster: Option<&dyn Cluster>) -> Arc<Schema> {
+        let version = cluster.map_or(0, Cluster::version);
+        if version == self.restrictions.0 {
+            return self.last.schema.clone();
+        }
+        self.restrictions = (version, cluster.map(Cluster::restrictions).unwrap_or_default());
+        self.restricted()
+    }
+
+    fn restricted(&mut self) -> Arc<Schema> {
+        if let Some(regions) = self.last.schema.regions().and_then(|it| it.restricted_by(&self.restrictions.1)) {
+            Arc::make_mut(&mut self.last.schema).objects.insert(REGIONS, regions.into());
+        }
+        self.last.schema.clone()
     }
 
     /// The schema with all committed changes, at any isolation level. Use it after taking a lock.

@@ -1,6 +1,6 @@
 //! The stored form of descriptors, as described in `docs/formats/sql-schema.md`.
 //!
-//! The two tables at the end fix the order of fields and the numbers of variants.
+//! The two tables at the end fix the order of fields and the numbers of variants. A field in brackets is not stored.
 
 use std::sync::Arc;
 
@@ -176,14 +176,14 @@ impl Stored for Partition {
 }
 
 macro_rules! records {
-    ($($name:ident { $($field:tt)+ })+) => {$(
+    ($($name:ident { $($field:tt)+ } $([$unstored:ident])?)+) => {$(
         impl Stored for $name {
             fn write(&self, out: &mut Vec<u8>) {
                 $(self.$field.write(out);)+
             }
 
             fn read(input: &mut &[u8]) -> Result<Self> {
-                Ok(Self { $($field: Stored::read(input)?),+ })
+                Ok(Self { $($field: Stored::read(input)?,)+ $($unstored: Default::default())? })
             }
         }
     )+};
@@ -234,7 +234,7 @@ records! {
     Sequence { header storage ty start increment min max cache cycle owned_by }
     Enum { header labels label_oids }
     EnumLabel { rank label }
-    Regions { header enum_type primary survival regions super_regions zones }
+    Regions { header enum_type primary survival regions super_regions zones } [enforced]
     Region { name partition }
     SuperRegion { name regions }
     ZoneConfig { home regions }

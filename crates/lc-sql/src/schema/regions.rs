@@ -1,5 +1,7 @@
 //! The regions of a database and the localities of its tables. The catalogue has the dials of their partitions.
 
+use std::collections::BTreeMap;
+
 use lc_sql_txn::{Partition, Partitions};
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +28,12 @@ pub(crate) struct Regions {
     pub super_regions: Vec<SuperRegion>,
     /// Tables with the same configuration share a partition.
     pub zones: Vec<(ZoneConfig, Partition)>,
+    /// Not stored: the catalogue's restrictions that differ from these, after a restore or during a change.
+    pub enforced: Restrictions,
 }
+
+/// The regions of each partition that is not placed everywhere.
+pub type Restrictions = BTreeMap<Partition, Vec<String>>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Region {
@@ -104,6 +111,17 @@ impl Regions {
 
     /// The only regions that may store a partition. `None` if it is not restricted.
     pub fn placement_of(&self, partition: Partition) -> Option<&[String]> {
+        self.enforced.get(&partition).map(Vec::as_slice).or_else(|| self.defined_placement(partition))
+    }
+
+    /// A copy that has the catalogue's restrictions, unless this one has them.
+    pub(super) fn restricted_by(&self, catalogue: &Restrictions) -> Option<Regions> {
+        let mut enforced = catalogue.clone();
+        enforced.retain(|it, regions| self.partitions().contains(*it) && self.defined_placement(*it) != Some(regions));
+        (enforced != self.enforced).then(|| Regions { enforced, ..self.clone() })
+    }
+
+    fn defined_placement(&self, partition: Partition) -> Option<&[String]> {
         match self.zone_of(partition) {
             Some(zone) => zone.regions.as_deref(),
             None => self.super_region_of(partition).map(|it| &it.regions[..]),

@@ -4,7 +4,7 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::schema::Survival;
+use crate::schema::{Restrictions, Survival};
 
 /// The regions, and the partitions of the session's database. No change can be rolled back, and each can be repeated.
 ///
@@ -12,6 +12,14 @@ use crate::schema::Survival;
 pub trait Cluster {
     /// The regions that can have a primary, sorted by name.
     fn regions(&self) -> Vec<RegionInfo>;
+    /// The version of the catalogue. Every statement asks for it.
+    fn version(&self) -> u64 {
+        0
+    }
+    /// The placements that the catalogue has at that version or later.
+    fn restrictions(&self) -> Restrictions {
+        Restrictions::new()
+    }
     /// Finds or creates a partition among `unused` that can be given the plan. `None` if there is none.
     fn add_partition(&self, unused: Partitions, _plan: &PartitionPlan) -> Result<Option<Partition>> {
         Ok(unused.first())

@@ -97,7 +97,11 @@ impl Session {
     }
 
     pub(super) fn scope_of(&mut self, snapshot: Snapshot) -> Result<Scope> {
-        Ok(Scope { schema: self.state.schemas.load(&self.txn, &snapshot)?, snapshot })
+        let mut schema = self.state.schemas.load(&self.txn, &snapshot)?;
+        if schema.regions().is_some() {
+            schema = self.state.schemas.follow(self.state.host.cluster());
+        }
+        Ok(Scope { schema, snapshot })
     }
 
     fn fixed_scope(&mut self, snapshot: Snapshot, pins: bool) -> Result<Scope> {

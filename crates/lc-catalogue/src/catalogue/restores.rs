@@ -169,6 +169,7 @@ impl Catalogue {
         }
         let is_newest = after.add_origin(restore)?;
         after.restore_access(restore, self.restored_edition());
+        after.restore_databases(&restore.setup);
         after.restore_setup(command, is_newest.then_some(&restore.setup), self.restored_edition());
         // Each table gets at most one version per command, so the tables that are declared here come renamed.
         let rename =

@@ -219,7 +219,9 @@ fn parts(restore: &Restore) -> Vec<Restore> {
         Restore { tables, origin, access: audit.clone(), ..common.clone() }
     });
     let setup = setup.parts().into_iter().map(|setup| Restore { setup, ..of_all.clone() });
-    users.chain(tables).chain(setup).collect()
+    // A database's tables would be deleted if the catalogue knew only its dropped predecessor.
+    let (databases, setup): (Vec<_>, Vec<_>) = setup.partition(|part| !part.setup.databases.is_empty());
+    users.chain(databases).chain(tables).chain(setup).collect()
 }
 
 /// Splits the tables into at least one batch, each of which fits into a command. A batch has the tables in its range of

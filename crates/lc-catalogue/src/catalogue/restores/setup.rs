@@ -3,9 +3,19 @@
 use std::collections::BTreeMap;
 
 use crate::catalogue::parts::RestoredParts;
-use crate::{Catalogue, Command, Edition, Report, Setup};
+use crate::{Catalogue, Command, DatabaseState, Edition, Report, Setup};
 
 impl Catalogue {
+    /// Every backup brings rows, so each one counts here. The drop of an earlier database must not delete its successor.
+    pub(super) fn restore_databases(&mut self, setup: &Setup) {
+        for (name, database) in &setup.databases {
+            let known = self.databases.entry(name.clone()).or_insert_with(|| database.clone());
+            if database.state == DatabaseState::Open && database.created_ms > known.created_ms {
+                known.clone_from(database);
+            }
+        }
+    }
+
     /// Takes the setup of the newest backup, so that an older one brings nothing back that was deleted. `newest` is `None`
     /// for any other backup, and `known` is the newest edition before this report.
     pub(super) fn restore_setup(&mut self, command: &Command, newest: Option<&Setup>, known: Edition) {
@@ -43,7 +53,7 @@ impl RestoredParts<'_> {
     /// A service may name regions that have not joined yet. They have no effect until they do.
     fn add_missing(&mut self, setup: &Setup, at_ms: u64) {
         let Setup { services, records, reports, databases } = setup;
-        for (name, database) in databases {
+        for (name, database) in databases.iter().filter(|(_, it)| it.state == DatabaseState::Open) {
             let known = self.databases.entry(name.clone()).or_insert_with(|| database.clone());
             (known.owner, known.settings) = (database.owner.clone(), database.settings.clone());
         }

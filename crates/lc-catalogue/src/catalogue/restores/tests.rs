@@ -523,3 +523,18 @@ fn the_newest_backup_gives_the_services_until_the_cluster_changes_its_own() {
     apply(&mut catalogue, 40, Change::Traffic(delete)).expect("deleted");
     assert_eq!(restore(&mut catalogue, 2, 7, "new"), ["new.test"]);
 }
+
+#[test]
+fn the_drop_of_a_database_spares_its_successor_in_either_order_of_the_backups() {
+    use crate::DatabaseState::{Dropped, Open};
+    for backups in [[(1, Dropped), (2, Open)], [(2, Open), (1, Dropped)]] {
+        let mut catalogue = crate::catalogue::testing::three_regions();
+        for (oid, state) in backups {
+            let (owner, settings, created_ms) = ("ann".to_owned(), BTreeMap::new(), u64::from(oid) * 10);
+            let database = crate::Database { oid, owner, settings, state, created_ms, dropped_ms: Some(15) };
+            let setup = crate::Setup { databases: [("shop".to_owned(), database)].into(), ..Default::default() };
+            apply(&mut catalogue, 30, Change::Restore(Restore { setup, ..Restore::default() })).expect("accepted");
+        }
+        assert_eq!((catalogue.databases["shop"].oid, catalogue.databases["shop"].state), (2, Open));
+    }
+}

@@ -89,6 +89,12 @@ def test_each_committed_change_of_a_row_has_one_event_with_its_key(feed):
     assert one["key"] != other["key"] == deleted["key"]
 
 
+def test_keys_that_change_while_the_primary_key_is_dropped_leave_no_old_row(feed):
+    events = feed.read("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    events += feed.read("ALTER TABLE t DROP CONSTRAINT t_pkey; UPDATE t SET id = 2; ALTER TABLE t ADD PRIMARY KEY (id)")
+    assert copy_of(events) == [{"id": 2}]
+
+
 def test_values_are_those_of_to_json(feed):
     feed.read(
         "CREATE TYPE mood AS ENUM ('ok')",

@@ -12,7 +12,18 @@ from harness import Cluster, wait_until
 from residency.canaries import files_with_canaries
 from residency.encryption import KeyFile, encrypted_bytes_of, wait_encrypted
 from restoring import lightcone, moment, must, utc
-from sessions import AP, EU, NEARBY, US, at, create_shop, failure, refusal, serve_sql, value
+from sessions import (
+    AP,
+    EU,
+    NEARBY,
+    US,
+    at,
+    create_shop,
+    failure,
+    refusal,
+    serve_sql,
+    value,
+)
 
 PEOPLE = """
 CREATE TABLE plans (name text PRIMARY KEY) LOCALITY GLOBAL;
@@ -44,6 +55,7 @@ def add_person(cluster: Cluster, region: str, name: str, node: str | None = None
         connection.execute("INSERT INTO people VALUES (%s, %s) RETURNING name", [region, name])
 
 
+@pytest.mark.long
 def test_a_purge_leaves_deleted_values_in_no_file(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     kept, deleted, replaced, truncated, dropped = texts = canaries(5)

@@ -17,7 +17,7 @@ fn describe(table: FeedTable) -> Result<SqlTable> {
         map: table.storage.0,
         schema: table.namespace.clone(),
         name: table.name.clone(),
-        key: table.key.clone(),
+        key: table.key,
         columns: table.columns()?,
         to_json: Box::new(move |row, only_key| table.to_json(row, only_key).map_err(|error| error.to_string())),
     })

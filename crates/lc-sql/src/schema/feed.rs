@@ -21,8 +21,8 @@ pub struct FeedTable {
     pub namespace: String,
     /// Its own name.
     pub name: String,
-    /// The ids of the primary key's columns; empty without one.
-    pub key: Vec<u16>,
+    /// The oid of the primary key's index.
+    pub key: Option<u32>,
     table: Arc<Table>,
     names: Names,
 }
@@ -43,7 +43,7 @@ impl FeedTable {
             // Only `public` exists without being stored.
             namespace: schema.namespace(table.namespace).map_or("public", |it| &it.name).to_owned(),
             name: table.name.clone(),
-            key: table.key_columns().collect(),
+            key: table.primary_key().map(|index| index.oid),
             table: table.clone(),
             names: Names(schema.clone()),
         });
@@ -55,7 +55,7 @@ impl FeedTable {
         let describe = |Column { id, name, ty, typmod, missing, .. }: &Column| {
             let enum_type = self.names.0.enum_type(ty.base().oid());
             let type_name = if enum_type.is_some() { ty.display(&self.names) } else { ty.format(*typmod) };
-            let (name, type_name, is_key) = (json!(name), json!(type_name), self.key.contains(id));
+            let (name, type_name, is_key) = (json!(name), json!(type_name), self.is_key(*id));
             let mut text = format!(r#"{{"id":{id},"name":{name},"type":{type_name},"key":{is_key}"#);
             if let Some(enum_type) = enum_type {
                 let labels = enum_type.labels.iter().zip(&enum_type.label_oids);
@@ -73,7 +73,7 @@ impl FeedTable {
 
     /// A stored row, or only its primary key, as a JSON object. Values have the form that `to_json` gives them.
     pub fn to_json(&self, stored: &[u8], only_key: bool) -> Result<String> {
-        let columns = || self.table.columns.iter().filter(|column| !only_key || self.key.contains(&column.id));
+        let columns = || self.table.columns.iter().filter(|column| !only_key || self.is_key(column.id));
         let wanted: Vec<_> = columns().map(|column| u32::from(column.id)).zip(0..).collect();
         let mut row: Vec<_> = columns().map(|column| column.missing.clone()).collect();
         decode_row(stored, &wanted, &mut row)?;
@@ -83,6 +83,10 @@ impl FeedTable {
             write_json(value, column.ty, ",", &self.names, &mut text)?;
         }
         Ok(text + "}")
+    }
+
+    fn is_key(&self, column: ColumnId) -> bool {
+        self.table.key_columns().any(|key| key == column)
     }
 }
 

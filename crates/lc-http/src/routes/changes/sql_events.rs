@@ -32,7 +32,7 @@ fn of_change(table: &SqlTable, row: &SqlRow, exists: bool, commit: &SqlCommit) -
 
 fn of_row(table: &SqlTable, row: &SqlRow, exists: bool) -> Result<Fields, String> {
     let to_json = |only_key| (table.to_json)(&row.stored, only_key).map(|text| one_line(&text));
-    let key = if table.key.is_empty() { quoted(&row.id.to_string()) } else { to_json(true)? };
+    let key = if table.key.is_none() { quoted(&row.id.to_string()) } else { to_json(true)? };
     Ok(if exists { vec![("key", key), ("row", to_json(false)?)] } else { vec![("key", key)] })
 }
 

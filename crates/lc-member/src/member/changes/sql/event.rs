@@ -22,8 +22,8 @@ pub struct SqlTable {
     pub schema: String,
     /// Its own name.
     pub name: String,
-    /// The ids of the primary key's columns; empty without one.
-    pub key: Vec<u16>,
+    /// The oid of the primary key's index.
+    pub key: Option<u32>,
     /// A JSON array that describes the columns.
     pub columns: String,
     /// Decodes its rows.

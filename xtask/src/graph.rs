@@ -111,6 +111,7 @@ const CRATES: &[Crate] = &[
         ring: Ring::World,
         below: &[
             "lc-acl",
+            "lc-api",
             "lc-catalogue",
             "lc-core",
             "lc-db",

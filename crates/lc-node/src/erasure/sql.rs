@@ -34,11 +34,13 @@ async fn is_left(node: &Node, erasure: &Erasure, remains: SqlRemains, key: &[u8]
     let is_later = |dot: Dot| erasure.after.iter().any(|&(replica, seq)| dot.replica.0 == replica && dot.seq > seq);
     let (mut next, mut is_left) = (Some(Bytes::new()), false);
     while let Some(from) = next {
-        let mut found;
-        (found, next) = node.read_records(|member| remains.page(member, key, &from))?;
+        let (mut found, may_write);
+        ((found, next), may_write) = node.read_records(|member| {
+            remains.page(member, key, &from).map(|page| (page, member.may_write_in_background(key)))
+        })?;
         found.retain(|(_, dot)| !is_later(*dot));
         is_left |= !found.is_empty();
-        if remains == SqlRemains::Receipts && !found.is_empty() && node.member.read().may_write_in_background(key) {
+        if remains == SqlRemains::Receipts && !found.is_empty() && may_write {
             let (outcome, _) = node.write_records(|txn| {
                 found.iter().try_for_each(|(name, _)| SqlRemains::redact_receipt(txn, key, name)).map(|()| Reply::OK)
             });

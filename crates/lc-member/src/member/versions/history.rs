@@ -283,7 +283,12 @@ mod tests {
         let (mut history, dot) = (History::new("sql@shop:2", 0), Dot::new(ReplicaId(1), 1));
         let ops = vec![Op::Anchor { table: "sql@shop:3".into() }];
         history.restart(1, Vec::new());
-        history.add_entry(5, &Entry { dot, hlc: Hlc::default(), deps: VersionVector::new(), ops }, Origin::Peer, false);
+        history.add_entry(
+            5,
+            &Entry { dot, prev_seq: 0, hlc: Hlc::default(), deps: VersionVector::new(), ops },
+            Origin::Peer,
+            false,
+        );
         let map = MapAt { table: "sql@shop:2", key: b"map", version: MapVersion::AtLeast(1), has_waited: false };
         assert_eq!((history.resolve(map), history.check_images(map)), (Err(MapError::Behind(5)), Ok(())));
         history.set_in_backlog(dot, true);

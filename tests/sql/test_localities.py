@@ -170,10 +170,11 @@ def test_a_super_region_is_widened_and_dropped_only_by_sql(regional_cluster, reg
         "SURVIVE ZONE FAILURE": "22023",
     }
     assert_refused(client, refused, f"ALTER DATABASE {database_name}")
-    regional[US].alter("DROP SUPER REGION eu")
+    assert "copied to every region" in notices(client, f"ALTER DATABASE {database_name} DROP SUPER REGION eu")
     assert value(client, count) == 3
     assert policies(regional_cluster, database_name)[IN_EU]["writers"] == f"consensus({EU})"
     regional[US].alter(f'ADD SUPER REGION pair VALUES "{EU}", "{AP}"')
+    regional[AP].connect().execute(f"UPDATE users SET crdb_region = '{EU}' WHERE crdb_region = '{AP}'")
     regional[US].alter(f'ALTER SUPER REGION pair VALUES "{EU}", "{US}"')
     assert value(client, count) == 3 and failure(regional[AP].connect(), count) == "42501"
 

@@ -178,8 +178,7 @@ def test_restricted_values_stay_in_their_placement(regional, clients):
     assert_restricted(us, "SELECT * FROM users")
     assert_restricted(us, f"SELECT * FROM users WHERE id IN ('{american}', '{european}')")
     assert_restricted(us, f"UPDATE users SET crdb_region = '{EU}' WHERE id = '{american}'")
-    for client in (us, eu):
-        assert_restricted(client, f"INSERT INTO users VALUES ('{'0' * 32}')")
+    assert_restricted(us, f"INSERT INTO users VALUES ('{'0' * 32}')")
     assert value(eu, f"INSERT INTO users VALUES ('{european}') ON CONFLICT (id) DO UPDATE SET n = 1 RETURNING n") == 1
     with eu.transaction(force_rollback=True):
         assert_restricted(eu, f"INSERT INTO orders (owner, crdb_region) VALUES ('{european}', '{US}')")

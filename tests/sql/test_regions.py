@@ -108,7 +108,7 @@ def test_local_reads_see_the_writes_of_their_node_and_work_while_it_is_cut_off(s
     assert value(at(shop, US).connect(), INCREMENT) == 21, "the primary releases the locks of an unreachable node"
     assert value(reader, "SELECT n FROM t") == value(at(shop, AP).connect(), "SELECT n FROM t") == 20
     strong = at(shop, AP).connect(options="-c lightcone.read=strong -c statement_timeout=500")
-    assert failure(strong, "SELECT n FROM t") in ("57014", "08007")
+    assert failure(strong, "SELECT n FROM t") == "57014"
     shop.fault("heal")
     assert failure(holder, "COMMIT") == "40001"
     assert value(writer, "SELECT n FROM t") == 21

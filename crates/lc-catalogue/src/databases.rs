@@ -21,6 +21,9 @@ pub struct Database {
     pub created_ms: u64,
     /// When it, or else the last database of this name, was dropped. A restore to a time needs that.
     pub dropped_ms: Option<u64>,
+    /// When DDL last moved a table into a partition, by the partition's number. A restore must not undo that unasked.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub moved_ms: BTreeMap<u8, u64>,
 }
 
 /// A dropped database keeps its table until every node has deleted the rows. Without the table, a former primary that
@@ -55,6 +58,8 @@ pub enum DatabaseChange {
     },
     /// Every node has applied the deletion of a partition's rows, so that its table is dropped.
     PartitionDeleted(u8),
+    /// Advances [`Database::moved_ms`] for these partitions.
+    MovedInto(Vec<u8>),
     /// Replaces [`Database::settings`].
     Settings(BTreeMap<String, String>),
     /// Leads to [`DatabaseState::Dropped`].

@@ -67,6 +67,12 @@ impl Cluster for PartitionTables {
         Ok(found)
     }
 
+    fn note_move(&self, into: Partitions) -> Result<()> {
+        let Identity { user, database, oid, .. } = &*self.identity;
+        let change = DatabaseChange::MovedInto(into.iter().map(|it| it.0).collect());
+        databases::propose(&self.server, user, database, *oid, change)
+    }
+
     fn advance(&self, partition: Partition, plan: &PartitionPlan, part: PlanPart) -> Result<bool> {
         let (catalogue, Identity { user, database, oid, .. }) = (self.server.node.catalogue(), &*self.identity);
         let table = catalogue.history(&sql_partition_table(database, partition.0));

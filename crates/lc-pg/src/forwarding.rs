@@ -6,6 +6,7 @@
 mod border;
 mod messages;
 mod primary;
+mod reads;
 mod sender;
 
 use std::time::Duration;

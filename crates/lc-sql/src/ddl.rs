@@ -32,7 +32,7 @@ use lc_sql_types::{Error, Result, SqlState};
 
 pub(crate) use lookup::{find_column, find_relation, lock_tables, vacuum};
 pub(crate) use names::clip;
-pub(crate) use namespace::{drop_at_commit, drop_temporary};
+pub(crate) use namespace::{drop_at_commit, drop_temporary, is_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 
 use crate::access::{self, Use};

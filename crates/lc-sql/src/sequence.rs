@@ -53,7 +53,9 @@ fn lock(cx: &mut Context, function: &str, oid: &Value, any_of: Privileges) -> Re
 fn nextval(cx: &mut Context, args: &[Value]) -> Result<Value> {
     let sequence = lock(cx, "nextval()", &args[0], Privileges::USAGE | Privileges::UPDATE)?;
     let Sequence { storage, start, increment, min, max, cycle: cycles, .. } = *sequence;
-    let Some(value) = cx.txn.next_value(storage, &lc_sql_txn::Sequence { start, increment, min, max, cycles })? else {
+    let next = cx.txn.next_value(storage, &lc_sql_txn::Sequence { start, increment, min, max, cycles });
+    let context = || format!("reserving a block of values of sequence \"{}\"", sequence.name);
+    let Some(value) = next.map_err(|error| error.with_context(context()))? else {
         let (name, (end, limit)) = (&sequence.name, if increment > 0 { ("maximum", max) } else { ("minimum", min) });
         bail!(SEQUENCE_GENERATOR_LIMIT_EXCEEDED, "nextval: reached {end} value of sequence \"{name}\" ({limit})");
     };

@@ -1,7 +1,5 @@
 //! Creates, changes and drops SQL databases, and refuses the changes of tables that would break them.
 
-use std::collections::BTreeMap;
-
 use lc_core::Level;
 use lc_policy::{Placement, Policy, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 
@@ -72,6 +70,13 @@ impl Catalogue {
                 if known.state != Open && self.partitions_of_database(name).any(|it| it == *number) =>
             {
                 return self.drop_sql_table(command, &sql_partition_table(name, *number));
+            }
+            (DatabaseChange::MovedInto(numbers), Some(mut known)) => {
+                for number in self.partitions_of_database(name).filter(|it| numbers.contains(it)) {
+                    let last = known.moved_ms.entry(number).or_default();
+                    *last = command.at_ms.max(last.saturating_add(1));
+                }
+                Some(known)
             }
             (DatabaseChange::Settings(settings), Some(known)) => {
                 let bytes = serde_json::to_vec(settings).map_or(usize::MAX, |json| json.len());
@@ -176,7 +181,8 @@ pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refu
 }
 
 fn new_database(oid: u32, owner: &str) -> Database {
-    Database { oid, owner: owner.to_owned(), settings: BTreeMap::new(), state: Open, created_ms: 0, dropped_ms: None }
+    let (settings, moved_ms) = Default::default();
+    Database { oid, owner: owner.to_owned(), settings, state: Open, created_ms: 0, dropped_ms: None, moved_ms }
 }
 
 fn refused(table: &str, why: &str) -> Refused {

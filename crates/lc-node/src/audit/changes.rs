@@ -52,7 +52,9 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
                 let table = lc_policy::sql_partition_table(name, *number);
                 format!("create table {table}: {}", dials(&table))
             }
-            DatabaseChange::Deleted { .. } | DatabaseChange::PartitionDeleted(_) => return None,
+            DatabaseChange::Deleted { .. } | DatabaseChange::PartitionDeleted(_) | DatabaseChange::MovedInto(_) => {
+                return None;
+            }
         },
         Change::Access(AccessChange::Users { change, .. }) => change.describe(),
         Change::Access(AccessChange::Audit(audit)) if audit.enabled => {

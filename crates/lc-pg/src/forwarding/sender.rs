@@ -9,7 +9,7 @@ use lc_sql_txn::{CommitId, Partition, Waiter};
 use lc_sql_types::{Error, Result, error};
 
 use super::messages::{Done, Message};
-use super::{Channel, Disconnected, Router, border};
+use super::{Channel, Disconnected, Router, border, reads};
 use crate::backend::{Backend, Phase, Stop, resources_lost};
 use crate::client::{Input, Stream, first_message};
 
@@ -339,7 +339,18 @@ impl Connection<'_> {
         drop(channel);
         self.losses += 1;
         let has_sent_rows = self.backend.replies.has_flushed;
-        let (number, receipt) = self.resolve(home)?;
+        let since = self.now();
+        let (number, receipt) = match self.resolve(home)? {
+            Some(last) => last,
+            None if self.may_commit(has_transaction, length) => {
+                let text = "the database's primary is unreachable; the transaction may have been committed";
+                return Err(error!(TRANSACTION_RESOLUTION_UNKNOWN, "{text}").into());
+            }
+            None => {
+                self.waiting_since.get_or_insert(since);
+                (0, Bytes::new())
+            }
+        };
         match Message::decode(receipt) {
             _ if number <= before.number && has_sent_rows => Err(self.backend.session.primary_lost().into()),
             _ if number <= before.number && (has_transaction || has_resources) => {
@@ -363,8 +374,16 @@ impl Connection<'_> {
         }
     }
 
+    /// Whether a request of `length` bytes can commit writes: its own, or those of an implicit transaction.
+    fn may_commit(&mut self, has_transaction: bool, length: usize) -> bool {
+        let session = &mut self.backend.session;
+        has_transaction && session.is_commit_due(true)
+            || !reads::only_reads(session, &self.input.bytes()[..length]).unwrap_or(false)
+    }
+
     /// The number and the receipt of the session's last commit. No request so far can commit afterwards.
-    fn resolve(&mut self, home: Partition) -> Result<(u64, Bytes), Stop> {
+    /// `None` if no primary answers.
+    fn resolve(&mut self, home: Partition) -> Result<Option<(u64, Bytes)>, Stop> {
         self.backend.session.transaction().set_home(home);
         let timeout = self.backend.session.statement_timeout().map_or(PRIMARY_TIMEOUT, |it| it.min(PRIMARY_TIMEOUT));
         let (process, deadline) = (self.backend.session.process().clone(), self.now() + timeout);
@@ -373,21 +392,17 @@ impl Connection<'_> {
                 let outcome = self.backend.session.transaction().outcome(self.last_commit);
                 self.backend.session.take_primary_fault();
                 if let Ok(last) = outcome {
-                    return Ok(last.unwrap_or_default());
+                    return Ok(Some(last.unwrap_or_default()));
                 }
             } else if let Ok(Some(mut channel)) = self.router.open(home)
                 && let Some(Message::Resolved(number, receipt)) =
                     self.exchange(&mut *channel, &Message::Resolve(self.last_commit), deadline)?
             {
-                return Ok((number, receipt));
+                return Ok(Some((number, receipt)));
             }
             process.park(RETRY_AFTER);
         }
-        Err(error!(
-            TRANSACTION_RESOLUTION_UNKNOWN,
-            "the database's primary is unreachable; the transaction may have been committed"
-        )
-        .into())
+        Ok(None)
     }
 
     /// Continues here after the loss of the session's copy at the primary, which had what the arguments say.

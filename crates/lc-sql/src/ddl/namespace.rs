@@ -36,7 +36,7 @@ pub(super) fn claim(cx: &mut Context, name: &str) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
+pub(crate) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
     schema.namespace(namespace).is_some_and(|namespace| namespace.temporary)
 }
 

@@ -9,6 +9,7 @@ use super::{locality, lookup, region_schema, skip_missing};
 use crate::context::Context;
 use crate::schema::{Header, REGIONS, Region, Regions, SuperRegion, Survival, ZoneConfig};
 use crate::session::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
+use crate::table::has_rows;
 
 /// With this many regions or zones, a majority remains when one fails.
 const DOMAINS_TO_SURVIVE: usize = 3;
@@ -99,10 +100,14 @@ impl RegionPlan {
             RegionChange::Survive(goal) => plan.set_goal(cx, *goal)?,
             RegionChange::AddSuper { name, regions } => plan.add_super(cx, name, regions)?,
             RegionChange::AlterSuper { name, regions } => {
-                plan.remove_super(name)?;
+                let before = plan.remove_super(name)?;
                 plan.add_super(cx, name, regions)?;
+                before.iter().filter(|it| !regions.contains(it)).try_for_each(|it| plan.take_out(cx, name, it))?;
             }
-            RegionChange::DropSuper(name) => plan.remove_super(name)?,
+            RegionChange::DropSuper(name) => {
+                let regions = plan.remove_super(name)?.join(", ");
+                cx.session.notice(error!(SUCCESSFUL_COMPLETION, "the rows of {regions} are copied to every region"));
+            }
         }
         Ok(plan)
     }
@@ -228,12 +233,43 @@ impl RegionPlan {
         Ok(())
     }
 
-    fn remove_super(&mut self, name: &str) -> Result<()> {
+    /// Returns its regions.
+    fn remove_super(&mut self, name: &str) -> Result<Vec<String>> {
         let Some(at) = self.new.super_regions.iter().position(|it| it.name == name) else {
             bail!(UNDEFINED_OBJECT, "super region \"{name}\" does not exist");
         };
-        for region in self.new.super_regions.remove(at).regions {
-            self.steps.push((locality::partition_of(&self.new, &region)?, PlanPart::Placement));
+        let regions = self.new.super_regions.remove(at).regions;
+        for region in &regions {
+            self.steps.push((locality::partition_of(&self.new, region)?, PlanPart::Placement));
+        }
+        Ok(regions)
+    }
+
+    /// A region leaves a super region only without rows, because they would be copied everywhere.
+    fn take_out(&mut self, cx: &mut Context, name: &str, region: &str) -> Result<()> {
+        let partition = locality::partition_of(&self.new, region)?;
+        let notice = error!(SUCCESSFUL_COMPLETION, "new rows of region \"{region}\" are stored in every region");
+        match self.cluster.iter().any(|it| it.name == region) {
+            true => cx.session.notice(notice),
+            // Nobody needs the partition of a removed region, and it may still have deleted rows.
+            false => self.steps.retain(|step| step.0 != partition),
+        }
+        // An earlier step of this statement may have lifted the restriction.
+        if !cluster(cx)?.restrictions().contains_key(&partition) {
+            return Ok(());
+        }
+        let tables = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+            let tables: Vec<_> = cx.schema.tables().filter(|it| it.partitions.contains(partition)).cloned().collect();
+            let oids = tables.iter().map(|table| table.oid).collect();
+            Ok((tables, oids))
+        })?;
+        for table in tables {
+            if has_rows(cx, &table, partition)? {
+                let what = format!("cannot take region \"{region}\" out of super region \"{name}\"");
+                let hint = "Move them first. DROP SUPER REGION would copy them to every region.";
+                let error = error!(DEPENDENT_OBJECTS_STILL_EXIST, "{what}: table \"{}\" has rows there", table.name);
+                return Err(error.with_hint(hint));
+            }
         }
         Ok(())
     }

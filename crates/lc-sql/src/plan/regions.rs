@@ -25,8 +25,8 @@ pub(crate) struct Write {
     pub regions: Vec<Expr>,
     /// The positions of the assigned columns.
     pub assigned: Vec<usize>,
-    /// A unique key is locked in the main partition, and another needs all replicas to catch up.
-    pub locks_main: bool,
+    /// A unique key is locked for all partitions, and another needs all replicas to catch up.
+    pub locks_wide_key: bool,
     pub catches_up: bool,
 }
 
@@ -113,7 +113,7 @@ impl Write {
         let mut wide = table.indexes.iter().filter(|index| {
             is_wide(table, index, &random.inserted) && index.columns().any(|id| assigned.contains(&table.position(id)))
         });
-        let (locks_main, catches_up) = (wide.clone().next().is_some(), wide.any(may_be_random));
-        Write { table: table.clone(), change: *change, regions, assigned, locks_main, catches_up }
+        let (locks_wide_key, catches_up) = (wide.clone().next().is_some(), wide.any(may_be_random));
+        Write { table: table.clone(), change: *change, regions, assigned, locks_wide_key, catches_up }
     }
 }

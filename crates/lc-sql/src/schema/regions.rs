@@ -130,13 +130,23 @@ impl Regions {
 
     /// Whether every region that may store `inner` may also store `outer`.
     pub fn is_within(&self, inner: Partition, outer: Partition) -> bool {
-        let Some(outer) = self.placement_of(outer) else { return true };
-        self.placement_of(inner).is_some_and(|inner| inner.iter().all(|region| outer.contains(region)))
+        encloses(self.placement_of(outer), self.placement_of(inner))
+    }
+
+    /// The lowest of these partitions and the main one that is within all of them. Only the definitions count: they
+    /// change under the locks of the tables, so all writers agree.
+    pub fn innermost(&self, all: Partitions) -> Option<Partition> {
+        let is_within = |inner, outer| encloses(self.defined_placement(outer), self.defined_placement(inner));
+        (all | Partition::MAIN).iter().find(|inner| all.iter().all(|outer| is_within(*inner, outer)))
     }
 
     fn zone_of(&self, partition: Partition) -> Option<&ZoneConfig> {
         self.zones.iter().find(|it| it.1 == partition).map(|it| &it.0)
     }
+}
+
+fn encloses(outer: Option<&[String]>, inner: Option<&[String]>) -> bool {
+    outer.is_none_or(|outer| inner.is_some_and(|inner| inner.iter().all(|region| outer.contains(region))))
 }
 
 impl Table {

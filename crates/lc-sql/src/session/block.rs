@@ -105,6 +105,9 @@ impl Session {
         };
         self.block.is_chained &= outcome.is_ok();
         if outcome.is_ok() {
+            if let Err(error) = self.note_move() {
+                self.state.notice(error.with_context("recording the time of a committed change of locality"));
+            }
             self.end_transaction(true)
         } else {
             self.rollback()
@@ -120,7 +123,13 @@ impl Session {
         if !self.state.dropped_at_commit.is_empty() {
             crate::ddl::drop_at_commit(&mut self.schema_context()?)?;
         }
-        Ok(())
+        self.note_move()
+    }
+
+    /// Runs before a commit, so that no move is unrecorded, and after it, so that the recorded time is not too early.
+    fn note_move(&self) -> Result<()> {
+        let into = self.state.moved_into;
+        self.state.host.cluster().filter(|_| !into.is_empty()).map_or(Ok(()), |cluster| cluster.note_move(into))
     }
 
     /// Ends the transaction without its writes.
@@ -135,6 +144,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.outlives_transaction(is_committed));
         state.settings.end_transaction(is_committed);
         state.dropped_at_commit.clear();
+        state.moved_into = Default::default();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
         (self.copy, self.block) = (None, Block::default());
         for (name, value) in MODES.into_iter().zip(chained.into_iter().flatten()) {

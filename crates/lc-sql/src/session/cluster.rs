@@ -24,6 +24,10 @@ pub trait Cluster {
     fn add_partition(&self, unused: Partitions, _plan: &PartitionPlan) -> Result<Option<Partition>> {
         Ok(unused.first())
     }
+    /// Records the time at which a table moves into these partitions, for restores.
+    fn note_move(&self, _into: Partitions) -> Result<()> {
+        Ok(())
+    }
     /// Takes one step towards a part of the plan. True once that part is in force.
     fn advance(&self, _partition: Partition, _plan: &PartitionPlan, _part: PlanPart) -> Result<bool> {
         Ok(true)

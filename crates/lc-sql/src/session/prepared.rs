@@ -128,6 +128,24 @@ impl Session {
         Ok(statements.map(parsed).collect())
     }
 
+    /// Whether a text has only `BEGIN`, and queries that change no rows.
+    pub fn text_only_reads(&self, text: &str) -> Result<bool> {
+        let (script, _memory) = crate::parse::script(&self.state, text)?;
+        Ok(script.statements.iter().all(|(statement, _)| match statement {
+            // Only the outermost `WITH` can write.
+            Statement::Query(query) => {
+                query.with.iter().flat_map(|it| &it.ctes).all(|it| matches!(it.statement, Statement::Query(_)))
+            }
+            other => matches!(other, Statement::Transaction(Transaction::Begin { .. })),
+        }))
+    }
+
+    /// Like [`Session::text_only_reads`], for a prepared statement.
+    pub fn statement_only_reads(&mut self, name: &str) -> Result<bool> {
+        let text = self.prepared(name)?.text.clone();
+        self.text_only_reads(&text)
+    }
+
     fn parse_one(&mut self, text: &str) -> Result<Arc<Parsed>> {
         let Ok([parsed]) = <[Parsed; 1]>::try_from(self.parse(text)?) else {
             bail!(SYNTAX_ERROR, "cannot insert multiple commands into a prepared statement");

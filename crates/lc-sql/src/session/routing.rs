@@ -144,6 +144,13 @@ impl Session {
         let parsed = &*portal.parsed;
         let (needs, is_cursor) = match (&portal.stage, &parsed.statement) {
             (Stage::Bound(plan, values, scope), _) => {
+                if self.block.is_pinned
+                    && self.state.freshness != Freshness::Strong
+                    && plan.needs_primary
+                    && !plan.writes.is_empty()
+                {
+                    plan.check_read_write(&self.state)?;
+                }
                 let needs = match self.routing.regions.is_some() && self.can_move() {
                     true => Needs::of(&mut scope.clone().context(&self.txn, &mut self.state), plan, values)?,
                     false => Needs { primary: plan.needs_primary, ..Needs::default() },

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_sql_txn::{Freshness, Waiter};
+use lc_sql_txn::{Freshness, Partitions, Waiter};
 use lc_sql_types::{Error, Result, Style, Zone, bail};
 
 use super::meter::Meter;
@@ -41,6 +41,8 @@ pub(crate) struct State {
     pub schemas: SchemaReader,
     pub deferred: Deferred,
     pub attempt: Attempt,
+    /// The partitions into which the transaction has moved tables, if they can be restricted.
+    pub moved_into: Partitions,
     pub meter: Meter,
     pub sequences: SequenceValues,
     /// The schema of the session's temporary tables, once it has one.
@@ -88,6 +90,7 @@ impl State {
             statement_micros: now,
             deferred: Deferred::default(),
             attempt: Attempt::default(),
+            moved_into: Partitions::NONE,
             meter: Meter::default(),
             sequences: SequenceValues::default(),
             temporary: None,

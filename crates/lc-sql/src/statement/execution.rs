@@ -8,10 +8,13 @@ use lc_sql_types::{Result, Value, bail};
 use super::{Command, Plan};
 use crate::access;
 use crate::context::Context;
+use crate::ddl::is_temporary;
 use crate::exec::{Cursor, Footprint, Machine, Rows, Variables};
 use crate::schema::Oid;
+use crate::session::State;
 use crate::table::{
-    Attempt, batched, local, locked_schema, readable, request_rerun, require_readable, require_same_table, rerunnable,
+    Attempt, batched, local, locked_schema, readable, request_rerun, require_readable, require_same_table,
+    require_unrestricted, rerunnable,
 };
 
 /// A query that may need more partitions holds back this much of its result. Then it runs again with all of them.
@@ -43,16 +46,23 @@ struct Start {
     possible: Partitions,
 }
 
+impl Plan {
+    /// For a statement that changes or locks rows.
+    pub fn check_read_write(&self, session: &State) -> Result<()> {
+        session.check_read_write(match self.command {
+            Command::Insert => "INSERT",
+            Command::Update => "UPDATE",
+            Command::Delete => "DELETE",
+            _ => "a statement that changes or locks rows",
+        })
+    }
+}
+
 impl Execution {
     /// May move the context on to a newer snapshot and schema.
     pub fn start(cx: &mut Context, plan: &Arc<Plan>, mut parameters: Vec<Value>) -> Result<Execution> {
         if !plan.locked_tables.is_empty() {
-            cx.session.check_read_write(match plan.command {
-                Command::Insert => "INSERT",
-                Command::Update => "UPDATE",
-                Command::Delete => "DELETE",
-                _ => "a statement that changes or locks rows",
-            })?;
+            plan.check_read_write(cx.session)?;
         }
         let (freshness, is_stale, none) = (plan.freshness(cx)?, plan.as_of.is_some(), Partitions::NONE);
         let mut start = Start { plan: plan.clone(), freshness, is_stale, missed: none, possible: none };
@@ -155,6 +165,12 @@ impl Execution {
         Ok(is_found.then_some(&self.row))
     }
 
+    /// For a query whose rows go into a temporary table.
+    pub fn require_unrestricted(&self, cx: &mut Context) -> Result<()> {
+        let footprint = Footprint::of(cx, &self.plan.program, &self.vars.parameters, false)?;
+        require_unrestricted(cx, footprint.possible | footprint.all_locked())
+    }
+
     /// The rows that the statement has changed, or that the query has computed so far.
     pub fn count(&self) -> u64 {
         self.cursor.rows
@@ -203,6 +219,9 @@ impl Start {
         }
         let footprint = Footprint::of(cx, &plan.program, parameters, false)?;
         footprint.certain.iter().try_for_each(|(table, partitions)| require_readable(cx, table, *partitions))?;
+        if plan.writes.iter().filter_map(|oid| cx.schema.table(*oid)).any(|it| is_temporary(&cx.schema, it.namespace)) {
+            require_unrestricted(cx, footprint.possible | footprint.all_locked())?;
+        }
         for (table, partitions) in &footprint.locked {
             local(cx, *partitions)?.iter().try_for_each(|partition| self.lock_table(cx, *table, partition))?;
         }

@@ -13,7 +13,7 @@ use crate::plan::node::Change;
 use crate::plan::regions::{TableUse, Write};
 use crate::schema::Schema;
 use crate::session::State;
-use crate::table::{child_partitions, nearest};
+use crate::table::{child_partitions, key_partition, nearest};
 
 pub(crate) struct Route {
     /// A partition that the statement writes or locks, or the only one other than the global one that a query reads.
@@ -61,7 +61,8 @@ fn best_home(cx: &mut Context, footprint: &Footprint) -> Result<Option<Partition
 
 /// The partitions in which a write locks keys for its constraints.
 fn constraint_locks(schema: &Schema, write: &Write, written: Partitions) -> Partitions {
-    let mut all = if write.locks_main { Partitions::MAIN } else { Partitions::NONE };
+    let mut all: Partitions =
+        key_partition(schema, &write.table).filter(|_| write.locks_wide_key).into_iter().collect();
     for (child, _, key) in schema.references_to(write.table.oid) {
         let is_assigned = key.parent_columns.iter().any(|id| write.assigned.contains(&write.table.position(*id)));
         if write.change == Change::Delete || write.change == Change::Update && is_assigned {

@@ -8,6 +8,7 @@ use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::foreign_key::Link;
 use super::key::{EntryKey, encode_prefix, row_id};
+use super::partitions::immovable;
 use super::rules::{IndexRules, bind};
 use super::task::{Work, in_partitions};
 use super::writer::{encode, has_more_than};
@@ -43,6 +44,11 @@ pub(super) fn perform(
         Work::NotNull(columns) => check_not_null(cx, table, partition, columns)?,
         Work::Validate(constraint) => check_constraint(cx, table, partition, constraint)?,
         Work::FindLabel { ty, region } => return find_label(cx, table, partition, *ty, *region),
+        Work::FindRow => {
+            let storage = table.storage.in_partition(partition);
+            let mut scan = Scan::new(&Snapshot::latest(), storage, KeyRange::all(), Direction::Forward);
+            return Ok(scan.next(cx.txn)?.is_some());
+        }
     }
     Ok(false)
 }
@@ -233,10 +239,7 @@ fn copy_rows(
         }
         let target = table.partition_of_row(&new)?;
         if is_task && target != partition {
-            let rule = "restricted rows can be moved only from within their placement";
-            let error =
-                error!(INSUFFICIENT_PRIVILEGE, "cannot change the locality of table \"{}\": {rule}", table.name);
-            return Err(error.with_hint("The client and the database's primary region must both be in that placement."));
+            return Err(immovable(&cx.schema, table, partition));
         }
         let id = if target == partition { id } else { target.row(cx.txn.next_row_id()?) };
         cx.txn.put(table.storage.in_partition(target), &id.to_be_bytes(), encode(table, &new, &mut buffer))
@@ -260,6 +263,10 @@ pub(super) fn move_to_new_storage(txn: &Transaction, table: &mut Table) -> Resul
         }
     }
     Ok(())
+}
+
+pub(crate) fn has_rows(cx: &mut Context, table: &Table, partition: Partition) -> Result<bool> {
+    in_partitions(cx, table, partition.into(), &Work::FindRow)
 }
 
 /// Whether a row has a region's label in a column or array of the enum `ty`.

@@ -74,3 +74,23 @@ fn unreadable(cx: &Context, table: &Table, partition: Partition) -> Error {
     error!(INSUFFICIENT_PRIVILEGE, "the statement needs rows of table \"{name}\" that it may not access here: {rule}")
         .with_hint(format!("Connect to one of those regions{}.", condition.unwrap_or_default()))
 }
+
+/// Refuses a statement that writes a temporary table if it can read restricted rows in these partitions.
+pub(crate) fn require_unrestricted(cx: &mut Context, partitions: Partitions) -> Result<()> {
+    let read = readable(cx, partitions)?;
+    let Some(restricted) = read.iter().find(|it| !is_within(&cx.schema, Partition::MAIN, *it)) else { return Ok(()) };
+    let rule = restriction(&cx.schema, restricted);
+    Err(error!(INSUFFICIENT_PRIVILEGE, "a statement that reads restricted rows cannot write a temporary table: {rule}")
+        .with_detail("Temporary tables are stored in every region.")
+        .with_hint("Use WITH, or an ordinary table with a restricted locality."))
+}
+
+/// The refusal to move rows out of a partition that the statement may not read.
+pub(super) fn immovable(schema: &Schema, table: &Table, partition: Partition) -> Error {
+    let outside =
+        schema.regions().filter(|it| it.placement_of(partition).is_some_and(|all| !all.contains(&it.primary)));
+    let who =
+        outside.map_or("the client or the main primary".into(), |it| format!("the primary region \"{}\"", it.primary));
+    let rule = format!("restricted rows can be moved only from within their placement, and {who} is outside it");
+    error!(INSUFFICIENT_PRIVILEGE, "cannot change the locality of table \"{}\": {rule}", table.name)
+}

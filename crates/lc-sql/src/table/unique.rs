@@ -11,7 +11,7 @@ use super::partitions::{is_within, restriction};
 use super::{RowId, is_local, readable, row_storage};
 use crate::access::{self, Use};
 use crate::context::Context;
-use crate::schema::{ColumnId, Index, Table};
+use crate::schema::{ColumnId, Index, Schema, Table};
 
 /// A key that a row in `partition` is to have.
 pub(super) struct UniqueKey<'a> {
@@ -31,7 +31,12 @@ pub(crate) fn is_wide(table: &Table, index: &Index, random: &[ColumnId]) -> bool
         && !index.keys.iter().filter_map(|key| key.column()).any(|column| random.contains(&column))
 }
 
-/// Whether the index may have keys that were never locked in the main partition.
+/// Where the keys are locked that must be unique in all partitions of a table.
+pub(crate) fn key_partition(schema: &Schema, table: &Table) -> Option<Partition> {
+    schema.regions().map_or(Some(Partition::MAIN), |regions| regions.innermost(table.partitions))
+}
+
+/// Whether the index may have keys that were never locked in the [`key_partition`].
 pub(crate) fn may_be_random(index: &Index) -> bool {
     index.keys.iter().any(|key| key.ty == Type::UUID && key.column().is_some())
 }
@@ -106,8 +111,8 @@ impl UniqueKey<'_> {
     /// Keeps others from inserting the key, and makes the local replicas show all earlier inserts.
     pub fn lock(&self, cx: &mut Context) -> Result<()> {
         if self.is_wide {
-            self.require_checkable(cx)?;
-            cx.txn.lock(self.name(Partition::MAIN), LockMode::Exclusive, LockWait::Wait)?;
+            let shared = self.require_checkable(cx)?;
+            cx.txn.lock(self.name(shared), LockMode::Exclusive, LockWait::Wait)?;
             if !may_be_random(self.index) {
                 return Ok(());
             }
@@ -169,9 +174,19 @@ impl UniqueKey<'_> {
         LockName::key(self.index.storage.in_partition(partition), self.key)
     }
 
-    fn require_checkable(&self, cx: &mut Context) -> Result<()> {
-        let own = Some(self.partition).filter(|own| !is_within(&cx.schema, Partition::MAIN, *own));
-        let Some(restricted) = own.or((self.table.partitions - self.searched(cx)?).first()) else { return Ok(()) };
+    /// Returns the [`key_partition`].
+    fn require_checkable(&self, cx: &mut Context) -> Result<Partition> {
+        let (all, chosen) = (self.table.partitions, key_partition(&cx.schema, self.table));
+        let excluding = |among: Partitions, inner| among.iter().find(|it| !is_within(&cx.schema, inner, *it));
+        let obstacle = match chosen {
+            // The catalogue may restrict more than the definitions.
+            Some(chosen) => excluding(self.partition.into(), chosen),
+            None => excluding(all, self.partition),
+        };
+        let restricted = match (chosen, (all - self.searched(cx)?).first().or(obstacle)) {
+            (Some(chosen), None) => return Ok(chosen),
+            (_, restricted) => restricted.unwrap_or(self.partition),
+        };
         access::note(cx, self.table, restricted.into(), Use::Refused);
         let (name, rule) = (&self.index.name, restriction(&cx.schema, restricted));
         Err(error!(INSUFFICIENT_PRIVILEGE, "cannot check unique constraint \"{name}\" across regions: {rule}")

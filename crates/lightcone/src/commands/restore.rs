@@ -158,7 +158,10 @@ async fn restore(
     }
     let (declared, restricted) = match options.roll_back.contains(&RollBack::Restrictions) {
         true => (tables.clone(), Vec::new()),
-        false => keep_restrictions(tables, &latest.tables)?,
+        false => {
+            databases::check_moves(setup, latest, &options.table)?;
+            keep_restrictions(tables, &latest.tables)?
+        }
     };
     check_tables(tables, "--table", &options.table)?;
     check_tables(&declared, "--may-leave-out", &options.may_leave_out)?;

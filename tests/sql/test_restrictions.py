@@ -1,0 +1,147 @@
+"""Restricted rows stay restricted and usable through restores, lost regions and copies, and refusals name their cause."""
+
+import uuid
+
+import psycopg
+import pytest
+from harness import wait_until
+from restoring import moment, utc
+from sessions import AP, EU, NEARBY, US, at, create_shop, failure, serve_sql, value
+
+pytestmark = pytest.mark.long
+
+NORTH, CENTRAL = "eu-north", "eu-central"
+TABLES = f"""
+    CREATE TABLE users (id uuid PRIMARY KEY DEFAULT gen_random_uuid()) LOCALITY REGIONAL BY ROW;
+    CREATE TABLE pay (n int) LOCALITY REGIONAL BY TABLE IN "{EU}";
+    INSERT INTO users (crdb_region) VALUES ('{EU}'); INSERT INTO pay VALUES (1)
+"""
+RESTRICT = f'ADD SUPER REGION eu VALUES "{EU}"'
+
+
+def test_a_restore_does_not_undo_a_move_into_a_restricted_partition(nodes, tmp_path):
+    (archive := tmp_path / "archive").mkdir()
+    server = serve_sql(old := nodes.init(US).archive_to(url=archive, location=US))
+    old.start()
+    old.wait_archived(1)
+    moves = {
+        "zoned": [f"TABLE t CONFIGURE ZONE USING constraints = '[+region={US}]'"],
+        "later": ["TABLE t DROP id", "TABLE t SET LOCALITY REGIONAL BY ROW", f'DATABASE later ADD SUPER REGION us VALUES "{US}"'],
+        "free": ["TABLE t SET LOCALITY REGIONAL BY ROW"],
+    }
+    before = {}
+    for name, statements in moves.items():
+        client = create_shop(server, name)
+        client.execute(f'ALTER DATABASE {name} SET PRIMARY REGION "{US}"')
+        before[name] = ("--from", archive, "--to-time", utc(moment()))
+        for statement in statements:
+            client.execute(f"ALTER {statement}")
+        old.wait_archived()
+    old.stop()
+    new = nodes.init(US)
+    for name in ("zoned", "later"):
+        assert f"database {name} was moved" in new.refuses_restore(*before[name])
+    new.restore(*before["zoned"], "--roll-back", "restrictions")
+    nodes.init(US).restore(*before["free"])
+    nodes.init(US).restore("--from", archive)
+
+
+def test_a_lost_region_is_retired_and_its_rows_stay_restricted(start_cluster):
+    cluster = start_cluster(regions=[US, EU, NORTH, CENTRAL], options=NEARBY)
+    at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
+    outside, inside = at(cluster, US).connect(), at(cluster, NORTH).connect()
+    outside.execute(TABLES)
+    at(cluster, US).alter(f'{RESTRICT}, "{NORTH}", "{CENTRAL}"')
+    cluster.fault("kill", EU)
+    wait_until(lambda: cluster.json("table", "show", "sql@shop:4")["policy"]["writers"] != f"consensus({EU})", "it fails over")
+    assert "sql@shop:" in cluster.run("region", "remove", EU).stderr
+    for number in (2, 3, 4):
+        cluster.cli("table", "alter", f"sql@shop:{number}", "--writers", "home", "--ack", "majority", "--failover", "manual")
+    cluster.cli("region", "remove", EU)
+    shrink = f'ALTER DATABASE shop ALTER SUPER REGION eu VALUES "{NORTH}", "{CENTRAL}"'
+    move = f'ALTER TABLE pay SET LOCALITY REGIONAL BY TABLE IN "{NORTH}"'
+    with pytest.raises(psycopg.errors.InsufficientPrivilege, match=f'(?s)"{US}" is outside.*SET PRIMARY REGION'):
+        inside.execute(move)
+    for step in [
+        f'ALTER DATABASE shop SET PRIMARY REGION "{NORTH}"',
+        move,
+        f"UPDATE users SET crdb_region = '{NORTH}' WHERE crdb_region = '{EU}'",
+    ]:
+        assert failure(inside, shrink) == "2BP01"
+        inside.execute(step)
+    inside.execute(shrink)
+    inside.execute(f'ALTER DATABASE shop DROP REGION "{EU}"')
+    inside.execute(f'ALTER DATABASE shop SET PRIMARY REGION "{US}"')
+    for table in ("pay", "users"):
+        assert (value(inside, f"SELECT count(*) FROM {table}"), failure(outside, f"TABLE {table}")) == (1, "42501")
+    assert cluster.json("table", "show", "sql@shop:4")["policy"]["placement"] != "everywhere"
+
+
+def test_a_query_without_a_primary_has_a_known_outcome(start_cluster):
+    cluster = start_cluster(nodes_per_region=2, options=NEARBY)
+    at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
+    at(cluster, US).connect().execute(TABLES)
+    at(cluster, US).alter(RESTRICT)
+    client = at(cluster, f"{EU}/2").connect()
+    assert value(client, "TABLE pay") == 1
+    cluster.fault("kill", f"{EU}/1")
+    assert failure(client, "TABLE pay") == "57P03"
+    assert value(client, "SELECT 1") == 1
+
+
+def test_restricted_rows_are_not_copied_to_temporary_tables(regional):
+    regional[US].connect().execute(f"{TABLES}; CREATE VIEW v AS TABLE pay")
+    regional[US].alter(RESTRICT)
+    regional[US].alter(f'SET PRIMARY REGION "{EU}"')
+    client = regional[EU].connect()
+    client.execute(f"CREATE TEMP TABLE t AS SELECT count(*) AS n FROM users WHERE crdb_region = '{US}'")
+    for statement in [
+        "CREATE TEMP TABLE u AS TABLE pay",
+        "CREATE TABLE pg_temp.u AS TABLE users",
+        "INSERT INTO t TABLE v",
+        "UPDATE t SET n = (TABLE pay)",
+        "WITH gone AS (DELETE FROM pay RETURNING n) INSERT INTO t TABLE gone",
+    ]:
+        with pytest.raises(psycopg.errors.InsufficientPrivilege, match="cannot write a temporary table"):
+            client.execute(statement)
+    client.execute("INSERT INTO pay TABLE t")
+
+
+def test_a_client_that_reads_all_partitions_can_give_a_uuid(regional):
+    outside, first, second = (regional[it].connect() for it in (US, EU, AP))
+    outside.execute(TABLES)
+    regional[US].alter(f'{RESTRICT}, "{AP}"')
+
+    def insert(key: uuid.UUID, region: str) -> str:
+        return f"INSERT INTO users (id, crdb_region) VALUES ('{key}', '{region}')"
+
+    assert failure(outside, insert(uuid.uuid4(), US)) == "42501"
+    assert failure(first, insert(value(outside, "INSERT INTO users DEFAULT VALUES RETURNING id"), EU)) == "23505"
+    for region in (EU, US):
+        with first.transaction():
+            first.execute(insert(key := uuid.uuid4(), region))
+            assert failure(second, f"SET LOCAL lock_timeout = 200; {insert(key, AP)}") == "55P03"
+        assert failure(second, insert(key, AP)) == "23505"
+    with first.cursor().copy("COPY users (id, crdb_region) FROM STDIN") as copy:
+        for region in (US, EU, AP):
+            copy.write_row((uuid.uuid4(), region))
+    assert value(second, "SELECT count(*) FROM users") == 7
+    plans = [value(client, f"EXPLAIN (FORMAT JSON) {insert(key, region)}")[0] for client, region in [(first, EU), (second, AP)]]
+    assert [plan["Round Trips"] for plan in plans] == [2, 1]
+    regional[US].alter(f'ADD SUPER REGION us VALUES "{US}"')
+    assert failure(first, insert(uuid.uuid4(), EU)) == "42501"
+
+
+def test_refusals_name_their_cause(regional):
+    client = regional[EU].connect()
+    client.execute("CREATE TABLE t (n serial) LOCALITY REGIONAL BY ROW")
+    client.execute("SET lightcone.stay = on")
+    with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match='sequence "t_n_seq"'):
+        client.execute("INSERT INTO t DEFAULT VALUES")
+    for reads_first in (False, True):
+        client.execute("BEGIN AS OF SYSTEM TIME follower_read_timestamp()")
+        if reads_first:
+            client.execute("TABLE t")
+        with pytest.raises(psycopg.errors.ReadOnlySqlTransaction, match="cannot execute DELETE"):
+            client.execute("DELETE FROM t")
+        client.execute("ROLLBACK")

@@ -85,6 +85,8 @@ impl FailoverScenario {
         let mut run = FailoverScenario::new(seed, FailoverOptions { blocks: true, ..options }, None, Some(sql));
         let divisors = if workload == Workload::Bank { [2, 4, 10] } else { [5, 10, 30] };
         run.sim.network.speed_up(divisors[run.sim.rng.below(3) as usize]);
+        // A commit passes its locks on early only if it has stayed within a budget, as on a real node.
+        run.places.iter_mut().for_each(|place| _ = place.machine.settings.slices.get_or_insert_default());
         run.begin_life();
         let world = Arc::new(Mutex::new(run));
         run_clients(&world, 1 + CLIENTS, BUSY + FINISH_MAX, &|number, client| match (number, workload) {
@@ -120,8 +122,17 @@ impl FailoverScenario {
     /// Random faults rarely strike between an entry and its commit, where most rules matter.
     fn endanger_commit(&mut self, node: usize) {
         if self.sql().has_tables && self.sim.is_busy() && self.sim.rng.chance(4.0) {
-            let victim = if self.sim.rng.chance(60.0) { node } else { self.any() };
-            self.strike(victim, self.sim.rng.between(ms(100), ms(4000)));
+            let (lasts, others) =
+                (self.sim.rng.between(ms(100), ms(4000)), (0..self.places.len()).filter(|&it| it != node));
+            match self.sim.rng.below(3) {
+                0 => self.strike(node, lasts),
+                1 => self.strike(self.any(), lasts),
+                // A failover then discards the entry, and those that follow it.
+                _ => {
+                    self.report.faults += 1;
+                    others.for_each(|other| self.sim.partition(node, other, ms(3000)));
+                }
+            }
         }
     }
 

@@ -33,9 +33,12 @@ impl Client {
             true => self.create_regional_tables(),
             false => self.fiber.wait(|world| world.sql().has_tables),
         }
+        // Some runs spend most of their time on keys or on hot rows.
+        let favourite = u128::from(self.fiber.world().report.seed % 5);
         while self.fiber.world().sim.is_busy() {
             // All clients do the same at a time, so that they collide.
             let period = self.fiber.world().sim.now.as_millis() / 700 % 5;
+            let period = if period > 2 { favourite } else { period };
             match period {
                 _ if is_operator && self.fiber.below(12) == 0 => self.change_schema(),
                 0 => self.race_for_keys(level),

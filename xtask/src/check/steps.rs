@@ -61,7 +61,7 @@ pub const STEPS: &[Step] = &[
     lint("manual", "build the manual; check its links, search results and retired words", Same, |_| {
         ruled(manual::check()?)
     }),
-    lint("python", "ruff's default rules on tests/", Same, |_| python()),
+    lint("python", "ruff's default rules on tests/ and examples/", Same, |_| python()),
     lint("deny", "licences, banned crates and sources (deny.toml)", Same, |_| deny()),
     lint(BUILD, "build the programs that later steps run", Same, |_| {
         cargo::build_test_programs().map(|()| Tally::passed(1))
@@ -262,15 +262,8 @@ fn format() -> Result<Tally, Failure> {
 }
 
 fn python() -> Result<Tally, Failure> {
-    verdict(process::command(python::environment()?).args([
-        "-m",
-        "ruff",
-        "check",
-        "--quiet",
-        "--no-cache",
-        "examples",
-        "tests",
-    ]))
+    let ruff = ["-m", "ruff", "check", "--quiet", "--no-cache", "examples", "tests"];
+    verdict(process::command(python::environment()?).args(ruff))
 }
 
 fn deny() -> Result<Tally, Failure> {

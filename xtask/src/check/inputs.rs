@@ -6,7 +6,8 @@ use super::steps;
 use crate::kept;
 
 /// The suites whose support modules other suites import.
-const IMPORTED_SUITES: &[&str] = &["backup", "bucket", "cluster", "compare", "crash", "machines", "presets", "shards"];
+const IMPORTED_SUITES: &[&str] =
+    &["backup", "bucket", "cluster", "compare", "crash", "machines", "presets", "shards", "sql"];
 /// The steps that run Rust code only.
 const RUST_STEPS: &[&str] = &["release", "clippy", "test-build", "sim", "model", "docs", "doctests", "tests", "fuzz"];
 

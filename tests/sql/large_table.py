@@ -30,6 +30,7 @@ def discard(cluster: Cluster, *statements: str) -> None:
         connection.execute("COMMIT")
     cluster.fault("kill", US)
     cluster.fault("heal")
+    # The database `postgres` fails over by itself at the same moment, which must not cancel this request.
     wait_until(lambda: cluster.run("home", "failover", "sql@shop", "--to", EU, node=EU).returncode == 0, "the failover")
 
 

@@ -38,25 +38,28 @@ impl Node {
             return Err(Refusal::conflict(why));
         }
         let from = self.region_of(of.0);
-        let round = |node: &Node| node.tables().homes().round_of(of);
-        self.propose(Change::Depose { of }).await?;
-        let (began, last) = (self.now(), round(self));
+        let (began, mut requested) = (self.now(), None);
         loop {
-            let take = Promotion { of, round: last, table: Some(name.to_owned()), to: Some(to.clone()), accept_loss };
+            let latest = self.tables();
+            let is_replaced =
+                latest.named(name).is_some_and(|it| !latest.homes().is_primary(name, &it.policy, &from, of));
+            // The catalogue accepts and ignores a promotion whose round has ended, so only its effect counts.
+            if is_replaced && latest.homes().discards.get(name) != tables.homes().discards.get(name) {
+                return Ok(json!({ "table": name, "home": to, "instead_of": from, "accept_loss": accept_loss }));
+            }
+            // The automatic failover of other tables ends a round, and the request with it.
+            let round = latest.homes().round_of(of);
+            if requested.replace(round) != Some(round) {
+                self.propose(Change::Depose { of }).await?;
+            }
+            let take = Promotion { of, round, table: Some(name.to_owned()), to: Some(to.clone()), accept_loss };
             let refused = match self.preview(&Change::Promotion(take.clone())) {
-                Ok(_) => match self.propose(Change::Promotion(take)).await {
-                    Ok(_) => {
-                        return Ok(
-                            json!({ "table": name, "home": to, "instead_of": from, "accept_loss": accept_loss }),
-                        );
-                    }
-                    Err(refusal) => refusal,
-                },
-                Err(refusal) => refusal,
+                Ok(_) => self.propose(Change::Promotion(take)).await.err(),
+                Err(refusal) => Some(refusal),
             };
-            if self.now().saturating_sub(began) >= TIMEOUT || round(self) != last {
+            if let Some(refused) = refused.filter(|_| self.now().saturating_sub(began) >= TIMEOUT) {
                 // The others may take the lost node's entries again.
-                let _ = self.propose(Change::Reopen { of, round: last }).await;
+                let _ = self.propose(Change::Reopen { of, round }).await;
                 return Err(refused);
             }
             tokio::time::sleep(PAUSE).await;

@@ -195,7 +195,7 @@ pub trait Engine: RecordAccess {
     /// Whether none of these watched keys has changed here.
     fn is_unchanged(&mut self, watched: &[(Bytes, WatchStamp)]) -> bool;
 
-    /// A number that stands for the state of a key, see [`View::key_state`].
+    /// A number that stands for the state of a key, see [`crate::View::key_state`].
     fn key_state(&mut self, key: &[u8]) -> Result<u128, Error>;
 
     /// Whether a command that takes an element of these keys may run now: nobody who has waited for longer is about to.

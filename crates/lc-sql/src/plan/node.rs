@@ -133,7 +133,7 @@ pub(crate) struct Functions {
     pub ordinality: Option<Slot>,
 }
 
-/// Runs the second input for each row of the first. In a hash join, the second input is a [`Hash`].
+/// Runs the second input for each row of the first. In a hash join, the second input is a [`struct@Hash`].
 #[derive(Clone)]
 pub(crate) struct Join {
     pub condition: Vec<Expr>,

@@ -41,7 +41,7 @@ function Database({ name, exists }: { name: string; exists: boolean }) {
   const [text, setText] = useState("");
   const [runs, setRuns] = useState(0);
   const edit = (text: string) => {
-    // A new database must not take the place of the one that is being used.
+    // A new database must not replace the one that is in use.
     location.replace(link("sql", name));
     setText(text);
   };

@@ -83,7 +83,7 @@ impl Transaction {
         remote.iter().try_for_each(|partition| {
             let (position, _) = self.receive(partition)?;
             self.locks.borrow_mut().take_partition(partition);
-            // Whoever has the entry must have the record too.
+            // Every node that has the entry must have the record too.
             self.storage.borrow_mut().await_position(&position)
         })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_policy::{Shard, SlotRange};
+use lc_policy::{Shard, SlotSet};
 use serde::{Deserialize, Serialize};
 
 /// Present once shards are enabled.
@@ -25,7 +25,7 @@ pub struct OtherShard {
     /// The version of its catalogue at that time. A higher version replaces a lower one.
     pub version: u64,
     /// Its slots.
-    pub slots: SlotRange,
+    pub slots: SlotSet,
     /// Its active nodes.
     pub nodes: Vec<ShardNode>,
 }

@@ -546,7 +546,7 @@ impl Host for Replica {
         View::new(&self.rows, 0, 0).key_count(0).ok()
     }
     fn ownership(&self) -> crate::Ownership {
-        self.tables.shard().map_or(crate::Ownership::Unsharded, crate::Ownership::Shard)
+        self.tables.shard().cloned().map_or(crate::Ownership::Unsharded, crate::Ownership::Shard)
     }
     fn cluster_node_id(&self) -> Option<String> {
         self.in_cluster_mode.then(|| format!("{:040x}", self.id))

@@ -59,7 +59,7 @@ pub enum Error {
     )]
     ForeignKeys {
         /// The configured slots.
-        slots: crate::SlotRange,
+        slots: crate::SlotSet,
     },
     /// Link shaping was requested on a node that does not allow it.
     #[error("network emulation is available only in a dev cluster (emulation_allowed = true)")]

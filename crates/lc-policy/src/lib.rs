@@ -76,7 +76,7 @@ pub use rehome::Rehome;
 pub use rehome::trend::{Trend, Verdict, WriteCounts};
 pub use remotes::{RemoteCutoff, RemoteNode, Remotes};
 pub use residency::{Outside, Residency, ResidencyChange};
-pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, slot_of};
+pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, SlotSet, slot_of};
 pub use splits::{SplitPause, Splits};
 pub use sql::{SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 pub use suggestion::suggestion;

@@ -1,4 +1,6 @@
-//! Shards: the range of slots that a shard owns, and the slot of a stored key.
+//! Shards: the slots that a shard owns, and the slot of a stored key.
+
+mod slot_set;
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,19 +8,21 @@ use std::str::FromStr;
 use lc_core::Slot;
 use serde::{Deserialize, Serialize};
 
+pub use slot_set::SlotSet;
+
 use crate::{KeyClass, SqlKey, client_key, record_key};
 
 /// The hidden key of the function libraries. Every shard has its own copy.
 pub const FUNCTIONS_KEY: &[u8] = b"lightcone:functions";
 
 /// A shard's number and its slots.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Shard {
     /// The shard's number. Shard 0 holds the definitions that the others copy.
     pub number: u16,
     /// The slots whose keys the shard stores.
-    pub slots: SlotRange,
+    pub slots: SlotSet,
 }
 
 /// Consecutive slots, both ends included. Its text is `0-8191`.
@@ -32,8 +36,11 @@ pub struct SlotRange {
 impl Shard {
     /// The most shards that a cluster can have; numbers are below it.
     pub const COUNT_MAX: u16 = 256;
+
     /// The only shard of a cluster that has just enabled shards.
-    pub const WHOLE: Shard = Shard { number: 0, slots: SlotRange::ALL };
+    pub fn whole() -> Shard {
+        Shard { number: 0, slots: SlotSet::all() }
+    }
 
     /// Whether a stored key belongs to this shard.
     pub fn owns(&self, key: &[u8]) -> bool {
@@ -84,16 +91,6 @@ impl SlotRange {
     /// Whether the range includes this slot.
     pub fn contains(self, slot: u16) -> bool {
         (self.first..=self.last).contains(&slot)
-    }
-
-    /// Whether both ranges include a common slot.
-    pub fn overlaps(self, other: SlotRange) -> bool {
-        self.first <= other.last && other.first <= self.last
-    }
-
-    /// The slots below `at`, and the rest. `None` if either part would be empty.
-    pub fn split_at(self, at: u16) -> Option<(SlotRange, SlotRange)> {
-        SlotRange::new(self.first, at.checked_sub(1)?).zip(SlotRange::new(at, self.last))
     }
 }
 

@@ -225,8 +225,8 @@ impl Tables {
     }
 
     /// This node's shard; `None` while shards are not enabled.
-    pub fn shard(&self) -> Option<Shard> {
-        self.shard
+    pub fn shard(&self) -> Option<&Shard> {
+        self.shard.as_ref()
     }
 
     /// The same tables, in a shard with these splits. A split changes which rows a node stores, as a placement does.
@@ -431,7 +431,7 @@ impl Tables {
             Table { policy, target: None, ..Table::clone(table) }
         };
         let tables = Tables::new(self.version, self.iter().map(everywhere).collect());
-        tables.at_level(self.level).with_homes(self.homes.clone()).in_shard(self.shard)
+        tables.at_level(self.level).with_homes(self.homes.clone()).in_shard(self.shard.clone())
     }
 
     /// The table of keys that begin with this text and a `:`, apart from those in its partitions.

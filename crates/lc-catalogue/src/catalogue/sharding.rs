@@ -16,7 +16,7 @@ impl Catalogue {
 
     /// This shard; `None` while shards are not enabled.
     pub fn shard(&self) -> Option<Shard> {
-        self.sharding.as_ref().map(|sharding| sharding.shard)
+        self.sharding.as_ref().map(|sharding| sharding.shard.clone())
     }
 
     /// The latest copy of shard 0's definitions, if there is one.
@@ -78,7 +78,7 @@ impl Catalogue {
                 return Err(Refused::bounds("shard", number, format!("numbers are below {}", Shard::COUNT_MAX)));
             }
             (ShardChange::Enable(shard), unset @ None) => {
-                *unset = Some(Sharding { shard: *shard, others: BTreeMap::new(), copied: Copied::default() });
+                *unset = Some(Sharding { shard: shard.clone(), others: BTreeMap::new(), copied: Copied::default() });
             }
             (ShardChange::Enable(shard), Some(Sharding { shard: own, .. })) if *shard != *own => {
                 return Err(refused(format!("this is already shard {} with slots {}", own.number, own.slots)));

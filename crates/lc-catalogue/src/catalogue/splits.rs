@@ -54,8 +54,10 @@ impl Catalogue {
     /// Why the shard cannot be split now, or not into these nodes and the others.
     pub fn plan_split(&self, nodes: &BTreeSet<u16>, at_ms: u64) -> Result<Split, Refused> {
         let shard = self.shard().ok_or_else(|| refused("shards are not enabled; run `lightcone shard enable`"))?;
-        let halves = shard.slots.split_at(shard.slots.first() + shard.slots.count() / 2);
-        let (lower, upper) = halves.ok_or_else(|| refused("the shard has only one slot, and cannot be split"))?;
+        let (lower, upper) = shard.slots.split(shard.slots.count() / 2);
+        if lower.is_empty() {
+            return Err(refused("the shard has fewer than two slots, and cannot be split"));
+        }
         self.check_division(nodes)?;
         if let Some(what) = self.unfinished_change() {
             return Err(refused(format!("{what}; nothing was changed, split the shard afterwards")));
@@ -64,7 +66,7 @@ impl Catalogue {
             version: self.version + 1,
             at_ms,
             kept: Shard { slots: lower, ..shard },
-            new: Shard { number: self.new_shard_number(shard)?, slots: upper },
+            new: Shard { number: self.new_shard_number(&shard)?, slots: upper },
             nodes: nodes.clone(),
             stopped: BTreeSet::new(),
             cut: BTreeMap::new(),
@@ -223,7 +225,7 @@ impl Catalogue {
 
     /// A shard with 1/N of all slots adds N to its own number. Shards that split at the same time therefore choose
     /// different numbers, without asking each other.
-    fn new_shard_number(&self, shard: Shard) -> Result<u16, Refused> {
+    fn new_shard_number(&self, shard: &Shard) -> Result<u16, Refused> {
         let preferred = shard.number + (Slot::COUNT + shard.slots.count() / 2) / shard.slots.count();
         let is_free = |number: &u16| {
             (1..Shard::COUNT_MAX).contains(number)
@@ -257,7 +259,7 @@ impl Catalogue {
         half.splits.running = None;
         half.splits.completed.insert(split.version, gone);
         half.version = split.version + REPORTS_MAX;
-        half.sharding.iter_mut().for_each(|it| it.shard = if leaves { split.new } else { split.kept });
+        half.sharding.iter_mut().for_each(|it| it.shard = if leaves { &split.new } else { &split.kept }.clone());
         if leaves {
             half.invitations.retain(|_, invitation| invitation.used.is_some());
         }

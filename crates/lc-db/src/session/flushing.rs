@@ -59,7 +59,7 @@ impl Session {
         };
         let partly = |why: String| format!("{} may have deleted only some keys: {why}", command.name.to_uppercase());
         match self.continue_flush(&mut flush, engine) {
-            Ok(()) | Err(Error::Moved(_)) if engine.tables().shard() != flush.shard => {
+            Ok(()) | Err(Error::Moved(_)) if engine.tables().shard() != flush.shard.as_ref() => {
                 Err(Error::Unavailable(partly("the shard changed meanwhile; retry".to_owned())))
             }
             Ok(()) if share_keys(&engine.tables(), flush.database) == flush.shares => Ok(Reply::OK),
@@ -104,7 +104,7 @@ impl Session {
         }
         // Tables without a home go first: they do not depend on another region.
         groups.sort_by_key(|group| tables.primary(&group[0]) == Ok(Primary::Anybody));
-        Ok(Flush { database, shares, shard: tables.shard(), groups, cursor: 0, unacknowledged: None })
+        Ok(Flush { database, shares, shard: tables.shard().cloned(), groups, cursor: 0, unacknowledged: None })
     }
 
     fn continue_flush(&mut self, flush: &mut Flush, engine: &mut dyn Engine) -> Result<(), Error> {

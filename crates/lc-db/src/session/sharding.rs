@@ -2,7 +2,7 @@
 //! keys are in other shards.
 
 use bytes::Bytes;
-use lc_policy::{Shard, SlotRange};
+use lc_policy::{Shard, SlotSet};
 
 use super::{Engine, Session};
 use crate::arguments::{Args, is};
@@ -26,7 +26,7 @@ pub enum ClientKind {
 }
 
 /// A node's place among the shards.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Ownership {
     /// Shards are not enabled.
     #[default]
@@ -41,7 +41,7 @@ pub enum Ownership {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SlotOwner {
     /// The shard's slots.
-    pub slots: SlotRange,
+    pub slots: SlotSet,
     /// The node's id: 40 hexadecimal digits.
     pub id: String,
     /// Its host.
@@ -166,7 +166,7 @@ impl Session {
     /// Refuses a client's command that concerns other shards whatever its keys are. Runs before keys get the prefix of
     /// their database.
     pub(super) fn check_scope(&mut self, command: &Command, args: Args<'_>, engine: &dyn Engine) -> Result<(), Error> {
-        let Ownership::Shard(shard) = self.sharding.ownership else {
+        let Ownership::Shard(shard) = &self.sharding.ownership else {
             let is_refused = matches!(command.run, Run::Read(_) | Run::Write(_)) || command.name == "acl";
             return if is_refused { Err(Error::Unavailable(STARTING.to_owned())) } else { Ok(()) };
         };
@@ -183,12 +183,12 @@ impl Session {
         }
         let starts_tracking =
             command.name == "client" && is_sub("tracking") && args.get(1).is_some_and(|it| is(it, "on"));
-        if shard.slots != SlotRange::ALL && (starts_tracking || self.tracking.is_some()) && is_plain() {
+        if !shard.slots.is_all() && (starts_tracking || self.tracking.is_some()) && is_plain() {
             // The shard was split, so the client's cache may be stale.
             self.closing |= self.tracking.is_some();
             return Err(Error::NotOffered(NO_TRACKING.to_owned()));
         }
-        if changes_users && shard.number != 0 || is_spread && shard.slots != SlotRange::ALL {
+        if changes_users && shard.number != 0 || is_spread && !shard.slots.is_all() {
             self.tally.leaves_shard();
             return Err(Error::Moved(0));
         }
@@ -203,16 +203,16 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<(), Error> {
-        let shard = match self.sharding.ownership {
+        let shard = match &self.sharding.ownership {
             Ownership::Unsharded => return Ok(()),
             Ownership::Starting => return self.check_scope(command, args, engine),
-            Ownership::Shard(shard) => shard,
+            Ownership::Shard(shard) => shard.clone(),
         };
         // The client must get the outcome of a write that its primary may have executed.
         if self.caller.routing.may_have_run() || self.fetching.is_pending {
             return Ok(());
         }
-        let error = match self.foreign_slot(command, args, shard.slots, engine) {
+        let error = match self.foreign_slot(command, args, &shard.slots, engine) {
             Ok(None) => return Ok(()),
             Ok(Some(slot)) => Error::Moved(slot),
             Err(error) => error,
@@ -229,7 +229,7 @@ impl Session {
 
     /// Whether a command can be executed in this shard as it is.
     pub(super) fn is_in_shard(&self, command: &Command, args: Args<'_>) -> bool {
-        let Ownership::Shard(shard) = self.sharding.ownership else { return true };
+        let Ownership::Shard(shard) = &self.sharding.ownership else { return true };
         matches!(common_slot(command, args), Ok(Some(slot)) if shard.slots.contains(slot))
     }
 
@@ -237,7 +237,7 @@ impl Session {
         &mut self,
         command: &Command,
         args: Args<'_>,
-        own: SlotRange,
+        own: &SlotSet,
         engine: &dyn Engine,
     ) -> Result<Option<u16>, Error> {
         let any_foreign = || slots_of(command, args).into_iter().find(|slot| !own.contains(*slot));

@@ -406,7 +406,7 @@ fn has_readable_rows(member: &Member) -> bool {
 }
 
 fn shard_of(tables: &Tables) -> Shard {
-    tables.shard().unwrap_or(Shard::WHOLE)
+    tables.shard().cloned().unwrap_or_else(Shard::whole)
 }
 
 /// Whether a stored key is a client's key of this table and shard.

@@ -19,11 +19,11 @@ fn tables(shard: Shard, splits: Splits) -> Arc<Tables> {
 }
 
 fn paused(cut: Option<VersionVector>) -> Arc<Tables> {
-    tables(Shard::WHOLE, Splits { pause: Some(SplitPause { version: SPLIT, cut }), ..Splits::default() })
+    tables(Shard::whole(), Splits { pause: Some(SplitPause { version: SPLIT, cut }), ..Splits::default() })
 }
 
 fn half(number: u16) -> Arc<Tables> {
-    let slots = SlotRange::part(number, 2).expect("one of two parts");
+    let slots = SlotRange::part(number, 2).expect("one of two parts").into();
     tables(Shard { number, slots }, Splits { last_version: SPLIT, ..Splits::default() })
 }
 

@@ -154,8 +154,8 @@ impl Node {
     async fn delete_by_name(self: &Arc<Node>, keys: BTreeSet<Bytes>) {
         let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
         // Each shard counts and deletes its own keys.
-        let shard = self.tables().shard();
-        for key in keys.into_iter().filter(|key| shard.is_none_or(|shard| shard.owns(key))) {
+        let shard = self.tables().shard().cloned();
+        for key in keys.into_iter().filter(|key| shard.as_ref().is_none_or(|shard| shard.owns(key))) {
             let _ = connection.call(&[Bytes::from_static(b"DEL"), key], Asked::default()).await;
         }
     }

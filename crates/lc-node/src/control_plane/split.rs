@@ -119,7 +119,7 @@ async fn divide(node: &Node, version: u64) {
     // The links to the other half close in a moment.
     broadcast(node, &frame(COMMITTED, version));
     let members = half.active_nodes().map(|member| member.id.0).collect();
-    let shard = if split.nodes.contains(&node.config.node_id) { split.new } else { split.kept };
+    let shard = if split.nodes.contains(&node.config.node_id) { &split.new } else { &split.kept };
     let (settings, disk) = (control_plane.settings(), control_plane.disk.clone());
     let begin = Group::begin_with(settings, disk, members, half.snapshot(), group_id(split, shard.number));
     match control_plane.change_group(begin).await {
@@ -141,7 +141,7 @@ fn group_id(split: &Split, shard: u16) -> u64 {
 pub(super) fn is_from_running_split(node: &Node, lineage: &[u64]) -> bool {
     let catalogue = node.control_plane.catalogue();
     let is_half =
-        |split: &&Split| [split.kept, split.new].iter().any(|it| lineage.contains(&group_id(split, it.number)));
+        |split: &&Split| [&split.kept, &split.new].iter().any(|it| lineage.contains(&group_id(split, it.number)));
     catalogue.split().filter(is_half).inspect(|split| note_committed(node, split.version)).is_some()
 }
 

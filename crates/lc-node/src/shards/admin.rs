@@ -72,7 +72,7 @@ impl Node {
                 let text = format!("aggregate reports cannot span shards; drop report {:?} first", report.name);
                 return Err(Refusal::conflict(text));
             }
-            self.propose(Change::Shard(ShardChange::Enable(Shard::WHOLE))).await?;
+            self.propose(Change::Shard(ShardChange::Enable(Shard::whole()))).await?;
         }
         Ok(self.list_shards())
     }
@@ -200,7 +200,9 @@ impl Node {
     pub(crate) fn shard_number(&self) -> u16 {
         match self.shards.ownership() {
             Ownership::Shard(shard) => shard.number,
-            Ownership::Unsharded | Ownership::Starting => self.config.shard.founds.map_or(0, |shard| shard.number),
+            Ownership::Unsharded | Ownership::Starting => {
+                self.config.shard.founds.as_ref().map_or(0, |shard| shard.number)
+            }
         }
     }
 }

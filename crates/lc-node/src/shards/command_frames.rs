@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_core::VersionVector;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_db::{ConsistencyOverride, Receipt, Reply, Source, Watch, Words};
-use lc_policy::SlotRange;
+use lc_policy::SlotSet;
 
 use super::link::FRAME_BYTES_MAX;
 
@@ -35,7 +35,7 @@ pub(super) struct Call {
     pub caller: Arc<Caller>,
     pub watch: Watch,
     /// The receiver executes nothing unless it has exactly these slots.
-    pub slots: Option<SlotRange>,
+    pub slots: Option<SlotSet>,
     pub commands: Vec<Words>,
 }
 
@@ -68,7 +68,7 @@ impl Call {
         put_bytes(out, user.as_bytes());
         put_text(out, overrides.ack);
         put_text(out, overrides.read);
-        put_text(out, self.slots);
+        put_text(out, self.slots.as_ref());
         put_varint(
             out,
             match self.watch {

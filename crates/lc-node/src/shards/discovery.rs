@@ -52,7 +52,7 @@ pub(super) async fn store_hints(node: Arc<Node>) {
         let mut news = node.shards.map.read().shards.clone();
         news.retain(|number, shard| {
             let is_stored =
-                sharding.others.get(number).is_some_and(|it| (it.slots, &it.nodes) == (shard.slots, &shard.nodes));
+                sharding.others.get(number).is_some_and(|it| (&it.slots, &it.nodes) == (&shard.slots, &shard.nodes));
             !is_stored && *number != sharding.shard.number
         });
         for (number, shard) in news {
@@ -123,7 +123,7 @@ impl Node {
             let (is_up, description) = described.min_by_key(|(is_up, _)| !is_up)?;
             let (host, port) = description.cluster_address.as_ref()?.rsplit_once(':')?;
             let (id, host) = (Node::cluster_id_of(number, description.node), host.trim_matches(['[', ']']).to_owned());
-            Some(SlotOwner { slots: map.shards[&number].slots, id, host, port: port.parse().ok()?, is_up })
+            Some(SlotOwner { slots: map.shards[&number].slots.clone(), id, host, port: port.parse().ok()?, is_up })
         };
         map.shards.keys().filter(|number| Some(**number) != map.own).filter_map(owner).collect()
     }

@@ -81,7 +81,7 @@ impl Executor {
         // First, because later calls of the frame rely on these scripts.
         let commands = CarriedScripts::receive(&call.commands);
         let own = self.connection.node.shards.ownership();
-        if call.slots.is_some_and(|slots| !matches!(own, Ownership::Shard(shard) if shard.slots == slots)) {
+        if call.slots.as_ref().is_some_and(|slots| !matches!(own, Ownership::Shard(shard) if shard.slots == *slots)) {
             return Ok(Unreleased::refusal(MOVED));
         }
         if let Some(error) = &self.bad_session {

@@ -17,7 +17,7 @@ pub(crate) fn check_records(
     tables: &lc_policy::Tables,
     member: &Member,
 ) -> Result<(), Error> {
-    let Some(shard) = config.shard.founds.filter(|_| catalogue.shard().is_none()) else { return Ok(()) };
+    let Some(shard) = config.shard.founds.clone().filter(|_| catalogue.shard().is_none()) else { return Ok(()) };
     let databases = tables.iter().filter(|table| lc_policy::sql_database(&table.name).is_some());
     let mut schemas = databases.map(|table| lc_policy::SqlKey::SCHEMA.in_table(&table.name));
     if schemas.any(|key| !shard.owns(&key) && member.is_gone(&key) == Ok(false)) {
@@ -38,10 +38,10 @@ pub(crate) fn check_records(
 
 /// Proposes the configured shard until the catalogue has one.
 pub(super) async fn enable(node: Arc<Node>) {
-    let Some(shard) = node.config.shard.founds else { return };
+    let Some(shard) = node.config.shard.founds.clone() else { return };
     while !node.is_stopping() && node.control_plane.catalogue().shard().is_none() {
         if node.control_plane.catalogue().level() >= Level::CONSENSUS {
-            let change = Change::Shard(ShardChange::Enable(shard));
+            let change = Change::Shard(ShardChange::Enable(shard.clone()));
             if let Err(refusal) = node.control_plane.propose(node.right_ms(), node.actor(), change).await {
                 tracing::debug!(%refusal, "cannot record this node's shard yet; retrying");
             }

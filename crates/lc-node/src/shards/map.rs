@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lc_catalogue::{Catalogue, OtherShard, ShardNode};
 use lc_core::Slot;
-use lc_policy::SlotRange;
+use lc_policy::{SlotRange, SlotSet};
 use serde::{Deserialize, Serialize};
 
 use crate::Config;
@@ -86,7 +86,7 @@ impl ShardMap {
     /// Takes the word of a node that has polled this one, but only if it fills a gap or its shard is lost. A node that
     /// was removed, or configured with the slots of another shard, thus cannot disturb a working cluster.
     pub(super) fn introduced(&mut self, number: u16, shard: OtherShard) {
-        let is_free = self.shards.iter().all(|(other, it)| *other == number || !it.slots.overlaps(shard.slots));
+        let is_free = self.shards.iter().all(|(other, it)| *other == number || !it.slots.overlaps(&shard.slots));
         let has_failed = |node: &ShardNode| self.contacts.get(&node.address).is_some_and(|it| it.failure.is_some());
         let is_lost = |known: &OtherShard| known.slots == shard.slots && known.nodes.iter().all(has_failed);
         if is_free && Some(number) != self.own && self.shards.get(&number).is_none_or(is_lost) {
@@ -95,14 +95,18 @@ impl ShardMap {
     }
 
     /// The number and the slots of a slot's shard. During a split two hints may include the slot; the narrower is newer.
-    pub(super) fn owner(&self, slot: u16) -> Option<(u16, SlotRange)> {
+    pub(super) fn owner(&self, slot: u16) -> Option<(u16, SlotSet)> {
         let owners = self.shards.iter().filter(|(_, shard)| shard.slots.contains(slot));
-        owners.map(|(number, shard)| (*number, shard.slots)).min_by_key(|(_, slots)| slots.count())
+        owners.map(|(number, shard)| (*number, shard.slots.clone())).min_by_key(|(_, slots)| slots.count())
     }
 
     /// Why the shards do not cover every slot exactly once.
     pub(super) fn flaw(&self) -> Option<String> {
-        let mut ranges: Vec<(SlotRange, u16)> = self.shards.iter().map(|(number, it)| (it.slots, *number)).collect();
+        let mut ranges: Vec<(SlotRange, u16)> = self
+            .shards
+            .iter()
+            .flat_map(|(number, it)| it.slots.ranges().iter().map(|range| (*range, *number)))
+            .collect();
         ranges.sort_unstable();
         let (mut next, mut previous) = (0, 0);
         for (slots, number) in ranges {

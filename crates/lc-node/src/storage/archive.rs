@@ -228,7 +228,10 @@ impl Node {
             instance: self.control_plane.instance(),
             transfers: member.transfers_begun().map_err(Refusal::unavailable)?,
             split: Some(tables.splits().last_version).filter(|version| *version > 0),
-            shard: tables.shard().filter(|shard| *shard != Shard::WHOLE && tables.level() >= Level::LIFECYCLE),
+            shard: tables
+                .shard()
+                .filter(|shard| **shard != Shard::whole() && tables.level() >= Level::LIFECYCLE)
+                .cloned(),
             location: location.to_owned(),
             left_out: names(&|_| true),
             tagged: names(&|table| table.policy.hash_tags),

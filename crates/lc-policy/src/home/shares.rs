@@ -34,11 +34,13 @@ impl Tables {
         let keys: Vec<String> = match &table.policy.writers {
             Writers::Home(Home::Hash(names)) => {
                 // Each home has a range of slots, so a shard may have only some of the homes.
-                let slots = self.shard().map_or(SlotRange::ALL, |shard| shard.slots);
-                let [first, last] = [slots.first(), slots.last()].map(|slot| Home::position_of_slot(slot, names.len()));
+                let ranges = self.shard().map_or(&[SlotRange::ALL][..], |shard| shard.slots.ranges());
+                let position = |slot| Home::position_of_slot(slot, names.len());
+                let own: BTreeSet<usize> =
+                    ranges.iter().flat_map(|it| position(it.first())..=position(it.last())).collect();
                 let mut positions = BTreeSet::new();
                 let is_new = |key: &String| positions.insert(Home::position(key.as_bytes(), names.len()));
-                self.own_keys_like(format!("{name}:")).filter(is_new).take(last - first + 1).collect()
+                self.own_keys_like(format!("{name}:")).filter(is_new).take(own.len()).collect()
             }
             Writers::Home(Home::Segment(number)) => {
                 let heirs = self.homes().heirs.get(&table.name).into_iter().flat_map(|heirs| heirs.keys());
@@ -62,7 +64,8 @@ impl Tables {
     /// Those that this shard owns, of `key` and of `key` with a number as a further segment.
     fn own_keys_like(&self, key: String) -> impl Iterator<Item = String> {
         let keys = std::iter::once(key.clone()).chain((0..=u32::MAX).map(move |number| format!("{key}:{number}")));
-        keys.filter(|key| self.shard().is_none_or(|shard| shard.owns(key.as_bytes())))
+        let has_slots = self.shard().is_none_or(|shard| !shard.slots.is_empty());
+        keys.take_while(move |_| has_slots).filter(|key| self.shard().is_none_or(|shard| shard.owns(key.as_bytes())))
     }
 }
 
@@ -96,7 +99,9 @@ mod tests {
                 let keys = keys.into_iter().flat_map(|key| [mark_of(key.as_bytes(), b"a:b"), key.into_bytes()]);
                 for key in keys.filter(|key| tables.of_key(key).name == name && tables.primary(key).is_ok()) {
                     let slot = crate::slot_of(&key).expect("a record");
-                    let shard = |(first, last)| SlotRange::new(first, last).map(|slots| Shard { number: 1, slots });
+                    let shard = |(first, last)| {
+                        SlotRange::new(first, last).map(|slots| Shard { number: 1, slots: slots.into() })
+                    };
                     for shard in [(0, slot), (slot, 16383), (slot, slot)].map(shard).into_iter().chain([None]) {
                         let listed = tables.clone().in_shard(shard).share_keys(&table);
                         assert!(listed.iter().all(|key| shard.is_none_or(|shard| shard.owns(key))));

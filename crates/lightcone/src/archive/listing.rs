@@ -27,7 +27,7 @@ pub struct Timeline {
 }
 
 /// The folder of a shard's nodes. Node ids repeat between shards.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShardFolder {
     /// The shard's number, and the slots of all timelines in the folder.
     pub shard: Shard,
@@ -116,7 +116,8 @@ impl Timeline {
 
     /// Creates the objects that mark the archive and name the shard's slots, unless they exist.
     pub async fn mark(&self, store: &Store) -> Result<(), Error> {
-        let slots = self.shard.map(|it| (format!("{}/{SLOTS}", self.shard_folder()), format!("{}\n", it.shard.slots)));
+        let slots =
+            self.shard.as_ref().map(|it| (format!("{}/{SLOTS}", self.shard_folder()), format!("{}\n", it.shard.slots)));
         for (key, text) in [(MARKER.to_owned(), MARKER_TEXT.to_owned())].into_iter().chain(slots) {
             if store.get(&key).await?.is_none() {
                 store.put(&key, text.into_bytes()).await?;

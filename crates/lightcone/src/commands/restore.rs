@@ -111,7 +111,7 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     let (store, timelines) = super::archive::open(options.from.as_deref(), &archive, providers).await?;
     let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
     let (cluster, timeline) = (options.source_cluster.as_deref(), options.source_timeline.as_deref());
-    let shard = node.shard.founds.unwrap_or(Shard::WHOLE);
+    let shard = node.shard.founds.clone().unwrap_or_else(Shard::whole);
     let wanted = Wanted { cluster, region, timeline, shard, before_ms: options.to_time };
     let url = store.url().to_owned();
     let plan = Plan::make(store.clone(), &timelines, &wanted).await?;
@@ -184,7 +184,7 @@ async fn restore(
         edition,
         placement_version,
         awaited: &awaited,
-        is_shard: node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE),
+        is_shard: node.shard.founds.as_ref().is_some_and(|shard| *shard != Shard::whole()),
         begins_cluster: begins_cluster(node, options, latest)?,
     };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;

@@ -15,7 +15,7 @@ fn shard(nodes: u16) -> Catalogue {
     };
     apply(&mut catalogue, 10, genesis((1..=nodes).map(zoned).collect())).expect("valid nodes");
     let level = Change::Level { level: Level::CONSENSUS.0, nodes: (1..=nodes).map(NodeId).collect() };
-    for change in [level, Change::Shard(ShardChange::Enable(Shard::WHOLE))] {
+    for change in [level, Change::Shard(ShardChange::Enable(Shard::whole()))] {
         apply(&mut catalogue, 11, change).expect("a valid change");
     }
     catalogue
@@ -139,7 +139,7 @@ fn shards_that_split_without_hearing_of_each_other_choose_different_numbers() {
     }
     let shards: Vec<Shard> = shards.iter().filter_map(Catalogue::shard).collect();
     assert_eq!(shards.iter().map(|shard| shard.number).collect::<BTreeSet<_>>(), (0..8).collect());
-    assert!(shards.windows(2).all(|pair| pair[0].slots.last() + 1 == pair[1].slots.first()));
+    assert!(shards.windows(2).all(|pair| pair[0].slots.ranges()[0].last() + 1 == pair[1].slots.ranges()[0].first()));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! The node may have many names and ports, so the map has the address at which the asking client has reached it.
 
 use lc_core::Slot;
-use lc_policy::SlotRange;
+use lc_policy::SlotSet;
 
 use crate::arguments::Args;
 use crate::commands::subcommand::{Subcommands, help};
@@ -69,7 +69,7 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
     let id = node_id(session, host)?;
     let owners = || owners(session, host, &id);
     match sub.lower().as_str() {
-        "slots" => Ok(Reply::Array(owners()?.iter().map(slots).collect())),
+        "slots" => Ok(Reply::Array(owners()?.iter().flat_map(slots).collect())),
         "shards" => Ok(Reply::Array(owners()?.iter().map(shard).collect())),
         "nodes" => Ok(Reply::Text(owners()?.iter().map(|owner| line(owner, &id)).collect())),
         "info" => Ok(info(own_slots(host), &host.other_shards())),
@@ -80,9 +80,9 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
     }
 }
 
-fn own_slots(host: &dyn Host) -> Option<SlotRange> {
+fn own_slots(host: &dyn Host) -> Option<SlotSet> {
     match host.ownership() {
-        Ownership::Unsharded => Some(SlotRange::ALL),
+        Ownership::Unsharded => Some(SlotSet::all()),
         Ownership::Starting => None,
         Ownership::Shard(shard) => Some(shard.slots),
     }
@@ -99,15 +99,16 @@ fn owners(session: &Session, host: &dyn Host, id: &str) -> Result<Vec<SlotOwner>
     let name = session.server_name.as_deref().map_or(ip, str::to_owned);
     let mut owners = host.other_shards();
     owners.push(SlotOwner { slots, id: id.to_owned(), host: name, port, is_up: true });
-    owners.sort_by_key(|owner| owner.slots);
+    owners.sort_by_key(|owner| owner.slots.first());
     Ok(owners)
 }
 
-/// One range of slots, and the node that has it.
-fn slots(owner: &SlotOwner) -> Reply {
+/// Each range of a shard, with its node.
+fn slots(owner: &SlotOwner) -> Vec<Reply> {
     // The map is for further names of the node.
     let node = vec![Reply::bulk(&owner.host), int(owner.port), Reply::bulk(&owner.id), Reply::Map(Vec::new())];
-    Reply::Array(vec![int(owner.slots.first()), int(owner.slots.last()), Reply::Array(node)])
+    let ranges = owner.slots.ranges().iter();
+    ranges.map(|it| Reply::Array(vec![int(it.first()), int(it.last()), Reply::Array(node.clone())])).collect()
 }
 
 fn shard(owner: &SlotOwner) -> Reply {
@@ -120,7 +121,7 @@ fn shard(owner: &SlotOwner) -> Reply {
         ("replication-offset", Reply::Int(0)),
         ("health", Reply::bulk(if owner.is_up { "online" } else { "failed" })),
     ]);
-    let slots = Reply::Array(vec![int(owner.slots.first()), int(owner.slots.last())]);
+    let slots = Reply::Array(owner.slots.ranges().iter().flat_map(|it| [int(it.first()), int(it.last())]).collect());
     Reply::fields([("slots", slots), ("nodes", Reply::Array(vec![node]))])
 }
 
@@ -133,10 +134,11 @@ fn line(owner: &SlotOwner, own_id: &str) -> String {
         true => ("master", "connected"),
         false => ("master,fail", "disconnected"),
     };
-    format!("{id} {host}:{port}@0 {flags} - 0 0 1 {link} {slots}\n")
+    let slots: String = slots.ranges().iter().map(|range| format!(" {range}")).collect();
+    format!("{id} {host}:{port}@0 {flags} - 0 0 1 {link}{slots}\n")
 }
 
-fn info(own: Option<SlotRange>, others: &[SlotOwner]) -> Reply {
+fn info(own: Option<SlotSet>, others: &[SlotOwner]) -> Reply {
     let count = |is_up| others.iter().filter(|it| it.is_up == is_up).map(|it| u32::from(it.slots.count())).sum::<u32>();
     let (ok, failed) = (count(true) + own.map_or(0, |slots| u32::from(slots.count())), count(false));
     // Clients refuse to start while the state is `fail`, although the other shards would serve them.

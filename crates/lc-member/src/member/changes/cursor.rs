@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, VersionVector};
-use lc_policy::{Shard, SlotRange, Table, sql_database};
+use lc_policy::{Shard, SlotSet, Table, sql_database};
 
 use super::progress::Progress;
 use super::{FeedError, notices, shard_of};
@@ -121,7 +121,7 @@ impl Cursor {
         reader.version(if has_progress { WITH_PROGRESS } else { WITHOUT_PROGRESS }, "cursor version")?;
         let table = String::from_utf8_lossy(&reader.bytes(TEXT_BYTES_MAX, "table")?).into_owned();
         let number = reader.bounded(u64::from(u16::MAX), "shard")? as u16;
-        let slots = String::from_utf8_lossy(&reader.bytes(TEXT_BYTES_MAX, "slots")?).parse::<SlotRange>();
+        let slots = String::from_utf8_lossy(&reader.bytes(SlotSet::TEXT_BYTES_MAX, "slots")?).parse::<SlotSet>();
         let shard = Shard { number, slots: slots.map_err(|_| Malformed::OutOfBounds("slots"))? };
         let definition = reader.bounded(u64::from(u32::MAX), "definition")? as u32;
         let placement = reader.varint("placement version")?;
@@ -168,7 +168,7 @@ mod tests {
     fn the_bytes_of_version_1_stay_readable_and_no_part_of_them_is_a_cursor() {
         let cursor = Cursor {
             table: "users".to_owned(),
-            shard: Shard::WHOLE,
+            shard: Shard::whole(),
             definition: 7,
             placement: 3,
             discards: [(0, 1)].into(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lc_policy::{Placement, SlotRange, Table, Writers};
+use lc_policy::{Placement, Table, Writers};
 use lc_route::Health;
 
 use crate::Node;
@@ -39,7 +39,7 @@ impl Node {
     }
 
     fn lines_for_edges(&self) -> Vec<String> {
-        let is_sharded = self.shard().is_some_and(|shard| shard.slots != SlotRange::ALL);
+        let is_sharded = self.shard().is_some_and(|shard| !shard.slots.is_all());
         let mut lines = vec![
             format!("format_level:{}", self.tables().level().0),
             format!("sharded:{}", u8::from(is_sharded)),

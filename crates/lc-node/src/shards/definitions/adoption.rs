@@ -13,14 +13,13 @@ use lc_core::Level;
 use super::{Definitions, FETCH_MAX, RETRY_PAUSE};
 use crate::Node;
 use crate::admin::Refusal;
-use crate::shards::SlotRange;
 use crate::shards::requests::Request;
 
 /// Makes one attempt, if this node leads a shard 0 that has yet to adopt. If the future is dropped, the next call
 /// completes the adoption.
 pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
     let catalogue = node.control_plane.catalogue();
-    let was_founded = node.config.shard.founds.is_some_and(|shard| shard.slots != SlotRange::ALL);
+    let was_founded = node.config.shard.founds.as_ref().is_some_and(|shard| !shard.slots.is_all());
     let is_due = (was_founded || catalogue.awaits_definitions())
         && catalogue.shard().is_some_and(|shard| shard.number == 0)
         && catalogue.copied().is_none()

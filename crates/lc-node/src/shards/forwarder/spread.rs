@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_core::Slot;
 use lc_db::{Combine, Divided, Error, Reply, Scan, Words};
-use lc_policy::SlotRange;
+use lc_policy::SlotSet;
 
 use super::{Forwarder, SEARCH_MAX, Target};
 use crate::shards::command_frames::{Call, Caller};
@@ -52,24 +51,25 @@ impl Forwarder {
         if let Some(why) = self.node.missing_shard().filter(|_| writes) {
             return Err(Error::Unavailable(format!("{why}; the command was not executed")));
         }
-        let (mut done, mut replies) = (Vec::<SlotRange>::new(), Vec::new());
+        let (mut done, mut replies) = (SlotSet::default(), Vec::new());
         loop {
-            let mut round: Vec<(u16, SlotRange)> = Vec::new();
+            let mut round: Vec<(u16, SlotSet)> = Vec::new();
             for (number, shard) in &self.node.shards.map.read().shards {
-                if !done.iter().chain(round.iter().map(|(_, slots)| slots)).any(|it| it.overlaps(shard.slots)) {
-                    round.push((*number, shard.slots));
+                if !done.overlaps(&shard.slots) && !round.iter().any(|(_, slots)| slots.overlaps(&shard.slots)) {
+                    round.push((*number, shard.slots.clone()));
                 }
             }
-            round.iter().for_each(|(shard, slots)| self.push_part(*shard, caller, words.clone(), Some(*slots), writes));
+            round
+                .iter()
+                .for_each(|(shard, slots)| self.push_part(*shard, caller, words.clone(), Some(slots.clone()), writes));
             for (_, slots) in round {
                 let reply = self.next_reply().await;
                 if !matches!(reply, Reply::Error(Error::Moved(_))) {
-                    done.push(slots);
+                    done = done.union(&slots);
                     replies.push(reply);
                 }
             }
-            let is_open = |slot: &u16| *slot < Slot::COUNT && !done.iter().any(|slots| slots.contains(*slot));
-            let Some(slot) = done.iter().map(|slots| slots.last() + 1).chain([0]).find(is_open) else { break };
+            let Some(slot) = done.complement().first() else { break };
             if let Err(error) = self.wait_until(deadline, slot).await {
                 replies.push(Reply::Error(error));
                 break;
@@ -84,18 +84,20 @@ impl Forwarder {
         let deadline = self.node.now() + SEARCH_MAX;
         loop {
             let owner = self.node.shards.map.read().owner(scan.slot);
-            if let Some((shard, slots)) = owner {
+            if let Some((shard, slots)) = owner
+                && let Some(range) = slots.range_of(scan.slot)
+            {
                 self.push_part(shard, caller, scan.words.clone(), Some(slots), false);
                 match self.next_reply().await {
                     Reply::Error(Error::Moved(_)) => {}
-                    reply => return Ok(scan.page(reply, slots)),
+                    reply => return Ok(scan.page(reply, range)),
                 }
             }
             self.wait_until(deadline, scan.slot).await?;
         }
     }
 
-    fn push_part(&mut self, shard: u16, caller: &Arc<Caller>, words: Words, slots: Option<SlotRange>, writes: bool) {
+    fn push_part(&mut self, shard: u16, caller: &Arc<Caller>, words: Words, slots: Option<SlotSet>, writes: bool) {
         let call = Call { caller: caller.clone(), slots, commands: vec![words], ..Call::default() };
         self.push(Target::Shard(shard), call, writes);
     }

@@ -76,7 +76,7 @@ impl Upstream {
                     call.encode(out);
                 } else {
                     commands.extend_from_slice(&call.commands);
-                    Call { commands, caller: call.caller.clone(), ..*call }.encode(out);
+                    Call { commands, caller: call.caller.clone(), slots: call.slots.clone(), ..*call }.encode(out);
                 }
             }
         });

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lc_core::Slot;
-use lc_node::SlotRange;
+use lc_node::SlotSet;
 use serde::Serialize;
 
 use crate::output::utc::utc;
@@ -18,7 +17,7 @@ pub struct Period {
 }
 
 /// The periods in which some of the timelines together have every slot once.
-pub fn covered_periods(timelines: &[(SlotRange, Period)]) -> Vec<Period> {
+pub fn covered_periods(timelines: &[(SlotSet, Period)]) -> Vec<Period> {
     let changes = timelines.iter().flat_map(|(_, period)| [period.start_ms, period.end_ms + 1]);
     let changes = Vec::from_iter(changes.collect::<BTreeSet<u64>>());
     let mut periods: Vec<Period> = Vec::new();
@@ -31,16 +30,15 @@ pub fn covered_periods(timelines: &[(SlotRange, Period)]) -> Vec<Period> {
     periods
 }
 
-fn is_covered(timelines: &[(SlotRange, Period)], ms: u64) -> bool {
+fn is_covered(timelines: &[(SlotSet, Period)], ms: u64) -> bool {
     let present = timelines.iter().filter(|(_, period)| (period.start_ms..=period.end_ms).contains(&ms));
-    // The slots at which a range may begin, because earlier ranges have all lower slots.
-    let mut starts = BTreeSet::from([0]);
-    for slots in present.map(|(slots, _)| *slots).collect::<BTreeSet<_>>() {
-        if starts.contains(&slots.first()) {
-            starts.insert(slots.last() + 1);
-        }
+    // The sets that can be formed from timelines without common slots, adding the lowest missing slot each time.
+    let mut unions = BTreeSet::from([SlotSet::default()]);
+    for slots in present.map(|(slots, _)| slots).collect::<BTreeSet<_>>() {
+        let fitting = unions.iter().filter(|it| it.complement().first() == slots.first() && !it.overlaps(slots));
+        unions.extend(Vec::from_iter(fitting.map(|it| it.union(slots))));
     }
-    starts.contains(&Slot::COUNT)
+    unions.contains(&SlotSet::all())
 }
 
 /// One line for each period.

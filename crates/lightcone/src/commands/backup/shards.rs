@@ -24,7 +24,7 @@ pub(super) async fn take_all(mut options: BackupOptions) -> Result<(), Error> {
     for shard in &shards {
         let name = format!("{PREFIX}{}", shard.number);
         (options.to, options.keys) = (to.join(&name), keys.as_ref().map(|keys| keys.join(&name)));
-        (options.endpoint.shard, options.of_shard) = (Some(shard.number), Some(*shard));
+        (options.endpoint.shard, options.of_shard) = (Some(shard.number), Some(shard.clone()));
         let result = take_next(&options).await?;
         if options.endpoint.json {
             results.push(result.trim_end().to_owned());
@@ -46,7 +46,7 @@ async fn shards_of(node: &NodeEndpoint, only: Option<u16>) -> Result<Vec<Shard>,
     let listed = body.parse::<Shards>()?.shards.into_iter();
     let mut shards: Vec<Shard> =
         listed.filter_map(|it| Some(Shard { number: it.shard, slots: it.slots.parse().ok()? })).collect();
-    if shards.is_empty() || shards == [Shard::WHOLE] {
+    if shards.is_empty() || shards == [Shard::whole()] {
         return Ok(Vec::new());
     }
     let slots: usize = shards.iter().map(|shard| usize::from(shard.slots.count())).sum();
@@ -83,13 +83,13 @@ pub fn check_is_of_one_shard(from: &Path) -> Result<(), Error> {
 
 /// Refuses to restore a shard's backup to a node that would claim other slots than the backup has.
 pub fn check_target(manifest: &Manifest, node: &lc_node::Config) -> Result<(), Error> {
-    match manifest.shard {
-        Some(shard) if node.shard.founds != Some(shard) => Err(Error::Usage(format!(
+    match &manifest.shard {
+        Some(shard) if node.shard.founds.as_ref() != Some(shard) => Err(Error::Usage(format!(
             "this is the backup of one shard; add a section [shard] with number = {}, slots = \"{}\" and seeds to the \
              node's configuration",
             shard.number, shard.slots
         ))),
-        None if node.shard.founds.is_some_and(|shard| shard != Shard::WHOLE) => Err(Error::Usage(
+        None if node.shard.founds.as_ref().is_some_and(|shard| *shard != Shard::whole()) => Err(Error::Usage(
             "this backup has all slots, and the node is configured as one of several shards; remove the section [shard]"
                 .to_owned(),
         )),

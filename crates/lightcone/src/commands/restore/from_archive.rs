@@ -51,7 +51,7 @@ impl Plan {
         };
         let at_time = at_time.ok_or_else(|| Error::Asked("the archive was pruned meanwhile; retry".to_owned()))?;
         let (header, _) = store.read::<SegmentHeader>(&found.timeline.segment_key(segments[at_time])).await?;
-        if header.continuity.shard != found.timeline.shard.map(|folder| folder.shard) {
+        if header.continuity.shard != found.timeline.shard.clone().map(|folder| folder.shard) {
             let (url, folder) = (store.url(), found.timeline.shard_folder());
             return Err(Error::Usage(format!("{url}/{folder}/slots is corrupt: its timelines have other slots")));
         }

@@ -90,7 +90,7 @@ pub async fn of_shard(store: &Store, timelines: &[Timeline], choice: &Choice) ->
     let own = &choice.found.timeline;
     let is_of_shard = |other: &&Timeline| {
         let is_own_node = (&other.region, other.node) == (&own.region, own.node);
-        (&other.cluster, other.shard) == (&own.cluster, own.shard) && (is_own_node || !choice.is_folder_shared)
+        (&other.cluster, &other.shard) == (&own.cluster, &own.shard) && (is_own_node || !choice.is_folder_shared)
     };
     newest(store, timelines.iter().filter(is_of_shard).collect(), &own.region).await
 }

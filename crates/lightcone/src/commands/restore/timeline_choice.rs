@@ -60,7 +60,7 @@ pub async fn choose(store: &Store, timelines: &[Timeline], wanted: &Wanted<'_>) 
     }
     let chosen = best(store.url(), &all, wanted)?;
     let of_cluster = || all.iter().filter(|it| it.found.timeline.cluster == chosen.found.timeline.cluster);
-    let is_other_half = |it: &Candidate| it.slots.is_unnamed_half() && it.slots.fit(wanted.shard) == Fit::No;
+    let is_other_half = |it: &Candidate| it.slots.is_unnamed_half() && it.slots.fit(&wanted.shard) == Fit::No;
     Ok(Choice {
         found: chosen.found.clone(),
         cluster_until_ms: of_cluster().map(|it| it.found.last.until_ms).max().unwrap_or(0),
@@ -102,7 +102,7 @@ fn best<'a>(url: &str, all: &'a [Candidate], wanted: &Wanted<'_>) -> Result<&'a 
     // The operator's word overrides a sample, but not a record.
     let fit = |it: &Candidate| match it.slots {
         Slots::Sampled { .. } if wanted.timeline.is_some() => Fit::Yes,
-        _ => it.slots.fit(wanted.shard),
+        _ => it.slots.fit(&wanted.shard),
     };
     let (fitting, others): (Vec<&Candidate>, Vec<&Candidate>) = allowed.partition(|it| fit(it) != Fit::No);
     let at_time = |list: &[&'a Candidate]| -> Vec<&'a Candidate> {
@@ -122,7 +122,7 @@ fn best<'a>(url: &str, all: &'a [Candidate], wanted: &Wanted<'_>) -> Result<&'a 
         let Restorable { timeline: its, last: end, .. } = &other.found;
         let follows =
             its.cluster == timeline.cluster && its.began_ms > timeline.began_ms && end.until_ms > last.until_ms;
-        wanted.before_ms.is_none() && follows && other.slots.overlaps(wanted.shard.slots)
+        wanted.before_ms.is_none() && follows && other.slots.overlaps(&wanted.shard.slots)
     };
     let later: Vec<&Candidate> = others.into_iter().filter(is_later).collect();
     if !later.is_empty() {
@@ -144,7 +144,7 @@ fn outside(url: &str, fitting: &[&Candidate], wanted: &Wanted<'_>) -> Error {
     let (ranges, region) = (listed(fitting.iter().map(range)), wanted.region);
     Error::Usage(match wanted.before_ms.filter(|_| !fitting.is_empty()) {
         Some(ms) => format!("{} UTC is outside the archive of {region}, which covers {ranges}", utc(ms)),
-        None => format!("{url} has no complete snapshot of {region} with {}", Slots::Recorded(wanted.shard)),
+        None => format!("{url} has no complete snapshot of {region} with {}", Slots::Recorded(wanted.shard.clone())),
     })
 }
 
@@ -156,7 +156,7 @@ fn other_slots(url: &str, found: &[&Candidate], wanted: &Wanted<'_>) -> Error {
         "nothing was restored, because this node is configured for {}, and {url} has other slots at that time:{}\n\
          restore each shard to its own nodes, whose section [shard] has its number and slots, or pass a --to-time at \
          which the shards were different{of_sample}",
-        Slots::Recorded(wanted.shard),
+        Slots::Recorded(wanted.shard.clone()),
         found.iter().map(line).collect::<String>()
     ))
 }
@@ -173,7 +173,7 @@ mod tests {
     use crate::archive::listing::{Restorable, Segment, Snapshot, Timeline};
 
     const ALL: Wanted<'static> =
-        Wanted { cluster: None, region: "oslo", timeline: None, shard: Shard::WHOLE, before_ms: None };
+        Wanted { cluster: None, region: "oslo", timeline: None, shard: Shard::whole(), before_ms: None };
 
     fn found(cluster: &str, node: u16, from_ms: u64, until_ms: u64) -> Candidate {
         let (cluster, region) = (cluster.to_owned(), "oslo".to_owned());
@@ -182,7 +182,7 @@ mod tests {
             snapshots: vec![Snapshot { from_ms, first_segment: 1 }],
             last: Segment { number: 9, until_ms },
         };
-        Candidate { found, slots: Slots::Recorded(Shard::WHOLE) }
+        Candidate { found, slots: Slots::Recorded(Shard::whole()) }
     }
 
     fn chosen(all: &[Candidate], wanted: &Wanted<'_>) -> Result<(u16, u64), String> {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use lc_node::archive::{Definitions, slot_of_row};
 use lc_node::backup::{Item, items};
-use lc_node::{Shard, SlotRange};
+use lc_node::{Shard, SlotSet};
 
 use crate::Error;
 use crate::archive::listing::Restorable;
@@ -41,7 +41,7 @@ impl Slots {
     /// The slots that the timeline's folder names.
     pub fn listed(found: &Restorable) -> Slots {
         let unknown = Slots::Sampled { is_split: false, sample: BTreeSet::new() };
-        found.timeline.shard.map_or(unknown, |folder| Slots::Recorded(folder.shard))
+        found.timeline.shard.clone().map_or(unknown, |folder| Slots::Recorded(folder.shard))
     }
 
     /// Reads the timeline's objects if its folder names no slots. A corrupt object tells nothing, and fails a restore
@@ -57,23 +57,23 @@ impl Slots {
     }
 
     /// Compares these slots with those of a node.
-    pub fn fit(&self, wanted: Shard) -> Fit {
+    pub fn fit(&self, wanted: &Shard) -> Fit {
         match self {
-            Slots::Recorded(shard) if *shard == wanted => Fit::Yes,
+            Slots::Recorded(shard) if shard == wanted => Fit::Yes,
             Slots::Recorded(_) => Fit::No,
-            Slots::Sampled { is_split: true, .. } if wanted.slots == SlotRange::ALL => Fit::No,
+            Slots::Sampled { is_split: true, .. } if wanted.slots.is_all() => Fit::No,
             Slots::Sampled { sample, .. } if sample.iter().any(|slot| !wanted.slots.contains(*slot)) => Fit::No,
-            Slots::Sampled { sample, .. } if is_too_narrow(sample, wanted.slots) => Fit::No,
+            Slots::Sampled { sample, .. } if is_too_narrow(sample, &wanted.slots) => Fit::No,
             Slots::Sampled { sample, .. } if sample.len() >= SAMPLE_MIN => Fit::Yes,
             Slots::Sampled { .. } => Fit::Maybe,
         }
     }
 
     /// Whether the timeline is known to have some of these slots.
-    pub fn overlaps(&self, slots: SlotRange) -> bool {
+    pub fn overlaps(&self, slots: &SlotSet) -> bool {
         match self {
             Slots::Recorded(shard) => shard.slots.overlaps(slots),
-            Slots::Sampled { sample, .. } => slots == SlotRange::ALL || sample.iter().any(|slot| slots.contains(*slot)),
+            Slots::Sampled { sample, .. } => slots.is_all() || sample.iter().any(|slot| slots.contains(*slot)),
         }
     }
 
@@ -86,7 +86,7 @@ impl Slots {
 impl fmt::Display for Slots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Slots::Recorded(shard) if *shard == Shard::WHOLE => write!(f, "all slots"),
+            Slots::Recorded(shard) if *shard == Shard::whole() => write!(f, "all slots"),
             Slots::Recorded(shard) => write!(f, "number = {}, slots = \"{}\"", shard.number, shard.slots),
             Slots::Sampled { sample, .. } => match sample.first().zip(sample.last()) {
                 Some((first, last)) => write!(f, "an unnamed shard with keys in slots {first} to {last}"),
@@ -100,7 +100,7 @@ async fn inspect(store: &Store, Restorable { timeline, snapshots, last }: &Resto
     let (header, _) = store.read::<SegmentHeader>(&timeline.segment_key(*last)).await?;
     let (definitions, _) = store.read::<Definitions>(&timeline.tables_key(header.catalogue_version)).await?;
     if definitions.provenance.is_some() {
-        return Ok(Slots::Recorded(header.continuity.shard.unwrap_or(Shard::WHOLE)));
+        return Ok(Slots::Recorded(header.continuity.shard.clone().unwrap_or_else(Shard::whole)));
     }
     let mut sample = BTreeSet::new();
     if let Some(&snapshot) = snapshots.last() {
@@ -120,7 +120,7 @@ async fn inspect(store: &Store, Restorable { timeline, snapshots, last }: &Resto
 }
 
 /// Whether so many random slots of the range would almost never be so close together.
-fn is_too_narrow(sample: &BTreeSet<u16>, slots: SlotRange) -> bool {
+fn is_too_narrow(sample: &BTreeSet<u16>, slots: &SlotSet) -> bool {
     let Some((first, last)) = sample.first().zip(sample.last()) else { return false };
     let (share, count) = (f64::from(last - first + 1) / f64::from(slots.count()), sample.len() as f64);
     count * share.powf(count - 1.0) < 1e-9
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn a_sample_tells_a_shard_from_its_neighbour_its_parent_and_its_half() {
         let shard = |number, slots: &str| Shard { number, slots: slots.parse().expect("a range") };
-        let shards = [shard(0, "0-8191"), shard(1, "8192-16383"), Shard::WHOLE, shard(0, "0-4095")];
+        let shards = [shard(0, "0-8191"), shard(1, "8192-16383"), Shard::whole(), shard(0, "0-4095")];
         let fits = |is_split, sample: Vec<u16>| {
             let slots = Slots::Sampled { is_split, sample: sample.into_iter().collect() };
             shards.map(|shard| slots.fit(shard))

@@ -217,7 +217,7 @@ fn timeline_of(node: &Node, state: &State) -> Timeline {
     // A restored cluster often has the name and the archive of the old one.
     let cluster = format!("{}.{}", config.cluster, state.cluster_id);
     let generation = state.continuity.split.unwrap_or(0);
-    let shard = state.continuity.shard.map(|shard| ShardFolder { shard, generation });
+    let shard = state.continuity.shard.clone().map(|shard| ShardFolder { shard, generation });
     Timeline { cluster, shard, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
 }
 

@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
-use lc_node::{Shard, ShardConfig, SlotRange};
+use lc_node::{Shard, ShardConfig, SlotSet};
 
 use super::Error;
 use super::reading::Reading;
 
 pub(super) fn shard(section: &Reading<'_>) -> Result<ShardConfig, Error> {
-    let slots = section.text_if_any("slots")?.map(|text| text.parse::<SlotRange>());
+    let slots = section.text_if_any("slots")?.map(|text| text.parse::<SlotSet>());
     let slots = slots.transpose().map_err(|why| section.together("slots", why))?;
     let founds = match (section.whole_if_any("number")?, slots) {
         (Some(number), Some(slots)) => Some(Shard { number: number as u16, slots }),
@@ -20,7 +20,7 @@ pub(super) fn shard(section: &Reading<'_>) -> Result<ShardConfig, Error> {
     let seeds = section.text_if_any("seeds")?;
     let seeds: Vec<_> = seeds.iter().flat_map(|list| list.split(',')).map(seed).collect::<Result<_, _>>()?;
     match founds {
-        Some(shard) if (shard.number == 0) != (shard.slots.first() == 0) => {
+        Some(shard) if (shard.number == 0) != shard.slots.contains(0) => {
             Err(section.together("slots", "shard 0 must begin at slot 0, and no other shard may"))
         }
         Some(shard) if shard.number != 0 && seeds.is_empty() => {

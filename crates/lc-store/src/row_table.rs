@@ -367,6 +367,13 @@ impl<S: Store + ?Sized> RowTable<S> {
         self.unreadable = unreadable;
     }
 
+    /// The keys of the unflushed rows and tombstones within a gap of the store.
+    pub fn unflushed_in<'a>(&'a self, gap: &'a Gap) -> impl Iterator<Item = &'a [u8]> {
+        let (from, to) = (&*gap.from, gap.to.as_deref());
+        let layers = self.sealed.iter().map(Arc::as_ref).chain([&self.active]).filter(move |_| is_span(from, to));
+        layers.flat_map(move |layer| layer.range(from, to, false)).map(|slot| slot.row.key())
+    }
+
     /// Takes the outcome of a flush that [has met corruption](FlushDone::has_met_corruption). The next flush includes
     /// its changes, and work with the store may begin before that.
     pub fn abandon_flush(&mut self, done: FlushDone) -> Flushed {

@@ -347,6 +347,28 @@ fn entries_that_come_for_what_is_lost_are_taken_and_are_in_effect_once_it_is_rep
 }
 
 #[test]
+fn collections_that_were_not_flushed_yet_survive_the_rebuild() {
+    let mut scene = Scene::new(2);
+    let write = |scene: &mut Scene, first: u32| {
+        for number in (first..KEYS).step_by(2) {
+            let (key, value) = (key(number), value(number));
+            scene.write(1, &mut |txn| txn.put_element(&key, lc_crdt::Kind::Hash, b"f", &value).map(drop)).unwrap();
+        }
+    };
+    write(&mut scene, 0);
+    scene.settle();
+    scene.flush_all();
+    scene.stop(1);
+    scene.corrupt(1, &[0.3]);
+    scene.start(1);
+    write(&mut scene, 1);
+    assert!((0..KEYS).any(|number| scene.ask(1, &[b"HGET", &key(number), b"f"]).is_err()));
+    scene.settle();
+    assert_eq!(scene.member(1).snapshot().counters.rebuilds, 1);
+    assert_eq!(scene.rows(1), scene.rows(2));
+}
+
+#[test]
 fn a_flush_of_all_records_survives_corruption() {
     let mut scene = Scene::with_records(2);
     scene.stop(1);

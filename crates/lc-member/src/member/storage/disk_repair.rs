@@ -23,7 +23,7 @@ use lc_store::{Gap, Store};
 use parking_lot::Mutex;
 
 use super::map_lengths::MapLengths;
-use super::missing::{Missing, element_span};
+use super::missing::{Missing, element_span, span_lost_with};
 use super::records::{Records, Standing};
 use super::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_opening, rebuild};
 use crate::ledger::Ledger;
@@ -85,12 +85,25 @@ enum Stage {
 enum Outcome {
     Looked(Result<Lost, lc_store::Error>),
     Rebuilt(Result<Sums, lc_store::Error>),
-    /// The store was not rebuilt, because the flush has put the rows of further maps into the gaps.
-    Unlisted(Missing),
     Dropped(Result<(), lc_store::Error>),
 }
 
 impl DiskRepair {
+    /// The rebuild skips the gaps, so it would also drop the rows that the next flush writes into them.
+    pub(super) fn list_unflushed_rows(&self, records: &mut Records) {
+        if !matches!(self.stage, Stage::Flush | Stage::Flushing | Stage::Rebuild) {
+            return;
+        }
+        let mut spans = Vec::new();
+        for gap in &self.lost.gaps {
+            let unlisted = records.table.unflushed_in(gap).filter(|row| !records.missing.has_row(row));
+            spans.extend(unlisted.filter_map(|row| span_lost_with(row, gap)));
+        }
+        if !spans.is_empty() {
+            records.miss(spans);
+        }
+    }
+
     /// Starts from the damage that opening the store found. Keys that may lack rows are missing from now on.
     pub(crate) fn open(records: &mut Records) -> Result<DiskRepair, lc_store::Error> {
         let store = records.table.store().clone();
@@ -202,14 +215,6 @@ pub(crate) fn clear_marks_all_missing(records: &Records, ranges: &Ranges) -> boo
 fn deleted_partial_map<'a>(records: &Records, op: &'a Op) -> Option<&'a [u8]> {
     let (Op::Delete { key, .. } | Op::RemoveSpan { key, .. }) = op else { return None };
     (!records.missing.has_whole(key)).then_some(key.as_ref())
-}
-
-/// The scan has seen only the maps that were flushed before it, so this checks the gaps again.
-fn rebuild_if_listed(store: &dyn Store, plan: &Plan) -> Outcome {
-    match Missing::of(store, &plan.lost.gaps) {
-        Ok(lost) if !plan.missing.has_elements_of(&lost) => Outcome::Unlisted(lost),
-        lost => Outcome::Rebuilt(lost.and_then(|_| rebuild(store, plan))),
-    }
 }
 
 impl Member {
@@ -327,7 +332,7 @@ impl Member {
                     notes: (repair.lost.own && self.knows_own_notes()).then(|| self.own_notes()),
                 };
                 let bytes = usize::try_from(self.records.table.store().approximate_bytes()).unwrap_or(usize::MAX);
-                let work = move |store: &dyn Store| *outcome.lock() = Some(rebuild_if_listed(store, &plan));
+                let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Rebuilt(rebuild(store, &plan)));
                 let job = self.records.table.begin_work(bytes, Box::new(work))?;
                 self.upkeep.disk_repair.stage = Stage::Rebuilding;
                 Some(job)
@@ -351,10 +356,6 @@ impl Member {
             (Stage::Looking, _) => self.retry_disk_repair(Stage::Look, None),
             (Stage::Flushing, _) => self.upkeep.disk_repair.stage = Stage::Rebuild,
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Ok(sums)))) => return self.rebuilt(&sums),
-            (Stage::Rebuilding, Some(Outcome::Unlisted(lost))) => {
-                self.records.miss(lost.spans().iter().cloned());
-                self.upkeep.disk_repair.stage = Stage::Flush;
-            }
             // More rows have become unreadable since the scan.
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Corrupt { .. })))) => {
                 self.retry_disk_repair(Stage::Look, Some(&error));

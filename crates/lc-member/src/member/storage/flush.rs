@@ -47,6 +47,7 @@ impl Member {
         if !(again || wanted) || waits || !again && self.upkeep.remote.has_losses() {
             return None;
         }
+        self.upkeep.disk_repair.list_unflushed_rows(&mut self.records);
         self.store_unguarded();
         let standing = self.standing();
         let job = self.records.table.begin_flush(standing.clone())?;

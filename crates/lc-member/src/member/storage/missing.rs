@@ -104,12 +104,6 @@ impl Missing {
         self.keys().is_none_or(|keys| keys.iter().any(is_of_table))
     }
 
-    /// Whether every range of a map's elements in `other` is missing here too.
-    pub(crate) fn has_elements_of(&self, other: &Missing) -> bool {
-        let is_listed = |span: &Span| self.first_ending_after(&span.from).is_some_and(|own| own.contains_all(span));
-        other.spans.iter().filter(|span| maps::map_of(span).is_some()).all(is_listed)
-    }
-
     /// Whether an op changes something that is missing.
     #[inline]
     pub(crate) fn has_target_of(&self, op: &Op) -> bool {
@@ -212,6 +206,14 @@ impl Missing {
         let mut missing = Missing::default();
         missing.add(spans);
         Ok(missing)
+    }
+}
+
+/// The range that is missing if a row in a gap is dropped.
+pub(super) fn span_lost_with(row: &[u8], gap: &Gap) -> Option<Span> {
+    match maps::element_of_row(row) {
+        Some((key, _)) => Some(maps::span_of_rows(key, &gap.from, gap.to.as_deref())),
+        None => key_of_any(row).map(key_span),
     }
 }
 

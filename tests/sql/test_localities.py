@@ -175,7 +175,11 @@ def test_a_super_region_is_widened_and_dropped_only_by_sql(regional_cluster, reg
     assert policies(regional_cluster, database_name)[IN_EU]["writers"] == f"consensus({EU})"
     regional[US].alter(f'ADD SUPER REGION pair VALUES "{EU}", "{AP}"')
     regional[AP].connect().execute(f"UPDATE users SET crdb_region = '{EU}' WHERE crdb_region = '{AP}'")
-    regional[US].alter(f'ALTER SUPER REGION pair VALUES "{EU}", "{US}"')
+    assert failure(client, f'ALTER DATABASE {database_name} ALTER SUPER REGION pair VALUES "{EU}"') == "2BP01"
+    for change in (f'DROP REGION "{AP}"', f'ADD REGION "{AP}"', f'ALTER SUPER REGION pair VALUES "{EU}", "{US}"'):
+        regional[US].alter(change)
+    placements = [it["placement"] for it in policies(regional_cluster, database_name).values()]
+    assert [AP, EU] in placements, "the partition with the deleted row stays restricted"
     assert value(client, count) == 3 and failure(regional[AP].connect(), count) == "42501"
 
 

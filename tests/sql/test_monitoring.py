@@ -46,6 +46,7 @@ def test_no_session_sees_a_password(database):
     shown = "SELECT array(SELECT query FROM pg_stat_activity UNION SELECT query FROM pg_stat_statements)"
     client.execute(f"CREATE USER eve PASSWORD '{SECRET}'", prepare=True)
     assert ("CREATE USER eve PASSWORD ?",) in observer.execute("SELECT query FROM pg_stat_activity").fetchall()
+    assert ("CREATE USER eve PASSWORD ?",) in client.execute("SELECT statement FROM pg_prepared_statements").fetchall()
     for statement, state in {
         f"ALTER USER nobody ENCRYPTED PASSWORD $${SECRET}$$": "42704",
         f"SELECT 1 / (random() * 0); ALTER ROLE eve PASSWORD E'{SECRET}'": "22012",

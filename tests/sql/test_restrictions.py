@@ -58,7 +58,7 @@ def test_a_lost_region_is_retired_and_its_rows_stay_restricted(start_cluster):
     for number in (2, 3, 4):
         cluster.cli("table", "alter", f"sql@shop:{number}", "--writers", "home", "--ack", "majority", "--failover", "manual")
     cluster.cli("region", "remove", EU)
-    shrink = f'ALTER DATABASE shop ALTER SUPER REGION eu VALUES "{NORTH}", "{CENTRAL}"'
+    shrink = f'ALTER DATABASE shop DROP REGION "{EU}"'
     move = f'ALTER TABLE pay SET LOCALITY REGIONAL BY TABLE IN "{NORTH}"'
     with pytest.raises(psycopg.errors.InsufficientPrivilege, match=f'(?s)"{US}" is outside.*SET PRIMARY REGION'):
         inside.execute(move)
@@ -70,7 +70,6 @@ def test_a_lost_region_is_retired_and_its_rows_stay_restricted(start_cluster):
         assert failure(inside, shrink) == "2BP01"
         inside.execute(step)
     inside.execute(shrink)
-    inside.execute(f'ALTER DATABASE shop DROP REGION "{EU}"')
     inside.execute(f'ALTER DATABASE shop SET PRIMARY REGION "{US}"')
     for table in ("pay", "users"):
         assert (value(inside, f"SELECT count(*) FROM {table}"), failure(outside, f"TABLE {table}")) == (1, "42501")
@@ -105,6 +104,18 @@ def test_restricted_rows_are_not_copied_to_temporary_tables(regional):
         with pytest.raises(psycopg.errors.InsufficientPrivilege, match="cannot write a temporary table"):
             client.execute(statement)
     client.execute("INSERT INTO pay TABLE t")
+
+
+def test_a_misspelled_table_name_does_not_carry_values_outside(regional):
+    (outside := regional[US].connect()).execute(TABLES)
+    regional[US].alter(RESTRICT)
+    client = regional[EU].connect()
+    client.execute("CREATE TEMP TABLE scratch (n int); INSERT INTO scratch VALUES (1)")
+    client.execute("BEGIN; CREATE TABLE new (n serial)")
+    client.execute("WITH old AS (TABLE scratch) INSERT INTO new SELECT n FROM old, pg_namespace, new_n_seq")
+    client.execute("COMMIT")
+    assert failure(client, "INSERT INTO paay VALUES (424242)") == "42P01"
+    assert "424242" not in str(outside.execute("SELECT query FROM pg_stat_activity").fetchall())
 
 
 def test_a_client_that_reads_all_partitions_can_give_a_uuid(regional):

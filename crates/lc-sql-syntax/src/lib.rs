@@ -36,6 +36,8 @@ pub struct Script {
     pub statements: Vec<(Statement, Range<usize>)>,
     /// For each statement, the unqualified names of the relations and CTEs that it reads or writes.
     pub tables: Vec<Vec<String>>,
+    /// The names of all CTEs.
+    pub ctes: Vec<String>,
     /// An estimate of the memory that the statements take.
     pub tree_bytes: usize,
     /// Each identifier that was too long, and what remains of it.

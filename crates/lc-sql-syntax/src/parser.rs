@@ -39,6 +39,7 @@ pub(crate) struct Parser<'a> {
     truncated: Vec<(String, String)>,
     /// These two describe the current statement.
     tables: Vec<String>,
+    ctes: Vec<String>,
     as_of: Option<(AsOf, Pos)>,
 }
 
@@ -66,6 +67,7 @@ impl<'a> Parser<'a> {
             expanded: 0,
             truncated: Vec::new(),
             tables: Vec::new(),
+            ctes: Vec::new(),
             as_of: None,
         };
         let tree = rule(&mut parser)?;
@@ -85,7 +87,8 @@ impl<'a> Parser<'a> {
                 }
             }
         }
-        Ok(Script { statements, tables, truncated: mem::take(&mut self.truncated), tree_bytes: self.budget.tree_bytes })
+        let (ctes, truncated) = (mem::take(&mut self.ctes), mem::take(&mut self.truncated));
+        Ok(Script { statements, tables, ctes, truncated, tree_bytes: self.budget.tree_bytes })
     }
 
     fn consumed_bytes(&self) -> usize {

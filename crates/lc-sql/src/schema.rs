@@ -152,6 +152,10 @@ impl Schema {
     }
 
     /// Looks a name up in its namespace, or along the search path if it has none.
+    pub fn has_relation_named(&self, name: &str) -> bool {
+        self.namespaces().any(|namespace| self.relation_in(namespace.oid, name).is_some())
+    }
+
     pub fn find_relation(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<Relation<'_>> {
         self.search(path, namespace, |namespace| self.relation_in(namespace, name))
     }

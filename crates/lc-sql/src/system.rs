@@ -72,7 +72,7 @@ pub(crate) fn table(namespace: &str, name: &str) -> Option<&'static SystemTable>
     table_named(name).filter(|table| table.namespace == namespace)
 }
 
-fn table_named(name: &str) -> Option<&'static SystemTable> {
+pub(crate) fn table_named(name: &str) -> Option<&'static SystemTable> {
     TABLES.binary_search_by_key(&name, |table| table.name).ok().map(|position| &TABLES[position])
 }
 

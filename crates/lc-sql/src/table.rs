@@ -31,7 +31,7 @@ use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, Snapshot, 
 use lc_sql_types::{Result, bail};
 
 pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable};
-pub(crate) use build::{build_index, has_label, has_rows, rewrite, validate_constraint, validate_not_null};
+pub(crate) use build::{build_index, has_label, rewrite, validate_constraint, validate_not_null};
 pub(crate) use checks::{Deferred, DeferredMark, check_deferred, set_constraints};
 pub(crate) use children::child_partitions;
 pub(crate) use foreign_key::can_refer;

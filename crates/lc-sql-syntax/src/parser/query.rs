@@ -52,6 +52,7 @@ impl Parser<'_> {
             let materialized = p.expect("as")?.choose(&[("materialized", true), ("not materialized", false)]);
             let statement = p.parens(Self::preparable)?;
             p.refuse("WITH ...", &["search", "cycle"])?;
+            p.ctes.push(name.name.clone());
             Ok(Cte { name, columns, materialized, statement })
         })?;
         Ok(With { recursive, ctes })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_types::{Result, bail};
+use lc_sql_types::Result;
 
 use super::writes::NewStorage;
 use super::{Isolation, Scan, Snapshot, Transaction};
@@ -94,12 +94,7 @@ impl Transaction {
         if !others.is_empty() || followed.is_some_and(|(partition, _)| partition != anchor) {
             self.confirm()?;
             let silent = self.commit_anchored(anchor, &changes, if is_ddl { others } else { written - anchor })?;
-            if !(silent & written).is_empty() {
-                let why =
-                    "the transaction was committed, but one of its regions has not confirmed that it has the changes";
-                bail!(TRANSACTION_RESOLUTION_UNKNOWN, "{why}");
-            }
-            return Ok(());
+            return super::two_phase::require_confirmed(silent & written);
         } else if is_ddl || self.isolation() != Isolation::ReadCommitted {
             return self.access(|storage| primary.write(storage, Write::Commit(&changes)));
         }
@@ -164,10 +159,7 @@ impl Transaction {
             let writes = self.buffer.borrow_mut().take_all();
             self.write_early(self.home(), Write::Commit(&writes.changes())).map(|()| record.last)
         };
-        let outcome = fence();
-        if let Ok(Some(_)) = outcome {
-            self.finish_for_predecessor();
-        }
+        let outcome = fence().and_then(|last| last.map(|it| self.finish_for_predecessor().map(|()| it)).transpose());
         self.rollback();
         outcome
     }

@@ -120,7 +120,7 @@ impl Transaction {
     }
 
     /// Rule 5 for a commit whose coordinator has failed: the primaries that may not have it apply what this node has.
-    pub(super) fn finish_for_predecessor(&self) {
+    pub(super) fn finish_for_predecessor(&self) -> Result<()> {
         let is_empty = |partition| self.count(StorageId::PREPARED.in_partition(partition)) == Ok(0);
         // A removal counts once it is committed. The session cannot have written a partition that it may not read.
         let has_records = |&partition: &Partition| {
@@ -128,8 +128,8 @@ impl Transaction {
             self.place(partition).is_ok_and(|place| place.is_readable)
                 && !(is_empty(partition) && is_settled() && is_empty(partition))
         };
-        let others = (self.partitions().unwrap_or_default() - self.home()).iter().filter(has_records).collect();
-        self.finish_all(others, &Bytes::new(), others);
+        let others = (self.partitions()? - self.home()).iter().filter(has_records).collect();
+        require_confirmed(self.finish_all(others, &Bytes::new(), others))
     }
 
     fn await_finish(&self, partition: Partition, is_local: bool) -> Result<(), Fault> {
@@ -205,6 +205,15 @@ impl Transaction {
         }
         Ok(is_free)
     }
+}
+
+/// A strong read in a `silent` partition could still miss the commit, so the client must not be told of a success.
+pub(super) fn require_confirmed(silent: Partitions) -> Result<()> {
+    if !silent.is_empty() {
+        let why = "the transaction was committed, but one of its regions has not confirmed that it has the changes";
+        bail!(TRANSACTION_RESOLUTION_UNKNOWN, "{why}");
+    }
+    Ok(())
 }
 
 /// The anchor of an attempt, and the lock that its coordinator holds there.

@@ -9,7 +9,6 @@ use super::{locality, lookup, region_schema, skip_missing};
 use crate::context::Context;
 use crate::schema::{Header, REGIONS, Region, Regions, SuperRegion, Survival, ZoneConfig};
 use crate::session::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
-use crate::table::has_rows;
 
 /// With this many regions or zones, a majority remains when one fails.
 const DOMAINS_TO_SURVIVE: usize = 3;
@@ -94,7 +93,7 @@ impl RegionPlan {
             RegionChange::SetPrimary { region, .. } => plan.set_primary(region)?,
             RegionChange::Add(region) => plan.add(cx, region)?,
             RegionChange::Drop { region, if_exists } => match locality::partition_of(&plan.new, region) {
-                Ok(partition) => plan.remove(region, partition)?,
+                Ok(partition) => plan.remove(cx, region, partition)?,
                 Err(error) => skip_missing(cx, *if_exists, error)?,
             },
             RegionChange::Survive(goal) => plan.set_goal(cx, *goal)?,
@@ -102,7 +101,13 @@ impl RegionPlan {
             RegionChange::AlterSuper { name, regions } => {
                 let before = plan.remove_super(name)?;
                 plan.add_super(cx, name, regions)?;
-                before.iter().filter(|it| !regions.contains(it)).try_for_each(|it| plan.take_out(cx, name, it))?;
+                if let Some(region) = before.iter().find(|it| !regions.contains(it)) {
+                    let what = format!("cannot take region \"{region}\" out of super region \"{name}\"");
+                    let error = error!(DEPENDENT_OBJECTS_STILL_EXIST, "{what}: its data would be copied everywhere");
+                    return Err(
+                        error.with_hint("Move its rows, then use DROP REGION, and ADD REGION to keep using it.")
+                    );
+                }
             }
             RegionChange::DropSuper(name) => {
                 let regions = plan.remove_super(name)?.join(", ");
@@ -181,12 +186,18 @@ impl RegionPlan {
         Ok(())
     }
 
-    fn remove(&mut self, region: &str, partition: Partition) -> Result<()> {
+    fn remove(&mut self, cx: &mut Context, region: &str, partition: Partition) -> Result<()> {
         if region == self.new.primary {
             let error = error!(DEPENDENT_OBJECTS_STILL_EXIST, "cannot drop the primary region \"{region}\"");
             return Err(error.with_hint("Choose another one with ALTER DATABASE ... SET PRIMARY REGION."));
-        } else if let Some(SuperRegion { name, .. }) = self.new.super_region_of(partition) {
-            bail!(DEPENDENT_OBJECTS_STILL_EXIST, "cannot drop region \"{region}\" of super region \"{name}\"");
+        } else if let Some(name) = self.new.super_region_of(partition).map(|it| it.name.clone()) {
+            let mut others = self.remove_super(&name)?;
+            others.retain(|it| it != region);
+            // The partition may still store deleted rows, so it keeps its placement.
+            self.steps.clear();
+            if !others.is_empty() {
+                self.add_super(cx, &name, &others)?;
+            }
         }
         self.new.regions.retain(|it| it.partition != partition);
         Ok(())
@@ -243,35 +254,6 @@ impl RegionPlan {
             self.steps.push((locality::partition_of(&self.new, region)?, PlanPart::Placement));
         }
         Ok(regions)
-    }
-
-    /// A region leaves a super region only without rows, because they would be copied everywhere.
-    fn take_out(&mut self, cx: &mut Context, name: &str, region: &str) -> Result<()> {
-        let partition = locality::partition_of(&self.new, region)?;
-        let notice = error!(SUCCESSFUL_COMPLETION, "new rows of region \"{region}\" are stored in every region");
-        match self.cluster.iter().any(|it| it.name == region) {
-            true => cx.session.notice(notice),
-            // Nobody needs the partition of a removed region, and it may still have deleted rows.
-            false => self.steps.retain(|step| step.0 != partition),
-        }
-        // An earlier step of this statement may have lifted the restriction.
-        if !cluster(cx)?.restrictions().contains_key(&partition) {
-            return Ok(());
-        }
-        let tables = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
-            let tables: Vec<_> = cx.schema.tables().filter(|it| it.partitions.contains(partition)).cloned().collect();
-            let oids = tables.iter().map(|table| table.oid).collect();
-            Ok((tables, oids))
-        })?;
-        for table in tables {
-            if has_rows(cx, &table, partition)? {
-                let what = format!("cannot take region \"{region}\" out of super region \"{name}\"");
-                let hint = "Move them first. DROP SUPER REGION would copy them to every region.";
-                let error = error!(DEPENDENT_OBJECTS_STILL_EXIST, "{what}: table \"{}\" has rows there", table.name);
-                return Err(error.with_hint(hint));
-            }
-        }
-        Ok(())
     }
 
     fn check_restricted(&self, cx: &mut Context, plan: &PartitionPlan) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Reads and writes the stored descriptors, and shares the decoded schema between sessions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -39,6 +39,16 @@ impl SchemaReader {
     /// The schema that the session has read or written last.
     pub fn last(&self) -> &Arc<Schema> {
         &self.last.schema
+    }
+
+    /// The names that the session's uncommitted DDL has given to relations.
+    pub fn uncommitted_names(&self) -> BTreeSet<String> {
+        if self.last.version.is_none_or(|version| version.own == 0) {
+            return BTreeSet::new();
+        }
+        let (own, committed) = (self.last(), self.shared.0.lock().schema.clone());
+        let names = own.objects.keys().filter_map(|oid| Some(own.relation(*oid)?.name()));
+        names.filter(|name| !committed.has_relation_named(name)).map(str::to_owned).collect()
     }
 
     /// The schema that a snapshot sees.

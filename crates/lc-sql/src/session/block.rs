@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lc_sql_syntax::ast::{AsOf, Isolation, Statement, Transaction, TransactionModes};
-use lc_sql_txn::{CommitId, Freshness};
+use lc_sql_txn::{CommitId, Freshness, LockMode, LockName, LockWait};
 use lc_sql_types::{Error, Result, bail, error};
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,9 @@ use super::routing::MOVABLE_SAVEPOINTS_MAX;
 use super::settings::Layers;
 use crate::statement::freshness_of;
 use crate::table::{self, Deferred, DeferredMark};
+
+/// Shared by the transactions that are committing the move of a table. No object has this oid.
+const MOVES_LOCK: LockName = LockName::Object(0);
 
 const SAVEPOINTS_MAX: usize = 100_000;
 const MODES: [&str; 3] = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"];
@@ -105,8 +108,8 @@ impl Session {
         };
         self.block.is_chained &= outcome.is_ok();
         if outcome.is_ok() {
-            if let Err(error) = self.note_move() {
-                self.state.notice(error.with_context("recording the time of a committed change of locality"));
+            if !self.state.moved_into.is_empty() {
+                self.end_moves(LockWait::Wait);
             }
             self.end_transaction(true)
         } else {
@@ -123,13 +126,24 @@ impl Session {
         if !self.state.dropped_at_commit.is_empty() {
             crate::ddl::drop_at_commit(&mut self.schema_context()?)?;
         }
-        self.note_move()
+        if let Some(cluster) = self.state.host.cluster().filter(|_| !self.state.moved_into.is_empty()) {
+            self.txn.lock(MOVES_LOCK, LockMode::Shared, LockWait::Wait)?;
+            cluster.begin_move(self.state.moved_into)?;
+        }
+        Ok(())
     }
 
-    /// Runs before a commit, so that no move is unrecorded, and after it, so that the recorded time is not too early.
-    fn note_move(&self) -> Result<()> {
-        let into = self.state.moved_into;
-        self.state.host.cluster().filter(|_| !into.is_empty()).map_or(Ok(()), |cluster| cluster.note_move(into))
+    /// Between transactions, records a time by which all moves of tables have ended, also those of crashed nodes.
+    /// Maintenance repeats it after a failure.
+    pub(super) fn end_moves(&self, wait: LockWait) {
+        let Some((cluster, count)) = self.state.host.cluster().and_then(|it| Some((it, it.open_moves()?))) else {
+            return;
+        };
+        let is_free = self.txn.lock(MOVES_LOCK, LockMode::Exclusive, wait).unwrap_or(false);
+        // The commit has no writes. It confirms that the lock came from the present primary.
+        if self.txn.commit(None).is_ok() && is_free {
+            _ = cluster.end_moves(count);
+        }
     }
 
     /// Ends the transaction without its writes.
@@ -171,7 +185,7 @@ impl Session {
     pub fn lose_transaction(&mut self) {
         self.discard_work();
         self.block.was_lost = true;
-        self.residency.reported.clear();
+        self.residency.reported = Default::default();
         match self.block.status {
             Status::Idle | Status::Implicit => self.rollback(),
             Status::Open => self.block.status = Status::Lost,

@@ -102,6 +102,15 @@ pub(crate) struct Prepared {
     pub(super) planned: Option<Planned>,
 }
 
+impl Prepared {
+    /// The text for `pg_prepared_statements`. A reply can be stored with a commit, so it must have no password.
+    pub fn shown(&self, session: &super::State) -> Result<Arc<str>> {
+        let (script, _memory) = crate::parse::script(session, &self.text)?;
+        let has_password = script.statements.iter().any(|(statement, _)| users::has_password(statement));
+        Ok(if has_password { lc_sql_syntax::normalize(&self.text).into() } else { self.text.clone() })
+    }
+}
+
 impl Session {
     /// Splits a text into its statements. An empty text gives one empty statement.
     pub(super) fn parse(&mut self, text: &str) -> Result<Vec<Parsed>> {

@@ -58,6 +58,6 @@ impl Session {
 
 impl RegionChange {
     fn changes_placement(&self) -> bool {
-        matches!(self, Self::AddSuper { .. } | Self::AlterSuper { .. } | Self::DropSuper(_))
+        matches!(self, Self::AddSuper { .. } | Self::AlterSuper { .. } | Self::DropSuper(_) | Self::Drop { .. })
     }
 }

@@ -9,9 +9,11 @@ use std::sync::{Arc, Weak};
 use lc_sql_syntax::ast::{AlterAction, Ddl, Locality, Statement};
 use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, error};
+use serde::{Deserialize, Serialize};
 
 use super::{Parsed, Role, Session, State};
 use crate::schema::{Object, Oid, Regions, Schema};
+use crate::system;
 
 /// The restricted data that the client's region stores, according to one schema.
 #[derive(Default)]
@@ -25,8 +27,21 @@ pub(super) struct Residency {
     linked: BTreeSet<String>,
     /// The partitions whose values this copy of the session may have got.
     used: Partitions,
-    /// The relations that the session's other copy has reported as restricted. They include its uncommitted DDL.
-    pub reported: BTreeSet<String>,
+    pub reported: Reported,
+}
+
+/// The names of relations as the session's other copy sees them, with its uncommitted DDL.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Reported {
+    restricted: BTreeSet<String>,
+    /// Those that the committed schema lacks.
+    new: BTreeSet<String>,
+}
+
+impl Reported {
+    pub fn is_empty(&self) -> bool {
+        self.restricted.is_empty() && self.new.is_empty()
+    }
 }
 
 /// The relations on which no statement may be sent to a region.
@@ -153,6 +168,19 @@ impl Border {
     }
 }
 
+fn new_name(ddl: &Ddl) -> Option<&String> {
+    match ddl {
+        Ddl::CreateTable(it) => Some(&it.name.name),
+        Ddl::CreateTableAs(it) => Some(&it.name.name),
+        Ddl::CreateView(it) => Some(&it.name.name),
+        Ddl::CreateSequence { name, .. } => Some(&name.name),
+        Ddl::Alter { actions, .. } => {
+            actions.iter().find_map(|it| if let AlterAction::Rename(name) = it { Some(name) } else { None })
+        }
+        _ => None,
+    }
+}
+
 /// Definitions are stored in every region.
 fn has_values(statement: &Statement) -> bool {
     !matches!(statement, Statement::Ddl(ddl) if !matches!(**ddl, Ddl::CreateTableAs(_)))
@@ -167,7 +195,7 @@ impl Session {
         {
             return Err(error);
         }
-        let Residency { reported, .. } = &self.residency;
+        let reported = &self.residency.reported.restricted;
         let is_outside = !reported.is_empty() || !self.residency.withheld_from(region).is_empty();
         let relations = || &self.residency.relations_withheld_from(region) | reported;
         Ok(is_outside.then(|| Border { region: region.to_owned(), relations: relations() }))
@@ -186,6 +214,9 @@ impl Session {
                 }
                 _ => None,
             };
+            if let Statement::Ddl(ddl) = statement {
+                self.residency.reported.new.extend(new_name(ddl).cloned());
+            }
             let outcome = match statement {
                 Statement::Ddl(ddl) if !has_values(statement) => {
                     is_outdated |= border.is_outdated_by(ddl, tables);
@@ -196,9 +227,20 @@ impl Session {
                 }
                 _ => executed.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it)),
             };
+            let outcome = outcome.and_then(|()| self.check_known(tables, &script.ctes));
             outcome.map_err(|refusal| self.check_not_failed().err().unwrap_or(refusal))?;
         }
         Ok(())
+    }
+
+    /// An unknown name may be that of a restricted table, misspelled.
+    fn check_known(&self, tables: &[String], ctes: &[String]) -> Result<()> {
+        let known: BTreeSet<_> = ctes.iter().chain(&self.residency.reported.new).collect();
+        let exists = |name| self.state.schemas.last().has_relation_named(name) || system::table_named(name).is_some();
+        match tables.iter().find(|&name| !known.contains(name) && !exists(name.as_str())) {
+            Some(name) => Err(error!(UNDEFINED_TABLE, "relation \"{name}\" does not exist")),
+            None => Ok(()),
+        }
     }
 
     /// Fails if the parameters of a prepared statement must not be sent across the border.
@@ -212,13 +254,15 @@ impl Session {
         self.residency.encloses(self.txn.home(), self.residency.used)
     }
 
-    /// The relations that this copy must not get statements on, as its transaction sees them.
-    pub(super) fn relations_to_report(&mut self) -> BTreeSet<String> {
-        let Role::Forwarded { region, .. } = &self.routing.role else { return BTreeSet::new() };
+    pub(super) fn relations_to_report(&mut self) -> Reported {
+        let Role::Forwarded { region, .. } = &self.routing.role else { return Reported::default() };
         if self.routing.regions.is_none() || !self.is_pinned() {
-            return BTreeSet::new();
+            return Reported::default();
         }
         self.residency.follow(self.state.schemas.last(), &self.state);
-        self.residency.relations_withheld_from(region)
+        Reported {
+            restricted: self.residency.relations_withheld_from(region),
+            new: self.state.schemas.uncommitted_names(),
+        }
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::block::Staleness;
 use super::prepared::Prepared;
+use super::residency::Reported;
 use super::settings::Layers;
 use super::{Border, Role, Session, Status};
 use crate::sequence::SequenceValues;
@@ -40,8 +41,8 @@ struct Changes {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     savepoints: Vec<(String, Layers)>,
     /// The relations on which the sender must not get statements.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    restricted: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Reported::is_empty")]
+    relations: Reported,
     settings: Option<Layers>,
     sequences: SequenceValues,
     /// Whether `statements` replaces all others.
@@ -91,7 +92,7 @@ impl Session {
         if is_first {
             self.transferred = Transferred::default();
         }
-        let mut changes = Changes { restricted: self.relations_to_report(), ..self.changes(usize::MAX) };
+        let mut changes = Changes { relations: self.relations_to_report(), ..self.changes(usize::MAX) };
         for source in changes.statements.values_mut().flatten() {
             source.text.take_if(|text| border.is_some_and(|border| border.check_prepared(&self.state, text).is_err()));
         }
@@ -121,7 +122,7 @@ impl Session {
             began: state.transaction_micros,
             staleness: self.block.staleness,
             savepoints: self.block.movable_savepoints(),
-            restricted: BTreeSet::new(),
+            relations: Reported::default(),
             settings: Some(state.settings.layers())
                 .filter(|it| Some(*it) != self.transferred.settings.as_ref())
                 .cloned(),
@@ -143,7 +144,7 @@ impl Session {
             self.state.settings = layers.into();
             self.state.process.activity.lock().application_name = self.state.application_name();
         }
-        (self.block.staleness, self.residency.reported) = (changes.staleness, changes.restricted);
+        (self.block.staleness, self.residency.reported) = (changes.staleness, changes.relations);
         changes.savepoints.into_iter().for_each(|(name, settings)| self.push_savepoint(name, settings));
         self.routing.is_home_given = true;
         let mut statements = changes.statements;

@@ -134,8 +134,9 @@ pub(super) fn locks(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn prepared_statements(rows: &mut Rows) -> Result<()> {
     for (name, prepared) in rows.cx.session.prepared.iter().filter(|(name, _)| !name.is_empty()) {
+        let text = prepared.shown(rows.cx.session)?;
         row! { rows;
-            name: &**name, statement: &*prepared.text,
+            name: &**name, statement: &*text,
             parameter_types: array(prepared.parameters.iter().map(|ty| ty.oid())), from_sql: prepared.from_sql,
         }
     }

@@ -44,11 +44,6 @@ pub(super) fn perform(
         Work::NotNull(columns) => check_not_null(cx, table, partition, columns)?,
         Work::Validate(constraint) => check_constraint(cx, table, partition, constraint)?,
         Work::FindLabel { ty, region } => return find_label(cx, table, partition, *ty, *region),
-        Work::FindRow => {
-            let storage = table.storage.in_partition(partition);
-            let mut scan = Scan::new(&Snapshot::latest(), storage, KeyRange::all(), Direction::Forward);
-            return Ok(scan.next(cx.txn)?.is_some());
-        }
     }
     Ok(false)
 }
@@ -263,10 +258,6 @@ pub(super) fn move_to_new_storage(txn: &Transaction, table: &mut Table) -> Resul
         }
     }
     Ok(())
-}
-
-pub(crate) fn has_rows(cx: &mut Context, table: &Table, partition: Partition) -> Result<bool> {
-    in_partitions(cx, table, partition.into(), &Work::FindRow)
 }
 
 /// Whether a row has a region's label in a column or array of the enum `ty`.

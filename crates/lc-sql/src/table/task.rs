@@ -33,7 +33,6 @@ pub(super) enum Work {
         ty: Type,
         region: Partition,
     },
-    FindRow,
 }
 
 enum Task {
@@ -64,7 +63,7 @@ variants! {
     Task { 1 Rows { table work }, 2 Children { constraint keys } }
     Work {
         1 BuildIndex(it), 2 CompareKeys(it), 3 Rewrite { into changes }, 4 NotNull(it), 5 Validate(it),
-        6 FindLabel { ty region }, 7 FindRow
+        6 FindLabel { ty region }
     }
 }
 

@@ -16,6 +16,7 @@ OF_TRANSACTIONS = {"MULTI", "EXEC", "DISCARD", "WATCH", "UNWATCH"}
 
 # Redis 7.0 lacks them. tests/redis/test_data_types_compared.py compares them with Redis 8.
 NEWER = {"HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT", "HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST", "HGETEX", "HSETEX", "HGETDEL"}
+NEWER |= {"DELIFEQ", "MSETEX", "XACKDEL", "XDELEX"}
 # Redis lacks these.
 SERIALIZING = {"DUMPPART", "RESTOREPART"}
 

@@ -126,5 +126,5 @@ def differences(page: Path) -> list[str]:
 COMMAND_ROW = re.compile(r"\| `(?P<name>[A-Z]+)` \|(?: `(?P<syntax>.*?)` )?\|")
 DIFFERENCE_ROW = re.compile(r"\| (?P<name>[a-zA-Z][^|]*?) \|")
 OPTION_CHANCE = 0.35
-# Redis has nothing to compare them with.
-OWN_OPTIONS = [Part("IFDOT"), Part("IFCONTEXT"), Part("IMPORT")]
+# Redis 7 has nothing to compare them with.
+OWN_OPTIONS = [Part("IFEQ"), Part("IFNE"), Part("IFDOT"), Part("IFCONTEXT"), Part("IMPORT")]

@@ -94,6 +94,31 @@ def fields(dice: random.Random) -> str:
     ])
 
 
+def conditions(dice: random.Random) -> str:
+    one = dice.choice
+    key, other, value, condition = one("abc"), one("abcl"), one("12"), f"{one(['IFEQ', 'IFNE'])} {one('12')}"
+    expiry = one(["", "", "KEEPTTL", "EXAT 4000000000", "PXAT 4000000000500", "PXAT 1", "EX 0", "PERSIST", "EX"])
+    return one([
+        f"SET {other} {value} {condition} {one(['', '', 'GET', 'NX'])} {expiry}",
+        f"MSETEX {one([2, 2, 2, 2, 0, 1, 9])} {key} {value} {other} 2 {one(['', 'NX', 'XX', 'NX XX'])} {expiry}",
+        *(f"DELEX {key} {condition}", f"DELEX {other}", "RPUSH l x", f"INCR {key}", "MGET a b c", f"PEXPIRETIME {key}"),
+        "COMMAND GETKEYS MSETEX 2 a 1 b 2 NX",
+    ])
+
+
+def removals(dice: random.Random) -> str:
+    one = dice.choice
+    group, mode = one("gh"), one(["", "KEEPREF", "DELREF", "ACKED", "ACKED", "ACKED DELREF"])
+    ids = f"IDS {one([2, 2, 2, 2, 0, 3])} {dice.randint(1, 6)} {dice.randint(1, 6)}"
+    if dice.random() < 0.03:
+        return "DEL s"
+    return one([
+        *[f"XADD s {dice.randint(1, 6)} f v"] * 3,
+        *(f"XGROUP CREATE s {group} 0 MKSTREAM", f"XREADGROUP GROUP {group} c COUNT 2 STREAMS s >") * 2,
+        *(f"XDELEX s {mode} {ids}", f"XACKDEL s {group} {ids} {mode}", f"XPENDING s {group}", "XRANGE s - +"),
+    ])
+
+
 def comparable(reply: Any) -> Any:
     """Only the code of an error counts, and 12 digits of a float."""
     kind, value = reply
@@ -106,7 +131,7 @@ def comparable(reply: Any) -> Any:
     return reply
 
 
-@pytest.mark.parametrize("draw", [bits, registers, positions, fields])
+@pytest.mark.parametrize("draw", [bits, registers, positions, fields, conditions, removals])
 def test_replies_equal_those_of_redis(server: Node, newer: int, draw: Draw) -> None:
     for protocol in (2, 3):
         dice, wires = random.Random(protocol), [Wire(port, protocol) for port in (newer, server.port)]

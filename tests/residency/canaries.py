@@ -136,6 +136,8 @@ class Scene:
         yield from (["WATCH", key], ["MULTI"], ["HSET", key, "plan", "pro", text, text], ["HGETALL", key], ["EXEC"])
         yield from (["MULTI"], ["HGETALL", key], ["SET", "open:1", "public"], ["EXEC"])
         yield ["EVAL", SCRIPT, "2", key, f"{table}:7", text]
+        document = self.key(table)
+        yield from (["JSON.SET", document, "$", f'{{"{text}":[]}}'], ["JSON.ARRAPPEND", document, f'["{text}"]', f'"{text}"'])
         stock = self.key(table)
         yield from (["QUOTA.CREATE", stock, "9"], ["QUOTA.RESERVE", stock], ["QUOTA.ADD", stock, "1"], ["QUOTA.INFO", stock])
         yield from (["QUOTA.WRITEOFF", stock, "RETIRED"], ["RATELIMIT", self.key(table), "9", "1000000000"])
@@ -236,8 +238,8 @@ def fill(command: grammar.Command, part: grammar.Part, parts: list[grammar.Part]
         return text
     if word == "numfields":
         return str(sum(other.word == "field" for other in parts))
-    if word == "numkeys":
-        return str(sum(other.word == "key" for other in parts))
+    if word in ("numkeys", "numids"):
+        return str(sum(other.word == word[3:-1] for other in parts))
     if word in ("min", "max") and "LEX" in command.name:
         return f"[{text}"
     if word == "milliseconds" and command.name.startswith("XREAD"):

@@ -72,10 +72,11 @@ impl UserChange {
         }
     }
 
-    /// Whether a rule adds or removes `right:gateway`, which the release 7458f05 refuses.
-    pub fn names_gateway_right(&self) -> bool {
+    /// Whether a rule adds or removes `right:gateway` or `everydb`, which the release 7458f05 refuses.
+    pub fn names_recent_rule(&self) -> bool {
         let mut words = self.rules().into_iter().flat_map(|rule| rule.split(' '));
-        words.any(|word| word.trim_matches(['(', ')', '-']).eq_ignore_ascii_case("right:gateway"))
+        let recent = ["right:gateway", "everydb", "noeverydb"];
+        words.any(|word| recent.iter().any(|it| word.trim_matches(['(', ')', '-']).eq_ignore_ascii_case(it)))
     }
 
     /// Whether a password comes with its verifier, which needs format level 14.
@@ -216,10 +217,10 @@ impl Directory {
         self.users.len() > USERS_MAX || bytes_of(self) > DIRECTORY_BYTES_MAX + verifier_bytes
     }
 
-    /// Whether some user or role has `right:gateway`.
-    pub fn has_gateway_right(&self) -> bool {
+    /// Whether some user or role has `right:gateway` or `everydb`.
+    pub fn has_recent_rule(&self) -> bool {
         let rules = self.users.values().map(|user| &user.rules).chain(self.roles.values());
-        rules.flat_map(Rules::all).any(|selector| selector.rights.contains(&crate::Right::Gateway))
+        rules.flat_map(Rules::all).any(|it| it.in_every_database || it.rights.contains(&crate::Right::Gateway))
     }
 
     /// Whether a user has a right in the admin API, in any region.

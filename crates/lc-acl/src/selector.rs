@@ -15,6 +15,8 @@ pub struct Selector {
     pub commands: Vec<(bool, String)>,
     /// The keys.
     pub keys: Vec<KeyPattern>,
+    /// Whether the patterns also match the keys of databases 1 to 15 without their prefix.
+    pub in_every_database: bool,
     /// Patterns of channels.
     pub channels: Vec<String>,
     /// Rules such as `region:eu-west` and `within:eu`. The client's node must meet one of them; empty: any node.
@@ -97,6 +99,7 @@ impl Selector {
         let has_channel = |old: &String| self.channels.iter().any(|new| new == "*" || new == old);
         let added = self.commands.strip_prefix(earlier.commands.as_slice());
         (self.has_all_commands() || added.is_some_and(|added| added.iter().all(|(allows, _)| *allows)))
+            && (self.in_every_database || !earlier.in_every_database)
             && earlier.keys.iter().all(has_key)
             && earlier.channels.iter().all(has_channel)
     }
@@ -118,6 +121,7 @@ impl Selector {
         match (lower.as_str(), lower.split_once(':')) {
             ("allkeys", _) => self.add_keys("RW", "*")?,
             ("resetkeys", _) => self.keys.clear(),
+            ("everydb" | "noeverydb", _) => self.in_every_database = lower == "everydb",
             ("allchannels" | "&*", _) => self.channels = vec!["*".to_owned()],
             ("resetchannels", _) => self.channels.clear(),
             ("allcommands" | "+@all", _) => self.commands = vec![(true, "@all".to_owned())],
@@ -170,7 +174,8 @@ impl Selector {
             (true, false) => "%R",
             (false, _) => "%W",
         };
-        self.keys.iter().map(|it| format!("{}~{}", kinds(it), it.pattern)).collect()
+        let patterns = self.keys.iter().map(|it| format!("{}~{}", kinds(it), it.pattern));
+        patterns.chain(self.in_every_database.then(|| "everydb".to_owned())).collect()
     }
 
     /// The rules for channels.

@@ -26,7 +26,7 @@ impl Access {
     /// The level of a cluster whose members can all read this.
     pub(crate) fn level(&self) -> Level {
         let is_recent =
-            self.directory.has_gateway_right() || self.directory.verifier_count() > 0 || self.directory.has_grants();
+            self.directory.has_recent_rule() || self.directory.verifier_count() > 0 || self.directory.has_grants();
         if is_recent { Level::LIFECYCLE } else { Level::CONSENSUS }
     }
 
@@ -70,7 +70,7 @@ impl AccessChange {
     pub fn level(&self) -> Level {
         match self {
             AccessChange::Users { change, .. }
-                if change.names_gateway_right() || change.has_verifiers() || change.needs_sql() =>
+                if change.names_recent_rule() || change.has_verifiers() || change.needs_sql() =>
             {
                 Level::LIFECYCLE
             }

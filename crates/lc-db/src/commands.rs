@@ -22,7 +22,7 @@ use scripts::{eval, fcall, function, script};
 use server::{acl, cluster, command, config, info, latency, memory, monitor, role, slowlog, time};
 use sets::{sadd, sinter, smembers, smove, spop, srandmember, srem, sscan};
 use sorted_sets::{zadd, zcount, zincrby, zinter, zmpop, zpopmin, zrandmember, zrange, zrank, zrem, zscan, zscore};
-use streams::{xack, xadd, xgroup, xinfo, xrange, xread};
+use streams::{xack, xadd, xdelex, xgroup, xinfo, xrange, xread};
 use strings::{get, getex, getrange, getset, lcs, mget, mset, set, setex, setnx, setrange};
 use transactions::multi;
 
@@ -36,6 +36,7 @@ mod element_scan;
 pub(crate) mod geo;
 pub(crate) mod hashes;
 mod hyperloglog;
+mod json;
 pub(crate) mod keyspace;
 pub(crate) mod lists;
 mod picks;
@@ -60,6 +61,7 @@ pub(crate) use streams::xread::with_last_ids;
 /// Every command, by group.
 pub static COMMANDS: &[&Command] = &[
     &setrange::APPEND,
+    &delex::DELIFEQ,
     &get::GET,
     &getset::GETDEL,
     &getex::COMMAND,
@@ -68,6 +70,7 @@ pub static COMMANDS: &[&Command] = &[
     &lcs::COMMAND,
     &mget::COMMAND,
     &mset::MSET,
+    &mset::MSETEX,
     &mset::MSETNX,
     &setex::PSETEX,
     &set::COMMAND,
@@ -178,10 +181,12 @@ pub static COMMANDS: &[&Command] = &[
     &zinter::ZUNION,
     &zinter::ZUNIONSTORE,
     &xack::XACK,
+    &xdelex::XACKDEL,
     &xadd::XADD,
     &xack::XAUTOCLAIM,
     &xack::XCLAIM,
     &xadd::XDEL,
+    &xdelex::XDELEX,
     &xgroup::COMMAND,
     &xinfo::COMMAND,
     &xadd::XLEN,
@@ -212,6 +217,31 @@ pub static COMMANDS: &[&Command] = &[
     &geosearch::GEORADIUSBYMEMBER_RO,
     &geosearch::GEOSEARCH,
     &geosearch::GEOSEARCHSTORE,
+    &json::arrays::ARRAPPEND,
+    &json::arrays::ARRINDEX,
+    &json::arrays::ARRINSERT,
+    &json::inspect::ARRLEN,
+    &json::arrays::ARRPOP,
+    &json::arrays::ARRTRIM,
+    &json::set::CLEAR,
+    &json::inspect::DEBUG,
+    &json::set::DEL,
+    &json::set::FORGET,
+    &json::get::GET,
+    &json::set::MERGE,
+    &json::get::MGET,
+    &json::set::MSET,
+    &json::scalars::NUMINCRBY,
+    &json::scalars::NUMMULTBY,
+    &json::scalars::NUMPOWBY,
+    &json::inspect::OBJKEYS,
+    &json::inspect::OBJLEN,
+    &json::get::RESP,
+    &json::set::SET,
+    &json::scalars::STRAPPEND,
+    &json::inspect::STRLEN,
+    &json::scalars::TOGGLE,
+    &json::inspect::TYPE,
     &blpop::BLMOVE,
     &blpop::BLMPOP,
     &blpop::BLPOP,
@@ -364,6 +394,7 @@ pub(crate) fn subcommands_of(command: &Command) -> Option<&'static subcommand::S
         "cluster" => &cluster::SUBCOMMANDS,
         "command" => &command::SUBCOMMANDS,
         "config" => &config::SUBCOMMANDS,
+        "json.debug" => &json::inspect::DEBUG_SUBCOMMANDS,
         "latency" => &latency::SUBCOMMANDS,
         "memory" => &memory::SUBCOMMANDS,
         "module" => &role::MODULE_SUBCOMMANDS,

@@ -1,7 +1,8 @@
-//! What a node records of its clients' commands: statistics, the slow log and latency events.
+//! What a node records of its clients' commands: statistics, the slow log, refusals and latency events.
 //!
 //! The node measures the times and passes them in. Start at [`Monitoring::record`].
 
+mod acl_log;
 mod call;
 mod latency_events;
 mod slow_log;
@@ -10,6 +11,7 @@ mod statistics;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+pub(crate) use acl_log::{AclLog, Refusal};
 pub use call::{Call, Excerpt};
 pub(crate) use latency_events::LatencyEvents;
 pub use slow_log::SlowEntry;
@@ -22,6 +24,7 @@ use crate::{Error, Reply};
 pub struct Monitoring {
     pub(crate) statistics: Statistics,
     pub(crate) slow_log: SlowLog,
+    pub(crate) acl_log: AclLog,
     pub(crate) latency: LatencyEvents,
     /// The values of [`SETTINGS`].
     settings: [AtomicI64; SETTINGS.len()],
@@ -42,6 +45,7 @@ impl Default for Monitoring {
         Monitoring {
             statistics: Statistics::default(),
             slow_log: SlowLog::default(),
+            acl_log: AclLog::default(),
             latency: LatencyEvents::default(),
             settings: SETTINGS.map(|(_, default, ..)| AtomicI64::new(default)),
         }
@@ -85,8 +89,9 @@ impl Monitoring {
         self.slow_log.push(entry, self.setting(SLOW_LENGTH_MAX) as usize);
     }
 
-    /// Empties the slow log.
-    pub fn clear_slow_log(&self) {
+    /// Empties the logs that can have keys.
+    pub fn clear_logs(&self) {
+        self.acl_log.clear();
         self.slow_log.truncate(0);
     }
 

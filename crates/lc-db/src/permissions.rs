@@ -15,7 +15,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use lc_acl::{Directory, Grants, KeyPattern, Right, Rules, Selector};
+use lc_acl::{Directory, Grants, Right, Rules, Selector};
 use smallvec::SmallVec;
 
 use crate::arguments::{Args, is};
@@ -62,8 +62,8 @@ enum Denial {
     NoRule,
     Rule(String),
     AllKeys(Need),
-    Key(Need),
-    Channel,
+    Key(Need, Vec<u8>),
+    Channel(Vec<u8>),
 }
 
 impl Principal {
@@ -193,6 +193,15 @@ impl Principal {
         Err(Error::NoPerm(format!("User {} has no permissions to {why}", self.name)))
     }
 
+    /// The `reason` and the `object` of a refused command in `ACL LOG`.
+    pub(crate) fn refused_part(&self, command: &Command, args: Args<'_>, database: u8) -> (&'static str, Vec<u8>) {
+        match self.grants.iter().filter_map(|grant| grant.check(command, args, database, true).err()).max() {
+            Some(Denial::Key(_, key)) => ("key", key),
+            Some(Denial::Channel(channel)) => ("channel", channel),
+            _ => ("command", categories::full_name(command, args).into_bytes()),
+        }
+    }
+
     fn find_shortcuts(&self) -> Shortcuts {
         let shortcut = |command: &&Command| {
             let mut patterns = SmallVec::new();
@@ -240,8 +249,11 @@ impl Grant {
 
     fn allows_key(&self, key: &[u8], need: Need) -> bool {
         let key = lc_policy::client_key(key);
-        let allows = |it: &KeyPattern| need.is_met_by(it) && glob::matches(it.pattern.as_bytes(), &key);
-        self.selector.keys.iter().any(allows)
+        let allows = |key: &[u8]| {
+            self.selector.keys.iter().any(|it| need.is_met_by(it) && glob::matches(it.pattern.as_bytes(), key))
+        };
+        allows(&key)
+            || self.selector.in_every_database && allows(&key[databases::prefix(databases::number_of(&key)).len()..])
     }
 
     fn check_name(&self, command: &Command, args: Args<'_>) -> Result<(), Denial> {
@@ -270,9 +282,12 @@ impl Grant {
         }
         let mut missing = None;
         keys::each(command, args, database, &mut |at, key| {
-            missing = missing.or(Some(keys::needed(command, args, at)).filter(|need| !self.allows_key(key, *need)));
+            let need = keys::needed(command, args, at);
+            if missing.is_none() && !self.allows_key(key, need) {
+                missing = Some(Denial::Key(need, key.to_vec()));
+            }
         });
-        missing.map_or(Ok(()), |need| Err(Denial::Key(need)))?;
+        missing.map_or(Ok(()), Err)?;
         let channels = match command.name {
             "publish" | "spublish" => &args[..1],
             "subscribe" | "ssubscribe" | "psubscribe" => args,
@@ -284,7 +299,7 @@ impl Grant {
             _ => glob::matches(pattern.as_bytes(), channel),
         };
         let is_allowed = |channel: &&[u8]| self.selector.channels.iter().any(|pattern| allows(pattern, channel));
-        if channels.iter().all(is_allowed) { Ok(()) } else { Err(Denial::Channel) }
+        channels.iter().find(|it| !is_allowed(it)).map_or(Ok(()), |it| Err(Denial::Channel(it.to_vec())))
     }
 
     #[cold]
@@ -298,8 +313,8 @@ impl Grant {
             Denial::NoRule => format!("run the '{name}' command: no rule allows it"),
             Denial::Rule(rule) => format!("run the '{name}' command: {} has the rule -{rule}", self.owner),
             Denial::AllKeys(need) => format!("{} all keys, as this '{name}' command may: {keys}", need.verb()),
-            Denial::Key(need) => format!("{} a key of the '{name}' command: {keys}", need.verb()),
-            Denial::Channel => {
+            Denial::Key(need, _) => format!("{} a key of the '{name}' command: {keys}", need.verb()),
+            Denial::Channel(_) => {
                 format!("access a channel of the '{name}' command: {}", only(self.selector.channel_rules()))
             }
         }

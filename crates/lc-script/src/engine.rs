@@ -106,7 +106,7 @@ impl Engine {
             lua.load(PRELUDE).set_name("=prelude").set_mode(ChunkMode::Text).call(natives(&lua)?)?;
         lua.sandbox(true)?;
         lua.set_interrupt(|lua| {
-            if lua.used_memory() > USED_BYTES_MAX.get() {
+            if lua.used_memory() > USED_BYTES_MAX.get() || crate::kill::is_requested() {
                 budget::end();
             }
             budget::step().map(|()| VmState::Continue)

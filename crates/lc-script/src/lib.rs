@@ -11,6 +11,7 @@ mod budget;
 mod compile;
 mod engine;
 mod json;
+mod kill;
 pub mod library;
 pub mod merge;
 mod message_pack;
@@ -22,5 +23,6 @@ mod value;
 
 pub use budget::{Limits, set_time_limit, take_progress, use_clock};
 pub use engine::{Failure, Script, check, run};
+pub use kill::{Killable, kill_all};
 pub use shebang::{FLAGS, only_reads};
 pub use value::{DEPTH_MAX, Value, is_resp3};

@@ -2,6 +2,7 @@
 
 pub(crate) mod xack;
 pub(crate) mod xadd;
+pub(crate) mod xdelex;
 pub(crate) mod xgroup;
 pub(crate) mod xinfo;
 pub(crate) mod xrange;

@@ -1,5 +1,6 @@
 //! Commands on strings.
 
+pub(crate) mod condition;
 pub(crate) mod get;
 pub(crate) mod getex;
 pub(crate) mod getrange;

@@ -6,7 +6,7 @@ use crate::commands::{NOT_OFFERED, find, subcommands_of};
 use crate::{Command, Group, Run};
 
 /// Every category.
-pub(crate) const ALL: [&str; 22] = [
+pub(crate) const ALL: [&str; 23] = [
     "@keyspace",
     "@read",
     "@write",
@@ -18,6 +18,7 @@ pub(crate) const ALL: [&str; 22] = [
     "@bitmap",
     "@hyperloglog",
     "@geo",
+    "@json",
     "@stream",
     "@pubsub",
     "@admin",
@@ -62,6 +63,7 @@ pub(super) fn forbids(category: &str, command: &Command, sub: &[u8]) -> bool {
         "bitmap" => group == Group::Bitmaps,
         "hyperloglog" => group == Group::HyperLogLog,
         "geo" => group == Group::Geo,
+        "json" => group == Group::Json,
         "blocking" => group == Group::Blocking || command.reads_streams(),
         "pubsub" => group == Group::Messages && !is_any(&["help"]),
         "transaction" => group == Group::Transactions,
@@ -123,4 +125,4 @@ const FAST: &str = "append asking auth bzpopmax bzpopmin dbsize decr decrby disc
     time touch ttl type unlink unwatch watch xack xadd xautoclaim xclaim xdel xlen xsetid zadd zcard zcount zincrby \
     zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore bitfield_ro getbit pfadd hexpire hexpireat \
     hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl quota.add quota.create quota.info \
-    quota.reserve ratelimit";
+    quota.reserve ratelimit delifeq xackdel xdelex";

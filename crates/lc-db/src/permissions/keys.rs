@@ -88,13 +88,13 @@ pub(crate) fn needed(command: &Command, args: Args<'_>, at: usize) -> Need {
         "rename" | "renamenx" | "move" | "smove" | "lmove" | "rpoplpush" | "blmove" | "brpoplpush" => {
             by_position(Need::Both, Need::Write)
         }
-        "set" | "setex" | "psetex" | "setnx" | "mset" | "msetnx" | "append" | "setrange" => Need::Write,
+        "set" | "setex" | "psetex" | "setnx" | "mset" | "msetnx" | "msetex" | "append" | "setrange" => Need::Write,
         "del" | "unlink" | "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" => Need::Write,
         "restore" | "restore-asking" | "restorepart" => Need::Write,
         "hset" | "hmset" | "hsetnx" | "hdel" | "sadd" | "srem" => Need::Write,
         "lpush" | "lpushx" | "rpush" | "rpushx" | "linsert" | "lset" | "lrem" | "ltrim" => Need::Write,
         "zadd" | "zrem" | "zremrangebylex" | "zremrangebyrank" | "zremrangebyscore" => Need::Write,
-        "xadd" | "xdel" | "xtrim" | "xack" | "xgroup" | "xsetid" => Need::Write,
+        "xadd" | "xdel" | "xdelex" | "xackdel" | "xtrim" | "xack" | "xgroup" | "xsetid" => Need::Write,
         _ => Need::Both,
     }
 }

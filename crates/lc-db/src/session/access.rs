@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use lc_acl::{DEFAULT_USER, Right};
+use lc_policy::Placement;
 
 use super::request_options::QueuedWrite;
 use super::{Engine, Host, Session, refs};
@@ -10,6 +11,7 @@ use crate::access_notes::{Origin, refusal_code};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
 use crate::databases::{self, Named};
+use crate::monitoring::Refusal;
 use crate::permissions::{Principal, ScriptScope};
 use crate::{Error, Reply, commands};
 
@@ -61,11 +63,16 @@ impl Session {
                 host.set_client_user(self.id, name);
             }
             // An unknown name may be a password in the wrong place.
-            Err(error) if policy.audited.is_some() => {
+            Err(error) => {
                 let name = if account.is_some() { name } else { UNKNOWN_USER };
-                self.caller.identity.notes.refusals.push((name.to_owned(), "auth", error.code()));
+                self.log_refusal(
+                    host,
+                    Refusal { reason: "auth", context: "toplevel", object: "AUTH".into(), user: name.into() },
+                );
+                if policy.audited.is_some() {
+                    self.caller.identity.notes.refusals.push((name.to_owned(), "auth", error.code()));
+                }
             }
-            Err(_) => {}
         }
         outcome
     }
@@ -138,11 +145,19 @@ impl Session {
     ) -> Result<Reply, Error> {
         let (is_new, database) = (!self.caller.is_repeated && !self.guard.is_abandoned, self.names_in);
         let checked = if is_new { self.check_permissions(command, args, engine, epoch) } else { Ok(()) };
+        let is_refused = matches!(checked, Err(Error::NoPerm(_)));
         let outcome = checked.and_then(|()| match command.name {
             "keys" | "scan" => self.run_listing(command, args, engine),
             _ if command.group == Group::Scripts => self.run_script(command, args, engine),
             _ => self.run_admitted(command, args, engine),
         });
+        if is_refused {
+            self.log_refused_command(command, args, engine, if self.queue.is_some() { "multi" } else { "toplevel" });
+        } else if let (Group::Scripts, Err(error) | Ok(Reply::Error(error))) = (command.group, &outcome)
+            && refusal_code(error) == Some("NOPERM")
+        {
+            self.log_refused_command(command, args, engine, "lua");
+        }
         if self.caller.identity.audited.is_some() {
             let refusal = match &outcome {
                 Err(error) | Ok(Reply::Error(error)) => refusal_code(error),
@@ -154,6 +169,22 @@ impl Session {
             }
         }
         outcome
+    }
+
+    #[cold]
+    fn log_refused_command(&self, command: &Command, args: Args<'_>, engine: &dyn Engine, context: &'static str) {
+        let Some(principal) = self.restricted_principal() else { return };
+        let (reason, mut object) = principal.refused_part(command, args, self.names_in);
+        if reason != "command" && engine.tables().of_key(&object).policy.placement != Placement::Everywhere {
+            object = "(redacted)".into();
+        }
+        self.log_refusal(engine.host(), Refusal { reason, context, object, user: self.user().to_owned() });
+    }
+
+    fn log_refusal(&self, host: &dyn Host, refusal: Refusal) {
+        if let Some(monitoring) = host.monitoring() {
+            monitoring.acl_log.add(refusal, host.client_line(self.id).unwrap_or_default(), host.now_ms());
+        }
     }
 
     /// `WITH EDGE`: runs a `SET` from an edge's queue under the permissions and the name of its user. The replies

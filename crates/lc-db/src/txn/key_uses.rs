@@ -64,7 +64,7 @@ impl KeyUses {
     }
 }
 
-const READING_OPTIONS: [&str; 7] = ["get", "nx", "xx", "gt", "lt", "incr", "keepttl"];
+const READING_OPTIONS: [&str; 9] = ["get", "ifeq", "ifne", "nx", "xx", "gt", "lt", "incr", "keepttl"];
 #[rustfmt::skip]
 const BLIND: [&str; 22] = [
     "set", "setex", "psetex", "mset", "del", "unlink", "expire", "pexpire", "incr", "incrby", "decr", "decrby",

@@ -99,7 +99,7 @@ impl Node {
         }
         if !self.reaches_level(change.level()).await {
             return Err(Refusal::unavailable(
-                "a rule for gateways or SQL needs every node to run a release that supports it",
+                "a rule for gateways, databases or SQL needs every node to run a release that supports it",
             ));
         }
         let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), Change::Access(change)).await?;

@@ -211,6 +211,10 @@ impl Clients {
         living.map(|client| (client.id, client.line(now_ms))).collect()
     }
 
+    pub(crate) fn line(&self, id: u64, now_ms: u64) -> Option<String> {
+        self.connected.lock().get(&id).map(|client| client.line(now_ms))
+    }
+
     /// The node's own address on the connection of a client.
     pub(crate) fn reached_at(&self, id: u64) -> Option<SocketAddr> {
         self.connected.lock().get(&id)?.info.local_address

@@ -124,8 +124,8 @@ fn check_kind(kind: &[u8]) -> Result<(), Error> {
 }
 
 fn own_line(session: &Session, host: &dyn Host) -> String {
-    let line = host.clients().into_iter().find(|(id, _)| *id == session.id);
-    line.map_or_else(|| format!("id={}\n", session.id), |(_, line)| asking(&line, "info") + "\n")
+    let line = host.client_line(session.id);
+    line.map_or_else(|| format!("id={}\n", session.id), |line| asking(&line, "info") + "\n")
 }
 
 /// The entry of the calling connection. The node learns of its commands only after they are answered.

@@ -1,30 +1,41 @@
-//! `DELEX`: removes a key if its value is still the one that the client has read.
+//! `DELEX`, `DELIFEQ`: remove a key if its value is still the one that the client has read.
 
-use crate::arguments::{Args, is};
-use crate::{Arity, Command, Context, Error, Group, KeySpec, Reply, Run, Txn};
+use crate::arguments::Args;
+use crate::commands::strings::condition::Condition;
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, Txn};
 
 pub(crate) static COMMAND: Command = Command {
     name: "delex",
     arity: Arity::Between(1, 3),
     group: Group::Consistency,
     keys: KeySpec::FIRST,
-    syntax: "key [IFDOT dot | IFCONTEXT context]",
-    summary: "Deletes a key. With a condition, deletes only a string that has exactly the given context. Returns 1 if \
+    syntax: "key [IFEQ value | IFNE value | IFDOT dot | IFCONTEXT context]",
+    summary: "Deletes a key. With a condition, deletes only a string whose value or context meets it. Returns 1 if \
         the key was deleted, otherwise 0.",
     concurrent: "As DEL: concurrent writes from other regions survive. The condition is checked against local data.",
     run: Run::Write(run),
 };
 
+pub(crate) static DELIFEQ: Command = Command {
+    name: "delifeq",
+    arity: Arity::Exactly(2),
+    group: Group::Strings,
+    syntax: "key value",
+    summary: "Deletes a string that has this value, as in Valkey. Returns 1 if the key was deleted, otherwise 0.",
+    run: Run::Write(|txn, args| delete_if(txn, args[0], &Condition::Equal(args[1]))),
+    ..COMMAND
+};
+
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let key = args[0];
-    let wanted = match &args[1..] {
-        [] => return txn.evict(key).map(Reply::flag),
-        [word, dot] if is(word, "ifdot") => Context::parse_dot(dot)?,
-        [word, context] if is(word, "ifcontext") => Context::parse(context)?,
-        _ => return Err(Error::Syntax),
-    };
-    let matches = Context::of_key(&txn.view(), key)? == wanted;
-    Ok(Reply::flag(matches && txn.evict(key)?))
+    match args {
+        [key] => txn.evict(key).map(Reply::flag),
+        [key, option, argument] => delete_if(txn, key, &Condition::parse(option, argument).ok_or(Error::Syntax)??),
+        _ => Err(Error::Syntax),
+    }
+}
+
+fn delete_if(txn: &mut Txn<'_>, key: &[u8], condition: &Condition<'_>) -> Result<Reply, Error> {
+    Ok(Reply::flag(condition.holds(&txn.view(), key)? && txn.evict(key)?))
 }
 
 #[cfg(test)]
@@ -46,7 +57,7 @@ mod tests {
         assert!(paris.run("DELEX s IFDOT 1-4").starts_with("WRONGTYPE"));
         assert_eq!((paris.run("DELEX s"), paris.run("DELEX s")), ("1".into(), "0".into()));
         assert_eq!(paris.run("DELEX a IFDOT"), "ERR syntax error");
-        assert_eq!(paris.run("DELEX a IFEQ 1"), "ERR syntax error");
+        assert_eq!(paris.run("DELEX a IFSO 1"), "ERR syntax error");
     }
 
     #[test]

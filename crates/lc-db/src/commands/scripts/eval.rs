@@ -321,8 +321,12 @@ fn run(
     }
     let names: Vec<_> = keys.iter().map(|key| lc_policy::client_key(key)).collect();
     let keys: Vec<&[u8]> = names.iter().map(|name| &**name).collect();
+    let killable = (!has_budget).then(lc_script::Killable::begin);
     let outcome =
         lc_script::run(&Script { text, keys: &keys, arguments }, limits, &mut |words| value_of(call(words).into()));
+    if killable.is_some_and(lc_script::Killable::was_killed) {
+        return Err(Error::caller("Script killed by user with SCRIPT KILL; its writes were not applied"));
+    }
     if has_budget && matches!(outcome, Err(Failure::TimeUp)) {
         return Err(RowError::OverBudget.into());
     }

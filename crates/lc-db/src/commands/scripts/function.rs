@@ -127,8 +127,7 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         "dump" => dump(&txn.view()),
         "restore" if sub.args.len() > 2 => Err(sub.wrong_arguments()),
         "restore" => restore(txn, sub.args),
-        // A function ends by itself, and nobody else is served until then.
-        "kill" => Err(Error::Raised("NOTBUSY No scripts in execution right now.".to_owned())),
+        "kill" => super::script::kill(),
         "import" => import_records::change(txn, sub.args),
         "help" => Ok(help(HELP)),
         _ => Err(sub.unknown()),
@@ -397,7 +396,7 @@ const HELP: &[&str] = &[
     "DUMP -- serializes all libraries for RESTORE",
     "RESTORE dump [FLUSH|APPEND|REPLACE] -- loads the libraries from a dump",
     "STATS -- returns the number of libraries and functions",
-    "KILL -- has no effect: every function is stopped at the time limit",
+    "KILL -- as SCRIPT KILL",
     "IMPORT BEGIN id node region | END id -- used by `lightcone import` to record an attempt",
     "HELP -- this text",
 ];

@@ -45,8 +45,7 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
             Ok(Reply::OK)
         }
         "flush" => Err(Error::caller("SCRIPT FLUSH only support SYNC|ASYNC option")),
-        // A script ends by itself, and nobody else is served until then.
-        "kill" => Err(Error::Raised("NOTBUSY No scripts in execution right now.".to_owned())),
+        "kill" => kill(),
         "debug" if is(sub.args[0], "no") => Ok(Reply::OK),
         "debug" if is(sub.args[0], "yes") || is(sub.args[0], "sync") => {
             Err(Error::NotOffered("the script debugger is not implemented".to_owned()))
@@ -57,12 +56,20 @@ fn run(args: Args<'_>) -> Result<Reply, Error> {
     }
 }
 
+pub(super) fn kill() -> Result<Reply, Error> {
+    if lc_script::kill_all() {
+        Ok(Reply::OK)
+    } else {
+        Err(Error::Raised("NOTBUSY No scripts in execution right now.".to_owned()))
+    }
+}
+
 const HELP: &[&str] = &[
     "SCRIPT subcommand ...:",
     "LOAD script -- caches a script and returns its SHA-1 for EVALSHA",
     "EXISTS sha1 [sha1 ...] -- checks whether the scripts are in this node's cache",
     "FLUSH [ASYNC|SYNC] -- clears the cache",
-    "KILL -- has no effect: every script is stopped at the time limit",
+    "KILL -- stops the scripts and functions that run on this node, and discards their writes",
     "DEBUG NO -- has no effect: there is no debugger",
     "HELP -- this text",
 ];

@@ -2,7 +2,7 @@
 
 use lc_acl::{Right, Selector, User, UserChange, hash_passwords, hex, with_verifiers};
 
-use crate::arguments::{Args, int, shown};
+use crate::arguments::{Args, int, is, shown};
 use crate::commands::subcommand::{Subcommands, help};
 use crate::commands::{find, subcommands_of};
 use crate::permissions::{categories, check_command_rules};
@@ -13,7 +13,7 @@ pub(crate) static COMMAND: Command = Command {
     arity: Arity::AtLeast(1),
     group: Group::Server,
     keys: KeySpec::NONE,
-    syntax: "SETUSER username [rule ...] | GETUSER username | DELUSER username [username ...] | USERS | LIST | WHOAMI | CAT [category] | GENPASS [bits] | DRYRUN username command [arg ...] | EDGE username | HELP",
+    syntax: "SETUSER username [rule ...] | GETUSER username | DELUSER username [username ...] | USERS | LIST | WHOAMI | CAT [category] | GENPASS [bits] | DRYRUN username command [arg ...] | LOG [count | RESET] | EDGE username | HELP",
     summary: "Shows and changes the users of the whole cluster. A change needs a majority of the nodes.",
     concurrent: "",
     run: Run::Session(run),
@@ -31,13 +31,11 @@ pub(crate) static SUBCOMMANDS: Subcommands = Subcommands {
         ("cat", Arity::Between(0, 1)),
         ("genpass", Arity::Between(0, 1)),
         ("dryrun", Arity::AtLeast(2)),
+        ("log", Arity::Between(0, 1)),
         ("edge", Arity::Exactly(1)),
         ("help", Arity::Exactly(0)),
     ],
-    left_out: &[
-        (&["load", "save"], "users are stored in the catalogue at once, and there is no ACL file"),
-        (&["log"], "refusals are in the audit log: see `lightcone audit`"),
-    ],
+    left_out: &[(&["load", "save"], "users are stored in the catalogue at once, and there is no ACL file")],
 };
 
 fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {
@@ -78,12 +76,26 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         "cat" => category(args.first().copied()),
         "genpass" => password(host, args.first().map_or(Ok(256), |bits| int(bits))?),
         "dryrun" => dry_run(&policy, &text(args[0]), &args[1..]),
+        "log" => log(session, host, args.first().copied()),
         "edge" => {
             policy.principal(session.user()).check_edge()?;
             Ok(Reply::bulk(policy.principal(&text(args[0])).to_text()))
         }
         _ => Ok(help(HELP)),
     }
+}
+
+fn log(session: &Session, host: &dyn Host, argument: Option<&[u8]>) -> Result<Reply, Error> {
+    if session.principal(host).is_some_and(|user| !user.may_observe(&COMMAND, &[b"log"], None)) {
+        let why = "that needs read access to all keys and channels";
+        return Err(Error::NoPerm(format!("User {} has no permissions to use the log: {why}", session.user())));
+    }
+    let log = &super::monitor::monitoring(host)?.acl_log;
+    if argument.is_some_and(|word| is(word, "reset")) {
+        log.clear();
+        return Ok(Reply::OK);
+    }
+    Ok(log.newest(usize::try_from(argument.map_or(Ok(10), int)?).unwrap_or(0), host.now_ms()))
 }
 
 fn flags(user: &User) -> impl Iterator<Item = &'static str> {
@@ -130,7 +142,7 @@ fn description(user: &User, hashes: &[String]) -> Reply {
 fn category(name: Option<&[u8]>) -> Result<Reply, Error> {
     let mut known = categories::ALL.iter().map(|category| &category[1..]);
     let Some(name) = name else { return Ok(Reply::Array(known.map(Reply::bulk).collect())) };
-    let category = known.find(|known| crate::arguments::is(name, known));
+    let category = known.find(|known| is(name, known));
     let category = category.ok_or_else(|| Error::caller(format!("Unknown category '{}'", shown(name))))?;
     let mut names = Vec::new();
     for command in COMMANDS {
@@ -179,6 +191,7 @@ const HELP: &[&str] = &[
     "CAT [category] -- the categories, or the commands of one",
     "GENPASS [bits] -- a random password",
     "DRYRUN name command [arg ...] -- whether a user may run a command on this node",
+    "LOG [count|RESET] -- the latest commands and sign-ins that this node has refused",
     "EDGE name -- the rules that apply to a user on this node, for an edge",
     "HELP -- this text",
 ];

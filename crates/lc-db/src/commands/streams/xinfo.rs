@@ -154,7 +154,7 @@ fn groups(view: &View<'_>, key: &[u8]) -> Result<Vec<Reply>, Error> {
 }
 
 /// The groups of a stream, each with the entry after which it began.
-fn names_of_groups(view: &View<'_>, key: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Error> {
+pub(super) fn names_of_groups(view: &View<'_>, key: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Error> {
     let (mut found, mut from) = (Vec::new(), b"g".to_vec());
     loop {
         let mut next = None;

@@ -1,6 +1,7 @@
-//! `MSET`, `MSETNX`: set several strings in one entry.
+//! `MSET`, `MSETNX`, `MSETEX`: set several strings in one entry.
 
-use crate::arguments::Args;
+use crate::arguments::{Args, int, is};
+use crate::expiry_arguments::Ending;
 use crate::{Arity, Command, Error, Expiry, Group, KeySpec, Reply, Run, Txn};
 
 pub(crate) static MSET: Command = Command {
@@ -12,7 +13,7 @@ pub(crate) static MSET: Command = Command {
     summary: "Sets several strings in one entry, which every region applies atomically.",
     concurrent: "As SET, for each key: after two concurrent MSETs, each key has its own winner.",
     run: Run::Write(|txn, args| {
-        set_all(txn, args, "mset")?;
+        set_all(txn, pairs(args, "mset")?, Expiry::Never)?;
         Ok(Reply::OK)
     }),
 };
@@ -25,20 +26,51 @@ pub(crate) static MSETNX: Command = Command {
     ..MSET
 };
 
+pub(crate) static MSETEX: Command = Command {
+    name: "msetex",
+    arity: Arity::AtLeast(3),
+    keys: KeySpec::NONE,
+    syntax: "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+    summary: "Sets several strings with one expiry; returns 1 if it did. With NX none of the keys may exist, with XX all must.",
+    run: Run::Write(msetex),
+    ..MSETNX
+};
+
+fn msetex(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
+    let count = int(args[0]).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0);
+    let count = count.ok_or(Error::caller("invalid numkeys value"))?;
+    let pairs = args[1..].as_chunks().0.get(..count).ok_or(Error::caller("wrong number of key-value pairs"))?;
+    let (mut words, mut ending, mut must_exist) = (&args[1 + 2 * count..], Ending::new("msetex", txn.now_ms()), None);
+    while let Some((word, rest)) = words.split_first() {
+        words = match word {
+            _ if is(word, "persist") => return Err(Error::Syntax),
+            _ if !is(word, "nx") && !is(word, "xx") => ending.take(word, rest)?,
+            _ if *must_exist.get_or_insert(is(word, "xx")) == is(word, "xx") => rest,
+            _ => return Err(Error::Syntax),
+        };
+    }
+    let expiry = ending.chosen().unwrap_or(Ok(Expiry::Never))?;
+    for [key, _] in pairs {
+        if must_exist.is_some() && must_exist != Some(txn.view().exists(key)?) {
+            return Ok(Reply::flag(false));
+        }
+    }
+    set_all(txn, pairs, expiry).map(|()| Reply::flag(true))
+}
+
 fn msetnx(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     for pair in args.chunks(2) {
         if txn.view().exists(pair[0])? {
             return pairs(args, "msetnx").map(|_| Reply::flag(false));
         }
     }
-    set_all(txn, args, "msetnx")?;
+    set_all(txn, pairs(args, "msetnx")?, Expiry::Never)?;
     Ok(Reply::flag(true))
 }
 
-fn set_all(txn: &mut Txn<'_>, args: Args<'_>, command: &'static str) -> Result<(), Error> {
-    let pairs = pairs(args, command)?;
+fn set_all(txn: &mut Txn<'_>, pairs: &[[&[u8]; 2]], expiry: Expiry) -> Result<(), Error> {
     pairs.iter().try_for_each(|[key, value]| txn.check_string(key, value))?;
-    pairs.iter().try_for_each(|[key, value]| txn.set_string(key, value, Expiry::Never))
+    pairs.iter().try_for_each(|[key, value]| txn.set_string(key, value, expiry))
 }
 
 fn pairs<'a>(args: Args<'a>, command: &'static str) -> Result<&'a [[&'a [u8]; 2]], Error> {

@@ -1,17 +1,19 @@
 //! `SET`: sets a string, with conditions and an expiry.
 
+use super::condition::Condition;
 use crate::arguments::{Args, is};
 use crate::commands::consistency::resolve::over_all;
 use crate::expiry_arguments::Ending;
-use crate::{Arity, Command, Context, Error, Expiry, Group, KeySpec, Reply, Run, Txn};
+use crate::{Arity, Command, Error, Expiry, Group, KeySpec, Reply, Run, Txn};
 
 pub(crate) static COMMAND: Command = Command {
     name: "set",
     arity: Arity::AtLeast(2),
     group: Group::Strings,
     keys: KeySpec::FIRST,
-    syntax: "key value [NX | XX | IFDOT dot | IFCONTEXT context] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
-    summary: "Sets a string, overwriting a value of any type. With IFDOT or IFCONTEXT, sets it only if the string has \
+    syntax: "key value [NX | XX | IFEQ value | IFNE value | IFDOT dot | IFCONTEXT context] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+    summary: "Sets a string, overwriting a value of any type. IFEQ and IFNE compare the old value. \
+        With IFDOT or IFCONTEXT, sets it only if the string has \
         exactly that context, and replaces all its values; the context - requires that the key does not exist.",
     concurrent: "The value with the highest timestamp (hybrid logical clock, replica) wins. The other value is kept until a write that saw both replaces it. The conditions are checked against local data.",
     run: Run::Write(run),
@@ -22,12 +24,12 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let options = Options::parse(&args[2..], txn.now_ms())?;
     let old = if options.get { txn.look_up(|view| view.string(key))? } else { None };
     let exists = (options.only_if_absent || options.only_if_present) && txn.view().exists(key)?;
-    let matches = options.matches(txn, key)?;
+    let matches = options.only_if.as_ref().map(|it| it.holds(&txn.view(), key)).transpose()?;
     let refused = options.only_if_absent && exists || options.only_if_present && !exists || matches == Some(false);
-    match matches {
+    match options.only_if {
         _ if refused => {}
-        Some(_) => over_all(txn, key, value, options.expiry)?,
-        None => txn.set_string(key, value, options.expiry)?,
+        Some(Condition::Context(_)) => over_all(txn, key, value, options.expiry)?,
+        _ => txn.set_string(key, value, options.expiry)?,
     }
     match (options.get, refused) {
         (true, _) => Ok(Reply::bulk_or_nil(old)),
@@ -36,16 +38,16 @@ fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     }
 }
 
-struct Options {
+struct Options<'a> {
     only_if_absent: bool,
     only_if_present: bool,
-    only_if: Option<Context>,
+    only_if: Option<Condition<'a>>,
     get: bool,
     expiry: Expiry,
 }
 
-impl Options {
-    fn parse(mut words: Args<'_>, now_ms: u64) -> Result<Options, Error> {
+impl<'a> Options<'a> {
+    fn parse(mut words: Args<'a>, now_ms: u64) -> Result<Options<'a>, Error> {
         let mut options =
             Options { only_if_absent: false, only_if_present: false, only_if: None, get: false, expiry: Expiry::Never };
         // Contradicting options are reported before a word that is invalid in itself.
@@ -56,20 +58,18 @@ impl Options {
                 _ if is(word, "nx") => options.only_if_absent = true,
                 _ if is(word, "xx") => options.only_if_present = true,
                 _ if is(word, "get") => options.get = true,
-                _ if is(word, "ifdot") || is(word, "ifcontext") => {
-                    let (text, rest) = rest.split_first().ok_or(Error::Syntax)?;
-                    if std::mem::replace(&mut condition_given, true) {
-                        return Err(Error::Syntax);
-                    }
-                    words = rest;
-                    let condition = if is(word, "ifdot") { Context::parse_dot(text) } else { Context::parse(text) };
-                    match condition {
-                        Ok(context) => options.only_if = Some(context),
-                        Err(error) => bad_word = Some(error),
-                    }
-                }
                 _ if is(word, "persist") => return Err(Error::Syntax),
-                _ => words = ending.take(word, rest)?,
+                _ => match rest.first().and_then(|argument| Condition::parse(word, argument)) {
+                    None => words = ending.take(word, rest)?,
+                    Some(_) if condition_given => return Err(Error::Syntax),
+                    Some(condition) => {
+                        (words, condition_given) = (&rest[1..], true);
+                        match condition {
+                            Ok(condition) => options.only_if = Some(condition),
+                            Err(error) => bad_word = Some(error),
+                        }
+                    }
+                },
             }
         }
         let conditions = [options.only_if_absent, options.only_if_present, condition_given];
@@ -78,12 +78,6 @@ impl Options {
             Some(error) => Err(error),
             None => Ok(Options { expiry: ending.chosen().unwrap_or(Ok(Expiry::Never))?, ..options }),
         }
-    }
-
-    /// Whether the key's context is the one that the condition names; `None` without such a condition.
-    fn matches(&self, txn: &Txn<'_>, key: &[u8]) -> Result<Option<bool>, Error> {
-        let Some(wanted) = &self.only_if else { return Ok(None) };
-        Ok(Some(Context::of_key(&txn.view(), key)? == *wanted))
     }
 }
 

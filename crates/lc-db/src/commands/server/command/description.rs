@@ -1,6 +1,6 @@
 //! A command in the shapes of `COMMAND INFO` and `COMMAND DOCS`.
 
-use super::key_arguments::counted_at;
+use super::key_arguments::{counted_at, counted_step};
 use crate::command_spec::Command;
 use crate::permissions::categories::{ALL, contains};
 use crate::{Group, KeySpec, Reply, Run};
@@ -73,6 +73,7 @@ fn group(command: &Command) -> &'static str {
         Group::Bitmaps => "bitmap",
         Group::HyperLogLog => "hyperloglog",
         Group::Geo => "geo",
+        Group::Json => "module",
         Group::Quotas => "quota",
         Group::Blocking if command.name.starts_with("bz") => "sorted-set",
         Group::Blocking => "list",
@@ -98,7 +99,7 @@ fn key_specifications(command: &Command) -> Vec<Reply> {
         specifications.push(key_specification(command, i64::from(first), "range", range));
     }
     if let Some(at) = counted_at(command) {
-        let counted = [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)];
+        let counted = [("keynumidx", 0), ("firstkey", 1), ("keystep", counted_step(command) as i64)];
         specifications.push(key_specification(command, at as i64 + 1, "keynum", counted));
     }
     specifications

@@ -37,12 +37,14 @@ pub(crate) fn positions(command: &Command, args: &[&[u8]]) -> Result<Vec<usize>,
             .and_then(|count| int(count).ok())
             .and_then(|count| usize::try_from(count).ok())
             .ok_or_else(invalid)?;
-        let counted = at + 1..count.checked_add(at + 1).filter(|end| *end <= args.len()).ok_or_else(invalid)?;
+        let step = counted_step(command);
+        let counted = at + 1
+            ..count.saturating_mul(step).checked_add(at + 1).filter(|end| *end <= args.len()).ok_or_else(invalid)?;
         // Scripts may do without keys.
         if counted.is_empty() && command.group != Group::Scripts {
             return Err(invalid());
         }
-        keys.extend(counted);
+        keys.extend(counted.step_by(step));
     }
     Ok(keys)
 }
@@ -50,6 +52,11 @@ pub(crate) fn positions(command: &Command, args: &[&[u8]]) -> Result<Vec<usize>,
 /// The position of the argument that holds the number of keys, according to the syntax.
 pub(super) fn counted_at(command: &Command) -> Option<usize> {
     command.syntax.as_bytes().split(|byte| *byte == b' ').take(COUNTED_WITHIN).position(|word| word == b"numkeys")
+}
+
+/// The distance between the keys that follow their number.
+pub(super) fn counted_step(command: &Command) -> usize {
+    if command.syntax.starts_with("numkeys key value") { 2 } else { 1 }
 }
 
 /// Every command is looked at, and none has the number later than this.

@@ -13,7 +13,7 @@ pub(super) fn of(command: &Command, args: Args<'_>, at: usize) -> &'static [&'st
         (Need::Read, _) => &["RO", "access"],
         (Need::Write, _) => of_write(name, args),
         (Need::Both, "pfmerge") => &["RW", "access", "insert"],
-        (Need::Both, "getdel" | "hgetdel" | "delex" | "rename" | "renamenx" | "lmove" | "smove") => TAKES,
+        (Need::Both, "getdel" | "hgetdel" | "delex" | "delifeq" | "rename" | "renamenx" | "lmove" | "smove") => TAKES,
         (Need::Both, _) if name.contains("pop") || command.group == Group::Blocking => TAKES,
         (Need::Both, _) => &["RW", "access", "update"],
     }
@@ -25,9 +25,11 @@ fn of_write(name: &str, args: Args<'_>) -> &'static [&'static str] {
     match name {
         "del" | "unlink" => &["RM", "delete"],
         "setnx" | "msetnx" | "renamenx" => &["OW", "insert"],
-        "set" | "setex" | "psetex" | "mset" | "copy" | "sort" | "rename" | "bitop" | "restore-asking" => REPLACES,
+        "set" | "setex" | "psetex" | "mset" | "msetex" | "copy" | "sort" | "rename" | "bitop" | "restore-asking" => {
+            REPLACES
+        }
         "append" | "hsetnx" | "linsert" | "pfadd" | "sadd" | "lmove" | "blmove" | "smove" => INSERTS,
-        "hdel" | "lrem" | "ltrim" | "srem" | "xdel" | "xtrim" => REMOVES,
+        "hdel" | "lrem" | "ltrim" | "srem" | "xdel" | "xdelex" | "xackdel" | "xtrim" => REMOVES,
         "xgroup" if is_sub(["create", "createconsumer"]) => INSERTS,
         "xgroup" if is_sub(["destroy", "delconsumer"]) => REMOVES,
         _ if name.ends_with("store") || name.starts_with("georadius") => REPLACES,

@@ -2,11 +2,15 @@
 
 import hashlib
 import json
+import secrets
 import subprocess
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from harness import Node, wait_until
 from harness.pipeline import Command, Pipeline
+from seaweedfs import SeaweedFs
 
 SMALL = {"dirty_bytes_max": 1 << 20, "cache_bytes": 1 << 20, "journal_segment_bytes": 1 << 20}
 
@@ -17,6 +21,28 @@ def configure(node: Node, **sections: dict[str, Any]) -> None:
     for name, settings in sections.items():
         text += f"[{name}]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
     node.config.write_text(text)
+
+
+def restart(node: Node) -> None:
+    """Flushes the records, and empties the caches in memory."""
+    node.stop()
+    node.start()
+
+
+def region_key(file: Path) -> dict[str, Any]:
+    """The section `[encryption]`, with a new key."""
+    file.touch(mode=0o600)
+    file.write_text(secrets.token_hex(32))
+    return {"provider": "file", "key_file": str(file)}
+
+
+def traces(node: Node, s3: SeaweedFs, prefix: str, *texts: str) -> list[str]:
+    """The objects and the node's files that contain any of the texts."""
+    found = s3.contents(prefix)
+    for path in node.directory.rglob("*"):
+        with suppress(FileNotFoundError, IsADirectoryError):
+            found[str(path)] = path.read_bytes()
+    return [name for name, content in found.items() if any(text.encode() in content for text in texts)]
 
 
 def refusal(node: Node, *options: str) -> str:

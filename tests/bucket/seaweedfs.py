@@ -101,6 +101,11 @@ class SeaweedFs:
         assert status == 200, listing
         return set(re.findall(r"<Key>([^<]*[^/])</Key>", listing))
 
+    def contents(self, prefix: str) -> dict[str, bytes]:
+        replies = {name: self.request("GET", f"/{name}") for name in self.objects(prefix)}
+        assert all(status in (200, 404) for status, _ in replies.values())
+        return {name: body.encode(errors="surrogateescape") for name, (status, body) in replies.items() if status == 200}
+
     def settings(self, prefix: str) -> dict[str, Any]:
         """The section `[bucket]` of a node."""
         access = {"access_key_id": KEY_ID, "secret_access_key_file": str(self.secret_file)}

@@ -12,18 +12,12 @@ import pytest
 import redis
 from harness import Node, wait_until
 from harness.pipeline import Pipeline
-from nodes import SMALL, check, configure, fill, status, value, wait_equal
+from nodes import SMALL, check, configure, fill, restart, status, value, wait_equal
 from seaweedfs import SeaweedFs
 
 BLOCKING = "lightcone_bucket_blocking_fetches_total"
 MIB = 1 << 20
 ULID_DIGITS = str.maketrans("JKMNPQRSTVWXYZ", "IJKLMNOPQRSTUV")
-
-
-def restart(node: Node) -> None:
-    """Flushes the records, and empties the caches in memory."""
-    node.stop()
-    node.start()
 
 
 def peak_memory(node: Node) -> int:

@@ -29,8 +29,6 @@ def test_wrong_settings_are_refused(new_node: Callable[..., Node], s3: SeaweedFs
         assert message in refusal(node)
     configure(node, bucket={"url": right["url"], "endpoint": s3.endpoint})
     assert "requires access_key_id" in refusal(node)
-    configure(node, bucket=right, encryption={"provider": "file", "key_file": "wrong"})
-    assert "cannot be combined with [encryption]" in refusal(node)
     assert s3.stored_bytes(prefix) == 0
     configure(node, bucket=right)
     node.start()

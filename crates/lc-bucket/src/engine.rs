@@ -2,31 +2,35 @@
 
 mod block_cache;
 mod clock;
+mod encrypted;
+mod keyrings;
+mod opening;
 mod outage;
+mod purge;
+mod rotation;
 mod snapshot;
 
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use lc_env::Disk;
 use lc_store::{Error, Frozen, Load, RemoteBackend, RemoteStore, RowChange, RowIter, Start, Store};
-use object_store::limit::LimitStore;
-use object_store::path::Path;
 use parking_lot::Mutex;
 use slatedb::admin::Admin;
-use slatedb::config::{
-    CompactionWorkerOptions, CompactorOptions, FlushOptions, FlushType, GarbageCollectorOptions,
-    ObjectStoreCacheOptions, ScanOptions,
-};
-use slatedb::{CloneSourceSpec, Db, ErrorKind, IterationOrder, Settings, WriteBatch};
+use slatedb::config::{FlushOptions, FlushType, ScanOptions};
+use slatedb::{Db, ErrorKind, IterationOrder, WriteBatch};
 use tokio::task::JoinHandle;
 
 use crate::background::Background;
 use crate::{Bucket, Options, Sharing};
-use clock::PrefixClock;
+use keyrings::Keyrings;
 use outage::Outage;
+use purge::Purger;
+use rotation::Rotation;
 use snapshot::Snapshot;
 
 struct Engine {
@@ -34,7 +38,11 @@ struct Engine {
     background: Arc<Background>,
     /// A commit that has timed out. SlateDB keeps trying to upload it.
     unfinished: Mutex<Option<Upload>>,
+    commit_timeout: Duration,
     outage: Outage,
+    purger: Arc<Purger>,
+    /// The request of the last [`Store::purge`].
+    last_purge: AtomicU64,
 }
 
 type Upload = JoinHandle<Result<(), slatedb::Error>>;
@@ -43,50 +51,37 @@ type Upload = JoinHandle<Result<(), slatedb::Error>>;
 pub(crate) fn open(
     bucket: &Bucket,
     options: &Options,
+    disk: Arc<dyn Disk>,
     background: Arc<Background>,
 ) -> Result<Arc<dyn Store>, crate::Error> {
-    let opening = open_db(bucket.clone(), options.clone());
+    let keyrings = Keyrings::of(bucket, disk.keys());
+    let opening = opening::open_db(bucket.clone(), options.clone(), keyrings.clone());
     let opened = background.wait(async { tokio::time::timeout(OPEN_TIMEOUT, opening).await });
     let opened = opened.map_err(|_| crate::Error::Unavailable("timed out opening the records".to_owned()))?;
-    let db = opened.map_err(|error| crate::Error::Refused(format!("cannot open the records: {error}")))?;
-    let outage = Outage::watch(bucket.clone(), &background.handle);
-    let engine = Engine { db: Arc::new(db), background, unfinished: Mutex::default(), outage };
+    let purger = Arc::new(opened.map_err(|error| crate::Error::Refused(format!("cannot open the records: {error}")))?);
+    background.handle.spawn(purger.clone().follow());
+    if let Some(keyrings) = keyrings.filter(|_| !options.is_restore) {
+        background.handle.spawn(Rotation::new(purger.clone(), keyrings, disk)?.follow());
+    }
+    let engine = Engine {
+        db: purger.db.clone(),
+        unfinished: Mutex::default(),
+        commit_timeout: if options.is_restore { RESTORE_TIMEOUT } else { COMMIT_TIMEOUT },
+        outage: Outage::watch(bucket.clone(), &background.handle),
+        background,
+        purger,
+        last_purge: AtomicU64::new(0),
+    };
     Ok(Arc::new(RemoteStore::new(engine, options.memory_bytes / 4)))
 }
 
-async fn open_db(bucket: Bucket, options: Options) -> Result<Db, slatedb::Error> {
-    if let Some(source) = bucket.clone_from.clone().filter(|_| options.is_new) {
-        // The source expires the clone's temporary checkpoint by its own clock.
-        let clock = Arc::new(PrefixClock::of(&admin(&bucket, &source)).await?);
-        let target = admin(&bucket, &bucket.prefix);
-        target.create_clone_builder_from_source(CloneSourceSpec::new(source)).with_system_clock(clock).build().await?;
-    }
-    let clock = Arc::new(PrefixClock::of(&admin(&bucket, &bucket.prefix)).await?);
-    let ahead_s = clock.lead().as_secs();
-    if ahead_s > 0 {
-        tracing::warn!(
-            ahead_s,
-            "the bucket's files are dated ahead of this machine's clock; continuing from their time"
-        );
-    }
-    let cache = Arc::new(block_cache::split(options.memory_bytes / 4, options.memory_bytes / 2));
-    let settings =
-        Settings { garbage_collector_options: Some(garbage_collection(clock.lead())), ..settings(&bucket, &options) };
-    let client = Arc::new(LimitStore::new(bucket.client, REQUESTS_MAX));
-    Db::builder(bucket.prefix, client)
-        .with_settings(settings)
-        .with_system_clock(clock)
-        .with_db_cache(cache, 0)
-        .build()
-        .await
-}
-
-fn admin(bucket: &Bucket, prefix: &Path) -> Admin {
-    Admin::builder(prefix.clone(), bucket.client.clone()).build()
+/// For a prefix that is not open.
+fn admin(bucket: &Bucket) -> Admin {
+    Admin::builder(bucket.prefix.clone(), opening::encrypted(bucket.client.clone(), Keyrings::of(bucket, None))).build()
 }
 
 pub(crate) async fn sharing(bucket: &Bucket) -> Result<Sharing, crate::Error> {
-    let manifest = admin(bucket, &bucket.prefix).read_manifest(None).await;
+    let manifest = admin(bucket).read_manifest(None).await;
     let manifest = manifest.map_err(|error| crate::Error::Unavailable(error.to_string()))?;
     Ok(manifest.map_or_else(Sharing::default, |manifest| Sharing {
         sources: manifest.external_dbs().iter().map(|source| source.path.clone()).collect(),
@@ -97,66 +92,24 @@ pub(crate) async fn sharing(bucket: &Bucket) -> Result<Sharing, crate::Error> {
 
 /// Also releases the checkpoint by which a clone keeps its source's objects.
 pub(crate) async fn delete_prefix(bucket: Bucket) -> Result<(), crate::Error> {
-    let deleted = admin(&bucket, &bucket.prefix).delete_db(true).await;
+    let deleted = admin(&bucket).delete_db(true).await;
     deleted.map(drop).map_err(|error| crate::Error::Unavailable(error.to_string()))
 }
 
-/// The service dates manifests and lists of compactions, so a clock that is ahead overestimates their age.
-fn garbage_collection(clock_lead: Duration) -> GarbageCollectorOptions {
-    let mut options = GarbageCollectorOptions::default();
-    for folder in options.manifest_options.iter_mut().chain(&mut options.compactions_options) {
-        folder.min_age += clock_lead;
-    }
-    options
+async fn upload(db: Arc<Db>, batch: WriteBatch) -> Result<(), slatedb::Error> {
+    db.write(batch).await?;
+    db.flush_with_options(FlushOptions { flush_type: FlushType::MemTable }).await
 }
 
-fn settings(bucket: &Bucket, options: &Options) -> Settings {
-    let worker = CompactionWorkerOptions {
-        max_concurrent_compactions: 2,
-        max_subcompactions: 1,
-        compactions_poll_interval: POLL_INTERVAL,
-        max_sst_size: 64 << 20,
-        max_fetch_tasks: 2,
-        bytes_to_fetch: 1 << 20,
-        min_filter_keys: 1,
-        ..CompactionWorkerOptions::default()
-    };
-    Settings {
-        // The journal is the only log.
-        wal_enabled: false,
-        flush_interval: None,
-        manifest_poll_interval: POLL_INTERVAL,
-        // Every write of a new key looks it up first, and filters answer that from memory.
-        min_filter_keys: 1,
-        // Each commit adds a file, and must not wait for a compaction as early as the default of 8 makes it.
-        l0_max_ssts: 32,
-        l0_max_ssts_per_key: 32,
-        compactor_options: Some(CompactorOptions {
-            poll_interval: POLL_INTERVAL,
-            max_concurrent_compactions: 2,
-            worker: Some(worker),
-            // These timeouts would stop the store for good during a long outage.
-            manifest_update_timeout: NEVER,
-            ..CompactorOptions::default()
-        }),
-        manifest_update_timeout: NEVER,
-        object_store_cache_options: ObjectStoreCacheOptions {
-            root_folder: (bucket.disk_cache_bytes > 0).then(|| options.cache_dir.clone()),
-            max_cache_size_bytes: usize::try_from(bucket.disk_cache_bytes).ok(),
-            // Rows are ordered by the hash of their key, so frequently read ones are scattered.
-            part_size_bytes: 64 << 10,
-            cache_on_flush: true,
-            max_open_file_handles: 64,
-            ..ObjectStoreCacheOptions::default()
-        },
-        ..Settings::default()
-    }
+fn stored_bytes(db: &Db) -> u64 {
+    db.manifest().all_sst_views().map(|file| file.estimate_size()).sum()
 }
 
 impl Engine {
     fn snapshot(&self) -> Result<Snapshot, Error> {
+        let _reader = self.purger.reader();
         let rows = self.db.snapshot().map_err(failed("freeze rows"))?;
-        Ok(Snapshot { rows, background: self.background.clone() })
+        Ok(Snapshot { rows, background: self.background.clone(), _reader })
     }
 
     fn rows(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> RowIter<'_> {
@@ -206,24 +159,25 @@ impl Store for Engine {
             }
         }
         if !batch.is_empty() {
-            let db = self.db.clone();
-            *unfinished = Some(self.background.handle.spawn(async move {
-                db.write(batch).await?;
-                db.flush_with_options(FlushOptions { flush_type: FlushType::MemTable }).await
-            }));
+            *unfinished = Some(self.background.handle.spawn(upload(self.db.clone(), batch)));
         }
-        self.finish_upload(&mut unfinished, COMMIT_TIMEOUT)?;
+        self.finish_upload(&mut unfinished, self.commit_timeout)?;
         self.outage.set_stalled(false);
         Ok(())
     }
 
     fn approximate_bytes(&self) -> u64 {
-        self.db.manifest().all_sst_views().map(|file| file.estimate_size()).sum()
+        stored_bytes(&self.db)
     }
 
+    /// Only starts the rewrite, which can take hours, and waits for frozen rows by itself.
     fn purge(&self) -> Result<bool, Error> {
-        let why = "not supported for records in a bucket; replace this node without cloning, and delete its prefix";
-        Err(Error::Engine { doing: "purge deleted rows", why: why.to_owned() })
+        self.last_purge.store(self.purger.request(), Ordering::SeqCst);
+        Ok(true)
+    }
+
+    fn is_purged(&self) -> Result<bool, Error> {
+        Ok(self.purger.has_finished(self.last_purge.load(Ordering::SeqCst)))
     }
 
     fn freeze(&self) -> Result<Arc<dyn Frozen>, Error> {
@@ -240,10 +194,15 @@ impl RemoteBackend for Engine {
         self.outage.cause()
     }
 
+    fn purge_delay(&self) -> Option<String> {
+        self.purger.delay()
+    }
+
     fn start(&self, mut load: Load) {
-        let db = self.db.clone();
+        let (db, reader) = (self.db.clone(), self.purger.reader());
         self.background.handle.spawn(async move {
             let outcome = fill(&db, &mut load).await;
+            drop(reader);
             if let Err(error) = &outcome {
                 // SlateDB retries all errors of an outage by itself. This is another one, such as a missing file.
                 tracing::warn!(%error, "cannot read records from the bucket");
@@ -300,14 +259,16 @@ fn failed(doing: &'static str) -> impl Fn(slatedb::Error) -> Error {
     }
 }
 
-const REQUESTS_MAX: usize = 128;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(120);
 /// After this time the node refuses writes, and gives up its leases. The largest flush then needs 9 MB/s.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Short, so that a node can stop during an outage.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
-const NEVER: Duration = Duration::from_secs(365 * 86_400);
+/// A restore delays no client, and can write faster than the compactor.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The time for which the compactor keeps replaced files for running reads.
+const READ_LIFETIME: Duration = Duration::from_secs(900);
 
 #[cfg(test)]
 mod tests {
@@ -315,7 +276,7 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use lc_env::{Random, SeededRandom};
+    use lc_env::{MemoryDisk, Random, SeededRandom};
     use lc_store::{Error, Store, without_waiting};
     use object_store::memory::InMemory;
 
@@ -324,10 +285,17 @@ mod tests {
 
     fn open(client: &Arc<InMemory>, prefix: &str, clone_from: Option<&str>) -> Arc<dyn Store> {
         let (client, name, clone_from) = (client.clone(), "b".to_owned(), clone_from.map(Into::into));
-        let bucket = Bucket { client, name, prefix: prefix.into(), clone_from, disk_cache_bytes: 0 };
+        let bucket = Bucket { client, name, prefix: prefix.into(), clone_from, disk_cache_bytes: 0, encryption: None };
         let identity = Identity { cluster: String::new(), region: String::new(), node_id: 1, directory: 1 };
-        let options = Options { identity, only_copy: false, is_new: true, cache_dir: "".into(), memory_bytes: 1 << 22 };
-        super::open(&bucket, &options, Arc::new(Background::start().unwrap())).unwrap()
+        let options = Options {
+            identity,
+            only_copy: false,
+            is_new: true,
+            is_restore: false,
+            cache_dir: "".into(),
+            memory_bytes: 1 << 22,
+        };
+        super::open(&bucket, &options, Arc::new(MemoryDisk::new()), Arc::new(Background::start().unwrap())).unwrap()
     }
 
     fn put(store: &dyn Store, value: &'static str) -> Result<(), Error> {
@@ -362,6 +330,21 @@ mod tests {
                 assert_eq!(store.look(&from, Some(&to), down).flatten().collect::<Vec<_>>(), expected);
             }
         }
+    }
+
+    #[test]
+    fn a_purge_waits_for_frozen_rows() {
+        let store = open(&Arc::default(), "one", None);
+        put(store.as_ref(), "old").unwrap();
+        let frozen = store.freeze().unwrap();
+        put(store.as_ref(), "new").unwrap();
+        store.purge().unwrap();
+        let delays = || std::iter::repeat_with(|| store.remote_stats().unwrap().purge_delay).flatten();
+        let first = delays().next().unwrap();
+        assert!(first.starts_with("waiting for a backup") && !store.is_purged().unwrap());
+        assert_eq!(frozen.get(b"key").unwrap().unwrap(), "old");
+        drop(frozen);
+        assert!(delays().find(|delay| *delay != first).unwrap().starts_with("rewriting"));
     }
 
     #[test]

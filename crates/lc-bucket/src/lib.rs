@@ -10,10 +10,12 @@
 
 mod background;
 mod deletion;
+mod encryption;
 #[cfg(feature = "slatedb")]
 mod engine;
 mod ownership;
 mod probe;
+mod restore;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,8 +27,10 @@ use object_store::path::Path;
 
 use background::Background;
 pub use deletion::{Deletion, Sharing};
-pub use ownership::{CLAIM_FILE, Identity};
+pub use encryption::{Encryption, KeyUsage, Unlock};
+pub use ownership::{CLAIM_FILE, Identity, is_encrypted};
 pub use probe::warn_if_versioned;
+pub use restore::Restore;
 
 /// Whether this program was built with support for buckets.
 pub const IS_SUPPORTED: bool = cfg!(feature = "slatedb");
@@ -44,6 +48,8 @@ pub struct Bucket {
     pub clone_from: Option<Path>,
     /// The limit of the cache on the local disk; 0 turns it off.
     pub disk_cache_bytes: u64,
+    /// Set if the node is encrypted.
+    pub encryption: Option<Arc<Encryption>>,
 }
 
 impl Bucket {
@@ -69,6 +75,8 @@ pub struct Options {
     pub only_copy: bool,
     /// Whether the data directory has no records yet, so that [`Bucket::clone_from`] applies.
     pub is_new: bool,
+    /// Set by [`Restore`] while the prefix is incomplete.
+    pub is_restore: bool,
     /// The directory of the disk cache.
     pub cache_dir: PathBuf,
     /// The memory for blocks, indexes, filters and fetched ranges together.
@@ -112,9 +120,9 @@ pub fn open(bucket: &Bucket, options: &Options, disk: Arc<dyn Disk>) -> Result<A
         return Err(Error::Refused(UNSUPPORTED.to_owned()));
     }
     let background = Arc::new(Background::start()?);
-    let (claimed, claimant) = (bucket.clone(), options.clone());
-    background.wait(async move { ownership::claim_with_retries(&claimed, &claimant, disk.as_ref()).await })?;
-    engine::open(bucket, options, background)
+    let (claimed, claimant, directory) = (bucket.clone(), options.clone(), disk.clone());
+    background.wait(async move { ownership::claim_with_retries(&claimed, &claimant, directory.as_ref()).await })?;
+    engine::open(bucket, options, disk, background)
 }
 
 /// Deletes a prefix that [`open`] has just cloned and that the node cannot use. Blocks the thread.
@@ -125,9 +133,9 @@ pub fn discard_clone(bucket: &Bucket, disk: &dyn Disk) -> Result<(), Error> {
 
 #[cfg(not(feature = "slatedb"))]
 mod engine {
-    use super::{Arc, Background, Bucket, Error, Options, Sharing, Store, UNSUPPORTED};
+    use super::{Arc, Background, Bucket, Disk, Error, Options, Sharing, Store, UNSUPPORTED};
 
-    pub(crate) fn open(_: &Bucket, _: &Options, _: Arc<Background>) -> Result<Arc<dyn Store>, Error> {
+    pub(crate) fn open(_: &Bucket, _: &Options, _: Arc<dyn Disk>, _: Arc<Background>) -> Result<Arc<dyn Store>, Error> {
         Err(Error::Refused(UNSUPPORTED.to_owned()))
     }
 

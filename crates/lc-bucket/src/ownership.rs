@@ -11,6 +11,8 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutMode, UpdateVersion};
 use serde::{Deserialize, Serialize};
 
+use crate::deletion::delete_all_but;
+use crate::encryption::{KEYS, load_keys, publish_keys};
 use crate::{Bucket, Error, Options, probe};
 
 /// The node and the data directory that use a prefix.
@@ -22,7 +24,7 @@ pub struct Identity {
     pub region: String,
     /// The node's id.
     pub node_id: u16,
-    /// The number of the data directory. A copy of its files gets another one.
+    /// The number of the data directory. A copy of its files gets another one. 0 until a restored node starts.
     pub directory: u64,
 }
 
@@ -32,6 +34,11 @@ pub(crate) struct Owner {
     format: u32,
     pub identity: Identity,
     token: u64,
+    #[serde(default)]
+    pub encrypted: bool,
+    /// Set while a restore fills the prefix.
+    #[serde(default)]
+    pub incomplete: bool,
 }
 
 /// The file [`CLAIM_FILE`].
@@ -42,6 +49,14 @@ struct Claim {
     token: Option<u64>,
     /// The token that a start may have stored since.
     next: Option<u64>,
+    #[serde(default)]
+    encrypted: bool,
+}
+
+/// Whether a data directory has its records in an encrypted prefix. [`crate::open`] reports an unreadable file.
+pub fn is_encrypted(data_dir: &std::path::Path) -> bool {
+    let file = std::fs::read(data_dir.join(CLAIM_FILE)).unwrap_or_default();
+    serde_json::from_slice::<Claim>(&file).is_ok_and(|claim| claim.encrypted)
 }
 
 impl Claim {
@@ -85,14 +100,33 @@ async fn claim(bucket: &Bucket, options: &Options, disk: &dyn Disk) -> Result<()
     }
     probe::check(bucket.client.as_ref(), &bucket.prefix).await?;
     let (url, next) = (bucket.url(), RealRandom.u64());
-    Claim { url: url.clone(), token: owner.as_ref().map(|(owner, _)| owner.token), next: Some(next) }.write(disk)?;
+    let (encrypted, incomplete) = (bucket.encryption.is_some(), options.is_restore);
+    Claim { url: url.clone(), token: owner.as_ref().map(|(owner, _)| owner.token), next: Some(next), encrypted }
+        .write(disk)?;
     let mode = owner.map_or(PutMode::Create, |(_, version)| PutMode::Update(version));
-    let owner = json(&Owner { format: FORMAT, identity: options.identity.clone(), token: next });
+    // Release 7458f05 can still open an ordinary prefix.
+    let format = if encrypted || incomplete { FORMAT } else { 1 };
+    let owner = json(&Owner { format, identity: options.identity.clone(), token: next, encrypted, incomplete });
     let written = probe::put(bucket.client.as_ref(), &bucket.prefix.clone().join(OWNER_OBJECT), &owner, mode).await?;
     // The other writer may be a repetition of this request, which the next attempt finds out.
     let written = written.ok_or_else(|| Error::Unavailable("another process is opening the prefix".to_owned()))?;
     probe::warn_if_versioned(&url, &written);
-    Claim { url, token: Some(next), next: None }.write(disk)
+    Claim { url, token: Some(next), next: None, encrypted }.write(disk)?;
+    match (incomplete, encrypted) {
+        (true, _) => delete_all_but(bucket, OWNER_OBJECT).await,
+        (false, true) => publish_keys(bucket, disk.read(KEYS)?).await,
+        (false, false) => Ok(()),
+    }
+}
+
+/// Deletes the records of a failed restore, unless another attempt has taken the prefix.
+pub(crate) async fn clear_incomplete(bucket: &Bucket, disk: &dyn Disk) -> Result<(), Error> {
+    match Claim::read(disk)?.zip(read_owner(bucket, &bucket.prefix).await?) {
+        Some((claim, (owner, _))) if owner.incomplete && claim.token == Some(owner.token) => {
+            delete_all_but(bucket, OWNER_OBJECT).await
+        }
+        _ => Ok(()),
+    }
 }
 
 pub(crate) async fn read_owner(bucket: &Bucket, prefix: &Path) -> Result<Option<(Owner, UpdateVersion)>, Error> {
@@ -101,7 +135,9 @@ pub(crate) async fn read_owner(bucket: &Bucket, prefix: &Path) -> Result<Option<
         found => found?,
     };
     let version = UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
-    let owner = serde_json::from_slice::<Owner>(&found.bytes().await?).ok().filter(|owner| owner.format == FORMAT);
+    let owner = serde_json::from_slice::<Owner>(&found.bytes().await?)
+        .ok()
+        .filter(|owner| (1..=FORMAT).contains(&owner.format));
     let unknown =
         || Error::Refused(format!("{prefix}/{OWNER_OBJECT} was written by a later release or another program"));
     Ok(Some((owner.ok_or_else(unknown)?, version)))
@@ -110,6 +146,16 @@ pub(crate) async fn read_owner(bucket: &Bucket, prefix: &Path) -> Result<Option<
 fn check_owner(owner: &Owner, claim: Option<&Claim>, options: &Options) -> Result<(), Error> {
     let (theirs, ours) = (&owner.identity, &options.identity);
     let is_same_node = theirs.cluster == ours.cluster && theirs.node_id == ours.node_id;
+    if owner.incomplete && options.is_restore && is_same_node && theirs.region == ours.region {
+        return Ok(());
+    }
+    if owner.incomplete && claim.is_none() {
+        return Err(Error::Refused(format!(
+            "a restore of node {} of cluster {:?} into this prefix has not finished. Repeat it, or delete the prefix \
+             with `lightcone bucket delete`",
+            theirs.node_id, theirs.cluster
+        )));
+    }
     let Some(claim) = claim.filter(|_| is_same_node) else {
         return Err(Error::Refused(format!(
             "the prefix is in use by node {} of cluster {:?} in {}, with another data directory. Give this node an \
@@ -124,7 +170,7 @@ fn check_owner(owner: &Owner, claim: Option<&Claim>, options: &Options) -> Resul
                 .to_owned(),
         ));
     }
-    if theirs.directory != ours.directory && !options.only_copy {
+    if ![0, ours.directory].contains(&theirs.directory) && !options.only_copy {
         return Err(Error::Refused(
             "this data directory is a copy of the one that owns the prefix. If the original will never run again, \
              start the node once with `lightcone server --only-copy`"
@@ -154,7 +200,8 @@ async fn check_unused(bucket: &Bucket, claim: Option<&Claim>) -> Result<(), Erro
 /// Only a node of the same region has exactly the tables that this node needs and may have.
 async fn check_source(bucket: &Bucket, source: &Path, ours: &Identity) -> Result<(), Error> {
     let refused = |why: String| Error::Refused(format!("cannot clone s3://{}/{source}: {why}", bucket.name));
-    let (owner, _) = read_owner(bucket, source).await?.ok_or_else(|| refused("it has no records".to_owned()))?;
+    let owner = read_owner(bucket, source).await?.filter(|(owner, _)| !owner.incomplete);
+    let (owner, _) = owner.ok_or_else(|| refused("it has no records".to_owned()))?;
     let theirs = owner.identity;
     if (&theirs.cluster, &theirs.region) != (&ours.cluster, &ours.region) {
         return Err(refused(format!(
@@ -162,7 +209,11 @@ async fn check_source(bucket: &Bucket, source: &Path, ours: &Identity) -> Result
             theirs.region, theirs.cluster, ours.region, ours.cluster
         )));
     }
-    Ok(())
+    match (owner.encrypted, &bucket.encryption) {
+        (true, _) => load_keys(bucket, source).await.map(drop),
+        (false, Some(_)) => Err(refused("it is not encrypted; remove bucket.clone_from".to_owned())),
+        (false, None) => Ok(()),
+    }
 }
 
 fn json(value: &impl Serialize) -> String {
@@ -172,7 +223,7 @@ fn json(value: &impl Serialize) -> String {
 /// The file that marks a data directory whose records are in a bucket.
 pub const CLAIM_FILE: &str = "bucket";
 pub(crate) const OWNER_OBJECT: &str = "owner";
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 const ATTEMPTS: u32 = 8;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -188,12 +239,19 @@ mod tests {
 
     fn bucket() -> Bucket {
         let (client, name) = (Arc::new(InMemory::new()), "b".to_owned());
-        Bucket { client, name, prefix: "one".into(), clone_from: None, disk_cache_bytes: 0 }
+        Bucket { client, name, prefix: "one".into(), clone_from: None, disk_cache_bytes: 0, encryption: None }
     }
 
     fn options(directory: u64) -> Options {
         let identity = Identity { cluster: "shop".to_owned(), region: "oslo".to_owned(), node_id: 1, directory };
-        Options { identity, only_copy: false, is_new: true, cache_dir: "cache".into(), memory_bytes: 0 }
+        Options {
+            identity,
+            only_copy: false,
+            is_new: true,
+            is_restore: false,
+            cache_dir: "cache".into(),
+            memory_bytes: 0,
+        }
     }
 
     async fn refusal(bucket: &Bucket, options: &Options, disk: &MemoryDisk) -> String {
@@ -215,12 +273,12 @@ mod tests {
     #[tokio::test]
     async fn a_start_may_crash_before_or_after_it_has_written_the_owner() {
         let (bucket, disk) = (bucket(), MemoryDisk::new());
-        Claim { url: bucket.url(), token: None, next: Some(7) }.write(&disk).unwrap();
+        Claim { url: bucket.url(), token: None, next: Some(7), encrypted: false }.write(&disk).unwrap();
         claim(&bucket, &options(1), &disk).await.unwrap();
         for has_written in [false, true] {
             let stored = Claim::read(&disk).unwrap().unwrap().token;
             let (token, next) = if has_written { (Some(7), stored) } else { (stored, Some(7)) };
-            Claim { url: bucket.url(), token, next }.write(&disk).unwrap();
+            Claim { url: bucket.url(), token, next, encrypted: false }.write(&disk).unwrap();
             claim(&bucket, &options(1), &disk).await.unwrap();
         }
     }

@@ -43,9 +43,14 @@ impl DirectoryKeys {
             Err(error) if error.is_missing() => return Ok(None),
             read => read?,
         };
+        DirectoryKeys::unlock(&bytes, provider).await.map(Some)
+    }
+
+    /// Unlocks the content of such a file.
+    pub async fn unlock(bytes: &[u8], provider: &Provider) -> Result<DirectoryKeys, Error> {
         let unusable = |why: &str| Error::File { file: KEYS_FILE.to_owned(), why: why.to_owned() };
         let corrupt = || unusable("the file is corrupt");
-        let stored: Stored = serde_json::from_slice(&bytes).map_err(|_| corrupt())?;
+        let stored: Stored = serde_json::from_slice(bytes).map_err(|_| corrupt())?;
         if stored.format != FORMAT {
             return Err(unusable("the file has the format of a later release"));
         }
@@ -59,7 +64,7 @@ impl DirectoryKeys {
         if keyring.secrets().len() != stored.created_ms.len() {
             return Err(corrupt());
         }
-        Ok(Some(DirectoryKeys { keyring: Arc::new(keyring), stored }))
+        Ok(DirectoryKeys { keyring: Arc::new(keyring), stored })
     }
 
     /// The content of the file.

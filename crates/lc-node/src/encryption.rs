@@ -22,7 +22,7 @@ pub use usage::{Usage, usage};
 pub fn is_encrypted(data_dir: &Path) -> bool {
     let records = data_dir.join(RECORDS);
     let is_marked = records.is_file() && !crate::storage::bucket::has_records(data_dir);
-    is_marked || (!records.is_dir() && data_dir.join(ENCRYPTED_RECORDS).exists())
+    is_marked || lc_bucket::is_encrypted(data_dir) || (!records.is_dir() && data_dir.join(ENCRYPTED_RECORDS).exists())
 }
 
 /// The data directory with its keys, if it has any.
@@ -130,7 +130,7 @@ impl Reencryption {
 }
 
 pub(crate) const RECORDS: &str = "records";
-const ENCRYPTED_RECORDS: &str = "records-encrypted";
+pub(crate) const ENCRYPTED_RECORDS: &str = "records-encrypted";
 const REPLACED_RECORDS: &str = "records-plaintext";
 const PLAINTEXT_REMAINS: [&str; 2] = [REPLACED_RECORDS, "records-aside"];
 const MARK_TEXT: &str = "This data directory is encrypted. Its records are in records-encrypted/.\n";

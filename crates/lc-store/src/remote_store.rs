@@ -36,6 +36,11 @@ pub trait RemoteBackend: Store {
     fn outage(&self) -> Option<String> {
         None
     }
+
+    /// The work or the obstacle of a running purge, in words.
+    fn purge_delay(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The counters and the state of a [`RemoteStore`].
@@ -49,6 +54,8 @@ pub struct RemoteStats {
     pub blocking_fetches: u64,
     /// See [`RemoteBackend::outage`].
     pub outage: Option<String>,
+    /// See [`RemoteBackend::purge_delay`].
+    pub purge_delay: Option<String>,
 }
 
 /// See the module's documentation.
@@ -252,6 +259,10 @@ impl<B: RemoteBackend> Store for RemoteStore<B> {
         self.backend.purge()
     }
 
+    fn is_purged(&self) -> Result<bool, Error> {
+        self.backend.is_purged()
+    }
+
     fn freeze(&self) -> Result<Arc<dyn Frozen>, Error> {
         self.backend.freeze()
     }
@@ -262,6 +273,7 @@ impl<B: RemoteBackend> Store for RemoteStore<B> {
             fetches_running: self.shared.state.lock().running.len() as u64,
             blocking_fetches: self.shared.blocking_fetches.load(Relaxed),
             outage: self.backend.outage(),
+            purge_delay: self.backend.purge_delay(),
         })
     }
 }

@@ -8,6 +8,7 @@ use lc_store::{Error, Frozen, Row, RowIter};
 use slatedb::config::ScanOptions;
 use slatedb::{DbIterator, DbSnapshot};
 
+use super::purge::Reader;
 use super::{bounds, failed, from_memory, scan_options};
 use crate::background::Background;
 
@@ -15,6 +16,7 @@ use crate::background::Background;
 pub(super) struct Snapshot {
     pub rows: Arc<DbSnapshot>,
     pub background: Arc<Background>,
+    pub _reader: Reader,
 }
 
 impl Snapshot {

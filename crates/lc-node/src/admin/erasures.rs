@@ -89,10 +89,6 @@ impl Node {
             self.change_erasures(ErasureChange::PurgeNow).await?;
         }
         if !catalogue.unpurged_tables().is_empty() {
-            if self.config.bucket.is_some() {
-                let text = "narrowed placements and deleted SQL rows cannot be purged from records in a bucket";
-                return Err(Refusal::new(RefusalKind::NotOffered, text));
-            }
             if self.reaches_level(Level::LIFECYCLE).await {
                 self.change_erasures(ErasureChange::PurgeNarrowed { id: id.unwrap_or_else(|| RealRandom.u64()) })
                     .await?;
@@ -193,6 +189,8 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
         let is_done = erasure.done.contains_key(&node.id.0);
         let (state, why) = match delays.get(&node.id.0) {
             _ if !is_done && !erasure.nodes.contains(&node.id.0) && (has_ended || !node.is_active()) => return None,
+            // Its own shard reports it.
+            _ if catalogue.split_away(node.id).is_some() => return None,
             _ if erasure.stage == ErasureStage::Failed => (state, LIST_LOST),
             _ if is_done && !erasure.is_fenced() => ("purged", ""),
             _ if erasure.excused.contains(&node.id.0) && (has_ended || catalogue.is_exempt(erasure, node.id.0)) => {

@@ -49,7 +49,7 @@ async fn run(node: &Node) -> Result<(), String> {
     if node.config.remote.is_none() {
         node.control_plane.group().purge_log().await.map_err(|error| format!("truncating the Raft log: {error}"))?;
     }
-    node.observation.monitoring.clear_slow_log();
+    node.observation.monitoring.clear_logs();
     let end = node.member.write().end_journal_segment(node.wall_ms()).map_err(|error| error.to_string())?;
     node.sync_journal().await?;
     node.flush_for_backup().await.map_err(|refusal| refusal.text)?;
@@ -105,7 +105,11 @@ async fn repeat_on_store(node: &Node, step: fn(&dyn Store) -> Result<bool, lc_st
         if outcome.map_err(|error| error.to_string())? {
             return Ok(());
         }
-        pause(node, "waiting for a backup or a long command that reads the old files".to_owned()).await?;
+        let why = match node.store.remote_stats() {
+            Some(stats) => node.bucket_outage().or(stats.purge_delay).unwrap_or_default(),
+            None => "waiting for a backup or a long command that reads the old files".to_owned(),
+        };
+        pause(node, why).await?;
     }
 }
 

@@ -1,4 +1,4 @@
-//! Opens a node's records in a bucket: existing ones, a clone of another node's, or an upload of local ones.
+//! Opens a node's records in a bucket: existing ones, a clone of another node's, an upload of local ones, or a restore.
 //!
 //! `records` in the data directory is then a file, so that earlier releases do not start with an empty store.
 
@@ -6,14 +6,15 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use lc_bucket::{Bucket, CLAIM_FILE, Options};
+use lc_bucket::{Bucket, CLAIM_FILE, Options, Restore};
 use lc_core::NodeId;
-use lc_env::Disk;
+use lc_env::encryption::Keys;
+use lc_env::{Disk, RealDisk};
 use lc_member::Identity;
 use lc_store::{FjallOptions, RowChange, Store};
 use serde::Serialize;
 
-use crate::encryption::RECORDS;
+use crate::encryption::{ENCRYPTED_RECORDS, RECORDS, with_keys};
 use crate::{Config, Error, Node};
 
 /// The reads of a node whose records are in a bucket.
@@ -56,10 +57,18 @@ pub(crate) fn has_records(data_dir: &Path) -> bool {
 
 /// Refuses a configuration without the bucket that its data directory needs.
 pub(crate) fn check_configured(config: &Config) -> Result<(), Error> {
+    let is_plaintext = has_records(&config.data_dir) && !lc_bucket::is_encrypted(&config.data_dir);
+    if let Some(bucket) = config.bucket.as_ref().filter(|bucket| is_plaintext && bucket.encryption.is_some()) {
+        return Err(Error::Bucket(format!(
+            "{} is not encrypted, and cannot be converted; remove [encryption], and replace this node with an \
+             encrypted one that has a new prefix",
+            bucket.url()
+        )));
+    }
     if config.bucket.is_some() || !has_records(&config.data_dir) {
         return Ok(());
     }
-    let next_step = match config.data_dir.join(RECORDS).is_dir() {
+    let next_step = match local_records(&config.data_dir).is_some() {
         true => "to keep the local records, which were not moved yet, delete its file `bucket`",
         false => "its file `bucket` has the URL",
     };
@@ -77,22 +86,15 @@ pub(crate) fn open_store(
 ) -> Result<(Arc<dyn Store>, bool), Error> {
     let (dir, node) = (&config.data_dir, NodeId(config.node_id));
     let failed = |why: String| Error::Bucket(format!("{}: {why}", bucket.url()));
-    let is_new = Identity::read(disk.as_ref(), &config.cluster, node)?.is_none() && !dir.join(RECORDS).is_dir();
+    let is_new = Identity::read(disk.as_ref(), &config.cluster, node)?.is_none() && local_records(dir).is_none();
     let is_clone = is_new && bucket.clone_from.is_some();
     if is_clone && (dir.join(crate::BEGINS_CLUSTER).exists() || !config.joined && config.peers.is_empty()) {
         let why = "bucket.clone_from is for a node that joins a cluster, because tables and users are not in the \
             bucket; to recover a whole cluster, restore a backup";
         return Err(failed(why.to_owned()));
     }
-    let (cluster, region) = (config.cluster.clone(), config.region.clone());
     let directory = crate::control_plane::directory_number(disk.as_ref(), dir)?;
-    let options = Options {
-        identity: lc_bucket::Identity { cluster, region, node_id: config.node_id, directory },
-        only_copy: config.only_copy,
-        is_new,
-        cache_dir: dir.join(CACHE),
-        memory_bytes: (config.cache_bytes / 2).max(MEMORY_BYTES_MIN),
-    };
+    let options = Options { is_new, ..options(config, dir, directory) };
     let store = lc_bucket::open(bucket, &options, disk.clone()).map_err(|error| failed(error.to_string()))?;
     if is_clone && !lc_member::adopt_clone(store.as_ref(), disk.as_ref(), &config.cluster, node)? {
         drop(store);
@@ -101,10 +103,14 @@ pub(crate) fn open_store(
             "the node of bucket.clone_from is in a state transfer or a repair; retry later, or clone another node";
         return Err(failed(why.to_owned()));
     }
-    if dir.join(RECORDS).is_dir() {
-        upload(config, store.as_ref())?;
+    if let Some(name) = local_records(dir) {
+        upload(config, name, store.as_ref())?;
+        // The remains of an interrupted conversion must not be uploaded at the next start.
+        if name == RECORDS && dir.join(ENCRYPTED_RECORDS).exists() {
+            fs::remove_dir_all(dir.join(ENCRYPTED_RECORDS)).map_err(|error| failed(error.to_string()))?;
+        }
         // From here on the bucket's copy counts.
-        fs::rename(dir.join(RECORDS), dir.join(UPLOADED)).map_err(|error| failed(format!("{RECORDS}: {error}")))?;
+        fs::rename(dir.join(name), dir.join(UPLOADED)).map_err(|error| failed(format!("{name}: {error}")))?;
     }
     if !dir.join(RECORDS).exists() {
         disk.write_atomic(RECORDS, MARK_TEXT.as_bytes())?;
@@ -116,10 +122,43 @@ pub(crate) fn open_store(
     Ok((store, is_clone))
 }
 
+/// Opens an empty prefix for a restore whose data directory is made in `draft`.
+pub(crate) fn begin_restore(
+    config: &Config,
+    bucket: &Bucket,
+    draft: &Path,
+    keys: Option<&Arc<dyn Keys>>,
+) -> Result<(Restore, Arc<dyn Store>), Error> {
+    let disk = with_keys(RealDisk::open(draft)?, keys);
+    disk.write_atomic(RECORDS, MARK_TEXT.as_bytes())?;
+    let begun = Restore::begin(bucket, options(config, draft, 0), disk);
+    begun.map_err(|error| Error::Bucket(format!("{}: {error}", bucket.url())))
+}
+
+fn options(config: &Config, dir: &Path, directory: u64) -> Options {
+    let (cluster, region) = (config.cluster.clone(), config.region.clone());
+    Options {
+        identity: lc_bucket::Identity { cluster, region, node_id: config.node_id, directory },
+        only_copy: config.only_copy,
+        is_new: false,
+        is_restore: false,
+        cache_dir: dir.join(CACHE),
+        memory_bytes: (config.cache_bytes / 2).max(MEMORY_BYTES_MIN),
+    }
+}
+
+/// The directory of a local record store that has not been uploaded yet.
+fn local_records(data_dir: &Path) -> Option<&'static str> {
+    [RECORDS, ENCRYPTED_RECORDS].into_iter().find(|name| data_dir.join(name).is_dir())
+}
+
 /// Copies the local records to the bucket. After an interruption, the next start writes the same rows again.
-fn upload(config: &Config, store: &dyn Store) -> Result<(), Error> {
-    let (dir, is_alone) = (config.data_dir.join(RECORDS), config.peers.is_empty());
-    let local = lc_member::open_records(&dir, &FjallOptions::default(), is_alone)?;
+fn upload(config: &Config, name: &str, store: &dyn Store) -> Result<(), Error> {
+    let (dir, is_alone) = (config.data_dir.join(name), config.peers.is_empty());
+    let local: Arc<dyn Store> = match config.keys.clone().filter(|_| name == ENCRYPTED_RECORDS) {
+        Some(keys) => lc_member::open_encrypted_records(&dir, keys, MEMORY_BYTES_MIN as _, is_alone)?,
+        None => lc_member::open_records(&dir, &FjallOptions::default(), is_alone)?,
+    };
     if !local.aside().gaps.is_empty() || local.aside().lost.is_some() {
         return Err(Error::Bucket("the local records are corrupt; start without [bucket] to repair them".to_owned()));
     }

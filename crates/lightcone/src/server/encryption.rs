@@ -94,6 +94,10 @@ impl Encryption {
 
     /// After an error, or if the future is dropped, all keys are as before.
     async fn rotate(&self, node: &lc_node::Config, adds_key: bool) -> Result<(), Error> {
+        if bucket_usage(node).is_some_and(|it| it.needs_source) {
+            let why = "this clone still needs the keys of its source; retry once its state is `encrypted`";
+            return Err(Error::Usage(why.to_owned()));
+        }
         let provider = config::load_provider(&self.config_file)?;
         let disk = RealDisk::open(&node.data_dir).map_err(lc_node::Error::from)?;
         let mut unlocked = self.unlocked.lock().await;
@@ -141,12 +145,16 @@ pub async fn answer(
     let usage = tokio::task::spawn_blocking(move || usage(&dir)).await.map_err(std::io::Error::other).flatten();
     let usage = usage.map_err(|error| Problem::unavailable(format!("cannot read the data directory: {error}")))?;
     Ok(match encryption {
-        Some(encryption) => to_json(&status(node, Some(&encryption.unlocked.lock().await.1), &usage)),
-        None => to_json(&status(node, None, &usage)),
+        Some(encryption) => to_json(&status(node, Some(&encryption.unlocked.lock().await.1), usage)),
+        None => to_json(&status(node, None, usage)),
     })
 }
 
-fn status(node: &lc_node::Config, keys: Option<&DirectoryKeys>, usage: &BTreeMap<u32, Usage>) -> KeyStatus {
+fn status(node: &lc_node::Config, keys: Option<&DirectoryKeys>, mut usage: BTreeMap<u32, Usage>) -> KeyStatus {
+    let in_bucket = bucket_usage(node);
+    if let Some(in_bucket) = in_bucket {
+        usage.entry(in_bucket.oldest_key).or_default().records_bytes += in_bucket.bytes;
+    }
     let created_ms = keys.map_or(&[][..], DirectoryKeys::created_ms);
     let data_keys = created_ms.iter().zip(1u32..).filter_map(|(created, id)| {
         let current = id as usize == created_ms.len();
@@ -160,6 +168,7 @@ fn status(node: &lc_node::Config, keys: Option<&DirectoryKeys>, usage: &BTreeMap
         (None, ..) => "off",
         (_, 1.., _) => "encrypting",
         (_, _, 2..) => "rotating",
+        _ if in_bucket.is_some_and(|it| it.needs_source) => "rotating",
         _ => "encrypted",
     };
     let wrapped = keys.map(DirectoryKeys::wrapped);
@@ -174,6 +183,10 @@ fn status(node: &lc_node::Config, keys: Option<&DirectoryKeys>, usage: &BTreeMap
         plaintext_bytes,
         data_keys,
     }
+}
+
+fn bucket_usage(node: &lc_node::Config) -> Option<lc_bucket::KeyUsage> {
+    Some(node.bucket.as_ref()?.encryption.as_ref()?.usage())
 }
 
 fn now_ms() -> u64 {

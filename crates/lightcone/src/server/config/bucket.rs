@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use lc_bucket::Bucket;
+use lc_bucket::{Bucket, Encryption};
+use lc_env::encryption::Keys;
+use lc_keys::DirectoryKeys;
 use object_store::ObjectStore;
 use object_store::path::Path;
 
@@ -26,14 +28,9 @@ pub(super) fn bucket(file: &File) -> Result<Option<Bucket>, Error> {
             return Err(section.together("clone_from", "must not overlap url: every node needs a prefix of its own"));
         }
     }
-    if file.section("encryption").text_if_any("provider")?.is_some() {
-        let what = "cannot be combined with [encryption], which does not cover records in a bucket; use the service's \
-            own encryption";
-        return Err(section.together("url", what));
-    }
     let client = client(&section, &name, &access)?;
     let (clone_from, disk_cache_bytes) = (source.map(|(_, source)| source), section.whole("disk_cache_bytes")?);
-    Ok(Some(Bucket { client, name, prefix, clone_from, disk_cache_bytes }))
+    Ok(Some(Bucket { client, name, prefix, clone_from, disk_cache_bytes, encryption: encryption(file)? }))
 }
 
 /// Another node's prefix, with the endpoint and the credentials of a file that needs no other section.
@@ -46,7 +43,18 @@ pub fn load_other_bucket(path: &std::path::Path, other: (String, Path)) -> Resul
     }
     let (name, prefix) = other;
     let client = client(&section, &name, &access(&section)?)?;
-    Ok(Bucket { client, name, prefix, clone_from: None, disk_cache_bytes: 0 })
+    Ok(Bucket { client, name, prefix, clone_from: None, disk_cache_bytes: 0, encryption: encryption(&file)? })
+}
+
+fn encryption(file: &File) -> Result<Option<Arc<Encryption>>, Error> {
+    let Some(provider) = super::encryption::provider(&file.section("encryption"))? else { return Ok(None) };
+    Ok(Some(Arc::new(Encryption::new(Box::new(move |content| {
+        let provider = provider.clone();
+        Box::pin(async move {
+            let keys = DirectoryKeys::unlock(&content, &provider).await.map_err(|error| error.to_string())?;
+            Ok(keys.keyring() as Arc<dyn Keys>)
+        })
+    })))))
 }
 
 fn client(section: &Reading<'_>, name: &str, access: &S3Access) -> Result<Arc<dyn ObjectStore>, Error> {

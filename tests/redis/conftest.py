@@ -2,6 +2,7 @@
 
 import subprocess
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ import redis
 from harness import Node, wait_until
 from harness.fixtures import cluster, new_node, node, start_cluster  # noqa: F401
 from harness.ports import port_block
+from migration import Start, running_redis
 
 
 @pytest.fixture
@@ -30,3 +32,35 @@ def reference(tmp_path: Path) -> Iterator[redis.Redis]:
                 yield client
             finally:
                 process.terminate()
+
+
+@pytest.fixture
+def stack() -> Iterator[ExitStack]:
+    with ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def start_redis(stack: ExitStack, tmp_path: Path) -> Start:
+    """Starts servers, each in the directory named after its port. `file` is an RDB file to load."""
+    first = stack.enter_context(port_block())
+    ports = iter(range(first, first + 100))
+
+    def start(*options: str, variable: str | None = None, file: Path | None = None) -> int:
+        port = next(ports)
+        if file:
+            (tmp_path / str(port)).mkdir()
+            file.rename(tmp_path / str(port) / "dump.rdb")
+        if "--cluster-enabled" in options:
+            options += ("--cluster-port", str(port + 100))
+        stack.enter_context(running_redis(tmp_path / str(port), port, *options, variable=variable))
+        return port
+
+    return start
+
+
+@pytest.fixture
+def target(server: Node) -> int:
+    wait_until(lambda: server.redis().rpush("ready", 1), "the node has the newest format level")
+    server.redis().delete("ready")
+    return server.port

@@ -1,4 +1,4 @@
-"""Imports 1,000,000 keys of all types while the source takes 1,000 writes a second.
+"""Imports 1,000,000 keys of all types while the source takes 1,000 writes a second, by replication and by scan.
 
 `KEYS` and `RATE` set other numbers; an unoptimised build needs both lower.
 """
@@ -10,6 +10,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
 from harness import Node, wait_until
 from harness.ports import port_block
 from migration import Following, client, running_redis
@@ -44,13 +45,17 @@ def write(port: int, stop: threading.Event) -> None:
             return
 
 
-def test_a_million_keys_under_load(server: Node, tmp_path: Path):
+@pytest.mark.parametrize("method", ["replication", "scan"])
+def test_a_million_keys_under_load(server: Node, tmp_path: Path, method: str):
     wait_until(lambda: server.redis().rpush("ready", 1) and server.redis().delete("ready"), "the node takes lists")
     with ExitStack() as stack:
         port = stack.enter_context(port_block())
         stack.enter_context(running_redis(tmp_path / "source", port))
         for first in range(0, KEYS, 10_000):
             client(port).execute_command("EVAL", FILL, 0, first, first + 9999)
+        if method == "scan":
+            client(port).config_set("notify-keyspace-events", "EA")
+            client(port).execute_command("ACL", "SETUSER", "default", "-psync")
         stop = threading.Event()
         writer = threading.Thread(target=write, args=(port, stop))
         writer.start()
@@ -65,6 +70,6 @@ def test_a_million_keys_under_load(server: Node, tmp_path: Path):
         writer.join()
         began = time.monotonic()
         counts = following.cut_over()["counts"]
-        print(f"\n{KEYS} keys: copied after {copied_s:.1f} s, verified after {ready_s:.1f} s, lag {ready['lag_ms']} ms")
+        print(f"\n{KEYS} keys by {method}: copied after {copied_s:.1f} s, verified after {ready_s:.1f} s, lag {ready['lag_ms']} ms")
         print(f"cut-over {time.monotonic() - began:.2f} s, peak memory of the import {peak_kib >> 10} MiB, {counts}")
         assert counts["repaired"] == 0 and server.redis().dbsize() == KEYS

@@ -2,9 +2,10 @@
 
 import json
 import os
+import random
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 import redis
 from harness import wait_until
 
+Start = Callable[..., int]
 FAR_MS = 4_000_000_000_000
 LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)"
 
@@ -23,8 +25,8 @@ def client(port: int, database: int = 0, **options: Any) -> redis.Redis:
     return raw
 
 
-def url(port: int) -> str:
-    return f"redis://127.0.0.1:{port}"
+def url(port: int, user: str = "") -> str:
+    return f"redis://{user and user + '@'}127.0.0.1:{port}"
 
 
 @contextmanager
@@ -70,6 +72,45 @@ def fill(port: int) -> None:
         run("GEOADD", "shops", 13.361389, 38.115556, "Palermo", 15.087269, 37.502669, "Catania")
         pipeline.execute()
     client(port, 3).execute_command("SET", "string:0", "in database 3")
+
+
+def random_write(dice: random.Random) -> list[object]:
+    n, m, v = dice.randrange(8), dice.randrange(8), dice.randrange(50)
+    return dice.choice([
+        ["INCR", f"n:{n}"], ["APPEND", f"a:{n}", v], ["SET", f"s:{n}", v, "EX", 9999], ["DEL", f"s:{n}", f"a:{m}"],
+        ["RPUSH", f"l:{n}", v, v], ["LMOVE", f"l:{n}", f"l:{m}", "LEFT", "RIGHT"], ["RENAME", f"l:{n}", f"l:{m}"],
+        ["SADD", f"t:{n}", v], ["SPOP", f"t:{n}"], ["SUNIONSTORE", f"t:{n}", f"t:{m}", "t:0"],
+        ["HINCRBY", f"h:{n}", v, 2], ["EXPIRE", f"h:{n}", 9999], ["PERSIST", f"h:{n}"], ["MOVE", f"n:{n}", 3],
+        ["ZINCRBY", f"z:{n}", 0.5, v], ["ZPOPMIN", f"z:{n}"], ["COPY", f"z:{n}", f"z:{m}", "DB", 3, "REPLACE"],
+        ["XADD", f"x:{n}", "MAXLEN", "~", 20, "*", "f", v], ["XGROUP", "CREATE", f"x:{n}", "g", 0, "MKSTREAM"],
+        ["XREADGROUP", "GROUP", "g", f"c{m}", "COUNT", 2, "STREAMS", f"x:{n}", ">"], ["SETBIT", f"b:{n}", v, v % 2],
+        ["PFADD", f"visitors:{n}", v], ["PUBLISH", "news", v], ["INCRBYFLOAT", f"f:{n}", 0.1],
+        ["EVAL", "redis.call('incr', KEYS[1]) redis.call('lpush', KEYS[2], 1)", 2, f"n:{n}", f"l:{m}"],
+    ])  # fmt: skip
+
+
+@contextmanager
+def writing(port: int) -> Iterator[None]:
+    """Random writes, few of which are safe to repeat."""
+    stop = threading.Event()
+
+    def write() -> None:
+        dice, clients = random.Random(1), [client(port), client(port, 3)]
+        for _ in range(200_000):
+            if stop.wait(0.002):
+                return
+            pipeline = dice.choice(clients).pipeline(transaction=dice.random() < 0.3)
+            for _ in range(2):
+                pipeline.execute_command(*random_write(dice))
+            pipeline.execute(raise_on_error=False)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
 
 
 def contents(*ports: int, databases: tuple[int, ...] = (0, 3)) -> dict[tuple[int, bytes], Any]:
@@ -127,8 +168,8 @@ def failures(result: dict[str, Any]) -> dict[str, str]:
 class Following:
     """`lightcone import --follow`, killed at the end of the stack unless it has ended."""
 
-    def __init__(self, stack: ExitStack, source: int, target: int, *options: object) -> None:
-        command = [os.environ["LIGHTCONE"], "import", "--from", url(source), "--to", url(target), "--follow", "--json"]
+    def __init__(self, stack: ExitStack, source: int, target: int, *options: object, user: str = "") -> None:
+        command = [os.environ["LIGHTCONE"], "import", "--from", url(source, user), "--to", url(target), "--follow", "--json"]
         self.process = stack.enter_context(subprocess.Popen([*command, *map(str, options)], stdout=subprocess.PIPE))
         stack.callback(self.process.kill)
         timer = threading.Timer(180, self.process.kill)

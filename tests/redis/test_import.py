@@ -8,9 +8,9 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -21,95 +21,25 @@ from migration import (
     FAR_MS,
     LIBRARY,
     Following,
+    Start,
     assert_same,
     client,
     contents,
     failures,
     fill,
-    running_redis,
+    random_write,
     transfer,
     url,
+    writing,
 )
 
-Start = Callable[..., int]
 # The newest servers of conda-forge, with their formats.
 NEWEST = {"REDIS_8_8": "redis-8.8", "VALKEY_9": "valkey-9"}
-
-
-@pytest.fixture
-def stack() -> Iterator[ExitStack]:
-    with ExitStack() as stack:
-        yield stack
-
-
-@pytest.fixture
-def start_redis(stack: ExitStack, tmp_path: Path) -> Start:
-    """Starts servers, each in the directory named after its port. `file` is an RDB file to load."""
-    first = stack.enter_context(port_block())
-    ports = iter(range(first, first + 100))
-
-    def start(*options: str, variable: str | None = None, file: Path | None = None) -> int:
-        port = next(ports)
-        if file:
-            (tmp_path / str(port)).mkdir()
-            file.rename(tmp_path / str(port) / "dump.rdb")
-        if "--cluster-enabled" in options:
-            options += ("--cluster-port", str(port + 100))
-        stack.enter_context(running_redis(tmp_path / str(port), port, *options, variable=variable))
-        return port
-
-    return start
-
-
-@pytest.fixture
-def target(server: Node) -> int:
-    wait_until(lambda: server.redis().rpush("ready", 1), "the node has the newest format level")
-    server.redis().delete("ready")
-    return server.port
 
 
 def saved(tmp_path: Path, port: int) -> Path:
     client(port).execute_command("SAVE")
     return tmp_path / str(port) / "dump.rdb"
-
-
-def random_write(dice: random.Random) -> list[object]:
-    n, m, v = dice.randrange(8), dice.randrange(8), dice.randrange(50)
-    return dice.choice([
-        ["INCR", f"n:{n}"], ["APPEND", f"a:{n}", v], ["SET", f"s:{n}", v, "EX", 9999], ["DEL", f"s:{n}", f"a:{m}"],
-        ["RPUSH", f"l:{n}", v, v], ["LMOVE", f"l:{n}", f"l:{m}", "LEFT", "RIGHT"], ["RENAME", f"l:{n}", f"l:{m}"],
-        ["SADD", f"t:{n}", v], ["SPOP", f"t:{n}"], ["SUNIONSTORE", f"t:{n}", f"t:{m}", "t:0"],
-        ["HINCRBY", f"h:{n}", v, 2], ["EXPIRE", f"h:{n}", 9999], ["PERSIST", f"h:{n}"], ["MOVE", f"n:{n}", 3],
-        ["ZINCRBY", f"z:{n}", 0.5, v], ["ZPOPMIN", f"z:{n}"], ["COPY", f"z:{n}", f"z:{m}", "DB", 3, "REPLACE"],
-        ["XADD", f"x:{n}", "MAXLEN", "~", 20, "*", "f", v], ["XGROUP", "CREATE", f"x:{n}", "g", 0, "MKSTREAM"],
-        ["XREADGROUP", "GROUP", "g", f"c{m}", "COUNT", 2, "STREAMS", f"x:{n}", ">"], ["SETBIT", f"b:{n}", v, v % 2],
-        ["PFADD", f"visitors:{n}", v], ["PUBLISH", "news", v], ["INCRBYFLOAT", f"f:{n}", 0.1],
-        ["EVAL", "redis.call('incr', KEYS[1]) redis.call('lpush', KEYS[2], 1)", 2, f"n:{n}", f"l:{m}"],
-    ])  # fmt: skip
-
-
-@contextmanager
-def writing(port: int) -> Iterator[None]:
-    """Random writes, few of which are safe to repeat."""
-    stop = threading.Event()
-
-    def write() -> None:
-        dice, clients = random.Random(1), [client(port), client(port, 3)]
-        for _ in range(200_000):
-            if stop.wait(0.002):
-                return
-            pipeline = dice.choice(clients).pipeline(transaction=dice.random() < 0.3)
-            for _ in range(2):
-                pipeline.execute_command(*random_write(dice))
-            pipeline.execute(raise_on_error=False)
-
-    thread = threading.Thread(target=write)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
 
 
 @pytest.mark.parametrize("variable", [None, "REDIS_7_4", "REDIS_8_6", *NEWEST])
@@ -340,12 +270,12 @@ def test_keys_that_cannot_be_stored_are_named(start_redis: Start, start_cluster:
     client(source).mset({"good": 1, "homed:1": 1, "eu:1": 1, "db1:x": 1, "huge": "x" * (9 << 20)})
     client(source).rpush("half", *range(3000), "x" * (9 << 20))
     client(source, 17).set("far", 1)
-    module = b"\xfe\0\x07\x03doc\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\0"
+    module = b"\xfe\0\x07\x03doc\x81\x4d\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\0"
     data = saved(tmp_path, source).read_bytes()
     (tmp_path / "all.rdb").write_bytes(data[:-9] + module + data[-9:])
     us, eu = (url(cluster.resp_port(region)) for region in cluster.regions)
     causes = {"eu:1": "ELSEWHERE", "db1:x": "reserves", "huge": "TOOLARGE", "half": "TOOLARGE", "far": "0 to 15"}
-    for origin, more in ((tmp_path / "all.rdb", {"doc": "ReJSON-RL"}), (url(source), {})):
+    for origin, more in ((tmp_path / "all.rdb", {"doc": "TeJSON-RL"}), (url(source), {})):
         found = failures(transfer("import", "--from", origin, "--to", us, status=1))
         assert found.keys() == (causes | more).keys() and all(word in found[key] for key, word in (causes | more).items())
         assert sorted(cluster.redis("us-east").keys()) == ["good", "homed:1"]

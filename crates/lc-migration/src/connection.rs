@@ -11,6 +11,7 @@ use lc_net::VisitorTls;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::databases::Databases;
 use super::resp::{Parser, Pipeline, Reply};
 use super::{BATCH_BYTES, BATCH_LENGTH, Key, fatal, is_fatal};
 use crate::Error;
@@ -29,6 +30,8 @@ pub(super) struct Server {
     password: Option<String>,
     tls: Option<VisitorTls>,
     retry_for: Duration,
+    /// The databases that are imported into this Lightcone node.
+    pub databases: Databases,
     /// Whether writes to this Lightcone node wait for a majority of the regions. Clones share it.
     pub waits_for_majority: Arc<AtomicBool>,
     /// How far its clock is known to be ahead of this machine's. Clones share it.
@@ -62,7 +65,7 @@ impl Server {
         let (address, database) = address.split_once('/').unwrap_or((address, ""));
         if !matches!(database, "" | "0") {
             return Err(usage(
-                "all databases are copied, and keep their numbers; end the URL after the port".to_owned(),
+                "all databases are copied, unless an import has --database; end the URL after the port".to_owned(),
             ));
         }
         let (host, port) = address.rsplit_once(':').ok_or_else(shape)?;
@@ -75,6 +78,7 @@ impl Server {
             password: password_file.map(read).transpose()?,
             tls,
             retry_for: Duration::from_millis(retry_for_ms),
+            databases: Databases::default(),
             waits_for_majority: Arc::default(),
             clock_offset_ms: Arc::default(),
         })
@@ -113,6 +117,10 @@ impl Server {
     /// The server's time, once [`Connection::read_clock`] has run.
     pub(super) fn now_ms(&self) -> u64 {
         RealClock::default().wall_ms().saturating_add_signed(self.clock_offset_ms.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn pipeline(&self) -> Pipeline {
+        Pipeline::renumbering(&self.databases)
     }
 
     pub(super) fn retries(&self) -> Retries {
@@ -262,12 +270,24 @@ impl Connection {
         Ok(())
     }
 
+    /// The keys that the server may have, and those that it lacks.
+    pub(super) async fn partition_existing(&mut self, keys: Vec<Key>) -> io::Result<(Vec<Key>, Vec<Key>)> {
+        let mut pipeline = self.server.pipeline();
+        keys.iter().for_each(|key| _ = pipeline.select(key.database).push(&[b"EXISTS", &key.name]));
+        let mut replies = self.send(&pipeline).await?.into_iter();
+        Ok(keys.into_iter().partition(|_| replies.next() != Some(Reply::Int(0))))
+    }
+
+    /// How many keys fit into a batch, if they are like the `count` keys that were read since the last call.
+    pub(super) fn fitting(&mut self, count: usize) -> usize {
+        (count * BATCH_BYTES / std::mem::take(&mut self.received).max(1)).clamp(1, BATCH_LENGTH)
+    }
+
     /// The next keys of a scan; `None` at its end. Pages shrink if the values that were read of the last one were large.
     pub(super) async fn scan(&mut self, scan: &mut Scan) -> io::Result<Option<Vec<Key>>> {
         let Some(&database) = scan.databases.last() else { return Ok(None) };
-        let fitting = scan.count * BATCH_BYTES / std::mem::take(&mut self.received).max(1);
-        scan.count = fitting.clamp(1, BATCH_LENGTH.min(2 * scan.count));
-        let (cursor, count, mut pipeline) = (scan.cursor.to_string(), scan.count.to_string(), Pipeline::default());
+        scan.count = self.fitting(scan.count).min(2 * scan.count);
+        let (cursor, count, mut pipeline) = (scan.cursor.to_string(), scan.count.to_string(), self.server.pipeline());
         pipeline.select(database).push(&[b"SCAN", cursor.as_bytes(), b"COUNT", count.as_bytes()]);
         let reply = self.send(&pipeline).await?.pop().unwrap_or(Reply::Nil);
         let failure = || self.server.failure(&format_args!("SCAN: {}", reply.error().unwrap_or("unexpected reply")));

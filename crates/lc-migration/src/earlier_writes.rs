@@ -62,6 +62,7 @@ impl Import {
         let (from, transfer) = (&self.options.from, &self.options.transfer);
         let mut checksum = flate2::Crc::new();
         checksum.update(format!("{from} {:?} {:?}", transfer.patterns, transfer.exclude).as_bytes());
+        checksum.update(self.target.databases.to_string().as_bytes());
         checksum.sum().to_string()
     }
 

@@ -77,7 +77,7 @@ impl Export<'_> {
 
     async fn next_page(&mut self) -> io::Result<Option<Vec<(Key, Content)>>> {
         let Some(mut keys) = self.node.connection.scan(&mut self.scan).await? else { return Ok(None) };
-        keys.retain(|key| !key.is_alias() && self.options.transfer.selects(&key.name));
+        keys.retain(|key| !crate::is_alias(key.database, &key.name) && self.options.transfer.selects(&key.name));
         let (lookups, mut page) = (self.node.read(&keys).await?, Vec::new());
         for (key, lookup) in keys.into_iter().zip(lookups) {
             match lookup.map(|content| content.and_then(|content| content.at(self.node.connection.server.now_ms()))) {

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::checkpoint::Position;
 use super::import::Import;
-use super::replay::{Diverged, Write};
+use super::read_back::ReadBack;
+use super::replay::{Diverged, Write, number};
 use super::replication::Feed;
-use super::resp::Pipeline;
 use super::source::Redis;
 use super::target::{Batch, Lightcone};
 use super::{BATCH_BYTES, BATCH_LENGTH, CLOCK_ERROR_MS, Key, fatal};
@@ -21,6 +21,8 @@ pub(super) struct Follower<'a> {
     pub diverged: Diverged,
     /// The keys that writes have named since the verification last cleared the set; `None` outside a verification.
     pub written: Option<BTreeSet<Key>>,
+    /// Set from the copy of a snapshot to the end of its verification.
+    pub read_back: Option<ReadBack>,
     /// The number of writes other than deletions, which a source also makes by itself when keys expire.
     pub client_writes: u64,
     pub position: Position,
@@ -45,6 +47,7 @@ impl<'a> Follower<'a> {
             target,
             diverged,
             written: None,
+            read_back: None,
             client_writes: 0,
             position,
             number,
@@ -117,12 +120,19 @@ impl<'a> Follower<'a> {
                 write.keys = self.keys_by_source(&write).await?;
             }
             self.client_writes += u64::from(!matches!(&write.words[0][..], b"del" | b"unlink" | b"hdel"));
-            if !write.keys.iter().any(|key| self.selects(key)) {
+            if !write.keys.iter().any(|key| self.import.selects(key)) {
                 continue;
             }
             self.written.iter_mut().for_each(|written| written.extend(write.keys.iter().cloned()));
-            let is_usual =
-                |key: &Key| self.selects(key) && key.problem().is_none() && !self.import.report.has_failed(key);
+            if let Some(read_back) = &mut self.read_back {
+                write.keys.iter().for_each(|key| read_back.may_differ(key));
+            }
+            // The arguments of these commands have the source's numbers.
+            let is_renumbered = |key: &Key| self.import.target.databases.renumbered(key.database) != key.database;
+            let is_known = is_known && !(write.is_any("move copy") && write.keys.iter().any(is_renumbered));
+            let is_usual = |key: &Key| {
+                self.import.selects(key) && self.import.problem(key).is_none() && !self.import.report.has_failed(key)
+            };
             let is_allowed = is_known && offset > self.uncertain_to && write.keys.iter().all(is_usual);
             let deadline_ms = self.import.expiries.lock().deadline_ms(&write);
             let has_time = self.import.target.now_ms() + CLOCK_ERROR_MS + SEND_TIME_MS < deadline_ms;
@@ -134,13 +144,10 @@ impl<'a> Follower<'a> {
         Ok(writes)
     }
 
-    pub(super) fn selects(&self, key: &Key) -> bool {
-        self.import.options.transfer.selects(&key.name)
-    }
-
     /// Handles a command that is no write of keys. False for any other.
     async fn handle_keyless(&mut self, words: &[Vec<u8>]) -> io::Result<bool> {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let selects = |database| self.import.target.databases.selects(database);
         match words[..] {
             [b"select", number] => {
                 let number = String::from_utf8_lossy(number).parse();
@@ -155,6 +162,8 @@ impl<'a> Follower<'a> {
                     self.import.report.load_library(&mut self.target.connection, &code).await?;
                 }
             }
+            [b"flushdb", ..] if !selects(self.position.database) => {}
+            [b"swapdb", one, other] if ![one, other].into_iter().filter_map(number).any(selects) => {}
             [name @ (b"flushall" | b"flushdb" | b"swapdb"), ..] => {
                 // Lightcone may have keys from elsewhere, so only a comparison with the source finds those to delete.
                 self.import.checkpoints.save(&self.source.connection.server.to_string(), None)?;
@@ -186,7 +195,7 @@ impl<'a> Follower<'a> {
 
     /// Sends each write at most once. Its keys are copied if its outcome is unknown, or if it may have been too late.
     async fn send(&mut self, writes: &[(Write, u64)]) -> io::Result<()> {
-        let mut pipeline = Pipeline::default();
+        let mut pipeline = self.import.target.pipeline();
         for (write, _) in writes {
             pipeline.select(write.database).push(&write.texts());
         }
@@ -202,10 +211,10 @@ impl<'a> Follower<'a> {
     /// Copies the current state of the pending keys.
     pub(super) async fn copy_pending(&mut self) -> io::Result<()> {
         let (pending, report) = (std::mem::take(&mut self.diverged.pending), &self.import.report);
-        let keys: Vec<Key> = pending.into_iter().filter(|key| self.selects(key)).collect();
+        let keys: Vec<Key> = pending.into_iter().filter(|key| self.import.selects(key)).collect();
         // A replica hides an expired key, but still applies the master's earlier writes to it.
         let hides_keys = !keys.is_empty() && self.source.is_replica().await?;
-        let (mut chunks, mut batch) = (keys.chunks(READ_AT_ONCE), Batch::default());
+        let (mut chunks, mut batch) = (keys.chunks(READ_AT_ONCE), Batch::to(&self.import.target));
         while let Some(keys) = chunks.next() {
             for (key, (lookup, offset)) in keys.iter().zip(self.source.read_with_offsets(keys).await?) {
                 self.diverged.copied(key.clone(), offset);
@@ -214,7 +223,7 @@ impl<'a> Follower<'a> {
                     Ok(content) => self.import.expiries.lock().copied(key, content.as_ref()),
                     Err(_) => {}
                 }
-                match (lookup, key.problem()) {
+                match (lookup, self.import.problem(key)) {
                     (Ok(content), None) => batch.push(key.clone(), content, self.import.target.now_ms()),
                     (Ok(content), Some(problem)) => report.record(key, content.map(|_| problem.to_owned()))?,
                     (Err(cause), _) => report.record(key, Some(cause))?,
@@ -223,7 +232,9 @@ impl<'a> Follower<'a> {
             if chunks.len() > 0 && !batch.is_full() {
                 continue;
             }
-            for (key, failure) in self.target.write(std::mem::take(&mut batch)).await? {
+            for (key, failure) in
+                self.target.write(std::mem::replace(&mut batch, Batch::to(&self.import.target))).await?
+            {
                 report.counts().recopied += u64::from(failure.is_none());
                 report.record(&key, failure)?;
             }

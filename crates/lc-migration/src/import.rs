@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::checkpoint::Checkpoints;
 use super::connection::{Connection, Scan, Server};
+use super::databases::Databases;
 use super::expiry::Expiries;
 use super::follower::Follower;
 use super::options::{ImportOptions, TransferOptions};
@@ -17,7 +18,7 @@ use super::report::{Phase, Report, SourceState};
 use super::snapshot::{self, Snapshot};
 use super::source::Redis;
 use super::target::Lightcone;
-use super::{append_only, fatal, files, is_fatal};
+use super::{DATABASES, Key, append_only, fatal, files, is_alias, is_fatal, scanning};
 use crate::{Error, Process};
 
 /// The state that all parts of an import share.
@@ -44,11 +45,15 @@ impl TransferOptions {
 pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), Error> {
     let transfer = &options.transfer;
     let source = options.has_running_source().then(|| transfer.origin(&options.from)).transpose()?;
-    if source.is_none() && (options.follow || options.delete_extra || options.state.is_some()) {
-        return Err(Error::Usage("--follow, --state and --delete-extra need a running source, not a file".to_owned()));
+    if source.is_none() && (options.follow || options.scan || options.delete_extra || options.state.is_some()) {
+        return Err(Error::Usage(
+            "--scan, --follow, --state and --delete-extra need a running source, not a file".to_owned(),
+        ));
     }
-    let (target, report) = (transfer.destination(&options.to)?, Report::new(transfer.json));
-    let scope = format!("to {target} with --match {:?} and --exclude {:?}", transfer.patterns, transfer.exclude);
+    let (mut target, report) = (transfer.destination(&options.to)?, Report::new(transfer.json));
+    target.databases = Databases::new(options.databases.clone()).map_err(Error::Usage)?;
+    let TransferOptions { patterns, exclude, .. } = transfer;
+    let scope = format!("to {target} with --match {patterns:?} and --exclude {exclude:?}{}", target.databases);
     let checkpoints = Checkpoints::open(options.state.as_deref(), scope).map_err(|it| Error::Usage(it.to_string()))?;
     let import = Import {
         options,
@@ -96,16 +101,47 @@ struct Progress {
 }
 
 impl Import {
+    pub(super) fn selects(&self, key: &Key) -> bool {
+        self.target.databases.selects(key.database) && self.options.transfer.selects(&key.name)
+    }
+
+    /// Why Lightcone cannot have this key.
+    pub(super) fn problem(&self, key: &Key) -> Option<&'static str> {
+        match self.target.databases.renumbered(key.database) {
+            DATABASES.. => Some("Lightcone has only the databases 0 to 15; renumber this one with --database"),
+            database => is_alias(database, &key.name)
+                .then_some("Lightcone reserves this name for another database's key, or for functions; rename it"),
+        }
+    }
+
+    /// A scan of the databases of Lightcone into which a master is imported.
+    pub(super) async fn scan_of_target(&self, master: &mut Redis) -> io::Result<Scan> {
+        Ok(match self.options.databases.is_empty() {
+            true => Scan::of(0..master.database_count().await?),
+            false => Scan::of(self.target.databases.named()),
+        })
+    }
+
+    /// Whether a key of that scan would come from this master.
+    pub(super) fn is_copy_of(&self, master: &Redis, key: &Key) -> bool {
+        self.selects(key) && self.problem(key).is_none() && master.serves(key)
+    }
+
+    /// Whether the import waits for the cut-over.
+    pub(super) fn is_following(&self) -> bool {
+        self.options.follow && !self.is_cutting_over.load(Ordering::Relaxed)
+    }
+
     async fn copy_file(&self) -> io::Result<()> {
         let (from, spool, now_ms) = (self.options.from.clone(), self.options.spool_directory(), self.target.now_ms());
         let read = move || append_only::to_snapshot(&files::open(&from, &spool)?, &spool, now_ms);
         let outcome = tokio::task::spawn_blocking(read).await?;
         let (file, omissions) = outcome.map_err(|error| fatal(format!("{error}; nothing was imported")))?;
         self.report.counts().problems.extend(omissions.problems);
-        for (key, cause) in omissions.keys.into_iter().filter(|(key, _)| self.options.transfer.selects(&key.name)) {
+        for (key, cause) in omissions.keys.into_iter().filter(|(key, _)| self.selects(key)) {
             self.report.record(&key, Some(cause))?;
         }
-        self.as_attempt(async { Snapshot::open(self, &file, 0)?.copy().await }).await?;
+        self.as_attempt(async { Snapshot::open(self, &file, 0)?.copy().await.map(drop) }).await?;
         Snapshot::open(self, &file, 0)?.verify().await
     }
 
@@ -114,6 +150,11 @@ impl Import {
             masters.iter().map(|it| (it.connection.server.to_string(), it.slots.clone())).collect::<Vec<_>>()
         };
         let (mut masters, is_repeated) = (Redis::masters(server).await?, self.checkpoints.has_begun());
+        if let Some(highest) = self.target.databases.named().next_back()
+            && let Some(error) = Connection::to(server).ask(&[b"SELECT", highest.to_string().as_bytes()]).await?.error()
+        {
+            return Err(server.failure(&format_args!("--database {highest}: {error}; nothing was imported")));
+        }
         self.report.counts().sources = vec![SourceState::default(); masters.len()];
         let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
         self.as_attempt(async { try_join_all(each).await.map(drop) }).await?;
@@ -125,6 +166,9 @@ impl Import {
 
     /// Starts a new session whenever the stream breaks.
     async fn copy_master(&self, number: usize, master: &mut Redis, is_repeated: bool) -> io::Result<()> {
+        if self.options.scan {
+            return scanning::run(self, number, master, is_repeated).await;
+        }
         let server = master.connection.server.clone();
         let (mut progress, mut retries) =
             (Progress { is_repeated, is_verified: false, has_started: false }, server.retries());
@@ -143,9 +187,9 @@ impl Import {
 
     /// Lightcone may have a key that the source creates only later. That write must not be applied to the old value.
     async fn mark_existing_keys(&self, master: &mut Redis) -> io::Result<()> {
-        let (mut node, mut scan) = (Connection::to(&self.target), Scan::of(0..master.database_count().await?));
+        let (mut node, mut scan) = (Connection::to(&self.target), self.scan_of_target(master).await?);
         while let Some(keys) = node.scan(&mut scan).await? {
-            for key in keys.iter().filter(|key| self.options.transfer.selects(&key.name) && master.serves(key)) {
+            for key in keys.iter().filter(|key| self.is_copy_of(master, key)) {
                 self.expiries.lock().require_copy(key);
             }
         }
@@ -154,9 +198,9 @@ impl Import {
 
     /// A resumed import has no snapshot to take the expiry times from. Keys that change during the scan are copied.
     async fn read_expiries(&self, master: &mut Redis) -> io::Result<()> {
-        let mut scan = master.begin_scan().await?;
+        let mut scan = master.begin_scan(&self.target.databases).await?;
         while let Some(mut keys) = master.connection.scan(&mut scan).await? {
-            keys.retain(|key| self.options.transfer.selects(&key.name));
+            keys.retain(|key| self.selects(key));
             for (key, lookup) in keys.iter().zip(master.read(&keys).await?) {
                 self.expiries.lock().copied(key, lookup.ok().flatten().as_ref());
             }
@@ -170,9 +214,15 @@ impl Import {
         let enter = |phase| self.report.counts().sources[number].phase = phase;
         let show =
             |bytes| self.report.counts().sources[number] = SourceState { snapshot: (0, bytes), ..Default::default() };
-        let Started { mut position, snapshot, feed } =
-            replication::start(&server, self.checkpoints.position(&name), &directory, &show).await?;
-        let (mut uncertain_to, may_have_extra) = (0, progress.is_repeated);
+        let started = replication::start(&server, self.checkpoints.position(&name), &directory, &show).await?;
+        let Started { mut position, snapshot, feed } = match started {
+            Ok(started) => started,
+            Err(refusal) => {
+                self.report.warn(format!("{server} refuses replication ({refusal}); scanning it instead"));
+                return scanning::run(self, number, master, progress.is_repeated).await;
+            }
+        };
+        let (mut uncertain_to, mut read_back, may_have_extra) = (0, None, progress.is_repeated);
         if snapshot.is_some() || !progress.is_verified {
             self.mark_existing_keys(master).await?;
         }
@@ -180,7 +230,7 @@ impl Import {
             position.database = snapshot::check(&file).await.map_err(|error| server.failure(&error))?;
             progress.is_verified = false;
             self.checkpoints.save(&name, None)?;
-            Snapshot::open(self, &file, number)?.copy().await?;
+            read_back = Some(Snapshot::open(self, &file, number)?.copy().await?);
         } else {
             if !progress.is_verified {
                 self.read_expiries(master).await?;
@@ -189,6 +239,7 @@ impl Import {
         }
         progress.has_started = true;
         let mut follower = Follower::new((self, number), master, (feed, position), uncertain_to);
+        follower.read_back = read_back;
         follower.save()?;
         if !progress.is_verified {
             enter(Phase::Verifying);
@@ -197,7 +248,7 @@ impl Import {
         }
         follower.catch_up().await?;
         enter(Phase::Following);
-        while self.options.follow && !self.is_cutting_over.load(Ordering::Relaxed) {
+        while self.is_following() {
             follower.idle().await?;
             follower.catch_up().await?;
         }

@@ -4,12 +4,13 @@
 //! In:    the command line; an RDB or append-only file, or the keys and the replication stream of a server.
 //! Out:   commands to a server, or an RDB file; progress and a result on the terminal.
 //! Never: reads a node's data directory; knows the RDB format (lc-rdb).
-//! Proof: unit tests beside the files; tests/redis/test_import.py with real servers.
+//! Proof: unit tests beside the files; tests/redis/test_import*.py with real servers.
 //! Start: [`import()`] and [`export()`].
 
 mod append_only;
 mod checkpoint;
 mod connection;
+mod databases;
 mod earlier_writes;
 mod expiry;
 mod export;
@@ -17,10 +18,12 @@ mod files;
 mod follower;
 mod import;
 mod options;
+mod read_back;
 mod replay;
 mod replication;
 mod report;
 mod resp;
+mod scanning;
 mod snapshot;
 mod source;
 mod spool;
@@ -93,21 +96,10 @@ impl fmt::Display for Key {
     }
 }
 
-impl Key {
-    /// Whether this is a name under which Lightcone's database 0 shows something else.
-    fn is_alias(&self) -> bool {
-        let mut prefixes = (1..).map_while(lc_db::database_prefix);
-        self.database == 0 && (self.name == b"lightcone:functions" || prefixes.any(|it| self.name.starts_with(it)))
-    }
-
-    /// Why Lightcone cannot have this key.
-    fn problem(&self) -> Option<&'static str> {
-        if self.database >= DATABASES {
-            return Some("Lightcone has only the databases 0 to 15");
-        }
-        self.is_alias()
-            .then_some("Lightcone reserves this name for another database's key, or for functions; rename it")
-    }
+/// Whether this is a name under which Lightcone's database 0 shows something else.
+fn is_alias(database: u64, name: &[u8]) -> bool {
+    let mut prefixes = (1..).map_while(lc_db::database_prefix);
+    database == 0 && (name == b"lightcone:functions" || prefixes.any(|prefix| name.starts_with(prefix)))
 }
 
 /// An error that a retry will not resolve.
@@ -123,6 +115,8 @@ const SHOWN_BYTES_MAX: usize = 100;
 /// The allowance for the difference between two clocks.
 const CLOCK_ERROR_MS: u64 = 2000;
 const DATABASES: u64 = 16;
+/// Several connections keep the node busy while the next page is read.
+const CONNECTIONS: usize = 4;
 /// Keys or commands in one pipeline.
 const BATCH_LENGTH: usize = 1000;
 /// A pipeline is sent once it has this many bytes.

@@ -10,6 +10,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use lc_core::duration_ms;
 
+use super::databases::parse_pair;
+
 /// `lightcone import`.
 #[derive(Args, Debug)]
 pub struct ImportOptions {
@@ -24,6 +26,13 @@ pub struct ImportOptions {
     /// Keep applying the source's writes until Ctrl-C or SIGTERM, which completes the cut-over.
     #[arg(long)]
     pub follow: bool,
+    /// Scan a running source and follow its keyspace notifications, without trying replication first.
+    #[arg(long)]
+    pub scan: bool,
+    /// Copy only this database, such as 3, or give it another number in Lightcone, such as 3:0. Can be repeated.
+    /// Default: all databases, with their numbers.
+    #[arg(long = "database", value_name = "NUMBER[:NEW]", value_delimiter = ',', value_parser = parse_pair)]
+    pub databases: Vec<(u64, u64)>,
     /// Record the position in the source's replication stream in this file, and resume from it.
     #[arg(long, value_name = "FILE")]
     pub state: Option<PathBuf>,

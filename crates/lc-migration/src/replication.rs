@@ -41,12 +41,13 @@ pub(super) struct Started {
 }
 
 /// Asks to continue from a position; the source may send a snapshot instead. `progress` gets the snapshot's size so far.
+/// The inner error is the reply of a source that refuses replication.
 pub(super) async fn start(
     server: &Server,
     from: Option<Position>,
     directory: &Path,
     progress: &dyn Fn(u64),
-) -> io::Result<Started> {
+) -> io::Result<Result<Started, String>> {
     let mut socket = server.open().await?;
     // Valkey sends its own RDB version only to a replica that is new enough. Redis refuses that option, which is fine.
     let mut abilities = Pipeline::of(&[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"]);
@@ -65,13 +66,13 @@ pub(super) async fn start(
             (Position { replication_id: (*id).to_owned(), offset, database: 0 }, Some(file))
         }
         (["-LOADING" | "-NOMASTERLINK" | "-BUSY", ..], _) => return Err(io::Error::other(answer.clone())),
-        _ => return Err(fatal(format!("the source refuses replication ({answer}); import its RDB file instead"))),
+        _ => return Ok(Err(answer.trim_start_matches('-').to_owned())),
     };
     let spool = Mutex::new(Spool::new(new_file()?));
     let shared = Arc::new(Shared { spool, arrived: Notify::new(), applied: position.offset.into() });
     let receiver = tokio::spawn(link.run(shared.clone()));
     let feed = Feed { shared, receiver, parser: Parser::default(), first_offset: position.offset };
-    Ok(Started { position, snapshot, feed })
+    Ok(Ok(Started { position, snapshot, feed }))
 }
 
 async fn send(socket: &mut (impl AsyncWriteExt + Unpin), words: &[&[u8]]) -> io::Result<()> {

@@ -53,6 +53,8 @@ pub(super) struct Counts {
     pub deleted: u64,
     pub libraries: u64,
     pub snapshots: u64,
+    /// Scans of a source that is not replicated.
+    pub scans: u64,
     /// Whether the source took writes after the cut-over.
     pub source_is_active: bool,
     #[serde(skip)]
@@ -105,10 +107,13 @@ impl Report {
         }
     }
 
-    /// Prints a warning, which does not change the exit status.
+    /// Prints a new warning, which does not change the exit status.
     pub(super) fn warn(&self, warning: String) {
-        eprintln!("warning: {warning}");
-        self.counts().warnings.push(warning);
+        let warnings = &mut self.counts().warnings;
+        if !warnings.contains(&warning) {
+            eprintln!("warning: {warning}");
+            warnings.push(warning);
+        }
     }
 
     pub(super) fn has_failed(&self, key: &Key) -> bool {
@@ -158,6 +163,10 @@ impl Report {
                 "lag_ms": lag_ms, "snapshot_bytes": all, "snapshot_bytes_copied": done, "ready": is_ready });
             return (process.print)(&format!("{line}\n"));
         }
+        let changes = match counts.scans {
+            0 => format!("{} writes", counts.replayed),
+            scans => format!("{} changed keys, scan {scans}", counts.recopied + counts.repaired),
+        };
         let work = match phase {
             Phase::Waiting => "waiting for the writes of other nodes".to_owned(),
             Phase::Reading if all == 0 => "reading the source".to_owned(),
@@ -165,8 +174,8 @@ impl Report {
             Phase::Copying if all > 0 => format!("copying: {} keys, {}%", counts.copied, done * 100 / all),
             Phase::Copying => format!("copying: {} keys", counts.copied),
             Phase::Verifying => format!("verifying: {} keys", counts.verified),
-            Phase::Following if !is_ready => format!("following, not ready: {} writes", counts.replayed),
-            Phase::Following => format!("following, ready for cut-over: {} writes", counts.replayed),
+            Phase::Following if !is_ready => format!("following, not ready: {changes}"),
+            Phase::Following => format!("following, ready for cut-over: {changes}"),
         };
         let lag = lag_bytes.zip(lag_ms).map(|(bytes, ms)| format!("; lag {ms} ms, {bytes} bytes")).unwrap_or_default();
         eprintln!("{work}{lag}{}", if failed > 0 { format!("; {failed} keys failed") } else { String::new() });

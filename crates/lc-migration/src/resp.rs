@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use super::databases::Databases;
+
 /// A reply, or a command of a replication stream.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Reply {
@@ -123,9 +125,15 @@ pub(super) struct Pipeline {
     /// For each request, whether it is such a `SELECT`, whose reply the caller does not get.
     pub is_select: Vec<bool>,
     database: Option<u64>,
+    numbers: Databases,
 }
 
 impl Pipeline {
+    /// A pipeline for a server that has other numbers for the databases.
+    pub(super) fn renumbering(numbers: &Databases) -> Pipeline {
+        Pipeline { numbers: numbers.clone(), ..Pipeline::default() }
+    }
+
     pub(super) fn of(words: &[&[u8]]) -> Pipeline {
         let mut pipeline = Pipeline::default();
         pipeline.push(words);
@@ -135,7 +143,7 @@ impl Pipeline {
     /// The following requests go to this database.
     pub(super) fn select(&mut self, database: u64) -> &mut Pipeline {
         if self.database.replace(database) != Some(database) {
-            self.encode(&[b"SELECT", database.to_string().as_bytes()], true);
+            self.encode(&[b"SELECT", self.numbers.renumbered(database).to_string().as_bytes()], true);
         }
         self
     }

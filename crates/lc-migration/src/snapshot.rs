@@ -5,17 +5,19 @@ use std::io::{self, BufReader, Seek};
 
 use futures_util::future::try_join_all;
 use lc_rdb::{Item, Reader, Record};
+use parking_lot::Mutex;
 
 use super::import::Import;
+use super::read_back::ReadBack;
 use super::report::Phase;
-use super::target::{Batch, Lightcone};
+use super::target::Lightcone;
 use super::verification::difference;
-use super::{BATCH_BYTES, BATCH_LENGTH, Content, Key, VALUE_BYTES_MAX, fatal};
+use super::{BATCH_BYTES, BATCH_LENGTH, CONNECTIONS, Content, Key, VALUE_BYTES_MAX, fatal};
 
 /// An RDB file that several tasks read in turns.
 pub(super) struct Snapshot<'a> {
     import: &'a Import,
-    reader: parking_lot::Mutex<Option<Reader<BufReader<&'a File>>>>,
+    reader: Mutex<Option<Reader<BufReader<&'a File>>>>,
     /// The number of the source in the report.
     number: usize,
 }
@@ -61,29 +63,33 @@ impl<'a> Snapshot<'a> {
         Ok(Snapshot { import, reader, number })
     }
 
-    /// Writes all keys. Several connections keep the node busy while the next page is decoded.
-    pub(super) async fn copy(self) -> io::Result<()> {
+    /// Writes all keys, and reads those of a running source back.
+    pub(super) async fn copy(self) -> io::Result<ReadBack> {
         self.import.report.counts().sources[self.number].phase = Phase::Copying;
         self.import.report.counts().snapshots += 1;
-        try_join_all((0..CONNECTIONS).map(|_| self.copy_pages())).await.map(drop)
+        let read_back = Mutex::new(ReadBack::new());
+        try_join_all((0..CONNECTIONS).map(|_| self.copy_pages(&read_back))).await?;
+        Ok(read_back.into_inner())
     }
 
-    async fn copy_pages(&self) -> io::Result<()> {
+    async fn copy_pages(&self, read_back: &Mutex<ReadBack>) -> io::Result<()> {
         let (mut target, report) = (Lightcone::at(&self.import.target), &self.import.report);
         while let Some(page) = self.next_page()? {
             for code in page.libraries {
                 report.load_library(&mut target.connection, &code).await?;
             }
-            let mut batch = Batch::default();
-            for (key, content) in page.keys {
-                if self.import.options.has_running_source() {
-                    self.import.expiries.lock().copied(&key, Some(&content));
-                }
-                batch.push(key, Some(content), self.import.target.now_ms());
+            let is_running = self.import.options.has_running_source();
+            for (key, content) in page.keys.iter().filter(|_| is_running) {
+                self.import.expiries.lock().copied(key, Some(content));
             }
-            for (key, failure) in target.write(batch).await? {
-                report.counts().copied += u64::from(failure.is_none());
-                report.record(&key, failure)?;
+            let keys = page.keys.into_iter().map(|(key, content)| (key, Some(content))).collect();
+            for (key, outcome) in target.replace(keys, is_running).await? {
+                match outcome {
+                    Ok(None) if is_running => read_back.lock().was_equal(&key),
+                    _ => read_back.lock().may_differ(&key),
+                }
+                report.counts().copied += u64::from(outcome.is_ok());
+                report.record(&key, outcome.err())?;
             }
         }
         Ok(())
@@ -128,8 +134,8 @@ impl<'a> Snapshot<'a> {
 
     fn accepted(&self, Record { database, key, expires_ms, value }: Record) -> io::Result<Option<(Key, Content)>> {
         let key = Key { database, name: key };
-        let failure = match (value, key.problem()) {
-            _ if !self.import.options.transfer.selects(&key.name) => return Ok(None),
+        let failure = match (value, self.import.problem(&key)) {
+            _ if !self.import.selects(&key) => return Ok(None),
             (Ok(value), None) => return Ok(Some((key, Content { value, expires_ms }))),
             (_, Some(problem)) => problem.to_owned(),
             (Err(error), None) => error.to_string(),
@@ -138,6 +144,5 @@ impl<'a> Snapshot<'a> {
     }
 }
 
-const CONNECTIONS: usize = 4;
 /// Bytes of the file, which may be compressed.
 const PAGE_BYTES: u64 = BATCH_BYTES as u64 / 8;

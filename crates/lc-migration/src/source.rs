@@ -8,6 +8,7 @@ use lc_env::{Clock, RealClock};
 use lc_rdb::Dialect;
 
 use super::connection::{Connection, Scan, Server};
+use super::databases::Databases;
 use super::resp::{Pipeline, Reply};
 use super::{Content, DATABASES, Key, Lookup, VALUE_BYTES_MAX};
 
@@ -59,15 +60,21 @@ impl Redis {
         Ok(masters)
     }
 
+    /// The same server over another connection.
+    pub(super) fn another(&self) -> Redis {
+        Redis { connection: Connection::to(&self.connection.server), slots: self.slots.clone(), ..*self }
+    }
+
     pub(super) fn serves(&self, key: &Key) -> bool {
         let slot = i64::from(Slot::of(&key.name).number());
         self.slots.iter().any(|range| range.contains(&slot))
     }
 
-    /// A scan of the databases that have keys.
-    pub(super) async fn begin_scan(&mut self) -> io::Result<Scan> {
+    /// A scan of the selected databases that have keys.
+    pub(super) async fn begin_scan(&mut self, databases: &Databases) -> io::Result<Scan> {
         let fields = self.connection.info("keyspace").await?;
-        Ok(Scan::of(fields.iter().filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok())))
+        let used = fields.iter().filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok());
+        Ok(Scan::of(used.filter(|database| databases.selects(*database))))
     }
 
     /// How many of Lightcone's databases the server has. A Redis cluster has one.

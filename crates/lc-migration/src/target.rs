@@ -1,5 +1,6 @@
 //! Reads and writes whole keys of a Lightcone node, in parts if they are large.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use lc_core::limits::VALUE_BYTES_MAX as ARGUMENT_BYTES_MAX;
@@ -7,10 +8,10 @@ use lc_rdb::{Dialect, Value};
 
 use super::connection::{Connection, Server};
 use super::resp::{Pipeline, Reply};
+use super::verification::difference;
 use super::{BATCH_BYTES, Content, Key, Lookup, VALUE_BYTES_MAX};
 
 /// Writes that replace whole keys, so that they are safe to repeat.
-#[derive(Default)]
 pub(super) struct Batch {
     pipeline: Pipeline,
     /// Each key with its number of requests.
@@ -20,6 +21,10 @@ pub(super) struct Batch {
 }
 
 impl Batch {
+    pub(super) fn to(node: &Server) -> Batch {
+        Batch { pipeline: node.pipeline(), keys: Vec::new(), refused: Vec::new() }
+    }
+
     /// Sets a key, or deletes it.
     pub(super) fn push(&mut self, key: Key, content: Option<Content>, now_ms: u64) {
         let before = self.pipeline.select(key.database).is_select.len();
@@ -78,6 +83,9 @@ impl Content {
     }
 }
 
+/// How a written key differs when it is read back, or why the node has refused it.
+pub(super) type Written = Result<Option<String>, String>;
+
 /// The Redis listener of a node.
 pub(super) struct Lightcone {
     pub connection: Connection,
@@ -111,7 +119,7 @@ impl Lightcone {
     /// Returns each key with the reason why it was refused, if it was. No part of a refused value stays.
     pub(super) async fn write(&mut self, batch: Batch) -> io::Result<Vec<(Key, Option<String>)>> {
         let mut replies = self.connection.send(&batch.pipeline).await?.into_iter();
-        let (mut outcomes, mut cleanup) = (batch.refused, Pipeline::default());
+        let (mut outcomes, mut cleanup) = (batch.refused, self.connection.server.pipeline());
         for (key, requests) in batch.keys {
             let own = replies.by_ref().take(requests);
             let error =
@@ -125,8 +133,29 @@ impl Lightcone {
         Ok(outcomes)
     }
 
+    /// Sets or deletes keys. With `reads_back` it also compares them, while the node has them in memory.
+    pub(super) async fn replace(
+        &mut self,
+        keys: Vec<(Key, Option<Content>)>,
+        reads_back: bool,
+    ) -> io::Result<Vec<(Key, Written)>> {
+        let (names, originals): (Vec<_>, Vec<_>) = keys.iter().filter(|_| reads_back).cloned().unzip();
+        let (mut batch, now_ms) = (Batch::to(&self.connection.server), self.connection.server.now_ms());
+        keys.into_iter().for_each(|(key, content)| batch.push(key, content, now_ms));
+        let (outcomes, copies) = (self.write(batch).await?, self.read(&names).await?);
+        let now_ms = self.connection.server.now_ms();
+        let differs = |((key, original), copy)| Some((key, difference(Ok(original), copy, true, now_ms)?));
+        let mut differences: BTreeMap<Key, _> =
+            names.into_iter().zip(originals).zip(copies).filter_map(differs).collect();
+        let outcome = |(key, refusal): (Key, Option<String>)| {
+            let written = refusal.map_or(Ok(differences.remove(&key)), Err);
+            (key, written)
+        };
+        Ok(outcomes.into_iter().map(outcome).collect())
+    }
+
     pub(super) async fn read(&mut self, keys: &[Key]) -> io::Result<Vec<Lookup>> {
-        let mut pipeline = Pipeline::default();
+        let mut pipeline = self.connection.server.pipeline();
         keys.iter().for_each(|key| _ = pipeline.select(key.database).push(&[b"DUMPPART", &key.name, b""]));
         let mut lookups = Vec::new();
         for (key, first) in keys.iter().zip(self.connection.send(&pipeline).await?) {
@@ -153,7 +182,7 @@ impl Lightcone {
                 return Ok(Ok(Some(Content { value, expires_ms: u64::try_from(*expiry).ok() })));
             }
             whole = Some(value);
-            let mut next = Pipeline::default();
+            let mut next = self.connection.server.pipeline();
             next.select(key.database).push(&[b"DUMPPART", &key.name, cursor.text()]);
             reply = self.connection.send(&next).await?.pop().unwrap_or(Reply::Nil);
         }

@@ -4,9 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::connection::Scan;
 use super::follower::Follower;
-use super::resp::{Pipeline, Reply};
 use super::{CLOCK_ERROR_MS, Key, Lookup};
 
 /// Why a copy is not like its original. Keys and fields that expire about now are left out, because the two are read at
@@ -33,16 +31,27 @@ impl Follower<'_> {
     /// earlier attempt may have imported them before the source deleted them.
     pub(super) async fn verify(&mut self, is_repeated: bool) -> io::Result<()> {
         self.catch_up().await?;
-        let mut scan = self.source.begin_scan().await?;
+        self.scan_target(is_repeated).await?;
+        let import = self.import;
+        let mut scan = self.source.begin_scan(&import.target.databases).await?;
         while let Some(mut keys) = self.source.connection.scan(&mut scan).await? {
-            keys.retain(|key| self.selects(key) && !self.import.report.has_failed(key));
-            let (unfit, keys): (Vec<Key>, _) = keys.into_iter().partition(|key| key.problem().is_some());
-            self.diverged.pending.extend(unfit);
+            keys.retain(|key| import.selects(key) && !import.report.has_failed(key));
+            self.diverged.pending.extend(keys.extract_if(.., |key| import.problem(key).is_some()));
+            let covered = keys.extract_if(.., |key| self.read_back.as_ref().is_some_and(|it| it.covers(key)));
+            import.report.counts().verified += covered.count() as u64;
             self.verify_page(keys).await?;
         }
-        let mut scan = Scan::of(0..self.source.database_count().await?);
+        self.read_back = None;
+        Ok(())
+    }
+
+    async fn scan_target(&mut self, is_repeated: bool) -> io::Result<()> {
+        let mut scan = self.import.scan_of_target(self.source).await?;
         while let Some(mut keys) = self.target.connection.scan(&mut scan).await? {
-            keys.retain(|key| !key.is_alias() && self.selects(key) && self.source.serves(key));
+            keys.retain(|key| self.import.is_copy_of(self.source, key));
+            if let Some(read_back) = &mut self.read_back {
+                keys.iter().for_each(|key| read_back.still_exists(key));
+            }
             for key in self.find_extra(keys).await? {
                 if self.import.options.delete_extra {
                     self.import.report.counts().deleted += 1;
@@ -124,15 +133,13 @@ impl Follower<'_> {
 
     /// Those of Lightcone's keys that the source lacks, unless it has just deleted them.
     async fn find_extra(&mut self, keys: Vec<Key>) -> io::Result<Vec<Key>> {
-        let mut pipeline = Pipeline::default();
-        keys.iter().for_each(|key| _ = pipeline.select(key.database).push(&[b"EXISTS", &key.name]));
-        let replies = self.source.connection.send(&pipeline).await?;
+        let (_, missing) = self.source.connection.partition_existing(keys).await?;
         let written = self.written_until_now().await?;
-        let missing = keys.into_iter().zip(replies).filter(|(_, reply)| *reply == Reply::Int(0)).map(|(key, _)| key);
-        Ok(missing.filter(|key| !written.contains(key) && !self.diverged.has_from(key, 0)).collect())
+        Ok(missing.into_iter().filter(|key| !written.contains(key) && !self.diverged.has_from(key, 0)).collect())
     }
 }
 
 /// A key that is copied again at every attempt needs no comparison.
 const ATTEMPTS_MAX: usize = 4;
-const EXTRA: &str = "the source lacks it, and may have deleted it after an earlier attempt; repeat with --delete-extra";
+pub(super) const EXTRA: &str =
+    "the source lacks it, and may have deleted it after an earlier attempt; repeat with --delete-extra";

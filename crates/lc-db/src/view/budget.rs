@@ -92,6 +92,12 @@ impl Rows for Budgeted<'_> {
         self.visit(from..to, true, visit)
     }
 
+    fn recent(&self, from: &[u8], to: &[u8]) -> Vec<(Vec<u8>, Bytes)> {
+        let mut rows = self.rows.recent(from, to);
+        rows.retain(|(_, value)| self.spend(1 + size_cost(value) as u32 * SIZE_COST));
+        rows
+    }
+
     fn key_usage(&self) -> Option<&dyn lc_crdt::KeyUsage> {
         self.rows.key_usage()
     }

@@ -26,6 +26,14 @@ pub(super) struct Stack<'a> {
     pub small_ranges: &'a Mutex<SmallRanges>,
 }
 
+impl<S: crate::Store + ?Sized> super::RowTable<S> {
+    /// The rows of a range that are in the active layer. `from` must be below `to`.
+    pub fn recent(&self, from: &[u8], to: &[u8]) -> Vec<(Vec<u8>, Bytes)> {
+        let rows = self.active.range(from, Some(to), false);
+        rows.map(|slot| Found::Layer(slot).show(|key, value| (key.to_vec(), value.clone()))).collect()
+    }
+}
+
 pub(super) struct Scan<'a> {
     active: Range<'a>,
     /// `None` until it is needed: many scans end after one row.

@@ -1,0 +1,251 @@
+//! Imports from a master that refuses replication: scans it, and copies the keys that its notifications name.
+//!
+//! Notifications only keep the copy recent. The result is right because the last scan compares every key.
+
+mod copier;
+mod imported;
+mod notifications;
+mod signs;
+
+use std::io;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+
+use self::copier::{Copier, Work};
+use self::imported::Imported;
+use self::notifications::{End, Notifications};
+use self::signs::Signs;
+use super::connection::Connection;
+use super::import::Import;
+use super::report::Phase;
+use super::source::Redis;
+use super::verification::EXTRA;
+use super::{BATCH_BYTES, BATCH_LENGTH, CONNECTIONS, Key, spool};
+
+struct Scanner<'a> {
+    import: &'a Import,
+    /// The number of the source in the report.
+    number: usize,
+    source: &'a mut Redis,
+    copiers: Vec<Copier<'a>>,
+    notifications: Notifications,
+    imported: Imported,
+    libraries: Vec<Vec<u8>>,
+    /// At the start of the import, and of the latest scan.
+    first_signs: Signs,
+    signs: Signs,
+    /// Whether an earlier attempt may have imported keys that the source has deleted since.
+    is_repeated: bool,
+    /// Its part of the report's count.
+    extra: u64,
+}
+
+/// Imports one master, up to the end of the cut-over.
+pub(super) async fn run(import: &Import, number: usize, source: &mut Redis, is_repeated: bool) -> io::Result<()> {
+    import.checkpoints.save(&source.connection.server.to_string(), None)?;
+    let signs = Signs::read(&mut source.connection, true).await?;
+    let mut scanner = Scanner {
+        import,
+        number,
+        copiers: (0..CONNECTIONS).map(|_| Copier::new(import, source)).collect(),
+        notifications: Notifications::subscribe(&source.connection.server),
+        source,
+        imported: Imported::new(&import.options.spool_directory()).map_err(spool::failure)?,
+        libraries: Vec::new(),
+        first_signs: signs.clone(),
+        signs,
+        is_repeated,
+        extra: 0,
+    };
+    scanner.scan(Work::Copy, Phase::Copying).await?;
+    while import.is_following() {
+        if let Some(why) = scanner.follow().await? {
+            scanner.warn(&format!("{why}; scanning it again"));
+            scanner.scan(Work::Compare, Phase::Following).await?;
+        }
+    }
+    scanner.cut_over().await
+}
+
+impl Scanner<'_> {
+    fn warn(&self, text: &str) {
+        self.import.report.warn(format!("{}: {text}", self.source.connection.server));
+    }
+
+    async fn read_signs(&mut self) -> io::Result<Signs> {
+        Signs::read(&mut self.source.connection, self.first_signs.events.is_some()).await
+    }
+
+    /// Copies changed keys until the cut-over, or returns why some may have been missed.
+    async fn follow(&mut self) -> io::Result<Option<String>> {
+        let report = &self.import.report;
+        report.counts().sources[self.number].phase = Phase::Following;
+        let (mut checked_at, mut earlier, mut earlier_writes) = (report.elapsed(), self.signs.clone(), 0);
+        while self.import.is_following() {
+            let (asked_at, writes) = (report.elapsed(), self.notifications.writes());
+            let signs = if asked_at >= checked_at + CHECK_EVERY { Some(self.read_signs().await?) } else { None };
+            if let Err(End::Lost(why)) = self.notifications.catch_up().await {
+                report.counts().sources[self.number].lag_bytes = None;
+                let reset = self.read_signs().await?.reset_since(&earlier).map(str::to_owned);
+                return Ok(reset.or(Some(format!("notifications of the source were lost ({why})"))));
+            }
+            if let Some(signs) = signs {
+                let is_silent = signs.has_changes_since(&earlier) && self.notifications.writes() == earlier_writes;
+                let silence = is_silent.then_some("the source has changed without a notification");
+                let setting = (signs.events != earlier.events).then_some("notify-keyspace-events has changed");
+                if let Some(why) = signs.reset_since(&earlier).or(setting).or(silence) {
+                    return Ok(Some(why.to_owned()));
+                }
+                (checked_at, earlier, earlier_writes) = (asked_at, signs, writes);
+            }
+            self.copy_changed().await?;
+            let state = &mut report.counts().sources[self.number];
+            (state.lag_bytes, state.complete_at) = (Some(self.notifications.backlog().1 as u64), Some(asked_at));
+        }
+        Ok(None)
+    }
+
+    async fn cut_over(&mut self) -> io::Result<()> {
+        loop {
+            self.scan(Work::Compare, Phase::Verifying).await?;
+            // A lost notification is of a write after the cut-over.
+            drop(self.notifications.catch_up().await);
+            self.copy_changed().await?;
+            let signs = self.read_signs().await?;
+            let Some(why) = signs.reset_since(&self.signs) else {
+                let is_active = signs.has_changes_since(&self.signs) || self.notifications.writes() > 0;
+                self.import.report.counts().source_is_active |= is_active;
+                return Ok(());
+            };
+            self.warn(&format!("{why}; scanning it again"));
+        }
+    }
+
+    /// Replaces the subscription before a scan, so that the scan or a notification covers each write.
+    async fn subscribe(&mut self) -> io::Result<()> {
+        self.signs = self.read_signs().await?;
+        let new = Notifications::subscribe(&self.source.connection.server);
+        let lack = match new.catch_up().await {
+            Err(End::Refused(why)) => Some(format!("it refuses PSUBSCRIBE ({why})")),
+            _ => self.signs.lacks_events().then(|| "its notify-keyspace-events lacks EA".to_owned()),
+        };
+        if let Some(lack) = lack.filter(|_| self.import.options.follow) {
+            self.warn(&format!("only scans will find the changes of the source, because {lack}"));
+        }
+        self.copy_changed().await?;
+        self.notifications = new;
+        Ok(())
+    }
+
+    /// Goes through all keys. The cut-over ends a scan in the phase `Following`, because it needs its own.
+    async fn scan(&mut self, work: Work, phase: Phase) -> io::Result<()> {
+        let import = self.import;
+        {
+            let mut counts = import.report.counts();
+            counts.scans += 1;
+            counts.verified -= self.copiers.iter_mut().map(|it| std::mem::take(&mut it.verified)).sum::<u64>();
+            (counts.sources[self.number].phase, counts.sources[self.number].lag_bytes) = (phase, None);
+        }
+        self.subscribe().await?;
+        let (mut scan, mut keys) = (self.source.begin_scan(&import.target.databases).await?, Vec::new());
+        let mut may_dump = work != Work::Copy;
+        while let Some(page) = self.source.connection.scan(&mut scan).await? {
+            keys.extend(page.into_iter().filter(|key| import.selects(key)));
+            // Otherwise a user without this right would get one failure for each key.
+            if !may_dump && let Some(key) = keys.first() {
+                may_dump = self.source.connection.call(&[b"DUMP", &key.name]).await.map(|_| true)?;
+            }
+            if keys.len() >= ROUND_LENGTH {
+                self.round(std::mem::take(&mut keys), work).await?;
+                self.round(self.notifications.take(ROUND_LENGTH), Work::Update).await?;
+            }
+            if phase == Phase::Following && !import.is_following() {
+                return Ok(());
+            }
+        }
+        self.round(keys, work).await?;
+        self.copy_libraries().await?;
+        if work == Work::Compare || self.is_repeated { self.find_extra().await } else { Ok(()) }
+    }
+
+    /// Copies the keys that are waiting now.
+    async fn copy_changed(&mut self) -> io::Result<()> {
+        for _ in 0..self.notifications.backlog().0.div_ceil(ROUND_LENGTH) {
+            self.round(self.notifications.take(ROUND_LENGTH), Work::Update).await?;
+        }
+        Ok(())
+    }
+
+    /// Divides keys among the copiers. A round has each key once, so an older value never overwrites a newer one.
+    async fn round(&mut self, mut keys: Vec<Key>, work: Work) -> io::Result<()> {
+        let import = self.import;
+        keys.retain(|key| import.selects(key));
+        keys.sort_unstable();
+        keys.dedup();
+        let (unfit, keys): (Vec<Key>, _) = keys.into_iter().partition(|key| import.problem(key).is_some());
+        let (unfit, gone) = self.source.connection.partition_existing(unfit).await?;
+        unfit.iter().try_for_each(|key| import.report.record(key, import.problem(key).map(str::to_owned)))?;
+        gone.iter().try_for_each(|key| import.report.record(key, None))?;
+        keys.iter().try_for_each(|key| self.imported.add(key)).map_err(spool::failure)?;
+        let shares = keys.chunks(keys.len().div_ceil(CONNECTIONS).max(1));
+        try_join_all(self.copiers.iter_mut().zip(shares).map(|(copier, keys)| copier.run(keys, work))).await.map(drop)
+    }
+
+    async fn copy_libraries(&mut self) -> io::Result<()> {
+        let libraries = self.source.connection.libraries().await.unwrap_or_else(|error| {
+            self.import.report.warn(format!("function libraries are not imported ({error})"));
+            Vec::new()
+        });
+        for code in libraries.iter().filter(|code| !self.libraries.contains(code)) {
+            self.import.report.load_library(&mut Connection::to(&self.import.target), code).await?;
+        }
+        self.libraries = libraries;
+        Ok(())
+    }
+
+    /// Finds the keys that only Lightcone has.
+    async fn find_extra(&mut self) -> io::Result<()> {
+        let import = self.import;
+        import.report.counts().extra -= std::mem::take(&mut self.extra);
+        let (mut node, mut scan) = (Connection::to(&import.target), import.scan_of_target(self.source).await?);
+        let (mut extra, mut bytes) = (Vec::new(), 0);
+        while let Some(mut keys) = node.scan(&mut scan).await? {
+            keys.retain(|key| import.is_copy_of(self.source, key));
+            let (_, missing) = self.source.connection.partition_existing(keys).await?;
+            bytes += missing.iter().map(|key| key.name.len() + size_of::<Key>()).sum::<usize>();
+            extra.extend(missing);
+            if bytes >= 4 * BATCH_BYTES {
+                self.settle_extra(std::mem::take(&mut extra)).await?;
+                bytes = 0;
+            }
+            self.round(self.notifications.take(ROUND_LENGTH), Work::Update).await?;
+        }
+        if extra.is_empty() { Ok(()) } else { self.settle_extra(extra).await }
+    }
+
+    /// Deletes the keys that this import has written, unless Lightcone may have their last copy.
+    async fn settle_extra(&mut self, keys: Vec<Key>) -> io::Result<()> {
+        let Import { report, options, target, .. } = self.import;
+        // A notification may have deleted some of them meanwhile.
+        let (keys, _) = Connection::to(target).partition_existing(keys).await?;
+        let reset = self.read_signs().await?.reset_since(&self.first_signs).filter(|_| !options.delete_extra);
+        let (deleted, others) = match options.delete_extra {
+            true => (keys, Vec::new()),
+            false => self.imported.partition(keys).map_err(spool::failure)?,
+        };
+        self.extra += others.len() as u64;
+        report.counts().extra += others.len() as u64;
+        others.iter().try_for_each(|key| report.record(key, self.is_repeated.then(|| EXTRA.to_owned())))?;
+        if let Some(why) = reset {
+            let cause = format!("{why}, and lacks the key now; to delete it, repeat with --delete-extra");
+            return deleted.iter().try_for_each(|key| report.record(key, Some(cause.clone())));
+        }
+        report.counts().deleted += deleted.len() as u64;
+        self.round(deleted, Work::Update).await
+    }
+}
+
+const ROUND_LENGTH: usize = 4 * CONNECTIONS * BATCH_LENGTH;
+/// Also the shortest pause between two scans of a source without notifications.
+const CHECK_EVERY: Duration = Duration::from_secs(3);

@@ -16,6 +16,7 @@ import { pictures } from "./pictures.mjs";
 import { plansAreReckoned } from "./plan.mjs";
 import { pendingWorkIsNamed, residencyIsShown, usersAreManaged } from "./residency.mjs";
 import { mapShowsRoutes } from "./routing.mjs";
+import { shardsAreShown } from "./shards.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
 import { statementsAreRun } from "./sql.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
@@ -53,6 +54,7 @@ try {
     failuresMissTheTarget,
     cacheLimitIsShown,
     statementsAreRun,
+    shardsAreShown,
     everyoneCanUseIt,
     tokensAreAsked,
   ]) {

@@ -9,6 +9,8 @@ export interface Terms {
   within_ms?: number;
   /** Writes only over the values that this context names. */
   ifMatch?: string;
+  /** The shard to ask, instead of the one in the menu. */
+  shard?: number | undefined;
 }
 
 /** Asks the node that served this page; a refusal is thrown as a `Problem`. */
@@ -17,7 +19,7 @@ export async function ask<Answer>(verb: Verb, path: string, body?: unknown, term
   if (terms.ifMatch !== undefined) headers.set("If-Match", `"${terms.ifMatch}"`);
   const shown = token();
   if (shown !== null) headers.set("Authorization", `Bearer ${shown}`);
-  const shard = chosenShard();
+  const shard = terms.shard?.toString() ?? chosenShard();
   if (shard !== null) headers.set("Lightcone-Shard", shard);
   const signal = AbortSignal.timeout(terms.within_ms ?? TIMEOUT_MS);
   const request: RequestInit = { method: verb, headers, cache: "no-store", signal };

@@ -11,7 +11,7 @@ export interface Asked<Answer> {
 }
 
 /** The answer to `GET path`, asked for again every `every_ms`; without a path nothing is asked. An answer to an earlier path is never shown. */
-export function useAsked<Answer>(path: string | null, every_ms = 2000): Asked<Answer> {
+export function useAsked<Answer>(path: string | null, every_ms = 2000, shard?: number): Asked<Answer> {
   const [state, setState] = useState<{ path: string | null; answer: Answer | null; problem: Problem | null }>({
     path: null,
     answer: null,
@@ -23,7 +23,7 @@ export function useAsked<Answer>(path: string | null, every_ms = 2000): Asked<An
     let wanted = true;
     const asked = repeatedly(every_ms, async () => {
       try {
-        const answer = await ask<Answer>("GET", path);
+        const answer = await ask<Answer>("GET", path, undefined, { shard });
         if (wanted) setState({ path, answer, problem: null });
       } catch (error) {
         const keep = (before: typeof state) => (before.path === path ? before.answer : null);
@@ -35,7 +35,7 @@ export function useAsked<Answer>(path: string | null, every_ms = 2000): Asked<An
       wanted = false;
       asked.stop();
     };
-  }, [path, every_ms]);
+  }, [path, every_ms, shard]);
   const again = useCallback(() => now.current(), []);
   return state.path === path ? { ...state, again } : { answer: null, problem: null, again };
 }

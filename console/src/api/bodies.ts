@@ -243,7 +243,7 @@ export interface Side {
   whole: boolean;
 }
 
-export type RecordType = "string" | "hash" | "list" | "set" | "zset" | "stream";
+export type RecordType = "string" | "hash" | "list" | "set" | "zset" | "stream" | "ReJSON-RL";
 
 export interface StoredRecord {
   key: Value;

@@ -11,6 +11,7 @@ import { Sure } from "../parts/sure.tsx";
 import { segment, text } from "../value.ts";
 import { Collection } from "./collection.tsx";
 import { Expiry } from "./expiry.tsx";
+import { ShownValue } from "./shown_value.tsx";
 import { StringValue } from "./string_value.tsx";
 
 interface Properties {
@@ -61,6 +62,12 @@ export function RecordView({ table, name, changed }: Properties) {
           />
           {record.type === "string" ? (
             <StringValue place={place} record={record} written={written} />
+          ) : record.type === "ReJSON-RL" ? (
+            <div class="value">
+              <div class="view">
+                <ShownValue value={record.value as Value} limit={DOCUMENT_CHARACTERS} />
+              </div>
+            </div>
           ) : (
             <Collection place={place} record={record} written={written}>
               <Pager paging={paging} next={record.next ?? null} />
@@ -83,11 +90,12 @@ export function RecordView({ table, name, changed }: Properties) {
 }
 
 function described({ type, length }: StoredRecord): string {
-  const name = type === "zset" ? "sorted set" : type;
+  const name = type === "zset" ? "sorted set" : type === "ReJSON-RL" ? "JSON document" : type;
   return length === undefined ? name : `${name}, ${counted(length, "element")}`;
 }
 
 const PAGE_ELEMENTS = 100;
+const DOCUMENT_CHARACTERS = 20_000;
 
 /** The regions whose writes the record's values are. */
 function Writers({ context }: { context: string }) {

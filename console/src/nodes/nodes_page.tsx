@@ -6,6 +6,7 @@ import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { useRoutes } from "../traffic/routes.ts";
 import { troubleOf } from "../traffic/trouble.ts";
+import { GrowthView } from "./growth.tsx";
 import { Invite } from "./invite.tsx";
 import { ShardList } from "./shards.tsx";
 
@@ -35,6 +36,7 @@ export function NodesPage() {
         <Grid label="Nodes" columns={columns(overview, answer, routes)} rows={rows} id={({ node }) => String(node)} />
       </section>
       <ShardList />
+      <GrowthView />
       {mayChange && !overview.dev_world && <Invite />}
     </>
   );

@@ -1,6 +1,7 @@
 import { useAsked } from "../api/asked.ts";
+import type { TableSizes } from "../api/bodies.ts";
 import { chooseShard, chosenShard } from "../api/shard.ts";
-import { count, UNKNOWN } from "../format.ts";
+import { bytes, count, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 
 interface Shard {
@@ -53,10 +54,27 @@ export function ShardList() {
   );
 }
 
+/** The records of a shard in this region, before compression. */
+function Size({ shard }: { shard: number }) {
+  const { answer, problem } = useAsked<TableSizes>("/v1/table-sizes", 5000, shard);
+  if (problem !== null || answer === null || answer.counted_ms === null) return <>{UNKNOWN}</>;
+  return <>{bytes(answer.tables.reduce((sum, table) => sum + table.bytes, 0))}</>;
+}
+
+function share(slots: string): string {
+  const ranges = [...slots.matchAll(/(\d+)-(\d+)/g)];
+  const owned = ranges.reduce((sum, [, first, last]) => sum + Number(last) - Number(first) + 1, 0);
+  return `${((100 * owned) / SLOTS).toFixed(1)} %`;
+}
+
+const SLOTS = 16_384;
+
 const COLUMNS: Column<Shard>[] = [
   { title: "Shard", show: ({ shard }) => <b>{shard}</b> },
-  { title: "Slots", show: ({ slots }) => slots },
+  { title: "Slots", show: ({ slots }) => slots.replaceAll(",", ", ") },
+  { title: "Share", number: true, show: ({ slots }) => share(slots) },
   { title: "Keys", number: true, show: ({ keys }) => (keys === null ? UNKNOWN : count(keys)) },
+  { title: "Size", number: true, show: ({ shard }) => <Size shard={shard} /> },
   { title: "Release", show: ({ release }) => release ?? UNKNOWN },
   {
     title: "Nodes",

@@ -72,7 +72,7 @@ def copy_of(events: Iterable[Event]) -> dict[str, Any]:
     copy: dict[str, Event] = {}
     for event in events:
         if event["event"] == "snapshot_begin":
-            copy.clear()
+            copy = {key: record for key, record in copy.items() if not is_replaced(record, event)}
         if event["event"] != "record":
             continue
         earlier = copy.pop(event["key"], None)
@@ -87,6 +87,10 @@ def copy_of(events: Iterable[Event]) -> dict[str, Any]:
                 del elements[element["name"]]
         copy[event["key"]] = {**event, "elements": elements}
     return {key: (record["type"], value_of(record), record.get("expires_ms", -1)) for key, record in copy.items()}
+
+
+def is_replaced(record: Event, snapshot: Event) -> bool:
+    return "slots" not in snapshot or any(first <= record["slot"] <= last for first, last in snapshot["slots"])
 
 
 def value_of(record: Event) -> Any:

@@ -3,7 +3,6 @@
 import os
 import signal
 import socket
-import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -21,12 +20,6 @@ HERE, THERE = "us-east/s0", "us-east/s1"
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sharded]:
     with sharded(tmp_path_factory.mktemp("c")) as running:
         yield running
-
-
-def test_an_edge_exits_instead_of_retrying(cluster: Sharded) -> None:
-    command = [cluster.program, "edge", "--of", f"redis://127.0.0.1:{cluster.resp_port(HERE)}", "--listen", "127.0.0.1:0"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 1 and "several shards" in done.stderr
 
 
 def raw(port: int, text: str, lines: int) -> list[str]:
@@ -143,8 +136,6 @@ def test_scripts_functions_and_messages_reach_every_shard(cluster: Sharded) -> N
         client.publish("news", number)
     for subscriber in subscribers:
         assert [subscriber.get_message(timeout=60)["data"] for _ in range(20)] == [str(number) for number in range(20)]
-    with pytest.raises(redis.ResponseError, match="use a cluster client"):
-        client.execute_command("CLIENT TRACKING ON")
 
 
 def test_a_session_token_covers_the_writes_of_every_shard(cluster: Sharded) -> None:

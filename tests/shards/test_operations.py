@@ -134,7 +134,7 @@ def test_routing_and_session_keys_are_the_same_in_every_shard(cluster: Sharded) 
 
 
 def test_features_that_cannot_span_shards_say_why(cluster: Sharded) -> None:
-    for method, path in [("PUT", "/v1/reports/r"), ("POST", "/v1/drill"), ("POST", "/v1/record-moves")]:
+    for method, path in [("PUT", "/v1/reports/r"), ("POST", "/v1/record-moves")]:
         assert "with several shards, because" in cluster.http(method, path, {})[1]["detail"]
     for command in ("conflicts", "rpo"):
         assert "--shard N" in cluster.run(command).stderr

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_policy::Shard;
+use lc_policy::{Shard, SlotChange};
 use serde::{Deserialize, Serialize};
 
 /// The running split, and the completed ones.
@@ -15,9 +15,17 @@ pub(crate) struct Splits {
     /// For each replica that a split has put into another shard, the replica that has inherited its shares of quotas.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub heirs: BTreeMap<u16, u16>,
+    /// The last splits and moves of this shard's slots, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slot_changes: Vec<SlotChange>,
 }
 
 impl Splits {
+    pub(crate) fn record(&mut self, change: SlotChange) {
+        self.slot_changes.push(change);
+        self.slot_changes.drain(..self.slot_changes.len().saturating_sub(SlotChange::KEPT_MAX));
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         *self == Splits::default()
     }

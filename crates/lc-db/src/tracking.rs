@@ -4,6 +4,7 @@
 //! change is either visible to the read or invalidates it. A connection never sends an invalidation between a read and
 //! its reply.
 
+use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -31,6 +32,8 @@ pub struct TrackingOptions {
     pub prefixes: Vec<Bytes>,
     /// Whether the connection's own writes cause no invalidation.
     pub no_loop: bool,
+    /// Whether it needs the changes of other shards too, because its commands are forwarded to them.
+    pub all_shards: bool,
 }
 
 /// Which keys a connection tracks.
@@ -91,6 +94,7 @@ struct Client {
     target: Arc<Invalidations>,
     redirect: Option<u64>,
     no_loop: bool,
+    all_shards: bool,
     is_redirect_broken: bool,
 }
 
@@ -111,8 +115,8 @@ impl Tracker {
     /// Starts tracking for a client, or replaces its options. `own` is its queue, and `target` gets its invalidations.
     pub fn start(&self, id: u64, options: &TrackingOptions, own: Arc<Invalidations>, target: Arc<Invalidations>) {
         let mut state = self.state.lock();
-        let TrackingOptions { redirect, no_loop, .. } = *options;
-        state.clients.insert(id, Client { own, target, redirect, no_loop, is_redirect_broken: false });
+        let TrackingOptions { redirect, no_loop, all_shards, .. } = *options;
+        state.clients.insert(id, Client { own, target, redirect, no_loop, all_shards, is_redirect_broken: false });
         state.prefixes.retain(|(_, client)| *client != id);
         state.prefixes.extend(options.prefixes.iter().map(|prefix| (prefix.clone(), id)));
     }
@@ -169,10 +173,20 @@ impl Tracker {
 
     /// A key has changed or expired.
     pub fn changed(&self, key: &[u8]) {
+        self.invalidate(key, true);
+    }
+
+    /// The same in another shard.
+    pub fn changed_elsewhere(&self, key: &[u8]) {
+        self.invalidate(key, false);
+    }
+
+    fn invalidate(&self, key: &[u8], is_here: bool) {
         let mut state = self.state.lock();
+        let writer = state.writer.filter(|_| is_here);
         if let Some(readers) = state.keys.part_of(key).remove(key) {
             state.bytes -= bytes_of(key, readers.len());
-            readers.iter().for_each(|reader| state.notify(reader.client, name_in(reader.database, key)));
+            readers.iter().for_each(|reader| state.notify(reader.client, name_in(reader.database, key), writer));
         }
         if state.prefixes.is_empty() || !KeyClass::of(key).is_client_data() {
             return;
@@ -182,7 +196,9 @@ impl Tracker {
         let short = Some(name_in(databases::number_of(key), key)).filter(|short| short.len() < key.len());
         for name in short.into_iter().chain([key]) {
             let matching = state.prefixes.iter().filter(|(prefix, _)| name.starts_with(prefix));
-            matching.for_each(|(_, client)| state.notify(*client, name));
+            // Other shards are clients too, and must not get their own changes back.
+            let matching = matching.filter(|(_, client)| is_here || state.of_all_shards(*client).is_some());
+            matching.for_each(|(_, client)| state.notify(*client, name, writer));
         }
     }
 
@@ -193,6 +209,27 @@ impl Tracker {
             state.discarded = Some(Box::new(std::mem::take(&mut state.keys)));
         }
         state.clients.values().for_each(|client| client.target.push_all());
+    }
+
+    /// Any key of another shard may have changed.
+    pub fn all_changed_elsewhere(&self) {
+        let state = self.state.lock();
+        state.clients.values().filter(|client| client.all_shards).for_each(|client| client.target.push_all());
+    }
+
+    /// Another shard has begun to report the keys with this prefix. Their earlier changes were missed.
+    pub fn prefix_begins_elsewhere(&self, prefix: &[u8]) {
+        let state = self.state.lock();
+        let clients =
+            state.prefixes.iter().filter(|(it, _)| it == prefix).filter_map(|(_, id)| state.of_all_shards(*id));
+        clients.for_each(|client| client.target.push_all());
+    }
+
+    /// The prefixes of the clients that need the changes of other shards; `None` without such clients.
+    pub fn prefixes_elsewhere(&self) -> Option<BTreeSet<Bytes>> {
+        let state = self.state.lock();
+        let wanted = state.prefixes.iter().filter(|(_, id)| state.of_all_shards(*id).is_some());
+        state.clients.values().any(|client| client.all_shards).then(|| wanted.map(|(it, _)| it.clone()).collect())
     }
 
     /// Names the client whose write causes the next changes, for `NOLOOP`. The caller holds the member's write lock.
@@ -234,8 +271,12 @@ impl State {
         self.bytes += bytes_of(key, readers.len());
     }
 
-    fn notify(&self, id: u64, name: &[u8]) {
-        if let Some(client) = self.clients.get(&id).filter(|client| !client.no_loop || self.writer != Some(id)) {
+    fn of_all_shards(&self, id: u64) -> Option<&Client> {
+        self.clients.get(&id).filter(|client| client.all_shards)
+    }
+
+    fn notify(&self, id: u64, name: &[u8], writer: Option<u64>) {
+        if let Some(client) = self.clients.get(&id).filter(|client| !client.no_loop || writer != Some(id)) {
             client.target.push_key(name);
         }
     }

@@ -76,8 +76,7 @@ impl Listener {
         self.socket.local_addr()
     }
 
-    /// Serves clients until the future is dropped. Returns only if the nodes refuse the edge at its start, or their
-    /// cluster has several shards.
+    /// Serves clients until the future is dropped. Returns only if the nodes refuse the edge at its start.
     pub async fn serve(self) -> Error {
         let (mut tasks, mut last_id) = (JoinSet::new(), 0);
         let mut feed = tasks_of(&self.edge);

@@ -313,8 +313,7 @@ fn may_cache(tables: Option<&Tables>, keys: &[Bytes]) -> bool {
     tables.is_some_and(|tables| keys.iter().all(|key| tables.of_key(key).may_cache))
 }
 
-/// Keeps the edge connected to the best node. Returns only if the edge is refused before its first connection, or the
-/// cluster has several shards.
+/// Keeps the edge connected to the best node. Returns only if the edge is refused before its first connection.
 pub(crate) async fn run(edge: Arc<Edge>) -> Error {
     let (mut next, mut logged) = (None, String::new());
     loop {
@@ -329,7 +328,7 @@ pub(crate) async fn run(edge: Arc<Edge>) -> Error {
             }
             Err(error) => {
                 let is_refused = error.kind() == io::ErrorKind::PermissionDenied;
-                if error.kind() == io::ErrorKind::Unsupported || is_refused && edge.state.lock().node.is_none() {
+                if is_refused && edge.state.lock().node.is_none() {
                     return Error::Refused(error.to_string());
                 }
                 if is_refused {

@@ -77,7 +77,7 @@ pub enum Error {
         /// The cause.
         why: String,
     },
-    /// The first node that answered refuses an edge with these settings, or the cluster has several shards.
+    /// The first node that answered refuses an edge with these settings.
     #[error("{0}")]
     Refused(String),
 }

@@ -89,11 +89,6 @@ pub(crate) fn refusal(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, why)
 }
 
-/// A node sees only the changes of its own shard, so it cannot keep an edge's cache current.
-pub(crate) fn has_shards() -> io::Error {
-    io::Error::new(io::ErrorKind::Unsupported, "the cluster has several shards, and an edge supports only one")
-}
-
 /// A connection to a node.
 pub(crate) struct Upstream {
     pub stream: Box<dyn Stream>,
@@ -138,9 +133,6 @@ impl NodeState {
         let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         if frame::is_error(reply) {
             return Err(refusal(text));
-        }
-        if field("sharded") == Some("1") {
-            return Err(has_shards());
         }
         let (Some(region), Some(health)) = (field("region"), field("health")) else {
             return Err(refusal("the server is not a Lightcone node that supports edges".to_owned()));

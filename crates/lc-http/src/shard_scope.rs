@@ -1,5 +1,6 @@
 //! Which shards an admin request concerns, and how it gets there. Every route passes [`answer`].
 
+mod drills;
 mod merge;
 mod scope;
 
@@ -150,7 +151,10 @@ async fn to_every_shard(
         // A node that founds or restores a shard knows none at first, not even its own.
         return (route.answer)(asked).await;
     }
-    let responses = relay_to(node, shards, request, any_region).await;
+    let responses = match merge {
+        Merge::Drills => drills::relay(node, shards, route.verb, request).await,
+        _ => relay_to(node, shards, request, any_region).await,
+    };
     respond(asked, merge.apply(node, responses))
 }
 
@@ -219,6 +223,7 @@ async fn collected(response: Response) -> AdminResponse {
 /// Lets the node execute the requests that other shards relay. The rights of a user are checked here again.
 pub(crate) fn accept_relayed(behind: &Arc<Behind>) {
     let Some(node) = behind.database.as_ref().and_then(|database| database.node()) else { return };
+    lc_node::changes::render_with(&node, routes::changes::of_shard);
     let behind = Arc::downgrade(behind);
     node.set_admin_handler(Box::new(move |request| {
         let behind = behind.upgrade();

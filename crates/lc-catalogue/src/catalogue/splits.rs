@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId, Slot};
-use lc_policy::{Shard, SplitPause, Writers};
+use lc_policy::{Shard, SlotChange, SplitPause, Writers};
 
 use super::sharding::refused;
 use super::{Catalogue, Done};
@@ -85,7 +85,12 @@ impl Catalogue {
         };
         let last_version = self.splits.completed.keys().next_back().copied().unwrap_or(0);
         let heirs = self.splits.heirs.iter().map(|(gone, heir)| (ReplicaId(*gone), ReplicaId(*heir))).collect();
-        lc_policy::Splits { pause: self.split().map(pause), last_version, heirs }
+        lc_policy::Splits {
+            pause: self.split().map(pause),
+            last_version,
+            heirs,
+            slot_changes: self.splits.slot_changes.clone(),
+        }
     }
 
     /// Refuses every change of a catalogue whose split is committed.
@@ -189,17 +194,21 @@ impl Catalogue {
     }
 
     /// A change that involves all present nodes.
-    fn unfinished_change(&self) -> Option<String> {
+    pub(super) fn unfinished_change(&self) -> Option<String> {
         if let Some(node) = self.active_nodes().find(|node| node.instance.is_none()) {
             return Some(format!("node {} has not started yet", node.id.0));
         }
         let primaries = &self.primaries;
         let fails_over = self.active_nodes().any(|node| self.is_being_fenced(node.id));
+        // Both halves inherit a purge, which may not be due for a day, and takes hours in a large bucket.
+        let is_erasing =
+            |it: &crate::Erasure| it.is_fenced() || it.ended_ms.is_none() && self.level() < Level::LIFECYCLE;
         let changes = [
             (self.preparation.is_some() || self.declared().any(|it| it.target().is_some()), "a table is being moved"),
             (!primaries.handovers.is_empty() || !primaries.moving.is_empty(), "a table's primary is changing"),
+            (self.slot_moves.running.is_some(), "slots are being moved"),
             (fails_over, "a failover is in progress"),
-            (self.erasures.iter().any(|erasure| erasure.ended_ms.is_none()), "an erasure is not purged yet"),
+            (self.erasures.iter().any(is_erasing), "an erasure is in progress"),
             (!self.waiting_tables().is_empty(), "a restored table waits for its regions"),
         ];
         changes.into_iter().find(|(is_running, _)| *is_running).map(|(_, what)| what.to_owned())
@@ -224,15 +233,18 @@ impl Catalogue {
     }
 
     /// A shard with 1/N of all slots adds N to its own number. Shards that split at the same time therefore choose
-    /// different numbers, without asking each other.
+    /// different numbers. Any other shard takes the lowest free number; reservations with shard 0 keep that unique.
     fn new_shard_number(&self, shard: &Shard) -> Result<u16, Refused> {
         let preferred = shard.number + (Slot::COUNT + shard.slots.count() / 2) / shard.slots.count();
         let is_free = |number: &u16| {
             (1..Shard::COUNT_MAX).contains(number)
                 && *number != shard.number
+                && !self.growth.removed.contains(number)
                 && self.sharding().is_some_and(|sharding| !sharding.others.contains_key(number))
         };
-        let mut numbers = std::iter::once(preferred).chain((0..Shard::COUNT_MAX).rev());
+        let (is_reserved, all) = (self.level() >= Level::LIFECYCLE, 0..Shard::COUNT_MAX);
+        let preferred = Some(preferred).filter(|_| !is_reserved || shard.slots.count().is_power_of_two());
+        let mut numbers = preferred.into_iter().chain(all.clone().filter(|_| is_reserved)).chain(all.rev());
         numbers.find(is_free).ok_or_else(|| refused(format!("a cluster has at most {} shards", Shard::COUNT_MAX)))
     }
 
@@ -255,12 +267,26 @@ impl Catalogue {
         gone.iter().for_each(|node| half.retire(NodeId(*node), split.at_ms));
         if self.level() >= Level::LIFECYCLE {
             gone.iter().for_each(|node| half.name_heir(NodeId(*node)));
+            if leaves {
+                half.splits.slot_changes.clear();
+            }
+            let Shard { number: to, slots } = split.new.clone();
+            half.splits.record(SlotChange {
+                version: split.version,
+                slots,
+                to,
+                is_split: true,
+                cut: split.cut.clone(),
+            });
         }
+        half.slot_moves.history.clear();
+        half.slot_moves.ended.retain(|_, _| !leaves);
         half.splits.running = None;
         half.splits.completed.insert(split.version, gone);
         half.version = split.version + REPORTS_MAX;
         half.sharding.iter_mut().for_each(|it| it.shard = if leaves { &split.new } else { &split.kept }.clone());
         if leaves {
+            half.growth = self.growth.for_new_shard();
             half.invitations.retain(|_, invitation| invitation.used.is_some());
         }
         // A half may have other primaries. They start from the cut, as after a planned move.

@@ -5,8 +5,10 @@ use lc_policy::table_of;
 
 use super::TraceParent;
 use super::sampler::{Sampler, TracedCommand};
+use crate::arguments::is;
 use crate::commands::argument_keys;
-use crate::{Command, Error, Group, KeySpec, Reply, Run};
+use crate::commands::consistency::with::command_of;
+use crate::{Command, Error, Group, KeySpec, Reply, Run, Words, databases, find};
 
 /// How a command ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,6 +70,23 @@ impl Outcome {
 }
 
 impl Tally {
+    /// Counts a command or a transaction that did not reach its shard, or got no reply from it.
+    pub fn of_unanswered(commands: &[Words], database: u8, writes: bool) -> Tally {
+        let first_key = commands.iter().find_map(|words| {
+            let words = super::refs(words);
+            let mut inner = &words[..];
+            while is(inner.first()?, "with") {
+                inner = command_of(&inner[1..]).ok()?;
+            }
+            Some([databases::prefix(database), *argument_keys(find(inner[0])?, &inner[1..]).first()?].concat())
+        });
+        let mut tally = Tally { writes_failed: u64::from(writes), ..Tally::default() };
+        if let Some(place) = first_key.map(|key| tally.place_of(table_of(&key))) {
+            tally.counts[place].by_outcome[Outcome::Failed as usize] = 1;
+        }
+        tally
+    }
+
     /// A command begins, or begins again.
     pub(super) fn begins(&mut self, command: &Command, args: &[&[u8]], is_queued: bool) {
         self.writes = matches!(command.run, Run::Write(_) | Run::Transaction(_));

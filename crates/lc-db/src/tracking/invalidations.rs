@@ -15,6 +15,7 @@ use crate::Reply;
 pub struct Invalidations {
     /// Lets a connection check for invalidations without a lock.
     is_pending: AtomicBool,
+    is_held: AtomicBool,
     queue: Mutex<Queue>,
     waker: Mutex<Option<Waker>>,
 }
@@ -36,16 +37,30 @@ impl Invalidations {
     /// Whether [`Invalidations::take`] has anything to take.
     #[inline]
     pub fn is_pending(&self) -> bool {
-        self.is_pending.load(Ordering::Acquire)
+        self.is_pending.load(Ordering::Acquire) && !self.is_held.load(Ordering::Relaxed)
+    }
+
+    /// Hides the queue while a read is in other shards, so that no invalidation overtakes its reply. Only the
+    /// connection's own task may call this.
+    pub fn hold(&self, is_held: bool) {
+        self.is_held.store(is_held, Ordering::Relaxed);
+    }
+
+    /// Takes the pending keys for another shard; `None` stands for all keys.
+    pub fn take_keys(&self) -> Option<Vec<Bytes>> {
+        let queue = self.take_queue();
+        (!queue.is_all).then(|| queue.keys.into_iter().collect())
+    }
+
+    fn take_queue(&self) -> Queue {
+        let mut queue = self.queue.lock();
+        self.is_pending.store(false, Ordering::Release);
+        std::mem::take(&mut *queue)
     }
 
     /// Takes the pending messages. As in Redis, a RESP2 connection gets them only while it is a subscriber.
     pub fn take(&self, protocol: u8, has_subscribed: bool) -> Vec<Reply> {
-        let queue = {
-            let mut queue = self.queue.lock();
-            self.is_pending.store(false, Ordering::Release);
-            std::mem::take(&mut *queue)
-        };
+        let queue = self.take_queue();
         let keys = match queue.is_all {
             true => Some(Reply::Nil),
             false if queue.keys.is_empty() => None,

@@ -4,12 +4,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::task::JoinSet;
 
 use crate::edge::Edge;
 use crate::frame;
 use crate::tables::Tables;
-use crate::upstream::{NodeState, Upstream, has_shards, refusal};
+use crate::upstream::{NodeState, Upstream, refusal};
 
 /// A connection that is ready to become the feed.
 pub(super) struct Candidate {
@@ -45,7 +46,7 @@ pub(super) async fn best(edge: &Arc<Edge>) -> io::Result<Candidate> {
         let is_better = match (&outcome, &best) {
             (Ok(new), Ok(old)) => new.rank() < old.rank(),
             (Err(_), Ok(_)) => false,
-            (Err(_), Err(old)) => !matches!(old.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported),
+            (Err(_), Err(old)) => old.kind() != io::ErrorKind::PermissionDenied,
             (Ok(_), Err(_)) => true,
         };
         if is_better {
@@ -89,13 +90,16 @@ async fn probe(edge: &Edge, node: usize) -> io::Result<Candidate> {
     let as_edge: &[&[u8]] = &[b"ACL", b"EDGE", settings.user_name()];
     let as_edge = if settings.user.is_some() { as_edge } else { hello };
     let replies = upstream.call([hello, as_edge, tracking, &[b"INFO", b"routing"], &[b"INFO", b"tables"]]).await?;
-    if replies.iter().any(|reply| reply.starts_with(b">")) {
-        return Err(io::Error::other("the tables changed while the edge was connecting"));
-    }
-    let [_, as_edge, tracking, routing, tables] = replies;
-    let state = NodeState::parse(&routing)?;
+    let [_, as_edge, tracking, routing, tables] = unchanged(replies)?;
+    let mut state = NodeState::parse(&routing)?;
     if let Some(error) = [&tracking, &as_edge].into_iter().find(|reply| frame::is_error(reply)) {
         return Err(error_of(frame::text_of(error)));
+    }
+    if state.lag_ms.is_none() {
+        // The node learns the lag of other shards a moment after its first client has begun to track keys.
+        tokio::time::sleep(CHECK_EVERY).await;
+        let [routing] = unchanged(upstream.call([&[b"INFO", b"routing"]]).await?)?;
+        state = NodeState::parse(&routing)?;
     }
     let tables = frame::text_of(&tables);
     let regions = tables.lines().find_map(|line| line.strip_prefix("regions:")).unwrap_or_default();
@@ -109,11 +113,16 @@ async fn probe(edge: &Edge, node: usize) -> io::Result<Candidate> {
     Ok(Candidate { node, upstream, state, asked_at_ms, tables })
 }
 
+fn unchanged<const COUNT: usize>(replies: [Bytes; COUNT]) -> io::Result<[Bytes; COUNT]> {
+    if replies.iter().any(|reply| reply.starts_with(b">")) {
+        return Err(io::Error::other("the tables changed while the edge was connecting"));
+    }
+    Ok(replies)
+}
+
 /// Classifies a node's error to a command that every edge needs.
 fn error_of(text: String) -> io::Error {
     match frame::loggable(&text) {
-        // Release 7458f05 does not report shards in `INFO routing`.
-        "ERR" if text.contains("several shards") => has_shards(),
         "ERR" if text.contains("unknown subcommand") => refusal("--user needs nodes of a later release".to_owned()),
         "ERR" | "NOPERM" => refusal(text),
         _ => io::Error::other(text),

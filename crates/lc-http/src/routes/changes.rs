@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use hyper::body::Frame;
 use lc_node::Node;
-use lc_node::changes::{ChangeFeed, Delivery, FeedError, FeedRequest};
+use lc_node::changes::{ChangeFeed, FeedError, FeedRequest, MergedFeed};
 use tokio::sync::mpsc;
 
 use crate::Problem;
@@ -24,6 +24,8 @@ use crate::parameter::{Parameter, ParameterKind};
 use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
+
+pub(crate) use events::of_shard;
 
 pub(super) static ROUTES: &[Route] = &[Route {
     verb: Verb::Get,
@@ -51,9 +53,14 @@ pub(super) static ROUTES: &[Route] = &[Route {
             meaning: "`false`: end the stream after the event `caught_up`.",
         },
         Parameter {
+            name: "all_shards",
+            kind: ParameterKind::Flag,
+            meaning: "Merge the feeds of all shards. Its cursors imply this, and stay valid through splits and moves.",
+        },
+        Parameter {
             name: "shard",
             kind: ParameterKind::Whole,
-            meaning: "The node's shard. Required to start a feed in a cluster with several shards.",
+            meaning: "The node's shard. With several shards, a new feed needs this or `all_shards`.",
         },
     ],
     headers: &[Parameter {
@@ -78,8 +85,15 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
         user: asked.exchange.user.clone(),
     };
     let follows = asked.parameter("follow").is_none() || asked.flag("follow")?;
-    check_shard(asked, &node, request.implies_shard())?;
-    let mut feed = node.open_change_feed(request)?;
+    let mut feed = if asked.flag("all_shards")? || request.cursor.as_deref().is_some_and(MergedFeed::has_issued) {
+        if asked.parameter("shard").is_some() || asked.headers.contains_key("lightcone-shard") {
+            return Err(Problem::invalid("a feed over all shards cannot name a shard"));
+        }
+        Feed::Merged(Box::new(MergedFeed::open(&node, request).await?))
+    } else {
+        check_shard(asked, &node, request.implies_shard())?;
+        Feed::OfShard(Box::new(ChangeFeed::open(&node, request)?))
+    };
     let first = feed.next().await?;
     let (sender, receiver) = mpsc::channel(1);
     let stream =
@@ -108,7 +122,7 @@ fn check_shard(asked: &Asked, node: &Node, is_implied: bool) -> Result<(), Probl
         None if node.has_other_shards() && !is_implied && !asked.headers.contains_key("lightcone-shard") => {
             Err(Problem::invalid(format!(
                 "each of the shards {:?} has its own change feed; read this node's with --shard {own} or shard={own}, \
-                 and the others from their own nodes",
+                 or all of them with --all-shards or all_shards",
                 node.shard_numbers()
             )))
         }
@@ -119,8 +133,26 @@ fn check_shard(asked: &Asked, node: &Node, is_implied: bool) -> Result<(), Probl
 /// Encoded events, with the memory that they occupy.
 type Chunk = (Bytes, Share);
 
+enum Feed {
+    OfShard(Box<ChangeFeed>),
+    Merged(Box<MergedFeed>),
+}
+
+impl Feed {
+    /// The text of the next delivery, and whether it says that the consumer has caught up.
+    async fn next(&mut self) -> Result<(Bytes, bool), Problem> {
+        match self {
+            Feed::OfShard(feed) => {
+                let delivery = feed.next().await?;
+                Ok((lc_node::run_blocking(|| events::of_delivery(&delivery))?, delivery.has_caught_up))
+            }
+            Feed::Merged(feed) => Ok(feed.next().await.map(|it| (events::of_merged(&it), it.has_caught_up))?),
+        }
+    }
+}
+
 struct Stream {
-    feed: ChangeFeed,
+    feed: Feed,
     follows: bool,
     body_memory: BodyMemory,
     readmission: Option<Readmission>,
@@ -129,14 +161,14 @@ struct Stream {
 impl Stream {
     /// Sends events until the client disconnects. It reads the next ones only when the connection has taken the last
     /// ones, so a slow client costs no memory.
-    async fn run(mut self, first: Delivery, sender: mpsc::Sender<Chunk>) {
+    async fn run(mut self, first: (Bytes, bool), sender: mpsc::Sender<Chunk>) {
         let mut first = Some(first);
         while let Ok(permit) = sender.reserve().await {
             let delivery = match first.take() {
                 Some(first) => Ok(first),
                 None => self.feed.next().await,
             };
-            match delivery.map_err(Problem::from).and_then(|delivery| self.encode(&delivery)) {
+            match delivery.and_then(|delivery| self.admit(delivery)) {
                 Ok((chunk, is_last)) => {
                     permit.send(chunk);
                     if is_last {
@@ -149,11 +181,11 @@ impl Stream {
     }
 
     /// Returns whether the stream ends with this chunk.
-    fn encode(&self, delivery: &Delivery) -> Result<(Chunk, bool), Problem> {
+    fn admit(&self, (bytes, has_caught_up): (Bytes, bool)) -> Result<(Chunk, bool), Problem> {
         self.readmission.as_ref().map_or(Ok(()), Readmission::check)?;
-        let (bytes, mut share) = (lc_node::run_blocking(|| events::of_delivery(delivery))?, self.body_memory.share());
+        let mut share = self.body_memory.share();
         share.grow(bytes.len())?;
-        Ok(((bytes, share), delivery.has_caught_up && !self.follows))
+        Ok(((bytes, share), has_caught_up && !self.follows))
     }
 }
 

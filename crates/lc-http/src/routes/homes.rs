@@ -106,7 +106,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/drill",
         group: Group::Regions,
         right: Needs::Right(Right::Admin),
-        scope: Scope::Refused(WHY_NOT_SHARDED),
+        scope: Scope::Every(Merge::Drills),
         summary: "Starts a failover drill: simulates the failure of a region for some time and measures how the other regions react. Send the request to a node in another region.",
         query: &[],
         headers: &[],
@@ -124,7 +124,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/drill",
         group: Group::Regions,
         right: Needs::Right(Right::Admin),
-        scope: Scope::Node,
+        scope: Scope::Every(Merge::Drills),
         summary: "Shows the drill that this node is running, or the last one that it ran.",
         query: &[],
         headers: &[],
@@ -138,7 +138,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/drill",
         group: Group::Regions,
         right: Needs::Right(Right::Admin),
-        scope: Scope::Node,
+        scope: Scope::Every(Merge::Drills),
         summary: "Ends a running drill early and brings its region back.",
         query: &[],
         headers: &[],
@@ -200,6 +200,3 @@ async fn rpo(asked: &mut Asked) -> Result<Response, Problem> {
     let (region, keys) = (asked.parameter(REGION.name).map(str::to_owned), asked.flag(KEYS.name)?);
     look(asked, async move |node| node.rpo(region.as_deref(), keys).await).await
 }
-
-const WHY_NOT_SHARDED: &str = "drills are not supported with several shards, because a drill would isolate the region \
-    in one shard only; stop the region's nodes instead";

@@ -3,6 +3,7 @@
 use lc_node::{AdminResponse, Node};
 use serde_json::{Value, json};
 
+use super::drills;
 use crate::Problem;
 use crate::errors::Kind;
 
@@ -24,19 +25,20 @@ pub(crate) enum Merge {
     Sizes,
     Erasures,
     Drains,
+    Drills,
     Challenges,
 }
 
 impl Merge {
     /// Whether a request for a single shard would break a promise.
     pub(super) fn is_indivisible(self) -> bool {
-        matches!(self, Merge::Erasures | Merge::Tokens | Merge::Waits | Merge::Drains)
+        matches!(self, Merge::Erasures | Merge::Tokens | Merge::Waits | Merge::Drains | Merge::Drills)
     }
 
     /// The merged response, or the first failure. `responses` is not empty.
     pub(super) fn apply(self, node: &Node, responses: Vec<(u16, AdminResponse)>) -> AdminResponse {
         let (done, failed): (Vec<_>, Vec<_>) = responses.into_iter().partition(|(_, response)| is_success(response));
-        let may_lack = matches!(self, Merge::WhereFound | Merge::Erasures);
+        let may_lack = matches!(self, Merge::WhereFound | Merge::Erasures | Merge::Drills);
         let counts = |it: &AdminResponse| done.is_empty() || !(self == Merge::Alarms || may_lack && it.status == 404);
         if let Some((shard, failure)) = failed.iter().find(|(_, response)| counts(response)) {
             let numbers: Vec<u16> = done.iter().map(|(shard, _)| *shard).collect();
@@ -62,6 +64,9 @@ impl Merge {
         if matches!(self, Merge::Erasures | Merge::Availability) {
             label(&mut body);
             items(&mut body, "erasures").for_each(label);
+        }
+        if self == Merge::Drills {
+            drills::label(shard, &mut body);
         }
         if self == Merge::Lists {
             for name in field_names(&body) {
@@ -108,6 +113,7 @@ impl Merge {
                 let is_served = !is_empty("serving") && is_empty("pending");
                 sum["served"] = json!(is_served);
             }
+            Merge::Drills => drills::add(sum, body),
             Merge::Drains => {
                 ["drained", "complete", "safe_to_stop"].into_iter().for_each(|name| all(sum, body, name));
                 ["primaries", "warnings"].into_iter().for_each(|name| append(sum, body, name));
@@ -170,7 +176,7 @@ fn json_of(response: &AdminResponse) -> Value {
     serde_json::from_slice(&response.body).unwrap_or_default()
 }
 
-fn items<'a>(holder: &'a mut Value, name: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+pub(super) fn items<'a>(holder: &'a mut Value, name: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     holder.get_mut(name).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
@@ -178,26 +184,26 @@ fn field_names(body: &Value) -> Vec<String> {
     body.as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect()
 }
 
-fn all(sum: &mut Value, body: &Value, name: &str) {
+pub(super) fn all(sum: &mut Value, body: &Value, name: &str) {
     sum[name] = json!(sum[name] == true && body[name] == true);
 }
 
 /// If one number is unknown, so is the sum.
-fn add_numbers(sum: &mut Value, body: &Value, names: &[&str]) {
+pub(super) fn add_numbers(sum: &mut Value, body: &Value, names: &[&str]) {
     for name in names {
         sum[name] = json!(sum[name].as_u64().zip(body[name].as_u64()).map(|(a, b)| a.saturating_add(b)));
     }
 }
 
 /// Adds the items of a list that the sum lacks.
-fn append(sum: &mut Value, body: &Value, name: &str) {
+pub(super) fn append(sum: &mut Value, body: &Value, name: &str) {
     let Some((list, more)) = sum[name].as_array_mut().zip(body[name].as_array()) else { return };
     let new: Vec<Value> = more.iter().filter(|item| !list.contains(item)).cloned().collect();
     list.extend(new);
 }
 
 /// Merges two lists whose items are identified by the field `key`.
-fn join(sum: &mut Value, body: &Value, (name, key): (&str, &str), add: impl Fn(&mut Value, &Value)) {
+pub(super) fn join(sum: &mut Value, body: &Value, (name, key): (&str, &str), add: impl Fn(&mut Value, &Value)) {
     let Some((list, more)) = sum[name].as_array_mut().zip(body[name].as_array()) else { return };
     for item in more {
         match list.iter_mut().find(|known| known[key] == item[key]) {

@@ -18,11 +18,12 @@ mod notices;
 mod progress;
 mod records;
 mod retention;
+mod slots;
 mod sql;
 
 use lc_core::{ReplicaId, VersionVector};
 use lc_journal::Position;
-use lc_policy::{DEFAULT_TABLE, KeyClass, Shard, Table, Tables, parent_of, sql_database};
+use lc_policy::{DEFAULT_TABLE, KeyClass, Shard, SlotSet, Table, Tables, parent_of, sql_database};
 
 use super::Member;
 use crate::log::begins_after;
@@ -40,6 +41,7 @@ pub use cursor::Cursor;
 pub use erased::ErasedWrites;
 pub use event::{Change, Element, Event, Record, Value};
 pub(super) use retention::FeedRetention;
+pub use retention::last_use_ms;
 pub use sql::{DecodeTables, SqlCommit, SqlEvent, SqlRow, SqlTable};
 
 /// Where a feed begins.
@@ -52,6 +54,11 @@ pub enum Start {
     },
     /// With all records of the table, and then with changes and records.
     Snapshot,
+    /// With the split that has created the shard. Only for [`Feed::open_part`].
+    Founding {
+        /// Whether the feed sends records.
+        records: bool,
+    },
     /// Where an earlier feed has stopped, on any node.
     At(Box<Cursor>),
 }
@@ -67,10 +74,16 @@ pub enum FeedError {
     BadCursor(String),
     /// This node cannot deliver every change after the cursor.
     #[error("the cursor has expired on this node: {0}; try another node, or start again with a snapshot")]
-    Expired(&'static str),
+    Expired(String),
     /// The node refuses to show the table, for now or to this user.
     #[error(transparent)]
     Refused(#[from] lc_db::Error),
+}
+
+impl FeedError {
+    fn expired(why: &str) -> FeedError {
+        FeedError::Expired(why.to_owned())
+    }
 }
 
 /// The outcome of [`Feed::poll`].
@@ -114,16 +127,37 @@ struct Held {
 impl Feed {
     /// Opens the feed of a table.
     pub fn open(member: &Member, name: &str, start: Start) -> Result<Feed, FeedError> {
+        Feed::open_as(member, name, start, false)
+    }
+
+    /// Opens this shard's part of a feed over all shards. It says where its slots go, and outlasts splits.
+    pub fn open_part(member: &Member, name: &str, start: Start) -> Result<Feed, FeedError> {
+        Feed::open_as(member, name, start, true)
+    }
+
+    fn open_as(member: &Member, name: &str, start: Start, is_part: bool) -> Result<Feed, FeedError> {
         let table = held_table(member, name)?;
-        let cursor = match start {
-            Start::Now { records: false } => Cursor::now(member, table, Mode::Changes),
-            Start::Now { records: true } => Cursor::now(member, table, Mode::Records),
-            Start::Snapshot => Cursor::now(member, table, Mode::SnapshotDue),
+        let now = |mode| Cursor { is_part, ..Cursor::now(member, table, mode) };
+        let mode = |records| if records { Mode::Records } else { Mode::Changes };
+        let is_new = matches!(start, Start::Now { .. } | Start::Snapshot);
+        let mut cursor = match start {
+            Start::Now { records } => now(mode(records)),
+            Start::Snapshot => now(Mode::SnapshotDue),
+            Start::Founding { records } => {
+                let shard = Shard { slots: SlotSet::default(), ..shard_of(&member.tables) };
+                Cursor { shard, slots_version: 0, placement: 0, passed: VersionVector::new(), ..now(mode(records)) }
+            }
+            Start::At(cursor) if cursor.is_part != is_part => {
+                return Err(FeedError::BadCursor("it was cut out of another cursor".to_owned()));
+            }
             Start::At(cursor) if cursor.table != name => {
                 return Err(FeedError::BadCursor(format!("it belongs to table '{}'", cursor.table)));
             }
             Start::At(cursor) => *cursor,
         };
+        if is_part && !is_new && cursor.shard.slots.is_empty() {
+            cursor.skip_to_next_slots(&member.tables)?;
+        }
         let feed = Feed {
             journal: JournalReader::after(member, &cursor.passed),
             cursor,
@@ -179,7 +213,12 @@ impl Feed {
             _ if !self.records.is_empty() => Ok(self.read_records(member, may_show)),
             Mode::SnapshotDue => Ok(self.announce(member, Event::SnapshotBegins, Mode::Snapshot(0))),
             Mode::SnapshotSent => Ok(self.announce(member, Event::SnapshotEnds, Mode::Records)),
-            _ if self.decode_tables.is_some() => self.follow_database(member),
+            _ if self.decode_tables.is_some() => {
+                // The check has shown that the database's own slot has not moved.
+                self.cursor.shard = shard_of(&member.tables);
+                self.cursor.slots_version = slots::last_version(&member.tables);
+                self.follow_database(member)
+            }
             Mode::Snapshot(_) => Ok(self.read_records(member, may_show)),
             Mode::Changes | Mode::Records => self.follow_journal(member, table, may_show),
         }
@@ -195,15 +234,14 @@ impl Feed {
 
     /// Fails if the feed cannot continue here. Returns a reason if it cannot continue yet.
     fn check(&self, member: &Member) -> Result<Option<String>, FeedError> {
-        let (cursor, shard) = (&self.cursor, shard_of(&member.tables));
-        cursor.check_shard(shard.number)?;
-        if cursor.shard != shard {
-            return Err(FeedError::Expired("its shard has been split, and each half has a feed of its own"));
+        let cursor = &self.cursor;
+        if !cursor.check_slots(&member.tables)? {
+            return Ok(Some(slots::UNKNOWN.to_owned()));
         }
         if sql_database(&cursor.table).is_some()
             && cursor.definition != notices::definition(member, held_table(member, &cursor.table)?)
         {
-            return Err(FeedError::Expired("its feed has other partitions of the database than this region stores"));
+            return Err(FeedError::expired("its feed has other partitions of the database than this region stores"));
         }
         if let Err(error) = member.readable() {
             return Ok(Some(error.to_string()));
@@ -213,7 +251,7 @@ impl Feed {
             return Ok(Some("this node is copying records from another node".to_owned()));
         }
         if !cursor.passed.covers_all(&begins_after(&member.write_path.journal, &member.state_transfer.adopted)) {
-            return Err(FeedError::Expired(GAP));
+            return Err(FeedError::expired(GAP));
         }
         let is_behind = notices::discards(&member.tables, &cursor.table)
             .any(|(number, ranges)| ranges.len() < cursor.discards_of(number));
@@ -246,6 +284,10 @@ impl Feed {
         table: &Table,
         may_show: &dyn Fn(&[u8]) -> bool,
     ) -> Result<Step, FeedError> {
+        if let Some(change) = self.cursor.due_slot_change(&member.tables, &self.cursor.passed) {
+            let notice = self.cursor.pass_slot_change(change);
+            return Ok(self.deliver(member, notice.into_iter().map(Item::Event).collect()));
+        }
         if self.backlog_end.is_none_or(|end| self.journal.has_passed(end)) {
             self.backlog_end = None;
             self.cursor.placement = self.cursor.placement.max(table.placement_version);
@@ -257,7 +299,9 @@ impl Feed {
             return Ok(Step::Waiting(error.to_string()));
         }
         let (mut items, mut taken, count) = (Vec::new(), self.cursor.passed.clone(), self.journal.slices.len());
-        while self.journal.slices.front().is_some_and(|slice| !is_pending(member, table, slice))
+        let obstacle = |journal: &JournalReader| why_not_yet(member, table, journal.slices.front()?);
+        while obstacle(&self.journal).is_none()
+            && self.cursor.due_slot_change(&member.tables, &taken).is_none()
             && let Some(slice) = self.journal.slices.pop_front()
         {
             self.check_complete(&member.tables, table, &slice, &taken)?;
@@ -275,9 +319,9 @@ impl Feed {
                 break;
             }
         }
-        Ok(match self.journal.slices.len() < count {
-            true => self.deliver(member, items),
-            false => Step::Waiting(UNCOMMITTED.to_owned()),
+        Ok(match obstacle(&self.journal).filter(|_| self.journal.slices.len() == count) {
+            None => self.deliver(member, items),
+            Some(why) => Step::Waiting(why.to_owned()),
         })
     }
 
@@ -291,17 +335,19 @@ impl Feed {
     ) -> Result<(), FeedError> {
         let entry = &slice.entry;
         if entry.prev_seq > taken.get(entry.dot.replica) {
-            return Err(FeedError::Expired(GAP));
+            return Err(FeedError::expired(GAP));
         }
         // Before a table is declared, its keys are withheld under the name of the enclosing table.
         let may_have_arrived = !self.has_caught_up() && table.placement_version > self.cursor.placement;
         let encloses = |name: &str| name == DEFAULT_TABLE || parent_of(&table.name) == Some(name);
         let is_ours = |name: &str| tables.named_or_enclosing(name).name == table.name;
-        if journal::withheld(entry).any(|name| is_ours(name) || may_have_arrived && encloses(name)) {
-            return Err(FeedError::Expired(NOT_RECEIVED));
+        if !entry.is_slot_move()
+            && journal::withheld(entry).any(|name| is_ours(name) || may_have_arrived && encloses(name))
+        {
+            return Err(FeedError::expired(NOT_RECEIVED));
         }
         if !slice.ops.is_empty() && self.erased.cannot_filter(entry.dot) {
-            return Err(FeedError::Expired("later changes may include erased keys"));
+            return Err(FeedError::expired("later changes may include erased keys"));
         }
         Ok(())
     }
@@ -311,7 +357,7 @@ impl Feed {
         let (entry, dot, count) = (&slice.entry, slice.entry.dot, items.len());
         for op in slice.ops {
             let is_hidden = |key: &[u8]| member.tables.is_op_discarded(entry.anchor(), key, dot) || !may_show(key);
-            if op.key.as_deref().is_some_and(is_hidden) {
+            if op.key.as_deref().is_some_and(|key| is_hidden(key) || !self.cursor.shard.owns(key)) {
                 continue;
             }
             let (event, part) = match op.key.as_ref().and_then(|key| self.erased.find(key, entry)) {
@@ -346,11 +392,12 @@ impl Feed {
         // writes are delivered again when they arrive, and with them the records that include them.
         self.cursor.lower(|replica| applied.get(replica));
         let mut dependency = Dependency::default();
+        let is_in_slots = |key: &[u8]| self.cursor.wants_records_of(&member.tables, key);
         if let Mode::Snapshot(from) = self.cursor.mode
             && self.records.is_empty()
         {
             let name = self.cursor.table.as_str();
-            let is_wanted = |key: &[u8]| is_in_feed(&member.tables, name, key);
+            let is_wanted = |key: &[u8]| is_in_feed(&member.tables, name, key) && is_in_slots(key);
             if let Err(error) = self.records.queue_page(member, &self.cursor, from, &is_wanted) {
                 return Step::Waiting(error.to_string());
             }
@@ -358,7 +405,7 @@ impl Feed {
             let prefix = if name == DEFAULT_TABLE { String::new() } else { format!("{name}:") };
             dependency = member.dependency_on_tables(&[prefix.as_bytes()]);
         }
-        let (items, failure) = self.records.read(member, may_show);
+        let (items, failure) = self.records.read(member, &|key| is_in_slots(key) && may_show(key));
         if let Some(error) = failure.filter(|_| items.is_empty() && dependency.is_empty()) {
             return Step::Waiting(error.to_string());
         }
@@ -409,16 +456,21 @@ fn shard_of(tables: &Tables) -> Shard {
     tables.shard().cloned().unwrap_or_else(Shard::whole)
 }
 
-/// Whether a stored key is a client's key of this table and shard.
+/// Whether a stored key is a client's key of this table.
 fn is_in_feed(tables: &Tables, table: &str, key: &[u8]) -> bool {
-    let is_owned = || tables.shard().is_none_or(|shard| shard.owns(key));
-    tables.of_key(key).name == table && KeyClass::of(key).is_in_feeds() && is_owned()
+    tables.of_key(key).name == table && KeyClass::of(key).is_in_feeds()
 }
 
-/// Whether a failover could still discard the ops of a slice. No failover discards a flush.
-fn is_pending(member: &Member, table: &Table, slice: &Slice) -> bool {
+/// Why a slice must wait: a failover could still discard its ops, or their writer knew the outcome of a move before
+/// this node. Neither concerns a flush.
+fn why_not_yet(member: &Member, table: &Table, slice: &Slice) -> Option<&'static str> {
     let table = slice.entry.anchor().unwrap_or(&table.name);
-    slice.ops.iter().any(|op| op.key.is_some()) && member.commit_state(table, slice.entry.dot) == CommitState::Pending
+    let mut keys = slice.ops.iter().filter_map(|op| op.key.as_deref()).peekable();
+    if keys.peek().is_some() && member.commit_state(table, slice.entry.dot) == CommitState::Pending {
+        return Some(UNCOMMITTED);
+    }
+    let import = member.tables.slot_moves().running.as_ref().filter(|it| !it.is_source && it.outcome.is_none())?;
+    keys.any(|key| import.has(key)).then_some(slots::UNKNOWN)
 }
 
 /// A vector without the sequence numbers above each replica's limit.

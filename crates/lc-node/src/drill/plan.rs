@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use lc_core::Level;
-use lc_policy::{DEFAULT_TABLE, Home, Policy, Primary, REGIONS_FOR_FAILOVER, Table, Tables, Topology, Writers};
+use lc_core::{Level, Slot};
+use lc_policy::{DEFAULT_TABLE, Home, Policy, Primary, REGIONS_FOR_FAILOVER, Shard, Table, Tables, Topology, Writers};
 use serde_json::Value;
 
 use super::report::{Drill, OfTable, State};
@@ -109,19 +109,22 @@ fn why_it_stops(table: &Table) -> String {
     }
 }
 
-/// A key of the table whose primary is in this region; `None`: there is no such key.
+/// A key of the table and of this shard whose primary is in this region; `None`: there is no such key.
 fn key_executed_in(tables: &Tables, table: &Table, region: &str) -> Option<String> {
     let Writers::Home(home) = &table.policy.writers else { return None };
     let first = if table.name == DEFAULT_TABLE { NAME } else { &table.name };
-    let is_executed = |key: &String| is_executed_in(tables, key, region);
+    let shard = tables.shard().cloned().unwrap_or_else(Shard::whole);
+    let tried = KEYS_TRIED * u32::from(Slot::COUNT.checked_div(shard.slots.count())?.min(Shard::COUNT_MAX));
+    let is_executed = |key: &String| shard.owns(key.as_bytes()) && is_executed_in(tables, key, region);
     match home {
         Home::Segment(number) => {
             let mut parts = vec![NAME; usize::from(*number).max(2) + 1];
             parts[0] = first;
             parts[usize::from(*number) - 1] = region;
-            Some(parts.join(":")).filter(is_executed)
+            let key = parts.join(":");
+            (0..tried).map(|number| format!("{key}-{number}")).find(is_executed)
         }
-        _ => (0..KEYS_TRIED).map(|number| format!("{first}:{NAME}-{number}")).find(is_executed),
+        _ => (0..tried).map(|number| format!("{first}:{NAME}-{number}")).find(is_executed),
     }
 }
 

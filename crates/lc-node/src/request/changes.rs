@@ -7,12 +7,17 @@ use std::time::Duration;
 use lc_catalogue::{Catalogue, ErasureStage};
 use lc_core::{Level, ReplicaId, VersionVector};
 use lc_db::{Principal, SessionKey};
-use lc_member::changes::{Cursor, DecodeTables, Feed, Start, Step};
+use lc_member::changes::{DecodeTables, Feed, Start, Step};
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 pub use lc_crdt::Kind;
-pub use lc_member::changes::{Change, Element, Event, FeedError, Record, SqlCommit, SqlEvent, SqlRow, SqlTable, Value};
-pub use lc_policy::client_key;
+pub use lc_member::changes::{
+    Change, Cursor, Element, Event, FeedError, Record, SqlCommit, SqlEvent, SqlRow, SqlTable, Value,
+};
+pub use lc_policy::{client_key, slot_of};
+
+pub use crate::shards::feeds::{MergedFeed, Render, render_with};
 
 use crate::storage::durable::Durable;
 use crate::{Node, OPERATOR};
@@ -20,10 +25,13 @@ use crate::{Node, OPERATOR};
 /// The node's open feeds.
 #[derive(Default)]
 pub(crate) struct Feeds {
+    /// A recent copy of the time at which this shard last had a consumer, Unix ms; 0 for never.
+    pub used_ms: AtomicU64,
     open: AtomicUsize,
     /// When the other nodes are next told that there is a consumer, ms since the start.
     announce_at_ms: AtomicU64,
     decode_tables: OnceLock<DecodeTables>,
+    pub render: OnceLock<Render>,
 }
 
 impl Feeds {
@@ -38,7 +46,7 @@ pub fn decode_sql_with(node: &Node, decode: DecodeTables) {
 }
 
 /// A consumer's request.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FeedRequest {
     /// The table.
     pub table: String,
@@ -61,13 +69,23 @@ impl FeedRequest {
 
 /// Events with their signed cursors. Without events, it only shows that the feed is alive.
 #[derive(Debug)]
-pub struct Delivery {
+pub struct Delivery<E = Event> {
     /// Each event with the cursor that resumes after it.
-    pub events: Vec<(Event, String)>,
+    pub events: Vec<(E, String)>,
     /// The cursor after all events.
     pub cursor: String,
     /// True once: the consumer now has every write that the node had when the feed was opened.
     pub has_caught_up: bool,
+}
+
+/// A feed's relation to the other shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Role {
+    Alone,
+    /// A part of a [`MergedFeed`].
+    Part,
+    /// A part for a shard that is younger than the merged feed. Without a cursor, it begins with the shard.
+    LaterPart,
 }
 
 /// An open feed.
@@ -84,39 +102,6 @@ pub struct ChangeFeed {
 }
 
 impl Node {
-    /// Opens the change feed of a table.
-    pub fn open_change_feed(self: &Arc<Node>, request: FeedRequest) -> Result<ChangeFeed, FeedError> {
-        let FeedRequest { table, cursor, records, snapshot, user } = request;
-        self.feed_reader(user.as_deref(), &table)?;
-        let start = match cursor.map(|text| self.open_cursor(&text)).transpose()? {
-            Some(cursor) if (records || snapshot) && !cursor.has_records() => {
-                return Err(FeedError::BadCursor("its feed was started without records".to_owned()));
-            }
-            Some(cursor) => Start::At(Box::new(cursor)),
-            None if snapshot => Start::Snapshot,
-            None => Start::Now { records },
-        };
-        let feed = match (lc_policy::sql_partition(&table), self.feeds.decode_tables.get()) {
-            (None, _) => Feed::open(&self.member.read(), &table, start)?,
-            (Some((_, 0)), Some(&decode)) => Feed::open_database(&self.member.read(), &table, start, decode)?,
-            (Some((_, 0)), None) => return Err(unavailable("this node does not serve SQL yet".to_owned())),
-            (Some((database, _)), _) => {
-                let whole = lc_policy::sql_table(database);
-                return Err(
-                    lc_db::Error::caller(format!("table {table} is a partition; read the feed of {whole}")).into()
-                );
-            }
-        };
-        let open = self.feeds.open.fetch_add(1, Ordering::Relaxed);
-        let (node, durable, checkpoint_at) = (self.clone(), self.durable.subscribe(), Duration::ZERO);
-        let feed =
-            ChangeFeed { node, feed, table, user, durable, checkpoint_at, waits_since: None, has_caught_up: false };
-        if open >= FEEDS_MAX {
-            return Err(unavailable(format!("this node already serves {FEEDS_MAX} change feeds")));
-        }
-        Ok(feed)
-    }
-
     /// Another node has a consumer, which may resume here.
     pub(crate) fn note_feed_use(&self) {
         self.member.write().note_feed_use(self.wall_ms());
@@ -168,11 +153,58 @@ impl Node {
 }
 
 impl ChangeFeed {
+    /// Opens the feed of a table in the node's shard.
+    pub fn open(node: &Arc<Node>, request: FeedRequest) -> Result<ChangeFeed, FeedError> {
+        ChangeFeed::open_as(node, request, Role::Alone)
+    }
+
+    pub(crate) fn open_as(node: &Arc<Node>, request: FeedRequest, role: Role) -> Result<ChangeFeed, FeedError> {
+        let FeedRequest { table, cursor, records, snapshot, user } = request;
+        node.feed_reader(user.as_deref(), &table)?;
+        let start = match cursor.map(|text| node.open_cursor(&text)).transpose()? {
+            Some(cursor) if (records || snapshot) && !cursor.has_records() => {
+                return Err(FeedError::BadCursor("its feed was started without records".to_owned()));
+            }
+            Some(cursor) => Start::At(Box::new(cursor)),
+            None if role == Role::LaterPart => Start::Founding { records },
+            None if snapshot => Start::Snapshot,
+            None => Start::Now { records },
+        };
+        let feed = match (lc_policy::sql_partition(&table), node.feeds.decode_tables.get()) {
+            (None, _) if role != Role::Alone => Feed::open_part(&node.member.read(), &table, start)?,
+            (None, _) => Feed::open(&node.member.read(), &table, start)?,
+            (Some((_, 0)), Some(&decode)) => Feed::open_database(&node.member.read(), &table, start, decode)?,
+            (Some((_, 0)), None) => return Err(unavailable("this node does not serve SQL yet".to_owned())),
+            (Some((database, _)), _) => {
+                let whole = lc_policy::sql_table(database);
+                return Err(
+                    lc_db::Error::caller(format!("table {table} is a partition; read the feed of {whole}")).into()
+                );
+            }
+        };
+        let open = node.feeds.open.fetch_add(1, Ordering::Relaxed);
+        let (node, durable, checkpoint_at) = (node.clone(), node.durable.subscribe(), Duration::ZERO);
+        let feed =
+            ChangeFeed { node, feed, table, user, durable, checkpoint_at, waits_since: None, has_caught_up: false };
+        if open >= FEEDS_MAX {
+            return Err(unavailable(format!("this node already serves {FEEDS_MAX} change feeds")));
+        }
+        Ok(feed)
+    }
+
+    /// The cursor of the last delivery.
+    pub(crate) fn cursor(&self) -> &Cursor {
+        self.feed.cursor()
+    }
+
     /// The next events, or a delivery without events after two seconds. The first call returns at once. After an error,
     /// or if the future is dropped, the feed must be dropped too.
     pub async fn next(&mut self) -> Result<Delivery, FeedError> {
         loop {
-            self.node.announce_feed_use();
+            // The removal of an emptied shard waits until no consumer needs it.
+            if !self.cursor().shard().slots.is_empty() {
+                self.node.announce_feed_use();
+            }
             let is_news = self.feed.has_caught_up() && !self.has_caught_up;
             if is_news || self.node.now() >= self.checkpoint_at {
                 self.has_caught_up |= is_news;
@@ -250,18 +282,18 @@ pub(crate) fn cursor_keys(catalogue: &Catalogue, session_keys: &[SessionKey]) ->
     }
 }
 
-fn unavailable(why: String) -> FeedError {
+pub(crate) fn unavailable(why: String) -> FeedError {
     lc_db::Error::Unavailable(format!("{why}; resume on another node, or retry later")).into()
 }
 
 /// Each feed reads and decodes the journal by itself.
 const FEEDS_MAX: usize = 128;
-const CHECKPOINT_EVERY: Duration = Duration::from_secs(2);
+pub(crate) const CHECKPOINT_EVERY: Duration = Duration::from_secs(2);
 /// Longer than a failover takes. Another node may be able to continue.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(5);
 /// Changes of tables and users come without a sync.
 const IDLE_POLL: Duration = Duration::from_millis(250);
 const ANNOUNCE_EVERY_MS: u64 = 5000;
-const UNSIGNED: &str = "it is damaged or forged, comes from another cluster or from before a restore, or the session \
+pub(crate) const UNSIGNED: &str = "it is damaged or forged, comes from another cluster or from before a restore, or the session \
     key has been rotated twice since; start again with a snapshot";

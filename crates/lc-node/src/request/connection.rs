@@ -26,7 +26,7 @@ use runtime::NodeRuntime;
 /// unregisters the client.
 pub struct Connection {
     pub(crate) node: Arc<Node>,
-    client: Arc<Client>,
+    pub(crate) client: Arc<Client>,
     pub(crate) request: Request<Awaited>,
     runtime: NodeRuntime,
     driver: driver::Driver,

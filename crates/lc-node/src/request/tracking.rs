@@ -7,6 +7,7 @@ use lc_db::{Error, Tracker, TrackingOptions};
 use lc_member::Member;
 
 use crate::Node;
+use crate::shards::invalidations;
 
 /// The node's tracker.
 #[derive(Default)]
@@ -18,6 +19,9 @@ pub(crate) struct Tracking {
 
 impl Node {
     pub(crate) fn add_tracking_client(&self, id: u64, options: &TrackingOptions) -> Result<(), Error> {
+        if options.all_shards {
+            invalidations::check_offered(self)?;
+        }
         let tracker = &self.tracking.tracker;
         let mut member = self.member.write();
         // Set before the target is looked up, so that a target that disconnects now tells the tracker.
@@ -30,6 +34,8 @@ impl Node {
         if member.tracker().is_none() {
             member.set_tracker(self.wall_ms(), Some(tracker.clone()));
         }
+        drop(member);
+        invalidations::subscribe_to_all(self);
         Ok(())
     }
 

@@ -16,6 +16,8 @@ pub(super) struct Opening {
     pub is_new_client: bool,
     /// Replaces what the client's session has seen of the receiver's shard.
     pub session: Option<VersionVector>,
+    /// The sender's tracking connection at the receiver, if some calls are tracked.
+    pub subscriber: Option<u64>,
 }
 
 /// The state of the client's connection when it sent a command.
@@ -27,6 +29,8 @@ pub(super) struct Caller {
     pub database: u8,
     pub overrides: ConsistencyOverride,
     pub wants_receipt: bool,
+    /// Whether the client may cache the reply.
+    pub is_tracked: bool,
 }
 
 /// Commands that get one reply.
@@ -50,21 +54,27 @@ pub(super) struct Response {
 
 impl Opening {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        out.push(u8::from(self.is_new_client) | u8::from(self.session.is_some()) << 1);
+        out.push(
+            u8::from(self.is_new_client)
+                | u8::from(self.session.is_some()) << 1
+                | u8::from(self.subscriber.is_some()) << 2,
+        );
         self.session.iter().for_each(|session| session.encode(out));
+        self.subscriber.into_iter().for_each(|id| put_varint(out, id));
     }
 
     pub(super) fn decode(reader: &mut Reader) -> Result<Opening, Malformed> {
         let flags = reader.byte("flags of a batch")?;
         let session = (flags & 2 != 0).then(|| VersionVector::decode(reader)).transpose()?;
-        Ok(Opening { is_new_client: flags & 1 != 0, session })
+        let subscriber = (flags & 4 != 0).then(|| reader.varint("subscriber")).transpose()?;
+        Ok(Opening { is_new_client: flags & 1 != 0, session, subscriber })
     }
 }
 
 impl Call {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        let Caller { user, is_trusted, database, overrides, wants_receipt } = &*self.caller;
-        out.extend([u8::from(*is_trusted) | u8::from(*wants_receipt) << 1, *database]);
+        let Caller { user, is_trusted, database, overrides, wants_receipt, is_tracked } = &*self.caller;
+        out.extend([u8::from(*is_trusted) | u8::from(*wants_receipt) << 1 | u8::from(*is_tracked) << 2, *database]);
         put_bytes(out, user.as_bytes());
         put_text(out, overrides.ack);
         put_text(out, overrides.read);
@@ -88,7 +98,8 @@ impl Call {
         let (flags, database) = (reader.byte("flags of a call")?, database(reader)?);
         let user = parsed(reader)?.unwrap_or_default();
         let overrides = ConsistencyOverride { ack: parsed(reader)?, read: parsed(reader)? };
-        let caller = Caller { user, is_trusted: flags & 1 != 0, database, overrides, wants_receipt: flags & 2 != 0 };
+        let [is_trusted, wants_receipt, is_tracked] = [1, 2, 4].map(|flag| flags & flag != 0);
+        let caller = Caller { user, is_trusted, database, overrides, wants_receipt, is_tracked };
         let slots = parsed(reader)?;
         let watch = match reader.varint("watch")? {
             0 => Watch::Unrelated,

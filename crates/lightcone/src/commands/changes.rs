@@ -104,6 +104,7 @@ impl Consumer {
         let ChangesOptions { table, follow, snapshot, records, endpoint, .. } = &self.options;
         let query = format!("follow={follow}&snapshot={snapshot}&records={records}");
         let mut path = format!("/v1/tables/{}/changes?{query}", segment(table));
+        path.extend(self.options.all_shards.then_some("&all_shards"));
         path.extend(endpoint.shard.map(|shard| format!("&shard={shard}")));
         path.extend(self.cursor.as_deref().map(|cursor| format!("&cursor={}", segment(cursor))));
         path

@@ -3,7 +3,8 @@
 use std::fmt::{Display, Write};
 
 use bytes::Bytes;
-use lc_node::changes::{Change, Delivery, Element, Event, Kind, Record, Value, client_key};
+use lc_node::SlotSet;
+use lc_node::changes::{Change, Cursor, Delivery, Element, Event, Kind, Record, Value, client_key, slot_of};
 use serde_json::{Value as Json, json};
 
 use super::sql_events;
@@ -14,13 +15,28 @@ use crate::json_bytes::{show, show_number, show_score};
 pub(super) fn of_delivery(delivery: &Delivery) -> Result<Bytes, Problem> {
     let mut text = String::new();
     for (event, cursor) in &delivery.events {
-        put_event(&mut text, event, cursor)?;
+        put_event(&mut text, event, Some(cursor), None)?;
     }
+    Ok(finished(text, delivery))
+}
+
+/// The same for a feed over all shards, whose events are those of [`of_shard`].
+pub(super) fn of_merged(delivery: &Delivery<String>) -> Bytes {
+    finished(delivery.events.iter().flat_map(|(event, cursor)| ["id: ", cursor, "\n", event]).collect(), delivery)
+}
+
+/// An event for a feed over all shards, without its `id`.
+pub(crate) fn of_shard(event: &Event, place: &Cursor) -> Result<String, lc_db::Error> {
+    let mut text = String::new();
+    put_event(&mut text, event, None, Some(place)).map(|()| text)
+}
+
+fn finished<E>(mut text: String, delivery: &Delivery<E>) -> Bytes {
     if delivery.events.is_empty() {
         let name = if delivery.has_caught_up { "caught_up" } else { "checkpoint" };
         put(&mut text, name, Some(&delivery.cursor), Fields::new());
     }
-    Ok(text.into())
+    text.into()
 }
 
 /// The event that ends a stream with an error.
@@ -46,15 +62,15 @@ fn put(text: &mut String, name: &str, id: Option<&str>, fields: Vec<(&str, impl 
     text.push_str("}\n\n");
 }
 
-fn put_event(text: &mut String, event: &Event, cursor: &str) -> Result<(), Problem> {
-    let (name, fields) = match event {
+fn put_event(text: &mut String, event: &Event, id: Option<&str>, place: Option<&Cursor>) -> Result<(), lc_db::Error> {
+    let (name, mut fields) = match event {
         Event::Sql(table, event) => {
             let (name, fields) = sql_events::fields_of(table, event).map_err(lc_db::Error::Unavailable)?;
-            put(text, name, Some(cursor), fields);
+            put(text, name, id, fields);
             return Ok(());
         }
         Event::Partial(partitions) => ("partial", vec![("elsewhere", json!(partitions))]),
-        Event::Change(change) => ("change", of_change(change)),
+        Event::Change(change) => ("change", of_change(change, place)),
         Event::Record(record) => ("record", of_record(record)),
         Event::Erased(hash) => ("erased", vec![("key_hash", hex(hash))]),
         Event::SnapshotBegins => ("snapshot_begin", Vec::new()),
@@ -63,14 +79,30 @@ fn put_event(text: &mut String, event: &Event, cursor: &str) -> Result<(), Probl
             ("discarded", vec![("replica", json!(replica.0)), ("after", json!(after)), ("upto", json!(upto))])
         }
         Event::Redefined => ("redefined", Vec::new()),
+        Event::Moved { slots, to } => ("moved", vec![of_slots(slots), ("to", json!(to))]),
     };
-    put(text, name, Some(cursor), fields);
+    if let Some(place) = place {
+        fields.push(("shard", json!(place.shard().number)));
+        fields.extend(match event {
+            Event::Record(record) => Some(("slot", json!(slot_of(&record.key)))),
+            Event::SnapshotBegins => Some(of_slots(place.snapshot_slots())),
+            Event::Change(change) if change.key.is_none() => Some(of_slots(&place.shard().slots)),
+            _ => None,
+        });
+    }
+    put(text, name, id, fields);
     Ok(())
 }
 
-fn of_change(change: &Change) -> Fields {
+fn of_slots(slots: &SlotSet) -> (&'static str, Json) {
+    ("slots", slots.ranges().iter().map(|range| json!([range.first(), range.last()])).collect())
+}
+
+fn of_change(change: &Change, place: Option<&Cursor>) -> Fields {
+    // Replicas have the same numbers in different shards.
+    let shard = place.map(|place| format!("{}-", place.shard().number)).unwrap_or_default();
     let (replica, seq) = (change.dot.replica.0, change.dot.seq);
-    let mut fields = vec![("id", json!(format!("{replica}-{seq}-{}", change.index))), ("op", json!(change.op))];
+    let mut fields = vec![("id", json!(format!("{shard}{replica}-{seq}-{}", change.index))), ("op", json!(change.op))];
     fields.extend(change.key.as_ref().map(|key| ("key", show(&client_key(key)))));
     if let Some(kind) = change.kind {
         let name = change.element.as_deref().unwrap_or_default();
@@ -99,7 +131,7 @@ fn of_record(record: &Record) -> Fields {
     fields.extend(record.expires_ms.map(|ms| ("expires_ms", json!(ms))));
     fields.extend(record.range.as_ref().map(of_range));
     fields.extend(record.value.as_ref().map(|value| ("value", show(value))));
-    if let Some(kind) = record.kind.filter(|kind| *kind != Kind::String) {
+    if let Some(kind) = record.kind.filter(|kind| !matches!(kind, Kind::String | Kind::Json)) {
         fields.push(("elements", record.elements.iter().map(|element| of_element(kind, element)).collect()));
     }
     fields
@@ -116,7 +148,7 @@ fn of_element(kind: Kind, Element { name, value, expires_ms }: &Element) -> Json
 
 /// Positions are hexadecimal, so that their texts sort as their bytes do.
 fn of_name(kind: Kind, name: &[u8]) -> Json {
-    if kind.is_ordered() { hex(name) } else { show(name) }
+    if kind.is_ordered() && kind != Kind::Json { hex(name) } else { show(name) }
 }
 
 fn of_range((from, to): &(Bytes, Bytes)) -> (&'static str, Json) {

@@ -8,14 +8,21 @@ use lc_core::{Level, VersionVector};
 use lc_policy::{Shard, SlotSet, Table, sql_database};
 
 use super::progress::Progress;
-use super::{FeedError, notices, shard_of};
+use super::{FeedError, notices, shard_of, slots};
 use crate::Member;
 
 /// What a consumer has received. docs/formats/change-cursor.md has its bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cursor {
     pub(super) table: String,
+    /// With the slots that it had at this place of the feed.
     pub(super) shard: Shard,
+    /// The version of the last change of these slots; 0 for none.
+    pub(super) slots_version: u64,
+    /// Whether the feed is a part of one over all shards.
+    pub(super) is_part: bool,
+    /// Set while a snapshot covers only the slots that have just entered the shard.
+    pub(super) snapshot_slots: Option<SlotSet>,
     /// See [`notices::definition`].
     pub(super) definition: u32,
     /// The table's placement version when the consumer last had all changes.
@@ -52,6 +59,9 @@ impl Cursor {
         Cursor {
             table: table.name.clone(),
             shard: shard_of(&member.tables),
+            slots_version: slots::last_version(&member.tables),
+            is_part: false,
+            snapshot_slots: None,
             definition: notices::definition(member, table),
             placement: table.placement_version,
             discards: discards.map(|(number, ranges)| (number, ranges.len())).collect(),
@@ -75,6 +85,21 @@ impl Cursor {
         Err(FeedError::BadCursor(format!("it belongs to shard {theirs}, and this node to shard {own}")))
     }
 
+    /// The feed's shard, with the slots that it had at this place.
+    pub fn shard(&self) -> &Shard {
+        &self.shard
+    }
+
+    /// Whether a snapshot is due or unfinished.
+    pub fn is_in_snapshot(&self) -> bool {
+        !matches!(self.mode, Mode::Changes | Mode::Records)
+    }
+
+    /// The slots of that snapshot, or else all of the shard.
+    pub fn snapshot_slots(&self) -> &SlotSet {
+        self.snapshot_slots.as_ref().unwrap_or(&self.shard.slots)
+    }
+
     /// Whether the feed sends records.
     pub fn has_records(&self) -> bool {
         self.mode != Mode::Changes
@@ -87,8 +112,12 @@ impl Cursor {
 
     /// The cursor's bytes, without a signature, in a version that every node of a cluster at this level reads.
     pub fn encode(&self, level: Level) -> Vec<u8> {
-        let has_progress = level >= Level::LIFECYCLE && self.progress != Progress::default();
-        let mut out = vec![if has_progress { WITH_PROGRESS } else { WITHOUT_PROGRESS }];
+        let version = match () {
+            () if self.is_part || self.slots_version > 0 => WITH_SLOTS,
+            () if level >= Level::LIFECYCLE && self.progress != Progress::default() => WITH_PROGRESS,
+            () => WITHOUT_PROGRESS,
+        };
+        let mut out = vec![version];
         put_bytes(&mut out, self.table.as_bytes());
         put_varint(&mut out, u64::from(self.shard.number));
         put_bytes(&mut out, self.shard.slots.to_string().as_bytes());
@@ -104,8 +133,13 @@ impl Cursor {
         }
         self.passed.encode(&mut out);
         self.shown.encode(&mut out);
-        if has_progress {
+        if version >= WITH_PROGRESS {
             self.progress.encode(&mut out);
+        }
+        if version >= WITH_SLOTS {
+            put_varint(&mut out, self.slots_version);
+            out.push(u8::from(self.is_part));
+            put_bytes(&mut out, self.snapshot_slots.clone().unwrap_or_default().to_string().as_bytes());
         }
         for (&partition, &count) in self.discards.range(1..) {
             out.push(partition);
@@ -116,13 +150,12 @@ impl Cursor {
 
     /// Reads the output of [`Cursor::encode`].
     pub fn decode(bytes: Bytes) -> Result<Cursor, Malformed> {
-        let has_progress = bytes.first() != Some(&WITHOUT_PROGRESS);
+        let version = bytes.first().copied().unwrap_or(0).clamp(WITHOUT_PROGRESS, WITH_SLOTS);
         let mut reader = Reader::new(bytes);
-        reader.version(if has_progress { WITH_PROGRESS } else { WITHOUT_PROGRESS }, "cursor version")?;
+        reader.version(version, "cursor version")?;
         let table = String::from_utf8_lossy(&reader.bytes(TEXT_BYTES_MAX, "table")?).into_owned();
         let number = reader.bounded(u64::from(u16::MAX), "shard")? as u16;
-        let slots = String::from_utf8_lossy(&reader.bytes(SlotSet::TEXT_BYTES_MAX, "slots")?).parse::<SlotSet>();
-        let shard = Shard { number, slots: slots.map_err(|_| Malformed::OutOfBounds("slots"))? };
+        let shard = Shard { number, slots: read_slots(&mut reader)? };
         let definition = reader.bounded(u64::from(u32::MAX), "definition")? as u32;
         let placement = reader.varint("placement version")?;
         let count = |reader: &mut Reader| reader.bounded(u64::from(u32::MAX), "discards").map(|count| count as usize);
@@ -135,19 +168,43 @@ impl Cursor {
             number => Mode::Snapshot((number - FIRST_HASH) as u32),
         };
         let (passed, shown) = (VersionVector::decode(&mut reader)?, VersionVector::decode(&mut reader)?);
-        let progress = if has_progress { Progress::decode(&mut reader)? } else { Progress::default() };
+        let progress = if version >= WITH_PROGRESS { Progress::decode(&mut reader)? } else { Progress::default() };
+        let (slots_version, is_part, snapshot_slots) = match version {
+            WITH_SLOTS => (reader.varint("slots version")?, reader.byte("part")? == 1, read_slots(&mut reader)?),
+            _ => Default::default(),
+        };
+        let snapshot_slots = Some(snapshot_slots).filter(|slots| !slots.is_empty());
         while sql_database(&table).is_some() && reader.remaining() > 0 {
             discards.insert(reader.byte("partition")?, count(&mut reader)?);
         }
         discards.retain(|_, count| *count > 0);
         reader.end("cursor")?;
-        Ok(Cursor { table, shard, definition, placement, discards, mode, passed, shown, progress })
+        Ok(Cursor {
+            table,
+            shard,
+            slots_version,
+            is_part,
+            snapshot_slots,
+            definition,
+            placement,
+            discards,
+            mode,
+            passed,
+            shown,
+            progress,
+        })
     }
+}
+
+fn read_slots(reader: &mut Reader) -> Result<SlotSet, Malformed> {
+    let text = reader.bytes(SlotSet::TEXT_BYTES_MAX, "slots")?;
+    String::from_utf8_lossy(&text).parse().map_err(|_| Malformed::OutOfBounds("slots"))
 }
 
 /// The versions of the encoding.
 const WITHOUT_PROGRESS: u8 = 1;
 const WITH_PROGRESS: u8 = 2;
+const WITH_SLOTS: u8 = 3;
 const FIRST_HASH: u64 = 4;
 const TEXT_BYTES_MAX: usize = 1024;
 
@@ -169,6 +226,9 @@ mod tests {
         let cursor = Cursor {
             table: "users".to_owned(),
             shard: Shard::whole(),
+            slots_version: 0,
+            is_part: false,
+            snapshot_slots: None,
             definition: 7,
             placement: 3,
             discards: [(0, 1)].into(),

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_crdt::{Address, Entry, Kind, Op, score_of_value};
 use lc_db::erasure::KeyHash;
+use lc_policy::SlotSet;
 
 use super::{SqlEvent, SqlTable};
 
@@ -33,6 +34,13 @@ pub enum Event {
     },
     /// Other keys belong to the table now, or its values merge by another rule.
     Redefined,
+    /// In a part of a feed over all shards: all changes of these slots in this shard have been delivered.
+    Moved {
+        /// The slots.
+        slots: SlotSet,
+        /// The shard that has their next changes.
+        to: u16,
+    },
     /// An event of a table in a SQL database.
     Sql(Arc<SqlTable>, SqlEvent),
     /// The feed lacks these partitions of a SQL database, because this region does not store them.
@@ -50,13 +58,13 @@ pub struct Change {
     pub time_ms: u64,
     /// The region that executed the write.
     pub region: String,
-    /// `set`, `increment`, `remove`, `remove_range`, `delete`, `expire`, `command`, `update` or `flush`.
+    /// `set`, `append`, `increment`, `remove`, `remove_range`, `delete`, `expire`, `command`, `update` or `flush`.
     pub op: &'static str,
     /// `None` for a flush.
     pub key: Option<Bytes>,
     /// `None` if the op applies to keys of any type.
     pub kind: Option<Kind>,
-    /// The name of the changed element.
+    /// The name of the changed element, or its path in a JSON document.
     pub element: Option<Bytes>,
     /// The written value, the increment, or the command.
     pub value: Option<Value>,
@@ -79,7 +87,7 @@ pub struct Record {
     pub replaces: bool,
     /// The names whose earlier elements it replaces, from the first to before the second.
     pub range: Option<(Bytes, Bytes)>,
-    /// The value of a string.
+    /// The value of a string, or the text of a JSON document.
     pub value: Option<Bytes>,
     /// Elements of a collection.
     pub elements: Vec<Element>,
@@ -144,6 +152,10 @@ impl Change {
             element: (at.kind != Kind::String).then(|| at.field.clone()),
             ..plain(name)
         };
+        if let Some(change) = lc_db::json::Change::of(op) {
+            let (element, value) = (Some(change.path().into()), change.value.map(Value::Text));
+            return Some(Box::new(Change { kind: Some(Kind::Json), element, value, ..plain(change.action.name()) }));
+        }
         let change = match op {
             // A quota's account has totals, and not the units of this write.
             Op::Put { at, .. } if at.kind == Kind::Quota => Change { kind: Some(at.kind), ..plain("update") },

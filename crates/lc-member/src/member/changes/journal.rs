@@ -53,6 +53,7 @@ struct OpenEntry {
     entry: Arc<Entry>,
     reader: Reader,
     ops_left: u64,
+    documents: lc_db::json::Assembly,
     /// The number of its ops on the table so far.
     index: u32,
 }
@@ -95,7 +96,7 @@ impl JournalReader {
     pub(super) fn read(&mut self, table: &str, passed: &VersionVector) -> Result<(), FeedError> {
         self.run_job(passed)?;
         let Some(tables) = self.tables.take() else { return Ok(()) };
-        self.decode(&|key| is_in_feed(&tables, table, key)).map_err(|_| FeedError::Expired(CORRUPT))
+        self.decode(&|key| is_in_feed(&tables, table, key)).map_err(|_| FeedError::expired(CORRUPT))
     }
 
     /// The next entries that `passed` does not cover, for a caller that decodes them itself.
@@ -112,7 +113,7 @@ impl JournalReader {
                 ControlFlow::Continue(())
             });
             self.position = read.map_err(|error| match error.fault() {
-                Fault::Stop => FeedError::Expired(CORRUPT),
+                Fault::Stop => FeedError::expired(CORRUPT),
                 _ => lc_db::Error::Unavailable(error.to_string()).into(),
             })?;
         }
@@ -146,17 +147,19 @@ impl OpenEntry {
             false
         })?;
         let mut reader = Reader::new(Entry::decode_header(payload.clone())?.1);
-        let ops_left = if has_wanted || has_flush(&entry) { reader.varint("ops")? } else { 0 };
-        Ok(OpenEntry { entry: Arc::new(entry), reader, ops_left, index: 0 })
+        let ops_left =
+            if has_wanted && !entry.is_slot_move() || has_flush(&entry) { reader.varint("ops")? } else { 0 };
+        Ok(OpenEntry { entry: Arc::new(entry), reader, ops_left, documents: Default::default(), index: 0 })
     }
 
     fn next_ops(&mut self, count_max: usize, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<Vec<TableOp>, Malformed> {
         let mut ops = Vec::new();
         while self.ops_left > 0 && ops.len() < count_max {
-            let op = Op::decode(&mut self.reader)?;
+            let mut op = Op::decode(&mut self.reader)?;
             self.ops_left -= 1;
             // Other regions have other ops on other tables, so these must not count towards a change's id.
             if op.key().map_or(matches!(op, Op::Clear { .. }), |key| is_wanted(key)) {
+                self.documents.complete(&mut op);
                 let change = Change::of(&self.entry, self.index, &op);
                 ops.push(TableOp { index: self.index, key: op.key().cloned(), change, part: Part::changed_by(&op) });
                 self.index += 1;

@@ -82,7 +82,10 @@ impl Cursor {
                 changes.retain(|replica, (seq, _)| *seq > self.passed.get(*replica));
                 records.retain(|replica, ((seq, _), _)| *seq > self.passed.get(*replica));
             }
-            Advance::Mode(mode) => (self.mode, *snapshot) = (*mode, (0, None)),
+            Advance::Mode(mode) => {
+                (self.mode, *snapshot) = (*mode, (0, None));
+                self.snapshot_slots.take_if(|_| matches!(mode, Mode::SnapshotDue | Mode::Records));
+            }
         }
     }
 

@@ -27,6 +27,11 @@ impl Member {
     }
 }
 
+/// When a member's shard last had a consumer, Unix ms; 0 for never.
+pub fn last_use_ms(member: &Member) -> u64 {
+    member.passes.retention.feeds.used_ms.unwrap_or(0)
+}
+
 impl FeedRetention {
     /// Whether the journal is kept for consumers.
     pub(in crate::member) fn has_recent_consumer(&mut self, records: &Records, now_ms: u64, retain_ms: u64) -> bool {

@@ -93,7 +93,7 @@ impl Feed {
             }
         }
         match self.journal.prepare(member) {
-            Step::Idle => Err(FeedError::Expired(GAP)),
+            Step::Idle => Err(FeedError::expired(GAP)),
             step => Ok(step),
         }
     }
@@ -115,11 +115,11 @@ impl Feed {
             }
             check_exists(&writes)?;
             if entry.prev_seq > reader.taken.get(dot.replica) {
-                return Err(FeedError::Expired(GAP));
+                return Err(FeedError::expired(GAP));
             }
             let is_ours = |(name, number)| name == reader.database && reader.partitions.contains(&number);
             if withheld(&entry).filter_map(sql_partition).any(is_ours) {
-                return Err(FeedError::Expired(NOT_RECEIVED));
+                return Err(FeedError::expired(NOT_RECEIVED));
             }
             // The journal may be older than a placement.
             for rows in [&mut writes.deleted, &mut writes.set] {
@@ -206,7 +206,7 @@ fn is_held(member: &Member, table: &Table) -> bool {
 }
 
 fn check_exists(writes: &Writes) -> Result<(), FeedError> {
-    if writes.drops_database { Err(FeedError::Expired("the database was dropped")) } else { Ok(()) }
+    if writes.drops_database { Err(FeedError::expired("the database was dropped")) } else { Ok(()) }
 }
 
 /// In one batch.

@@ -8,6 +8,7 @@ use lc_policy::{Placement, Table, Writers};
 use lc_route::Health;
 
 use crate::Node;
+use crate::shards::invalidations;
 
 impl Node {
     /// The text of one of these sections; `None` for any other name.
@@ -15,6 +16,7 @@ impl Node {
         let mut lines = match name {
             "routing" => {
                 let (health, lag_ms) = self.health_and_lag();
+                let lag_ms = lag_ms.zip(invalidations::lag_ms(self)).map(|(own, others)| own.max(others));
                 let mut lines =
                     vec!["# Routing".to_owned(), format!("region:{}", self.config.region), format!("health:{health}")];
                 lines.extend(lag_ms.map(|lag_ms| format!("lag_ms:{lag_ms}")));
@@ -39,13 +41,11 @@ impl Node {
     }
 
     fn lines_for_edges(&self) -> Vec<String> {
-        let is_sharded = self.shard().is_some_and(|shard| !shard.slots.is_all());
         let mut lines = vec![
             format!("format_level:{}", self.tables().level().0),
-            format!("sharded:{}", u8::from(is_sharded)),
             format!("audited:{}", u8::from(self.access.policy().audited.is_some())),
             format!("users_version:{}", self.access.users_version.load(Ordering::SeqCst)),
-            format!("erasures_version:{}", self.erasures_version()),
+            format!("erasures_version:{}", self.erasures_version().wrapping_add(invalidations::erasures_version(self))),
         ];
         // Clients measure their latency with this section, so it does not wait for a long command.
         let time_ms = self.member.try_read_for(Duration::from_millis(1)).map(|member| member.right_ms(self.wall_ms()));
@@ -54,7 +54,7 @@ impl Node {
     }
 
     /// The node's health, and a bound on the age of its data for edges.
-    fn health_and_lag(&self) -> (Health, Option<u64>) {
+    pub(crate) fn health_and_lag(&self) -> (Health, Option<u64>) {
         let (health, lag_ms) = self.routing_health();
         // The routing lag leaves out the regions that this node cannot hear. An isolated node must count them.
         if matches!(health, Health::Degraded | Health::Down) || self.routes().borrow().isolated {

@@ -10,6 +10,7 @@ use lc_db::{CarriedScripts, Error};
 
 use crate::Node;
 use crate::shards::command_frames::{Call, Opening, Response};
+use crate::shards::invalidations;
 use crate::shards::link::{COMMANDS, FRAME_BYTES_MAX, Link};
 
 pub(super) struct Upstream {
@@ -62,9 +63,11 @@ impl Upstream {
     }
 
     /// Sends calls. A failure shows in their responses.
-    pub(super) async fn send(&mut self, seen: Option<&VersionVector>, calls: &[&Call]) {
+    pub(super) async fn send(&mut self, node: &Node, seen: Option<&VersionVector>, calls: &[&Call]) {
+        let is_tracked = calls.iter().any(|call| call.caller.is_tracked) && self.shard != node.shard_number();
+        let subscriber = if is_tracked { invalidations::subscriber(node, &self.address).await } else { None };
         let session = (!self.has_session).then(|| seen.cloned().unwrap_or_default());
-        let opening = Opening { is_new_client: !self.is_used, session };
+        let opening = Opening { is_new_client: !self.is_used, session, subscriber };
         (self.is_used, self.has_session, self.outstanding) = (true, true, self.outstanding + calls.len());
         let Ok(link) = &mut self.link else { return };
         let (mut scripts, takes_scripts) = (CarriedScripts::default(), self.takes_scripts);

@@ -20,6 +20,9 @@ pub struct ChangesOptions {
     /// Also print the merged state of everything that has changed.
     #[arg(long)]
     pub records: bool,
+    /// Merge the feeds of all shards. The cursor stays valid when shards are added or slots move.
+    #[arg(long)]
+    pub all_shards: bool,
     /// Resume after the line with this cursor.
     #[arg(long, value_name = "CURSOR", conflicts_with = "cursor_file")]
     pub cursor: Option<String>,

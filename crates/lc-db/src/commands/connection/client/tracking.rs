@@ -30,7 +30,8 @@ pub(super) fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Res
     let before = session.tracking.as_ref().map(|tracking| &tracking.options);
     let mode = words.mode(before.map(|options| options.mode))?;
     let prefixes = words.prefixes_after(before.map(|options| options.prefixes.clone()).unwrap_or_default())?;
-    let options = TrackingOptions { redirect: words.redirect, mode, prefixes, no_loop: words.no_loop };
+    let all_shards = !session.is_cluster_client(host);
+    let options = TrackingOptions { redirect: words.redirect, mode, prefixes, no_loop: words.no_loop, all_shards };
     host.start_tracking(session.id, &options)?;
     session.tracking.get_or_insert_default().options = options;
     Ok(Reply::OK)

@@ -48,7 +48,7 @@ impl SqlReader {
         decode: DecodeTables,
     ) -> Result<(), FeedError> {
         for payload in journal.read_entries(&self.taken)? {
-            self.decoded.push_back(Writes::decode(payload, &self.database).map_err(|_| FeedError::Expired(CORRUPT))?);
+            self.decoded.push_back(Writes::decode(payload, &self.database).map_err(|_| FeedError::expired(CORRUPT))?);
         }
         let mut schema = match self.schema.take() {
             Some(schema) => schema,

@@ -46,9 +46,10 @@ impl Records {
         self.tracking.iter().for_each(|tracking| tracking.tracker.all_changed());
     }
 
-    /// A table's merge rule, placement or read level can change what a read returns without changing any row.
+    /// A table's merge rule, placement or read level can change what a read returns without changing any row. Keys
+    /// whose slots have left change in another shard from now on.
     pub(super) fn invalidate_if_changed(&self, tables: &Tables) {
-        if self.tracking.is_some() && !self.tables.iter().eq(tables.iter()) {
+        if self.tracking.is_some() && (!self.tables.iter().eq(tables.iter()) || self.tables.shard() != tables.shard()) {
             self.invalidate_all();
         }
     }

@@ -60,7 +60,8 @@ def run(options: argparse.Namespace, protocol: int, listed: list[Listed]) -> dic
     """How every test ended under one protocol."""
     pytest = [sys.executable, "-m", "pytest", "-c", str(HERE / "pytest.ini"), "--rootdir", str(options.sources)]
     pytest += ["-p", "redis_py_outcomes", "-p", "redis_py_timing", "-p", "no:cacheprovider", "--protocol", str(protocol)]
-    pytest += ["--redis-url", f"redis://127.0.0.1:{options.port}/0", "--disable-warnings"]
+    url = f"redis://127.0.0.1:{options.port}/0"
+    pytest += ["-p", "redis_py_modules", "--redis-url", url, "--redis-mod-url", url, "--disable-warnings"]
     pytest += ["-v", "-k", options.only] if options.only else ["-qq", "--tb=no", "--no-summary"]
     harmful = [each.test for each in listed if each.never_run and each.concerns(protocol)]
     with tempfile.TemporaryDirectory() as folder:

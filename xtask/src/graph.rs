@@ -260,6 +260,7 @@ const PURE_VENDORS: &[&str] = &[
     "jiff",
     "md-5",
     "regex",
+    "rsonpath-syntax",
     "stringprep",
     "bytes",
     "memchr",

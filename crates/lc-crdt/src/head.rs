@@ -77,6 +77,7 @@ impl Head {
             || self.lengths[..Kind::FieldExpiry as usize - 1].iter().any(|&length| length > 0)
             || self.length(Kind::Quota) > 0
             || self.length(Kind::Map) > 0
+            || self.length(Kind::Json) > 0
     }
 
     /// Whether bit or HyperLogLog commands have changed the string since it was last set.

@@ -1,4 +1,4 @@
-//! Counts of the elements in a range of a stream or its groups, kept current as rows change.
+//! Counts of the elements in a range of a stream, its groups or a JSON document, kept current as rows change.
 //!
 //! A stored counter would be wrong after two regions have acknowledged or trimmed the same entry. So each replica counts its own rows once, and
 //! from then on follows every change. The counts are in memory only.
@@ -19,7 +19,7 @@ pub type Counts = BTreeMap<Bytes, u64>;
 pub struct CountedRange<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// [`Kind::Stream`] or [`Kind::Group`].
+    /// [`Kind::Stream`], [`Kind::Group`] or [`Kind::Json`].
     pub kind: Kind,
     /// Tells this range from others with the same end. Counting it again costs only the rows by which `from` has moved.
     pub owner: &'a [u8],
@@ -149,7 +149,9 @@ impl RangeCounts {
         if self.get_mut().by_key.is_empty() || RowKind::of(row) != RowKind::Element {
             return None;
         }
-        element_key_kind(row).filter(|(_, kind)| matches!(kind, Some(Kind::Stream | Kind::Group))).map(|(key, _)| key)
+        element_key_kind(row)
+            .filter(|(_, kind)| matches!(kind, Some(Kind::Stream | Kind::Group | Kind::Json)))
+            .map(|(key, _)| key)
     }
 
     fn get_mut(&mut self) -> &mut Remembered {

@@ -86,6 +86,7 @@ pub fn settling(rows: &dyn Rows, at: &Address) -> Result<Option<Op>, RowError> {
     };
     let value = match (at.kind, cell.visible()) {
         (_, None) => return Ok(None),
+        (Kind::Json, Some(_)) => crate::document::flattened(&cell).unwrap_or_default(),
         (Kind::Sorted, Some(_)) => Bytes::copy_from_slice(&cell.score().unwrap_or(0.0).to_le_bytes()),
         (_, Some(Visible::Text(value))) => value,
         (_, Some(Visible::Number(number))) => number.to_string().into(),
@@ -331,11 +332,11 @@ fn replace_element(
             after.into_iter().for_each(|score| rows.replace(row(score), None, Some(Bytes::new())));
         }
     }
+    rows.replace(element_row(key, kind, field), old, new.cloned());
     if after.siblings.len() > 1 {
         let at = Address { key: key.clone(), kind, field: field.clone() };
-        rows.met(&at, Meeting::Standing(&after.siblings));
+        rows.met(&at, if kind == Kind::Json { Meeting::Document(None) } else { Meeting::Standing(&after.siblings) });
     }
-    rows.replace(element_row(key, kind, field), old, new.cloned());
     match (kind, old, new) {
         (Kind::Stream, None, Some(_)) => came(rows, key, field),
         (Kind::Stream, Some(_), None) => gone(rows, key, field),

@@ -74,6 +74,11 @@ pub trait Rows {
     /// Visits rows in `from..to` in order until `visit` answers false.
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError>;
 
+    /// Those rows of a short span that are known without a search of the store, in order.
+    fn recent(&self, _from: &[u8], _to: &[u8]) -> Vec<(Vec<u8>, Bytes)> {
+        Vec::new()
+    }
+
     /// Like [`Rows::scan`], from the last row to the first. A store that can scan backwards should override this
     /// method, which collects the whole span first.
     fn scan_back(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &Bytes) -> bool) -> Result<(), RowError> {
@@ -186,6 +191,9 @@ pub enum Meeting<'a> {
         /// The value that stays.
         kept: &'a [u8],
     },
+    /// A cell of a JSON document may hide other writes, or be hidden. The value is that of a client's write, or an
+    /// [`crate::document::increment_text`]. The other meetings mean nothing for such cells.
+    Document(Option<&'a Sibling>),
 }
 
 /// The kind of a row, by its first byte.

@@ -144,6 +144,7 @@ impl Size {
             |items: &[Reply]| items.iter().map(Size::of).fold(Size { elements: items.len(), bytes: 0 }, Size::and);
         match reply {
             Reply::Bulk(bytes) => Size { elements: 0, bytes: bytes.len() },
+            Reply::ByProtocol(both) => Size::of(&both[0]),
             Reply::Text(text) => Size { elements: 0, bytes: text.len() },
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => list(items),
             Reply::Map(pairs) | Reply::Named(pairs) | Reply::Pairs(pairs) => pairs

@@ -120,6 +120,7 @@ pub enum Group {
     Bitmaps,
     HyperLogLog,
     Geo,
+    Json,
     /// Commands that wait if there is nothing to take.
     Blocking,
     Keys,
@@ -134,7 +135,7 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order of help.
-    pub const ALL: [Group; 19] = [
+    pub const ALL: [Group; 20] = [
         Group::Strings,
         Group::Counters,
         Group::Hashes,
@@ -145,6 +146,7 @@ impl Group {
         Group::Bitmaps,
         Group::HyperLogLog,
         Group::Geo,
+        Group::Json,
         Group::Blocking,
         Group::Keys,
         Group::Transactions,
@@ -169,6 +171,7 @@ impl Group {
             Group::Bitmaps => "bitmaps",
             Group::HyperLogLog => "HyperLogLog",
             Group::Geo => "geo",
+            Group::Json => "JSON",
             Group::Blocking => "blocking commands",
             Group::Keys => "keys and expiry",
             Group::Transactions => "transactions",

@@ -39,6 +39,12 @@ pub fn pushed_at(place: &[u8], hlc: Hlc) -> Option<End> {
     (place.len() == PUSHED_BYTES && pushed == RIGHT | hlc.0).then_some(end)
 }
 
+/// The earliest time at which a push at the same end stands beyond this place.
+pub(crate) fn time_after(place: &[u8]) -> Hlc {
+    let time = place.first_chunk().map_or(RIGHT, |time| u64::from_be_bytes(*time));
+    Hlc((time.max(!time) & !RIGHT) + 1)
+}
+
 /// A place between two neighbours. `None`: so many were inserted there that it would be too long.
 pub(crate) fn between(left: &[u8], right: &[u8], dot: Dot, index: usize) -> Option<Vec<u8>> {
     let (above, number) = free_number(left, right);

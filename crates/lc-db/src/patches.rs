@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use lc_crdt::{EvictionMarker, FieldTimer, Kind, Op};
 
-use crate::{bits, field_expiry, hyperloglog};
+use crate::{bits, field_expiry, hyperloglog, json};
 
 /// The slot of the compacted patch.
 pub(crate) const COMPACTED: u8 = 0;
@@ -38,10 +38,14 @@ pub(crate) fn parse_name(name: &[u8]) -> Option<(u32, u8)> {
     Some((u32::from_be_bytes([a, b, c, d]), slot))
 }
 
-/// Whether an op only reorganises patches or the expiry times of fields, or marks a copy or an eviction, so that it
-/// need not be shown or replayed.
+/// Whether an op only reorganises patches or the expiry times of fields, marks a copy or an eviction, or accompanies
+/// a change of a JSON document, so that it need not be shown or replayed.
 pub fn is_bookkeeping(op: &Op) -> bool {
     match op {
+        Op::Put { at, .. } | Op::Add { at, .. } | Op::Remove { at, .. } if at.kind == Kind::Json => {
+            json::Change::of(op).is_none()
+        }
+        Op::RemoveSpan { kind: Kind::Json, .. } => json::Change::of(op).is_none(),
         Op::Put { at, .. } if at.kind == Kind::FieldExpiry => field_expiry::field_of(&at.field).is_none(),
         Op::Put { at, .. } if at.kind.combines_values() => {
             parse_name(&at.field).is_none_or(|(_, slot)| slot == COMPACTED)

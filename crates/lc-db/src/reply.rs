@@ -37,6 +37,8 @@ pub enum Reply {
     Push(Vec<Reply>),
     /// Several replies to one command, as of `SUBSCRIBE`.
     Several(Vec<Reply>),
+    /// A reply whose shapes in RESP2 and in RESP3 have nothing in common, in this order.
+    ByProtocol(Box<[Reply; 2]>),
     /// An error in place of an element, as in the reply of `EXEC`.
     Error(Error),
 }

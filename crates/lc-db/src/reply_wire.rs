@@ -34,6 +34,7 @@ impl Reply {
             Reply::Map(pairs) => encode_pairs(TAG_MAP, pairs, out),
             Reply::Pairs(pairs) => encode_pairs(TAG_PAIRS, pairs, out),
             Reply::Named(pairs) => encode_pairs(TAG_NAMED, pairs, out),
+            Reply::ByProtocol(both) => encode_list(TAG_BY_PROTOCOL, &both[..], out),
             Reply::Text(text) => tagged_bytes(TAG_TEXT, text.as_bytes(), out),
             Reply::Error(error) => {
                 out.push(TAG_ERROR);
@@ -85,6 +86,10 @@ fn decode_within(reader: &mut Reader, depth: usize) -> Result<Reply, Malformed> 
         TAG_MAP => decode_pairs(reader, depth_left).map(Reply::Map),
         TAG_PAIRS => decode_pairs(reader, depth_left).map(Reply::Pairs),
         TAG_NAMED => decode_pairs(reader, depth_left).map(Reply::Named),
+        TAG_BY_PROTOCOL => {
+            let both = decode_list(reader, depth_left)?.try_into();
+            both.map(Reply::ByProtocol).map_err(|_| Malformed::OutOfBounds("shapes of a reply"))
+        }
         TAG_TEXT => text(reader, "text").map(Reply::Text),
         TAG_ERROR => Error::decode(reader).map(Reply::Error),
         _ => Err(Malformed::Unknown("reply tag")),
@@ -153,6 +158,12 @@ const WORDS: &[&str] = &[
     "list",
     "stream",
     "quota",
+    "ReJSON-RL",
+    // Parts of `JSON.RESP`.
+    "{",
+    "[",
+    "true",
+    "false",
     // Flags of functions.
     "no-writes",
     "allow-oom",
@@ -176,6 +187,7 @@ const TAG_PAIRS: u8 = 12;
 const TAG_TEXT: u8 = 13;
 const TAG_ERROR: u8 = 14;
 const TAG_NAMED: u8 = 15;
+const TAG_BY_PROTOCOL: u8 = 16;
 
 #[cfg(test)]
 mod tests;

@@ -641,6 +641,7 @@ pub fn show(reply: &Reply) -> String {
         Reply::Text(text) => text.clone(),
         Reply::Push(items) => format!(">[{}]", list(items)),
         Reply::Several(items) => list(items),
+        Reply::ByProtocol(both) => list(&both[..1]),
         Reply::Error(error) => error.line(),
     }
 }

@@ -31,6 +31,7 @@ pub(crate) fn bytes(reply: Reply) -> Result<Bytes, Problem> {
         Reply::Bulk(bytes) => Ok(bytes),
         Reply::Word(word) => Ok(Bytes::from_static(word.as_bytes())),
         Reply::Text(text) => Ok(text.into()),
+        Reply::ByProtocol(both) => bytes(both[0].clone()),
         other => Err(unexpected(&other)),
     }
 }
@@ -119,6 +120,7 @@ fn unexpected(reply: &Reply) -> Problem {
         Reply::Named(_) | Reply::Pairs(_) => "a list of pairs",
         Reply::Set(_) => "a set",
         Reply::Text(_) => "a string",
+        Reply::ByProtocol(_) => "a reply of a JSON command",
         Reply::Push(_) | Reply::Several(_) => "a subscription",
     };
     Problem::new(Kind::INTERNAL, format!("unexpected reply from a command: {shape}"))

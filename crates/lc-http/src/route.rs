@@ -66,6 +66,7 @@ pub(crate) enum Group {
     Fields,
     Members,
     Scores,
+    Json,
     Quotas,
     Sessions,
     Sql,
@@ -135,11 +136,12 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 18] = [
+    pub(crate) const ALL: [Group; 19] = [
         Group::Records,
         Group::Fields,
         Group::Members,
         Group::Scores,
+        Group::Json,
         Group::Quotas,
         Group::Sessions,
         Group::Sql,
@@ -163,6 +165,7 @@ impl Group {
             Group::Fields => "Fields of a hash",
             Group::Members => "Members of a set",
             Group::Scores => "Scores of a sorted set",
+            Group::Json => "JSON documents",
             Group::Quotas => "Bounded counters and rate limits",
             Group::Sessions => "Sessions",
             Group::Sql => "SQL",
@@ -181,7 +184,7 @@ impl Group {
 
     /// Whether the group's routes run commands on records, so that they return a session token and a receipt.
     pub(crate) fn of_records(self) -> bool {
-        matches!(self, Group::Records | Group::Fields | Group::Members | Group::Scores | Group::Quotas)
+        matches!(self, Group::Records | Group::Fields | Group::Members | Group::Scores | Group::Json | Group::Quotas)
     }
 }
 

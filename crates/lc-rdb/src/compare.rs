@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value as Json;
+
 use crate::{Stream, StreamId, Value};
 
 impl Value {
@@ -24,6 +26,10 @@ impl Value {
                 (false, "the entries differ")
             }
             (Value::Stream(a), Value::Stream(b)) => (groups(a) == groups(b), "the consumer groups differ"),
+            (Value::Json(a), Value::Json(b)) => {
+                let parsed = || serde_json::from_slice(a).ok().zip(serde_json::from_slice(b).ok());
+                (a == b || parsed().is_some_and(|(a, b)| is_same_json(&a, &b)), "the documents differ")
+            }
             _ => (false, "the types differ"),
         };
         (!is_same).then_some(difference)
@@ -33,6 +39,18 @@ impl Value {
 /// Fractions that were added in another order differ in their last digits. Whole scores, such as geohashes, must be equal.
 fn is_near(a: f64, b: f64) -> bool {
     a == b || (a.fract() != 0.0 || b.fract() != 0.0) && (a - b).abs() <= a.abs().min(b.abs()) * 1e-13
+}
+
+/// Redis prints numbers in its own way, adds them as floats, and may reorder members when it removes one.
+fn is_same_json(a: &Json, b: &Json) -> bool {
+    match (a, b) {
+        (Json::Array(a), Json::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same_json(a, b)),
+        (Json::Object(a), Json::Object(b)) => {
+            a.len() == b.len() && a.iter().all(|(name, a)| b.get(name).is_some_and(|b| is_same_json(a, b)))
+        }
+        _ if a.is_f64() || b.is_f64() => a.as_f64().zip(b.as_f64()).is_some_and(|(a, b)| is_near(a, b)),
+        _ => a == b,
+    }
 }
 
 /// A group's position, and the owner of each pending entry.

@@ -13,7 +13,7 @@ pub(crate) const SET: u8 = 2;
 const SORTED_WITH_TEXT_SCORES: u8 = 3;
 pub(crate) const HASH: u8 = 4;
 pub(crate) const SORTED: u8 = 5;
-const MODULE: u8 = 7;
+pub(crate) const MODULE: u8 = 7;
 const HASH_ZIPMAP: u8 = 9;
 const LIST_ZIPLIST: u8 = 10;
 const SET_INTSET: u8 = 11;
@@ -34,13 +34,17 @@ pub(crate) const STREAM_WITH_PRODUCERS: u8 = 26;
 pub(crate) const STREAM_WITH_RELEASED_ENTRIES: u8 = 27;
 const ARRAY: u8 = 28;
 const KEY_METADATA: u8 = 243;
+/// The module type `ReJSON-RL`, with the encoding version 3 in the lowest ten bits.
+pub(crate) const JSON_ID: u64 = 0x45e2_5238_df91_2c03;
+pub(crate) const MODULE_END: u64 = 0;
+pub(crate) const MODULE_STRING: u64 = 5;
 
 impl<R: Read> Input<R> {
     /// Reads a type or an opcode. Skips the metadata that modules can put before a type since Redis 8.6.
     pub(crate) fn kind(&mut self, dialect: Dialect) -> Result<u8, Error> {
         match (self.byte()?, dialect) {
             (KEY_METADATA, Dialect::Redis) => {
-                self.counted(|input| input.array::<4>().and_then(|_class| input.skip_module_items()))?;
+                self.counted(|input| input.array::<4>().and_then(|_class| input.module_items().map(drop)))?;
                 self.byte()
             }
             (kind, _) => Ok(kind),
@@ -50,7 +54,7 @@ impl<R: Read> Input<R> {
     /// After the inner error the input is at the end of the value. After the outer one, that end is unknown.
     pub(crate) fn value(&mut self, kind: u8, dialect: Dialect) -> Result<Result<Value, Error>, Error> {
         let value = match (kind, dialect) {
-            (MODULE, _) => Err(Error::Module(self.skip_module_data()?)),
+            (MODULE, _) => self.module_value()?,
             (ARRAY, Dialect::Redis) => self.skip_array().map(|()| Err(Error::Array))?,
             _ => match self.supported_value(kind, dialect)? {
                 Value::Sorted(members) if members.iter().any(|(_, score)| score.is_nan()) => {
@@ -158,22 +162,26 @@ impl<R: Read> Input<R> {
         Ok(Field { name: self.string()?, value: self.string()?, expires_ms })
     }
 
-    /// Reads past a module's data, in which each item names its own type. Returns the name of the module's type.
-    pub(crate) fn skip_module_data(&mut self) -> Result<String, Error> {
+    /// Reads a module's data, in which each item names its own type. Anything but a JSON document is an inner error.
+    pub(crate) fn module_value(&mut self) -> Result<Result<Value, Error>, Error> {
         const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let id = self.length()?;
-        self.skip_module_items()?;
-        Ok((0..9).map(|at| char::from(LETTERS[(id >> (58 - 6 * at)) as usize & 63])).collect())
+        let name = || (0..9).map(|at| char::from(LETTERS[(id >> (58 - 6 * at)) as usize & 63])).collect();
+        // The versions 2 and 3 begin with the document's text.
+        let text = self.module_items()?.filter(|_| (JSON_ID - 1..=JSON_ID).contains(&id));
+        Ok(text.map(Value::Json).ok_or_else(|| Error::Module(name())))
     }
 
-    fn skip_module_items(&mut self) -> Result<(), Error> {
+    /// Reads all items, and returns the first string.
+    fn module_items(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        let mut first = None;
         loop {
             match self.length()? {
-                0 => return Ok(()),
+                MODULE_END => return Ok(first),
                 1 | 2 => self.length().map(drop)?,
                 3 => self.array::<4>().map(drop)?,
                 4 => self.array::<8>().map(drop)?,
-                5 => self.string().map(drop)?,
+                MODULE_STRING => first = first.or(Some(self.string()?)),
                 _ => return Err(Error::Corrupt("a module's data has an unknown item")),
             }
         }

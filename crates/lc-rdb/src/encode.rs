@@ -1,6 +1,7 @@
 //! Writes values in the plain encodings, which Redis converts to its compact ones when it loads them.
 
 use crate::decode::{HASH, HASH_WITH_EXPIRY, LIST, SET, SORTED, STREAM_WITH_COUNTERS, STRING, VALKEY_HASH_WITH_EXPIRY};
+use crate::decode::{JSON_ID, MODULE, MODULE_END, MODULE_STRING};
 use crate::stream::put_stream;
 use crate::{Dialect, Field, Value};
 
@@ -17,6 +18,7 @@ pub(crate) fn type_and_version(value: &Value, dialect: Dialect) -> (u8, u16) {
         (Value::Set(_), _) => (SET, 6),
         (Value::Sorted(_), _) => (SORTED, 8),
         (Value::Stream(_), _) => (STREAM_WITH_COUNTERS, 10),
+        (Value::Json(_), _) => (MODULE, 8),
     }
 }
 
@@ -37,6 +39,12 @@ pub(crate) fn put_value(out: &mut Vec<u8>, value: &Value, dialect: Dialect) {
         }
         Value::Hash(fields) => put_hash(out, fields, dialect),
         Value::Stream(stream) => put_stream(out, stream, dialect),
+        Value::Json(text) => {
+            put_length(out, JSON_ID);
+            put_length(out, MODULE_STRING);
+            put_string(out, text);
+            put_length(out, MODULE_END);
+        }
     }
 }
 

@@ -85,7 +85,7 @@ impl<R: Read> Reader<R> {
                 SLOT_SIZES => input.skip_lengths(3)?,
                 FREQUENCY => input.byte().map(drop)?,
                 IDLE_TIME => input.length().map(drop)?,
-                MODULE_STATE => input.skip_module_data().and_then(|_| input.intact(()))?,
+                MODULE_STATE => input.module_value().and_then(|_| input.intact(()))?,
                 PROPERTY => return Ok(Some(Item::Property(text(input)?, text(input)?))),
                 LIBRARY => return Ok(Some(Item::Library(text(input)?))),
                 kind => {

@@ -93,9 +93,19 @@ fn every_truncation_and_every_changed_byte_of_a_file_is_found() {
 
 #[test]
 fn a_module_value_is_named_and_skipped() {
-    let file = b"REDIS0009\x07\x01j\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\0\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
+    let file = b"REDIS0009\x07\x01j\x81\x45\xe2\x52\x38\xdf\x91\x2c\0\x05\x02{}\0\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
     let [Item::Record(module), Item::Record(next)] = &items(file).unwrap()[..] else { panic!("two records") };
     assert_eq!((&module.value, &next.key[..]), (&Err(Error::Module("ReJSON-RL".into())), &b"k"[..]));
+}
+
+#[test]
+fn a_json_document_is_one_string_of_its_module() {
+    let json = |text: &str| Value::Json(text.into());
+    let payload = crate::dump(&json("{}"), crate::Dialect::Redis);
+    assert!(payload.starts_with(b"\x07\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\0\x08\0"));
+    assert_eq!(crate::restore(&payload, 1000), Ok(json("{}")));
+    assert_eq!(json(r#"{"a":1e2,"b":[0.3]}"#).difference(&json(r#"{"b":[0.30000000000000004],"a":100.0}"#)), None);
+    assert!(json("[9007199254740993]").difference(&json("[9007199254740992]")).is_some());
 }
 
 #[test]

@@ -17,6 +17,8 @@ pub enum Value {
     Hash(Vec<Field>),
     /// A stream.
     Stream(Stream),
+    /// The text of a RedisJSON document.
+    Json(Vec<u8>),
 }
 
 /// One field of a hash.
@@ -125,6 +127,7 @@ impl Value {
             Value::Sorted(_) => "zset",
             Value::Hash(_) => "hash",
             Value::Stream(_) => "stream",
+            Value::Json(_) => "ReJSON-RL",
         }
     }
 
@@ -134,7 +137,7 @@ impl Value {
             Value::List(elements) | Value::Set(elements) => elements.is_empty(),
             Value::Sorted(members) => members.is_empty(),
             Value::Hash(fields) => fields.is_empty(),
-            Value::String(_) | Value::Stream(_) => false,
+            Value::String(_) | Value::Stream(_) | Value::Json(_) => false,
         }
     }
 
@@ -155,7 +158,7 @@ impl Value {
     pub fn split(self, bytes_max: usize, overhead: usize) -> Vec<Value> {
         let limits = (bytes_max, overhead);
         match self {
-            Value::String(_) => vec![self],
+            Value::String(_) | Value::Json(_) => vec![self],
             Value::List(elements) => parts(elements, limits, Vec::len, Value::List),
             Value::Set(members) => parts(members, limits, Vec::len, Value::Set),
             Value::Sorted(members) => parts(members, limits, |(member, _)| member.len(), Value::Sorted),

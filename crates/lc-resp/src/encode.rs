@@ -46,6 +46,7 @@ fn push_reply(reply: &Reply, protocol: Protocol, out: &mut Vec<u8>) {
         Reply::Named(pairs) if !resp3 => push_nested(pairs, protocol, out),
         Reply::Map(pairs) | Reply::Named(pairs) | Reply::Pairs(pairs) => push_map(pairs, protocol, out),
         Reply::Push(items) => push_list(if resp3 { b'>' } else { b'*' }, items, protocol, out),
+        Reply::ByProtocol(both) => push_reply(&both[usize::from(resp3)], protocol, out),
         Reply::Several(replies) => replies.iter().for_each(|reply| push_reply(reply, protocol, out)),
         Reply::Text(text) if resp3 => push_verbatim(text, out),
         Reply::Text(text) => push_bulk(text.as_bytes(), out),

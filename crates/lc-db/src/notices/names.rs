@@ -65,6 +65,8 @@ fn name_of_change(command: &Command, args: Args<'_>) -> Option<Name> {
         "zrem" | "zpopmin" | "zpopmax" | "zremrangebyscore" | "zremrangebyrank" | "zremrangebylex" => (b'z', name),
         "bzpopmin" | "bzpopmax" => (b'z', &name[1..]),
         "zmpop" | "bzmpop" => (b'z', if chosen("min", "max") { "zpopmin" } else { "zpopmax" }),
+        "json.forget" => (b'd', "json.del"),
+        _ if command.group == crate::Group::Json && name != "json.mset" => (b'd', name),
         "xsetid" => (b't', name),
         "xgroup" => (b't', XGROUP_EVENTS.into_iter().find(|event| is(args[0], &event["xgroup-".len()..]))?),
         _ => return None,

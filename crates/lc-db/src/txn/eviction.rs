@@ -44,7 +44,7 @@ impl Txn<'_> {
 
     /// Whether the previous op has put an element into the same collection, which then has any marker that it needs.
     fn continues_run(&self, next: &Address) -> bool {
-        matches!(next.kind, Kind::Hash | Kind::Set | Kind::Sorted | Kind::List)
+        matches!(next.kind, Kind::Hash | Kind::Set | Kind::Sorted | Kind::List | Kind::Json)
             && matches!(self.ops.last(), Some(Op::Put { at, .. }) if at.kind == next.kind && at.key == next.key)
     }
 

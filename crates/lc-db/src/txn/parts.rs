@@ -115,6 +115,15 @@ impl Txn<'_> {
         Ok(())
     }
 
+    /// Makes this entry the first of several that replace a key.
+    pub(crate) fn begin_copy(&mut self, key: &[u8]) -> Result<(), Error> {
+        if self.tables.is_some_and(|tables| tables.of_key(key).policy.consensus) && self.view().exists(key)? {
+            return Err(Error::caller(NO_REPLACEMENT));
+        }
+        self.go_on_with(Part::From(0))?;
+        self.hide(key)
+    }
+
     /// Empties the key and hides from readers what the next parts put there.
     pub(crate) fn hide(&mut self, key: &[u8]) -> Result<(), Error> {
         self.delete(key)?;
@@ -193,6 +202,9 @@ fn arriving() -> Error {
     ))
 }
 
+/// The first entry deletes the destination, so a failover before the last one would leave half a write.
+const NO_REPLACEMENT: &str = "the value is too large for one entry, so it cannot replace a key of a consensus table \
+    atomically; delete the destination first";
 /// Much longer than the largest copy takes.
 const DISCARD_AFTER_MINUTES: u64 = 10;
 /// More than a reset takes beside its address.

@@ -51,6 +51,7 @@ impl Txn<'_> {
             Kind::Hash => {
                 self.put_field_keeping_expiry(key, field, &cell.visible().map(text_of).unwrap_or_default())?
             }
+            Kind::Json => return self.rewrite_in_json(key, field, &cell),
             _ if kind.combines_values() => return Ok(false),
             _ => drop(self.put_element(key, kind, field, &cell.visible().map(text_of).unwrap_or_default())?),
         }

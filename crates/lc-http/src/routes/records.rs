@@ -219,6 +219,12 @@ async fn show_collection(asked: &mut Asked, key: &Bytes) -> Result<Response, Pro
     let collection = match Collection::named(&kind) {
         Some(collection) => collection,
         None if kind == "none" => return Err(no_such_record(asked)),
+        None if kind == "ReJSON-RL" => {
+            let text = reply_shape::bytes_or_none(asked.call("JSON.GET", [key.clone()]).await.map_err(passing)?)?;
+            let mut record = record(asked, &kind, json_bytes::show(&text.ok_or_else(|| no_such_record(asked))?));
+            record["ttl_ms"] = ttl_ms(asked, key).await?;
+            return asked.answer(StatusCode::OK, &record);
+        }
         None if kind == "quota" => {
             return Err(Problem::new(
                 Kind::WRONG_TYPE,

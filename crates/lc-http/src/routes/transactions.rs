@@ -87,6 +87,7 @@ fn show(reply: &Reply) -> Value {
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Named(pairs) => {
             pairs.iter().map(|(name, value)| json!([show(name), show(value)])).collect()
         }
+        Reply::ByProtocol(both) => show(&both[0]),
         Reply::Error(error) => json!({ "error": error.line() }),
     }
 }

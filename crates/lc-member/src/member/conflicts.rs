@@ -146,6 +146,7 @@ impl LossRecord {
         };
         match self.kind {
             Kind::String => txn.set_string(&self.key, value, Expiry::Keep)?,
+            Kind::Json => txn.restore_in_json(&self.key, &self.field, value)?,
             kind => drop(txn.put_element(&self.key, kind, &self.field, value)?),
         }
         Ok(Reply::OK)

@@ -93,7 +93,11 @@ impl Node {
 }
 
 fn field(loss: &LossRecord) -> Option<Value> {
-    (loss.kind != lc_crdt::Kind::String).then(|| text_or_base64(&loss.field))
+    match loss.kind {
+        lc_crdt::Kind::String => None,
+        lc_crdt::Kind::Json => Some(lc_db::json::path_of(&loss.field).into()),
+        _ => Some(text_or_base64(&loss.field)),
+    }
 }
 
 pub(crate) fn text_or_base64(bytes: impl AsRef<[u8]>) -> Value {

@@ -195,6 +195,7 @@ fn shown_reply(reply: &Reply) -> Value {
             items.iter().map(shown_reply).collect()
         }
         Reply::Map(items) | Reply::Pairs(items) | Reply::Named(items) => pairs(items),
+        Reply::ByProtocol(both) => shown_reply(&both[0]),
         Reply::Error(error) => json!({ "error": error.line() }),
     }
 }

@@ -9,6 +9,7 @@ use lc_core::limits::{COPY_BYTES_MAX, COPY_ENTRY_BYTES, ENTRY_BYTES_MAX};
 use lc_crdt::{Cell, Kind};
 
 use crate::arguments::{Args, is};
+use crate::json::text::Json;
 use crate::view::text_of;
 use crate::{Arity, Command, CopyMarker, Error, Expiry, Group, KeySpec, Part, Reply, Run, Txn, View};
 
@@ -74,20 +75,23 @@ impl Transfer<'_> {
         if kind == Kind::Quota {
             return Err(crate::quotas::not_copyable());
         }
-        if let Some(part) = txn.part() {
-            self.put_part(txn, kind, part, head.expires_ms())?;
-            return Ok(Outcome::Done);
-        }
-        if !self.replace && txn.view().exists(self.destination)? {
+        if txn.part().is_none() && !self.replace && txn.view().exists(self.destination)? {
             return Ok(Outcome::DestinationTaken);
         }
         txn.check_string(self.destination, b"")?;
-        if kind == Kind::String {
-            self.put_string(txn, head.expires_ms())?;
-        } else {
-            self.put_collection(txn, kind, head.expires_ms())?;
+        match (kind, txn.part()) {
+            (Kind::Json, _) => self.put_document(txn, head.expires_ms())?,
+            (_, Some(part)) => self.put_part(txn, kind, part, head.expires_ms())?,
+            (Kind::String, None) => self.put_string(txn, head.expires_ms())?,
+            (_, None) => self.put_collection(txn, kind, head.expires_ms())?,
         }
         Ok(Outcome::Done)
+    }
+
+    fn put_document(&self, txn: &mut Txn<'_>, expires_ms: Option<u64>) -> Result<(), Error> {
+        let document = txn.view().json(self.source)?.unwrap_or(Json::NULL);
+        txn.put_json(self.destination, &document, expires_ms)?;
+        if txn.next_part().is_none() { self.end(txn) } else { Ok(()) }
     }
 
     fn put_string(&self, txn: &mut Txn<'_>, expires_ms: Option<u64>) -> Result<(), Error> {
@@ -114,12 +118,7 @@ impl Transfer<'_> {
         if bytes > COPY_BYTES_MAX || deletions > COPY_ENTRY_BYTES {
             return Err(Error::TooLarge { what: "copied value", bytes, max: COPY_BYTES_MAX });
         }
-        let is_consensus = txn.tables().is_some_and(|tables| tables.of_key(self.destination).policy.consensus);
-        if is_consensus && txn.view().exists(self.destination)? {
-            return Err(Error::caller(NO_REPLACEMENT));
-        }
-        txn.go_on_with(Part::From(0))?;
-        txn.hide(self.destination)?;
+        txn.begin_copy(self.destination)?;
         txn.check_elements(self.destination, kind, [])
     }
 
@@ -268,9 +267,6 @@ fn total_bytes(view: &View<'_>, key: &[u8], kind: Kind) -> Result<usize, Error> 
 /// More than an element takes in an entry beside its key, field and value.
 const ELEMENT_BYTES: usize = 16;
 const ORDERED_PARTS: usize = 16;
-/// The first entry deletes the destination, so a failover before the last one would leave half a write.
-const NO_REPLACEMENT: &str = "the value is too large for one entry, so it cannot replace a key of a consensus table \
-    atomically; delete the destination first";
 
 #[cfg(test)]
 mod tests {

@@ -83,6 +83,11 @@ fn read(view: &View<'_>, (key, kind): (&[u8], Kind), from: &[u8], bytes_max: usi
             let stream = if next.is_empty() { with_groups(view, key, entries)? } else { Stream::of_entries(entries) };
             (Value::Stream(stream), next)
         }
+        Kind::Json => {
+            let text = view.json_text(key)?.unwrap_or("null".into());
+            view.take(text.len())?;
+            (Value::Json(text.into()), Vec::new())
+        }
         Kind::Map => return Err(Error::WrongType),
         Kind::Quota => return Err(crate::quotas::not_copyable()),
         _ => (Value::String(view.string(key)?.unwrap_or_default().into()), Vec::new()),
@@ -120,7 +125,13 @@ impl Page<'_> {
             outcome = taken.and_then(|()| item(name, &cell, &text)).map(|item| items.push(item));
             outcome.is_ok()
         };
-        if kind.is_ordered() {
+        // An import reads each key back right after its write, and a scan would seek in every file of the store.
+        if let Some(all) = self.from.is_empty().then(|| self.view.recent_elements(self.key, kind)).flatten() {
+            all.into_iter().all(|(hash, name, cell)| match kind.is_ordered() {
+                true => visit(&name, &name, cell),
+                false => visit(&hash.to_be_bytes(), &name, cell),
+            });
+        } else if kind.is_ordered() {
             let end: &[u8] = if kind == Kind::List { BEHIND_ALL } else { &[0xff; 17] };
             let span = (self.from.min(end), end);
             self.view.each_named(self.key, kind, span, false, &mut |name, cell| visit(name, name, cell))?;

@@ -62,7 +62,7 @@ fn run(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
 
 fn encoding(view: &View<'_>, key: &[u8], head: &Head) -> Result<&'static str, Error> {
     match head.kind() {
-        Some(Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map) => Ok("raw"),
+        Some(Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map | Kind::Json) => Ok("raw"),
         None | Some(Kind::String) => Ok(string_encoding(&view.string(key)?.unwrap_or_default())),
         Some(Kind::Hash) => {
             let small = |field: &[u8], cell: Cell| {

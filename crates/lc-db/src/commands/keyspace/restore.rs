@@ -47,6 +47,12 @@ fn restore(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let value = decoded(txn, args[2])?;
     txn.check_string(key, b"")?;
     let has_expired = expires_ms.is_some_and(|at_ms| at_ms <= txn.now_ms());
+    if let Value::Json(text) = &value
+        && (!has_expired || txn.part().is_some())
+    {
+        let document = txn.view().parse_json(text)?;
+        return txn.put_json(key, &document, expires_ms).map(|()| Reply::OK);
+    }
     txn.clear_destination(key, has_expired)?;
     match value {
         _ if has_expired => {}
@@ -120,6 +126,7 @@ fn add(txn: &mut Txn<'_>, key: &[u8], mut collection: Value) -> Result<(), Error
     collection.remove_expired(txn.now_ms());
     match collection {
         Value::String(_) => Err(Error::caller("a string cannot be restored in parts")),
+        Value::Json(_) => Err(Error::caller("a JSON document cannot be restored in parts")),
         Value::List(elements) => elements.iter().try_for_each(|element| txn.push(key, End::Right, element)),
         Value::Set(members) => members.iter().try_for_each(|it| txn.put_element(key, Kind::Set, it, b"").map(drop)),
         Value::Sorted(members) => members.iter().try_for_each(|(it, score)| txn.set_score(key, it, *score).map(drop)),

@@ -16,6 +16,7 @@ pub(super) fn value_of(reply: Reply) -> Value {
         Reply::Set(members) if is_resp3() => Value::Set(list(members)),
         Reply::Map(pairs) | Reply::Named(pairs) if is_resp3() => Value::Map(each(pairs).map(Into::into).collect()),
         Reply::Pairs(pairs) if is_resp3() => nested(pairs),
+        Reply::ByProtocol(both) => value_of(both[usize::from(is_resp3())].clone()),
         Reply::Word(word) => Value::Status(word.into()),
         Reply::Int(number) => Value::Int(number),
         Reply::Bulk(bytes) => Value::Bulk(bytes.to_vec()),

@@ -44,7 +44,7 @@ pub(crate) static MODULE: Command = Command {
     name: "module",
     arity: Arity::AtLeast(1),
     syntax: "LIST | HELP",
-    summary: "Returns an empty list: there are no modules.",
+    summary: "Returns an empty list: there are no modules. The JSON commands are built in.",
     run: Run::Session(|_, _, args| match MODULE_SUBCOMMANDS.find(args)?.lower().as_str() {
         "list" => Ok(Reply::Array(Vec::new())),
         _ => Ok(help(&["MODULE subcommand:", "LIST -- returns an empty list", "HELP -- this text"])),

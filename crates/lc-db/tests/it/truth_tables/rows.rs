@@ -33,6 +33,7 @@ const fn row(
 
 const GROUP: &[&str] = &["XADD x 1-0 f v", "XGROUP CREATE x g 0"];
 const DELIVERED: &[&str] = &["XADD x 1-0 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g a STREAMS x >"];
+const DOCUMENT: &[&str] = &["JSON.GET d"];
 const EXPIRING: &str = "HSETEX h EX 100 FIELDS 1 f 1";
 const COUNTS: &str = r#"EVAL "return redis.call('INCR', 'n')" 0"#;
 const TAKES_ONE: &str = r#"EVAL "if redis.call('GET', 'n') ~= '0' then redis.call('DECR', 'n') end" 0"#;
@@ -234,6 +235,34 @@ pub const TABLES: &[Table] = &[
             row(DELIVERED, &["XACK x g 1-0"], &["XACK x g 1-0"], &["XPENDING x g"]),
             row(DELIVERED, &["XACK x g 1-0"], &["XCLAIM x g b 0 1-0"], &["XPENDING x g"]),
             row(DELIVERED, &["XCLAIM x g c 0 1-0"], &["XCLAIM x g b 0 1-0"], &["XPENDING x g"]),
+        ],
+    },
+    Table {
+        name: "JSON documents",
+        about: "Each value of a [document](../guides/json.md) merges by itself: members as hash fields, numbers as counters, and arrays\nas lists. A value that replaces an object or an array wins against concurrent changes inside the old one.",
+        rows: &[
+            row(&[r#"JSON.SET d $ {"a":0}"#], &["JSON.SET d $.a 1"], &["JSON.SET d $.b 2"], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"a":0}"#], &["JSON.SET d $.a 1"], &["JSON.SET d $.a 2"], DOCUMENT),
+            row(&["JSON.SET d $ {}"], &["JSON.SET d $.a 1"], &["JSON.SET d $.b 2"], DOCUMENT),
+            row(&[], &[r#"JSON.SET d $ {"a":[1,2]}"#], &[r#"JSON.SET d $ {"b":[3]}"#], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"n":10}"#], &["JSON.NUMINCRBY d $.n 1"], &["JSON.NUMINCRBY d $.n 0.5"], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"n":10}"#], &["JSON.SET d $.n 20"], &["JSON.NUMINCRBY d $.n 1"], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"n":10}"#], &["JSON.SET d $.n null"], &["JSON.NUMINCRBY d $.n 1"], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"n":10}"#], &["JSON.DEL d $.n"], &["JSON.NUMINCRBY d $.n 1"], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"n":10}"#], &["JSON.NUMMULTBY d $.n 2"], &["JSON.NUMMULTBY d $.n 3"], DOCUMENT),
+            row(&["JSON.SET d $ [0]"], &["JSON.ARRAPPEND d $ 1 2"], &["JSON.ARRAPPEND d $ 3 4"], DOCUMENT),
+            row(&["JSON.SET d $ [0,9]"], &["JSON.ARRINSERT d $ 1 1 2"], &["JSON.ARRINSERT d $ 1 3 4"], DOCUMENT),
+            row(&["JSON.SET d $ [1,2]"], &["JSON.ARRINSERT d $ 0 0"], &["JSON.SET d $[1] 7"], DOCUMENT),
+            row(&["JSON.SET d $ [1,2]"], &["JSON.ARRPOP d"], &["JSON.ARRPOP d"], DOCUMENT),
+            row(&["JSON.SET d $ [1,2]"], &["JSON.CLEAR d"], &["JSON.ARRAPPEND d $ 3"], DOCUMENT),
+            row(&[r#"JSON.SET d $ {"o":{"a":1}}"#], &[r#"JSON.SET d $.o {"b":2}"#], &["JSON.SET d $.o.c 3"], DOCUMENT),
+            row(
+                &[r#"JSON.SET d $ {"o":{"a":1}}"#],
+                &[r#"JSON.MERGE d $.o {"a":null,"b":2}"#],
+                &["JSON.SET d $.o.a 3"],
+                DOCUMENT,
+            ),
+            row(&[r#"JSON.SET d $ {"o":{"a":1},"n":0}"#], &["JSON.DEL d"], &["JSON.SET d $.o.c 3"], DOCUMENT),
         ],
     },
     Table {

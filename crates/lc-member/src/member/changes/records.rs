@@ -59,6 +59,7 @@ impl Part {
                 }
                 Kind::FieldExpiry => Part::Element(Kind::Hash, at.field.slice_ref(View::field_of_expiry(&at.field)?)),
                 Kind::Group => Part::Head(Some(Kind::Stream)),
+                Kind::Json if matches!(op, Op::Put { .. }) && lc_db::is_bookkeeping(op) => return None,
                 _ => Part::Whole,
             },
             Op::RemoveSpan { kind: kind @ (Kind::List | Kind::Stream), from, to, .. } => {
@@ -77,7 +78,7 @@ impl Part {
         let has_one_type = || Kind::COLLECTIONS.iter().all(|kind| kind.is_shown_as(shown) || head.length(*kind) == 0);
         match self {
             Part::Whole | Part::Existing => false,
-            _ if shown == Kind::String => false,
+            _ if matches!(shown, Kind::String | Kind::Json) => false,
             Part::Rest(rest) => rest.kind == shown,
             Part::Head(kind) => kind.is_none_or(|kind| kind == shown) && has_one_type(),
             Part::Element(kind, _) | Part::Range(kind, ..) => *kind == shown && has_one_type(),
@@ -248,6 +249,12 @@ impl Page<'_> {
             // Its elements are internal.
             _ if kind == Kind::Quota => return Ok((record, Left::default())),
             _ if kind == Kind::String => return self.read_string(record, head),
+            _ if kind == Kind::Json => {
+                record.value = self.view.json_text(key)?;
+                self.reads += head.length(kind) as usize;
+                self.bytes += record.value.as_ref().map_or(0, Bytes::len);
+                return Ok((record, Left::default()));
+            }
             Part::Element(_, name) if !record.replaces => {
                 let cell = self.view.element_unchecked(key, kind, name)?;
                 record.elements.push(self.element((key, kind, &head), name.clone(), cell.as_ref())?);

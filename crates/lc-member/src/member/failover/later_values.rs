@@ -19,6 +19,10 @@ impl Member {
             cell.siblings.iter().any(|sibling| is_unseen(sibling.hlc, sibling.dot))
                 || cell.counts.iter().any(|count| count.seq > count.cut_seq && !was_seen(count.replica, count.seq))
         };
+        if let Some(change) = lc_db::json::Change::of(op) {
+            // An unreadable document may have later values.
+            return Ok(lc_db::json::would_overwrite(&self.records, &change, &is_later).unwrap_or(true));
+        }
         match op {
             // Increments add up, so they never overwrite later writes.
             Op::Add { .. } => Ok(false),

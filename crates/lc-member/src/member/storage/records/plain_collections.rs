@@ -84,7 +84,7 @@ fn has_increments(value: &bytes::Bytes) -> bool {
     !Cell::is_plain_row(value) && !Cell::decode(value.clone()).is_ok_and(|cell| cell.counts.is_empty())
 }
 
-const KINDS: [Kind; 2] = [Kind::Hash, Kind::Sorted];
+const KINDS: [Kind; 3] = [Kind::Hash, Kind::Sorted, Kind::Json];
 /// A smaller collection is searched when it is deleted.
 const ELEMENTS_MIN: u64 = 8192;
 const TRACKED_MAX: usize = 4096;

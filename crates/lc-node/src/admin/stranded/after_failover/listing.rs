@@ -143,6 +143,7 @@ fn scanned(reply: Reply) -> Result<(Vec<u8>, Vec<Stored>), Refusal> {
 }
 
 fn shown(at: &Cursor, entry: &Entry, has_commands: bool) -> StrandedWrite {
+    let entry = lc_db::json::Assembly::completed(entry.clone());
     let ops: Vec<&Op> =
         entry.ops.iter().filter(|op| op.key().is_none_or(|key| KeyClass::of(key).is_user_data())).collect();
     StrandedWrite {

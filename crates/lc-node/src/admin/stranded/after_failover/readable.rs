@@ -36,7 +36,11 @@ pub(in crate::admin) fn command(op: &Op, hlc: Hlc) -> Option<String> {
         }
         Op::RemoveSpan { key, kind: Kind::List, .. } => Some(format!("(remove elements from list {})", quoted(key))),
         Op::Clear { .. } => Some("FLUSHALL".to_owned()),
-        _ => None,
+        _ => {
+            let change = lc_db::json::Change::of(op)?;
+            let value = change.value.as_ref().map(|value| format!(": {}", quoted(value))).unwrap_or_default();
+            Some(format!("({} {} in {}{value})", change.action.name(), change.path(), quoted(op.key()?)))
+        }
     })
 }
 

@@ -1,0 +1,172 @@
+//! The cells of a JSON document: the layout of their values, and which of several concurrent values readers see.
+//! `lc-db/src/json.rs` builds documents from them.
+
+use bytes::Bytes;
+use lc_core::wire::{Reader, put_bytes};
+
+use crate::apply::change_element;
+use crate::{Added, Address, Cell, Count, Meeting, Number, Reset, RowError, Rows, Sibling, Stamp};
+
+/// One JSON value, without the values that it contains.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stored {
+    /// Why it was written.
+    pub role: Role,
+    /// Its type.
+    pub shape: Shape,
+    /// The members of an object are shown in the order of these bytes.
+    pub order: Bytes,
+    /// The JSON text of a scalar, or the generation of a container.
+    pub body: Bytes,
+}
+
+/// The type of a [`Stored`] value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Shape {
+    /// A string, a number, a boolean or null.
+    Scalar = 0,
+    /// An object.
+    Object = 1,
+    /// An array.
+    Array = 2,
+}
+
+/// Why a value was written. Readers ignore this; the ledger and change feeds report whole writes with it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    /// A client has set this value.
+    Set = 0,
+    /// A client has appended it to an array.
+    Appended = 1,
+    /// It is inside such a value.
+    Nested = 2,
+    /// It is an unchanged container around such a value.
+    Enclosing = 3,
+    /// It was written without its content, which other ops or entries have.
+    Copied = 4,
+}
+
+impl Role {
+    /// Whether the value is the argument of a client's command.
+    pub fn is_argument(self) -> bool {
+        matches!(self, Role::Set | Role::Appended)
+    }
+}
+
+impl Stored {
+    /// The value of its cell.
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(2 + self.order.len() + self.body.len());
+        out.push((self.role as u8) << 4 | self.shape as u8);
+        put_bytes(&mut out, &self.order);
+        out.extend_from_slice(&self.body);
+        out.into()
+    }
+
+    /// Reads the output of [`Stored::encode`].
+    pub fn decode(value: &Bytes) -> Option<Stored> {
+        let mut reader = Reader::new(value.clone());
+        let tag = usize::from(reader.byte("JSON tag").ok()?);
+        Some(Stored {
+            role: *[Role::Set, Role::Appended, Role::Nested, Role::Enclosing, Role::Copied].get(tag >> 4)?,
+            shape: *[Shape::Scalar, Shape::Object, Shape::Array].get(tag & 15)?,
+            order: reader.bytes(value.len(), "member order").ok()?,
+            body: reader.rest(),
+        })
+    }
+
+    /// Distinguishes a container from others that were written at its path: the list position of its write, or empty if it
+    /// was written with its parent. `None` for a scalar.
+    pub fn generation(&self) -> Option<&Bytes> {
+        (self.shape != Shape::Scalar).then_some(&self.body)
+    }
+
+    /// The number that it is, if any.
+    pub fn number(&self) -> Option<Number> {
+        (self.shape == Shape::Scalar).then(|| Number::parse_exact(&self.body))?
+    }
+}
+
+/// The latest of a cell's concurrent values. A container counts from its creation, so a change inside it never
+/// undoes a concurrent replacement.
+pub fn winner(cell: &Cell) -> Option<(&Sibling, Stored)> {
+    let created = |generation: &Bytes| generation.first_chunk().map_or(0, |time| u64::from_be_bytes(*time) << 1 >> 1);
+    let rank = |(sibling, stored): &(&Sibling, Stored)| {
+        (stored.generation().map_or(sibling.hlc.0, created), stored.generation().cloned(), sibling.dot)
+    };
+    let values = cell.siblings.iter().filter_map(|sibling| Some((sibling, Stored::decode(&sibling.value)?)));
+    values.max_by(|one, other| rank(one).cmp(&rank(other)))
+}
+
+/// The winner with the increments added. A winner that is no number hides them.
+pub fn visible(cell: &Cell) -> Option<Stored> {
+    let winner = winner(cell).map(|(_, stored)| stored);
+    if cell.counts.is_empty() {
+        return winner;
+    }
+    // Increments that survive a deletion start from zero, as the last member.
+    let order = Bytes::from_static(&[u8::MAX]);
+    let mut stored = winner.unwrap_or(Stored { role: Role::Set, shape: Shape::Scalar, order, body: "0".into() });
+    if let Some(base) = stored.number() {
+        let amounts = || cell.counts.iter().map(Count::amount);
+        let is_integer = is_integer(&stored.body) && amounts().all(|amount| matches!(amount, Number::Int(_)));
+        let exact_base = if let Number::Int(_) = base { base.exact() } else { base };
+        stored.body = number_text(amounts().fold(exact_base, Number::plus), is_integer);
+    }
+    Some(stored)
+}
+
+/// One plain value that readers cannot distinguish from the cell.
+pub fn flattened(cell: &Cell) -> Option<Bytes> {
+    visible(cell).map(|stored| Stored { role: Role::Copied, ..stored }.encode())
+}
+
+/// Applies a put, and reports it if it can cause a new loss.
+pub(crate) fn put(
+    rows: &mut dyn Rows,
+    stamp: &Stamp<'_>,
+    at: &Address,
+    value: &Bytes,
+    resets: &[Reset],
+) -> Result<(), RowError> {
+    let (role, mut is_contested) = (Stored::decode(value).map(|stored| stored.role), false);
+    change_element(rows, at, None, |cell| {
+        let shown = |cell: &Cell| winner(cell).map(|(_, stored)| stored.body);
+        let before = shown(cell);
+        cell.put(stamp, value.clone(), None, resets);
+        is_contested = cell.siblings.len() > 1 && (role == Some(Role::Copied) || shown(cell) != before);
+        Vec::new()
+    })?;
+    let written = role.is_some_and(Role::is_argument).then(|| sibling(stamp, value.clone()));
+    if written.is_some() || is_contested {
+        rows.met(at, Meeting::Document(written.as_ref()));
+    }
+    Ok(())
+}
+
+/// Applies and reports an increment.
+pub(crate) fn add(rows: &mut dyn Rows, stamp: &Stamp<'_>, at: &Address, added: &Added) -> Result<(), RowError> {
+    crate::apply::add(rows, stamp, at, added)?;
+    rows.met(at, Meeting::Document(Some(&sibling(stamp, increment_text(added.after.minus(added.before))))));
+    Ok(())
+}
+
+fn sibling(stamp: &Stamp<'_>, value: Bytes) -> Sibling {
+    Sibling { dot: stamp.dot, hlc: stamp.hlc, value, expires_ms: None, expiry_replaced: false }
+}
+
+/// Whether a JSON number has neither a fraction nor an exponent.
+pub fn is_integer(text: &[u8]) -> bool {
+    text.iter().all(|byte| matches!(byte, b'-' | b'0'..=b'9'))
+}
+
+/// A computed number as JSON. A whole result of fractions ends in `.0`, as in Redis.
+pub fn number_text(number: Number, is_of_integers: bool) -> Bytes {
+    let text = if let Number::Float(float) = number { format!("{float:?}") } else { number.to_string() };
+    if is_of_integers || !is_integer(text.as_bytes()) { text.into() } else { (text + ".0").into() }
+}
+
+/// An increment in the conflict ledger. It is neither a JSON text nor a [`Stored`] value.
+pub fn increment_text(amount: Number) -> Bytes {
+    format!("+{amount}").into()
+}

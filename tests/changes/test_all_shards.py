@@ -54,7 +54,6 @@ def resumed(cluster: Cluster, events: list[Event], table: str = "t", node: str =
     return events + lines(cluster.run("changes", table, "--cursor", events[-1]["cursor"], node=node))
 
 
-@pytest.mark.long
 def test_a_cursor_follows_its_keys_through_splits_moves_and_a_removal(tmp_path, follow):
     with with_spares(tmp_path, spares=2) as cluster:
         cluster.create_table("t")

@@ -49,7 +49,7 @@ pub struct MergedFeed {
     /// The shard of the last page. The shards take turns.
     last: u16,
     checkpoint_at: Duration,
-    /// The last time at which an event was delivered, or no shard was held.
+    /// The last time at which a shard had events or a backlog, or no shard was held.
     progressed_at: Duration,
     has_caught_up: bool,
 }
@@ -141,11 +141,10 @@ impl MergedFeed {
                 return self.delivery(Vec::new(), is_news);
             }
             let taken = tokio::time::timeout(left, poll_fn(|context| self.poll_page(context))).await;
-            let events = match taken {
-                Ok(page) => self.pass(page?),
-                Err(_) => Vec::new(),
-            };
-            if !events.is_empty() || self.readers.values().all(|reader| reader.next.is_none()) {
+            let page = taken.ok().transpose()?;
+            let has_backlog = page.as_ref().is_some_and(|page| !page.is_complete);
+            let events = page.map(|page| self.pass(page)).unwrap_or_default();
+            if has_backlog || !events.is_empty() || self.readers.values().all(|reader| reader.next.is_none()) {
                 self.progressed_at = self.node.now();
             } else if self.node.now() > self.progressed_at + WAIT_MAX {
                 return Err(unavailable("the former shard of some slots has not sent their last changes".to_owned()));

@@ -108,11 +108,12 @@ fn subscription(node: &Node, address: &str) -> watch::Receiver<Option<Heard>> {
     heard
 }
 
-/// Polls a node for as long as a client needs it.
+/// Polls a node for as long as a client needs it, and it belongs to a shard.
 async fn receive(node: &Node, address: &str, heard: &watch::Sender<Option<Heard>>) -> io::Result<()> {
     let (tracker, mut known) = (&node.tracking.tracker, BTreeSet::new());
     let (_, mut link) = node.link_in_region(vec![address.to_owned()]).await?;
-    while let Some(prefixes) = tracker.prefixes_elsewhere().filter(|_| !node.is_stopping()) {
+    let is_listed = || node.shards.map.read().shards.values().flat_map(|it| &it.nodes).any(|it| it.address == address);
+    while let Some(prefixes) = tracker.prefixes_elsewhere().filter(|_| !node.is_stopping() && is_listed()) {
         let asked_at = node.now();
         link.put(INVALIDATIONS, |out| put_list(out, Some(&prefixes).filter(|it| **it != known)));
         link.flush().await?;

@@ -31,8 +31,8 @@ class Run:
         self.numbers = itertools.count(1)
         # The time at which each active alarm was first seen, by node and id.
         self.alarms_seen: dict[tuple[str, str], float] = {}
-        # The consumer of each shard's change feed. Like a real one, it keeps its cursor through a restore.
-        self.consumers: dict[int, Any] = {}
+        # The consumer of each shard's change feed, and of all shards'. Like a real one, it keeps its cursor through a restore.
+        self.consumers: dict[str, Any] = {}
 
     def reseed(self, seed: str) -> None:
         self.random, self.sql_random = random.Random(seed), random.Random(f"{seed} sql")

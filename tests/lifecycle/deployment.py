@@ -1,18 +1,25 @@
 """The nodes of the cluster under test, created as the manual does it: with `cluster init` and `join`."""
 
+import itertools
+import json
 import secrets
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
 from harness.clocks import clock_environment
-from model import ANCHOR, REGIONS, REMOTE_REGION
+from model import ANCHOR, REGIONS, REMOTE_REGION, TAGS
 from redis.crc import key_slot
 from restoring import archive_section
 from server import Server
 from shell import Shell
 
 SLOTS = 16384
+
+
+def ranges(slots: str) -> list[range]:
+    ends = (part.split("-") for part in slots.split(",") if part != "none")
+    return [range(int(first), int(last) + 1) for first, last in ends]
 
 
 class Deployment:
@@ -23,7 +30,8 @@ class Deployment:
         self.remote: Server | None = None
         # Every node that has ever existed.
         self.created: list[Server] = []
-        self.shards = 1
+        # The slots of each shard, as `shard list` shows them. A change replaces the whole dict.
+        self.shards = {0: f"0-{SLOTS - 1}"}
         # The two regions whose links are cut.
         self.cut: tuple[str, str] | None = None
         # Counts restores of the whole cluster. Each cluster has its own archives and backups.
@@ -52,7 +60,7 @@ class Deployment:
     @property
     def accepts_changes(self) -> bool:
         """Whether tables and users must be changeable. At most one node has a fault, and every shard is needed."""
-        return self.is_healthy or (self.shards == 1 and len(self.nodes) >= 3)
+        return self.is_healthy or (len(self.shards) == 1 and len(self.nodes) >= 3)
 
     def select(self, region: str | None = None, shard: int | None = None) -> list[Server]:
         return [node for node in self.nodes if region in (None, node.region) and shard in (None, node.shard)]
@@ -62,7 +70,23 @@ class Deployment:
         return self.select(ANCHOR, shard)[0]
 
     def shard_of(self, key: str) -> int:
-        return key_slot(key.encode()) * self.shards // SLOTS
+        slot = key_slot(key.encode())
+        return next(shard for shard, slots in self.shards.items() if any(slot in it for it in ranges(slots)))
+
+    def tag_in(self, shard: int) -> str:
+        """A hash tag that belongs to a shard."""
+        tags = itertools.chain(TAGS, (f"{{{number}}}" for number in itertools.count()))
+        return next(tag for tag in tags if self.shard_of(tag) == shard)
+
+    def read_layout(self, asked: Server) -> None:
+        """Takes the slots, and each node's shard and id, from the cluster."""
+        listed = json.loads(asked.cli("shard", "list", "--json", is_noted=False))["shards"]
+        for shard in listed:
+            for member in shard["nodes"]:
+                node = next(it for it in self.created if it.address == member["address"])
+                node.shard, node.id = shard["shard"], member["node"]
+                self.nodes += [] if node in self.nodes else [node]
+        self.shards = {shard["shard"]: shard["slots"] for shard in listed}
 
     def storage(self, region: str, kind: str = "") -> Path:
         """A region's directory for `archive` or `backups`."""
@@ -84,11 +108,9 @@ class Deployment:
 
     def configure_shard(self, node: Server, seed: Server | None) -> None:
         """Adds the section `[shard]` that a restore needs. `seed` is a node of another shard."""
-        if self.shards > 1:
-            width = SLOTS // self.shards
-            slots = f"{node.shard * width}-{(node.shard + 1) * width - 1}"
-            node.configure(f'[shard]\nnumber = {node.shard}\nslots = "{slots}"')
-            node.configure(f'seeds = "127.0.0.1:{seed.port + 2}"' if seed else "")
+        if len(self.shards) > 1:
+            node.configure(f'[shard]\nnumber = {node.shard}\nslots = "{self.shards[node.shard]}"')
+            node.configure(f'seeds = "{seed.address}"' if seed else "")
 
     def join(self, region: str, shard: int = 0) -> Server:
         signer = self.signer(self.select(shard=shard))
@@ -96,6 +118,10 @@ class Deployment:
         node.shard = shard
         self.nodes.append(node)
         return node
+
+    def join_spare(self, region: str, inviter: Server) -> None:
+        """`read_layout` adds it to the nodes once it belongs to a shard."""
+        self.create(region, self.program, ["--spare"], inviter=inviter).stand_by()
 
     def join_remote(self) -> Server:
         self.remote = self.create(REMOTE_REGION, self.program, inviter=self.signer(self.nodes), invitation=["--remote"])

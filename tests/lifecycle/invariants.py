@@ -9,7 +9,6 @@ import workload
 from canary_files import canaries_in
 from context import Run
 from data import KINDS
-from model import TAGS
 from restoring import moment
 from server import Server
 
@@ -35,7 +34,7 @@ def nodes_converge(run: Run) -> None:
                 yield f"{node} has applied {status['applied']}, and {nodes[0]} {statuses[nodes[0]]['applied']}"
 
     if run.cluster.is_healthy:
-        for shard in range(run.cluster.shards):
+        for shard in run.cluster.shards:
             nodes = run.cluster.select(shard=shard)
             run.until(f"shard {shard} converges", lambda nodes=nodes: list(problems(nodes)))
 
@@ -130,7 +129,7 @@ def archives_cover_the_present(run: Run) -> None:
     def uncovered() -> list[Server]:
         times.append(moment())
         # An idle node advances its archive only every 10 s.
-        for tag in TAGS:
+        for tag in map(run.cluster.tag_in, run.cluster.shards):
             run.execute(run.cluster.anchor(), ("SET", f"heartbeat:{tag}", times[-1]))
         time.sleep(0.3)
         periods = {node: archived_periods(node) for node in run.cluster.nodes}

@@ -91,7 +91,7 @@ class RestorePoint:
     services: set[str]
     bank: Database | None
     regions: list[str]
-    shards: int
+    shards: dict[int, str]
     is_upgraded: bool
     # A time that the archives cover, or else the backup of each region and shard.
     time_ms: int | None = None

@@ -1,6 +1,7 @@
 """One node of the cluster under test."""
 
 import json
+import subprocess
 import tomllib
 from pathlib import Path
 from typing import Any
@@ -14,9 +15,9 @@ class Server(Node):
         self.shell, self.name, self.region, self.shard = shell, directory.name, region, 0
         # The active fault, such as "killed". Clients avoid a node that has one.
         self.fault: str | None = None
-        self.sql_port = port + 3
+        self.sql_port, self.address = port + 3, f"127.0.0.1:{port + 2}"
         super().__init__(program, directory, port, region, **options)
-        self.id = tomllib.loads(self.config.read_text())["node_id"]
+        self.id = tomllib.loads(self.config.read_text()).get("node_id")
         self.config.write_text(f"emulation_allowed = true\n{self.config.read_text()}")
 
     def __repr__(self) -> str:
@@ -56,6 +57,12 @@ class Server(Node):
     def start(self, healthy: bool = False) -> None:
         self.shell.note(f"lightcone server --config {self.config} &")
         super().start(healthy)
+
+    def stand_by(self) -> None:
+        """Starts a spare."""
+        self.shell.note(f"lightcone server --config {self.config} &")
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen([self.program, "server", "--config", self.config], stderr=log, env=self.environment)
 
     def restart(self, program: Path | None = None) -> None:
         self.shell.note(f"# SIGTERM to {self}" + (", and replace its program" if program else ""))

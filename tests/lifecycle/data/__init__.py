@@ -2,6 +2,7 @@
 
 from .bank import Bank
 from .data_types import DataTypes
+from .documents import Documents
 from .kind import Kind
 from .notes import Notes
 from .orders import Orders
@@ -27,4 +28,5 @@ KINDS: tuple[Kind, ...] = (
     Pages(),
     RateLimits(),
     Bank(),
+    Documents(),
 )

@@ -6,7 +6,9 @@ from dataclasses import dataclass, field
 import redis
 import tables
 from context import Run
+from deployment import SLOTS
 from model import TAGS, Table
+from redis.crc import key_slot
 from server import Server
 
 from .kind import Kind
@@ -39,7 +41,8 @@ class Consumer:
         if event["event"] == "problem":
             self.on_problem(event)
         elif event["event"] == "snapshot_begin":
-            self.keys.clear()
+            slots = event.get("slots", [(0, SLOTS)])
+            self.keys = {key for key in self.keys if not any(a <= key_slot(key.encode()) <= b for a, b in slots)}
         elif event["event"] == "record":
             (self.keys.discard if event["type"] == "none" else self.keys.add)(event["key"])
 
@@ -67,11 +70,15 @@ class Pages(Kind):
 
     def problem(self, run: Run) -> object:
         copied: set[str] = set()
-        for shard in range(run.cluster.shards):
-            consumer = run.consumers.setdefault(shard, Consumer())
-            options = "follow=false" + (f"&shard={shard}" if run.cluster.shards > 1 else "")
+        for shard in run.cluster.shards:
+            consumer = run.consumers.setdefault(str(shard), Consumer())
+            options = "follow=false" + (f"&shard={shard}" if len(run.cluster.shards) > 1 else "")
             consumer.catch_up(run.cluster.select(shard=shard), options)
             copied |= consumer.keys
+        merged = run.consumers.setdefault("all", Consumer())
+        merged.catch_up(run.cluster.nodes, "follow=false&all_shards")
+        if merged.keys != copied:
+            return f"the feed over all shards gives {merged.keys}, and those of the shards {copied}"
         for node in run.cluster.nodes:
             keys, *lengths = run.send(node, [("KEYS", "pages:*"), *(("HLEN", key) for key in copied)])
             if isinstance(keys, redis.ResponseError) or set(keys) != copied or set(lengths) - {len(FIELDS)}:

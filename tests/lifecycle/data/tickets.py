@@ -27,7 +27,7 @@ class Tickets(Kind):
                 run.model.records[key].acknowledged.add(member)
 
     def recover(self, run: Run) -> None:
-        for shard in range(run.cluster.shards):
-            node, selector = run.cluster.anchor(shard), ("--shard", shard) if run.cluster.shards > 1 else ()
+        for shard in run.cluster.shards:
+            node, selector = run.cluster.anchor(shard), ("--shard", shard) if len(run.cluster.shards) > 1 else ()
             if any(alarm.startswith("stranded:tickets") for alarm in node.alarms()):
                 node.cli("stranded", "replay", "--table", "tickets", *selector)

@@ -7,7 +7,7 @@ import invariants
 import redis
 import workload
 from context import Run
-from model import ANCHOR, TAGS, Record
+from model import ANCHOR, Record
 
 from .faults import break_node, cut_links
 from .registry import step
@@ -25,7 +25,7 @@ def back_up(run: Run) -> None:
 def back_up_during_repair(run: Run) -> None:
     region = run.random.choice([region for region in run.cluster.regions if region != ANCHOR])
     for node in run.cluster.select(region):
-        shard = ("--shard", node.shard) if run.cluster.shards > 1 else ()
+        shard = ("--shard", node.shard) if len(run.cluster.shards) > 1 else ()
         node.cli("repair", "--from", ANCHOR, "--no-wait", *shard)
     back_up_others(run, back_up_region(run, region))
 
@@ -33,12 +33,12 @@ def back_up_during_repair(run: Run) -> None:
 @step(when=lambda run: run.model.tables["checking"].is_consensus and len(run.cluster.regions) > 2, under_load=False)
 def back_up_returning_primary(run: Run) -> None:
     """A failover discards a write. The old primary is backed up as soon as it has an entry of the new one."""
-    shard = run.random.randrange(run.cluster.shards)
+    shard = run.random.choice(list(run.cluster.shards))
     writers = run.cluster.select(ANCHOR, shard)[0].tables()["checking"]["policy"]["writers"]
     region = re.search(r"\(([^,)]+)", writers)[1]
     home = [break_node(run, [node], "isolated") for node in run.cluster.select(region, shard)]
     others = [node for node in run.cluster.select(shard=shard) if node not in home]
-    discarded, kept = (f"checking:{TAGS[shard]}:{next(run.numbers)}" for _ in range(2))
+    discarded, kept = (f"checking:{run.cluster.tag_in(shard)}:{next(run.numbers)}" for _ in range(2))
     cut_links(run, home, others)
     assert isinstance(run.send(home[0], [("SET", discarded, 1)])[0], redis.ResponseError), "a minority has committed a write"
     run.execute(others[0], ("SET", kept, 1))
@@ -67,5 +67,5 @@ def back_up_others(run: Run, backups: Backups, is_staggered: bool = False) -> No
 def back_up_region(run: Run, region: str) -> Backups:
     directory, kind = run.cluster.storage(region, "backups"), run.random.choice([(), ("--incremental",)])
     run.random.choice(run.cluster.select(region)).cli("backup", "--region", region, "--to", directory, *kind)
-    chains = [directory / f"shard-{shard}" for shard in range(run.cluster.shards)] if run.cluster.shards > 1 else [directory]
-    return {(region, shard): max(chain.glob("[0-9][0-9][0-9][0-9]")) for shard, chain in enumerate(chains)}
+    chains = [directory / f"shard-{shard}" for shard in run.cluster.shards] if len(run.cluster.shards) > 1 else [directory]
+    return {(region, shard): max(chain.glob("[0-9][0-9][0-9][0-9]")) for shard, chain in zip(run.cluster.shards, chains, strict=True)}

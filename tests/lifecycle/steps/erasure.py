@@ -67,7 +67,7 @@ def backup_options(run: Run) -> list[str | Path]:
     return [word for place in places for word in ("--backups", place)]
 
 
-@step(when=lambda run: run.cluster.shards == 1 and not run.model.tables["orders"].is_dropped)
+@step(when=lambda run: len(run.cluster.shards) == 1 and not run.model.tables["orders"].is_dropped)
 def publish_report(run: Run) -> None:
     """Each customer becomes a group, whose name is stored in the catalogue."""
     options = ("--table", "orders", "--group-by", "customer", "--min-group", ORDERS_PER_CUSTOMER)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from context import Run
 from harness.clocks import shift_clock
-from model import TAGS, Record
+from model import Record
 from server import Server
 
 from .registry import step
@@ -51,12 +51,12 @@ def kill(run: Run) -> None:
     expect_loss_alarm(run, node)
 
 
-@step(when=lambda run: len(run.cluster.nodes) > run.cluster.shards, before_upgrade=True)
+@step(when=lambda run: len(run.cluster.nodes) > len(run.cluster.shards), before_upgrade=True)
 def isolate(run: Run) -> None:
     """The isolated node still accepts a write, which all nodes must have after the partition."""
     node = break_node(run, [node for node in run.cluster.nodes if peers(run, node)], "isolated")
     cut_links(run, [node], peers(run, node))
-    key = f"isolated:{TAGS[node.shard]}:{next(run.numbers)}"
+    key = f"isolated:{run.cluster.tag_in(node.shard)}:{next(run.numbers)}"
     run.execute(node, ("SET", key, node.name))
     run.faults.callback(run.model.records.__setitem__, key, Record(("GET", key), node.name))
     expect_loss_alarm(run, node)
@@ -78,7 +78,7 @@ def cut_link(run: Run) -> None:
     """The two regions still reach each other through a third."""
     run.cluster.cut = one, other = run.random.choice(relayed_pairs(run))
     run.faults.callback(setattr, run.cluster, "cut", None)
-    for shard in range(run.cluster.shards):
+    for shard in run.cluster.shards:
         cut_links(run, run.cluster.select(one, shard), run.cluster.select(other, shard))
 
 

@@ -1,4 +1,4 @@
-"""Adding and removing nodes and regions, and splitting a shard."""
+"""Adding and removing nodes and regions."""
 
 import shutil
 
@@ -8,7 +8,6 @@ from data import bank
 from model import ANCHOR, REGIONS
 from server import Server
 
-from .erasure import has_remains, purge
 from .registry import NODES_MAX, step
 
 
@@ -24,17 +23,17 @@ def removable_regions(run: Run) -> list[str]:
 
 @step(when=lambda run: len(run.cluster.nodes) < NODES_MAX)
 def add_node(run: Run) -> None:
-    run.cluster.join(run.random.choice(run.cluster.regions), run.random.randrange(run.cluster.shards)).start()
+    run.cluster.join(run.random.choice(run.cluster.regions), run.random.choice(list(run.cluster.shards))).start()
 
 
 def can_add_region(run: Run) -> bool:
-    return len(run.cluster.regions) < len(REGIONS) and len(run.cluster.nodes) + run.cluster.shards <= NODES_MAX
+    return len(run.cluster.regions) < len(REGIONS) and len(run.cluster.nodes) + len(run.cluster.shards) <= NODES_MAX
 
 
 @step(when=can_add_region)
 def add_region(run: Run) -> None:
     region = run.random.choice([region for region in REGIONS if region not in run.cluster.regions])
-    for shard in range(run.cluster.shards):
+    for shard in run.cluster.shards:
         run.cluster.join(region, shard).start()
     bank.add_region(run, region)
 
@@ -80,27 +79,3 @@ def replace_disk(run: Run) -> None:
     other.cli("region", "renew-node", node.id)
     node.start()
     run.model.retirements += 1
-
-
-def can_split(run: Run) -> bool:
-    nodes = sum(max(len(run.cluster.select(region)), 2) for region in run.cluster.regions)
-    return run.cluster.shards == 1 and not run.cluster.remote and nodes <= NODES_MAX
-
-
-@step(when=can_split, weight=3)
-def split(run: Run) -> None:
-    """The manual requires two nodes in each region, no unfinished erasure and no report."""
-    if has_remains(run):
-        purge(run)
-    for report in run.cluster.anchor().get("/v1/reports")["reports"]:
-        run.cluster.anchor().cli("report", "drop", report["name"])
-    for region in run.cluster.regions:
-        if len(run.cluster.select(region)) < 2:
-            run.cluster.join(region).start()
-    moving = [run.random.choice(run.cluster.select(region)) for region in run.cluster.regions]
-    node = run.random.choice([node for node in run.cluster.nodes if node not in moving])
-    node.cli("shard", "enable")
-    node.cli("shard", "split", "--nodes", ",".join(str(it.id) for it in moving))
-    for it in moving:
-        it.shard = 1
-    run.cluster.shards = 2

@@ -11,7 +11,7 @@ from .faults import set_clock
 from .registry import step
 
 
-@step(when=lambda run: run.cluster.shards == 1 and not run.cluster.remote, under_load=False)
+@step(when=lambda run: len(run.cluster.shards) == 1 and not run.cluster.remote, under_load=False)
 def add_remote_region(run: Run) -> None:
     run.cluster.join_remote().start()
     synchronize(run)

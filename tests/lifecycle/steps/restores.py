@@ -1,12 +1,13 @@
 """Losing all nodes, or one shard's nodes, and restoring them as docs/operate/disaster-recovery.md describes."""
 
 import copy
+import json
 import shutil
 from pathlib import Path
 
 import invariants
 from context import Run
-from data import users
+from data import transfers, users
 from model import ANCHOR, REGIONS, RestorePoint, Table
 from restoring import utc
 from server import Server
@@ -29,7 +30,7 @@ def times(run: Run) -> list[RestorePoint]:
 
 def points_of_present_shards(run: Run) -> list[RestorePoint]:
     layout = (run.cluster.regions, run.cluster.shards)
-    return [point for point in run.model.restore_points if (point.regions, point.shards) == layout and point.shards > 1]
+    return [point for point in run.model.restore_points if (point.regions, point.shards) == layout and len(point.shards) > 1]
 
 
 @step(when=times, weight=2, under_load=False)
@@ -48,7 +49,7 @@ def restore_backup(run: Run) -> None:
             users.set_user(run, user, is_enabled)
 
 
-@step(when=lambda run: len(run.cluster.regions) > 1 and run.cluster.shards == 1, weight=2, under_load=False)
+@step(when=lambda run: len(run.cluster.regions) > 1 and len(run.cluster.shards) == 1, weight=2, under_load=False)
 def restore_across_table_changes(run: Run) -> None:
     """Only the anchor region's backup is from after the changes. It gives the tables, whichever region starts first."""
     earlier_tables, earlier_backups = copy.deepcopy(run.model.tables), {}
@@ -77,17 +78,60 @@ def restore_across_table_changes(run: Run) -> None:
 @step(when=points_of_present_shards, weight=4, under_load=False)
 def restore_shard(run: Run) -> None:
     """The other shard keeps running, so all tables and users stay as they are."""
-    point, shard = run.random.choice(points_of_present_shards(run)), run.random.randrange(run.cluster.shards)
-    survivor, restorable = run.cluster.signer(run.cluster.select(shard=1 - shard)), restorable_regions(run, point)
+    point, shard = run.random.choice(points_of_present_shards(run)), run.random.choice(list(run.cluster.shards))
+    survivor, restorable = run.cluster.signer([it for it in run.cluster.nodes if it.shard != shard]), restorable_regions(run, point)
     restorable = [region for region in restorable if not has_gained(region, point.tables, run.model.tables)]
     run.cluster.destroy(run.cluster.select(shard=shard))
     run.model.rewind(point, lambda key: run.cluster.shard_of(key) == shard)
+    transfers.forget_spread_ledger(run)
     with background_load(run):
         rebuild_shard(run, point, shard, survivor, run.cluster.storage(""), restorable)
         wait_until_writable(run)
 
 
-def restore_cluster(run: Run, point: RestorePoint, latest_tables: dict[str, Table]) -> None:
+def times_with_shards(run: Run) -> list[RestorePoint]:
+    return [point for point in times(run) if len(point.shards) > 1 and restorable_regions(run, point) == point.regions]
+
+
+@step(when=times_with_shards, weight=4, under_load=False)
+def restore_onto_spares(run: Run) -> None:
+    restore_cluster(run, run.random.choice(times_with_shards(run)), run.model.tables, onto_spares=True)
+
+
+@step(when=lambda run: len(run.cluster.shards) > 1 and times(run), weight=3, under_load=False)
+def restore_shard_onto_spares(run: Run) -> None:
+    """The archives have all records, so none goes back in time."""
+    shard, signer = run.random.choice(list(run.cluster.shards)[1:]), run.cluster.signer(run.cluster.select(shard=0))
+    run.cluster.destroy(run.cluster.select(shard=shard))
+    run.model.rewind(times(run)[-1], lambda key: False)
+    with background_load(run):
+        for node in run.cluster.select(shard=0):
+            run.cluster.join_spare(node.region, signer)
+        signer.cli("shard", "restore", shard, "--nodes-are-gone")
+        run.cluster.read_layout(signer)
+        wait_until_writable(run)
+
+
+def rebuild_from_spares(run: Run, point: RestorePoint, storage: Path) -> None:
+    """Each spare reads the archive of its own configuration."""
+    for region in point.regions:
+        shutil.copytree(storage / region / "archive", run.cluster.storage(region, "archive"))
+    first = run.cluster.found(run.random.choice(point.regions))
+    plan = json.loads(first.local_cli("restore", "--to-time", utc(point.time_ms), "--json"))
+    first.start()
+    for region in plan["spares"]:
+        run.cluster.join_spare(region, first)
+
+    def unfinished() -> object:
+        operation = first.get("/v1/shards/growth")["operation"]
+        return operation["state"] != "done" and operation
+
+    run.until("the restore ends", unfinished)
+    run.cluster.read_layout(first)
+    assert run.cluster.shards == point.shards, f"the restored shards are {run.cluster.shards}"
+
+
+def restore_cluster(run: Run, point: RestorePoint, latest_tables: dict[str, Table], onto_spares: bool = False) -> None:
     """The application keeps sending requests while the nodes start."""
     old_storage, restorable = run.cluster.storage(""), restorable_regions(run, point)
     run.cluster.destroy(run.cluster.with_remote)
@@ -95,8 +139,11 @@ def restore_cluster(run: Run, point: RestorePoint, latest_tables: dict[str, Tabl
     run.model.rewind(point, lambda key: True)
     run.model.rewind_tables(point, latest_tables)
     with background_load(run):
-        for shard in range(point.shards):
-            rebuild_shard(run, point, shard, run.cluster.nodes[0] if shard else None, old_storage, restorable)
+        if onto_spares:
+            rebuild_from_spares(run, point, old_storage)
+        else:
+            for shard in point.shards:
+                rebuild_shard(run, point, shard, run.cluster.nodes[0] if shard else None, old_storage, restorable)
         # A later placement can name a region that did not exist yet.
         for region in (region for region in REGIONS if region not in point.regions):
             if any(region in (table.placement or ()) for table in run.model.tables.values()):

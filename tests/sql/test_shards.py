@@ -1,6 +1,7 @@
 """Each database is in one shard, and every node serves it."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from itertools import count
 
 import psycopg
@@ -93,6 +94,35 @@ def test_admin_commands_find_the_shard_of_a_database_and_only_that_has_its_feed(
             assert home in shards.json("table", "show", table, node=other)["policy"]["writers"]
         assert '"key":{"id":1}' in shards.cli("changes", table, "--snapshot", node=own)
         assert f"a node of shard {number}" in shards.run("changes", table, node=other).stderr
+
+
+def test_a_database_moves_with_its_slot_there_and_back(shards):
+    slot, database = key_slot(b"sql@moving"), at(shards, EU, "moving")
+    with create_shop(at(shards, US, "postgres"), "moving") as client:
+        client.execute(f'ALTER DATABASE moving SET PRIMARY REGION "{US}"')
+        client.execute("ALTER DATABASE moving SET lock_timeout = '9s'")
+        client.execute(f'ALTER TABLE t SET LOCALITY REGIONAL BY TABLE IN "{EU}"')
+        client.execute("CREATE TABLE log (id serial PRIMARY KEY, n int UNIQUE)")
+        client.execute("INSERT INTO log (n) SELECT -generate_series(1, 5000)")
+    acknowledged = []
+    for target in (1 - slot // 8192, slot // 8192):
+        idle = database.connect()
+        with ThreadPoolExecutor() as pool:
+            move = pool.submit(shards.cli, "shard", "move", "--slots", f"{slot}-{slot}", "--to", str(target))
+            while not move.done():
+                with suppress(psycopg.OperationalError), database.connect() as client:
+                    with client.transaction():
+                        client.execute("INSERT INTO log (n) VALUES (%s)", [number := value(client, INCREMENT)])
+                    acknowledged.append(number)
+            move.result()
+        wait_closed(idle)
+        with database.connect() as client:
+            logged = value(client, "SELECT array_agg(n ORDER BY n) FROM log WHERE n > 0")
+            assert logged == list(range(1, value(client, "SELECT n FROM t") + 1))
+            assert acknowledged == sorted(set(acknowledged) & set(logged))
+            assert value(client, "SELECT count(id) FROM log") == 5000 + len(logged)
+            assert (value(client, "SHOW lock_timeout"), value(client, LIST).count("moving")) == ("9s", 1)
+    at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE moving WITH (FORCE)")
 
 
 def test_a_failed_shard_takes_only_its_own_databases(shards):

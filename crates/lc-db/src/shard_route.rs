@@ -61,13 +61,15 @@ pub enum Watch {
     Continue(u64),
 }
 
-/// `MGET`, `DEL`, `UNLINK`, `EXISTS` or `TOUCH` with keys in several shards.
+/// `MGET`, `JSON.MGET`, `DEL`, `UNLINK`, `EXISTS` or `TOUCH` with keys in several shards.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Divided {
     /// The words before the keys.
     pub head: Words,
     /// Each key with its slot.
     pub keys: Vec<(u16, Bytes)>,
+    /// The words after the keys.
+    pub tail: Words,
     /// Whether the command deletes.
     pub writes: bool,
 }
@@ -87,18 +89,22 @@ pub enum Combine {
     Same,
 }
 
-/// A `SCAN` over all shards. Its cursor has a slot in the bits above the 32 of a shard's own cursor.
+/// A `SCAN` over all shards. Its cursor has 32 bits of a shard's own cursor, 14 of a slot, and 7 of that shard's
+/// [epoch](lc_policy::SlotMoves::epoch). JavaScript cannot count further.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Scan {
     /// The page comes from the owner of this slot.
     pub slot: u16,
     /// The command for that shard.
     pub words: Words,
+    cursor_at: usize,
+    epoch: u64,
+    database: u8,
 }
 
 /// Whether a plain client's keys may be in several shards.
 pub(crate) fn is_divisible(command: &Command) -> bool {
-    matches!(command.name, "mget" | "del" | "unlink" | "exists" | "touch")
+    matches!(command.name, "mget" | "json.mget" | "del" | "unlink" | "exists" | "touch")
 }
 
 /// How the replies are combined if a plain client's command goes to every shard.
@@ -131,7 +137,7 @@ impl ShardRoute {
         let (command, head) = (find(name).ok_or(Error::Syntax)?, words.len() - args.len());
         let writes = command.run.writes();
         if command.name == "scan" {
-            return Scan::of(owned(words), head).map(ShardRoute::Scan);
+            return Scan::of(owned(words), head, database).map(ShardRoute::Scan);
         }
         if let Some(combine) = combine_of(command, args) {
             return Ok(ShardRoute::Every { words: owned(words), combine });
@@ -140,8 +146,9 @@ impl ShardRoute {
             let stored = |key: &[u8]| {
                 slot_of(&[databases::prefix(database), &*lc_policy::stored_key(key)].concat()).unwrap_or(slot)
             };
-            let keys = args.iter().map(|key| (stored(key), Bytes::copy_from_slice(key))).collect();
-            return Ok(ShardRoute::Divided(Divided { head: owned(&words[..head]), keys, writes }));
+            let (keys, tail) = args.split_at(command.key_positions(args.len()).count());
+            let keys = keys.iter().map(|key| (stored(key), Bytes::copy_from_slice(key))).collect();
+            return Ok(ShardRoute::Divided(Divided { head: owned(&words[..head]), keys, tail: owned(tail), writes }));
         }
         let blocks = crate::commands::may_block(command, args);
         Ok(ShardRoute::Owner(ToOwner { slot, commands: vec![owned(words)], watch: Watch::Unrelated, writes, blocks }))
@@ -151,7 +158,7 @@ impl ShardRoute {
 impl Divided {
     /// The command for the keys at these positions.
     pub fn part(&self, positions: &[usize]) -> Words {
-        self.head.iter().cloned().chain(positions.iter().map(|at| self.keys[*at].1.clone())).collect()
+        self.head.iter().chain(positions.iter().map(|at| &self.keys[*at].1)).chain(&self.tail).cloned().collect()
     }
 
     /// The client's reply, from each part's positions and reply.
@@ -194,23 +201,37 @@ impl Combine {
 }
 
 impl Scan {
-    fn of(mut words: Words, cursor_at: usize) -> Result<Scan, Error> {
+    fn of(mut words: Words, cursor_at: usize, database: u8) -> Result<Scan, Error> {
         let cursor = std::str::from_utf8(&words[cursor_at]).ok().and_then(|text| text.parse::<u64>().ok());
-        let cursor = cursor.filter(|it| it >> 32 < u64::from(Slot::COUNT)).ok_or(Error::caller("invalid cursor"))?;
+        let cursor = cursor.filter(|it| it >> 53 == 0).ok_or(Error::caller("invalid cursor"))?;
         words[cursor_at] = (cursor as u32).to_string().into();
-        Ok(Scan { slot: (cursor >> 32) as u16, words })
+        Ok(Scan { slot: (cursor >> 32) as u16 % Slot::COUNT, words, cursor_at, epoch: cursor >> 46, database })
     }
 
-    /// The client's page, from that of the shard with these slots. After a shard's last page the scan continues at the
-    /// next slot, so a split during a scan may repeat keys but skips none.
+    /// The scan at a shard with this epoch. It begins its range again if a move may have extended that range.
+    pub fn in_epoch(&self, epoch: u64) -> Scan {
+        let mut scan = Scan { epoch: epoch % 128, ..self.clone() };
+        if scan.epoch != self.epoch {
+            scan.words[self.cursor_at] = "0".into();
+        }
+        scan
+    }
+
+    /// The client's page, from that of the shard with this range. After a range's last page the scan continues at the
+    /// next slot, so a split or move during a scan may repeat keys but skips none.
     pub fn page(&self, reply: Reply, slots: SlotRange) -> Reply {
         let Reply::Array(mut page) = reply else { return reply };
         if let Some(Reply::Bulk(cursor)) = page.first_mut() {
             let next = match std::str::from_utf8(cursor).ok().and_then(|text| text.parse::<u64>().ok()) {
                 Some(0) | None => u64::from((slots.last() + 1) % Slot::COUNT) << 32,
-                Some(within) => u64::from(self.slot) << 32 | within,
+                Some(within) => self.epoch << 46 | u64::from(self.slot) << 32 | within,
             };
             *cursor = next.to_string().into();
+        }
+        if let Some(Reply::Array(keys)) = page.get_mut(1) {
+            let prefix = crate::database_prefix(self.database).unwrap_or_default();
+            let is_due = |key: &[u8]| (self.slot..=slots.last()).contains(&Slot::of(&[prefix, key].concat()).number());
+            keys.retain(|key| !matches!(key, Reply::Bulk(key) if !is_due(key)));
         }
         Reply::Array(page)
     }

@@ -151,7 +151,7 @@ pub(crate) fn belongs_in(tables: &Tables, region: &str, key: &[u8]) -> bool {
 
 /// False for the keys that a split has given away.
 pub(crate) fn is_of_shard(tables: &Tables, key: &[u8]) -> bool {
-    tables.splits().last_version == 0 || tables.shard().is_none_or(|shard| shard.owns(key))
+    tables.half().is_none_or(|shard| shard.owns(key))
 }
 
 /// The first element. Elements stand before heads, and no other rows count.

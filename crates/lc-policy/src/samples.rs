@@ -14,7 +14,7 @@ impl Tables {
             let home = if let Writers::Home(home) = &table.policy.writers { home.of_key(key) } else { None };
             let (is_own, has_braces) = (self.shard().is_none_or(|shard| shard.owns(key)), key.starts_with(b"{"));
             // These determine the class of a client's key while no table is changing. Finding a primary is much slower.
-            let traits = Some((Arc::as_ptr(table), home, is_own, has_braces));
+            let traits = Some((Arc::as_ptr(table), home, is_own, has_braces, self.slot_moves().is_frozen(key)));
             let traits = traits.filter(|_| self.preparing().is_none() && class.is_client_data());
             if std::mem::replace(&mut last, traits) == traits && traits.is_some() {
                 return false;

@@ -10,7 +10,7 @@ use lc_crdt::Merge;
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
-use crate::{Ack, Home, Homes, KeyClass, Placement, Policy, Read, Remotes, Shard, Splits, Writers};
+use crate::{Ack, Home, Homes, KeyClass, Placement, Policy, Read, Remotes, Shard, SlotMoves, Splits, Writers};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -105,6 +105,7 @@ pub struct Tables {
     homes: Homes,
     shard: Option<Shard>,
     splits: Splits,
+    slot_moves: SlotMoves,
     remotes: Remotes,
 }
 
@@ -199,6 +200,7 @@ impl Tables {
             homes,
             shard: None,
             splits: Splits::default(),
+            slot_moves: SlotMoves::default(),
             remotes: Remotes::new(),
         }
     }
@@ -240,6 +242,23 @@ impl Tables {
         &self.splits
     }
 
+    /// The same tables, in a shard with these moves of slots.
+    pub fn with_slot_moves(self, slot_moves: SlotMoves) -> Tables {
+        Tables { plain: self.plain && slot_moves.frozen().is_none(), slot_moves, ..self }
+    }
+
+    /// The shard's running move of slots, and its earlier ones.
+    #[inline]
+    pub fn slot_moves(&self) -> &SlotMoves {
+        &self.slot_moves
+    }
+
+    /// The shard, if it was split and no move has followed. Its nodes then drop all other slots' rows by themselves.
+    pub fn half(&self) -> Option<&Shard> {
+        let split = self.splits.last_version;
+        self.shard().filter(|_| split > 0 && !self.slot_moves.splits.contains_key(&split))
+    }
+
     /// Whether a command's view of the rows depends on these tables: by a dial, or by the shard's slots.
     pub fn affect_views(&self) -> bool {
         !self.plain || self.shard.is_some()
@@ -257,6 +276,7 @@ impl Tables {
     pub fn primary(&self, key: &[u8]) -> Result<Primary<'_>, NoHome> {
         let (table, key) = (self.of_key(key), without_mark(key));
         if self.splits.pause.is_some()
+            || self.slot_moves.is_frozen(key)
             || !KeyClass::test(key, KeyClass::is_global) && self.is_changing(key, &table.name)
         {
             return Ok(Primary::Changing);
@@ -307,7 +327,7 @@ impl Tables {
     pub fn has_primaries(&self) -> bool {
         let homed = |table: &&Arc<Table>| table.policy.writers != Writers::Any;
         let changing = self.preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
-        let changing = changing || self.splits.pause.is_some();
+        let changing = changing || self.splits.pause.is_some() || self.slot_moves.frozen().is_some();
         !self.plain && (changing || self.declared.values().chain([&self.default]).any(|table| homed(&table)))
     }
 

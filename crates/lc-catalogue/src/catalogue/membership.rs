@@ -18,6 +18,7 @@ impl Catalogue {
     pub fn reinitialized(mut self) -> Catalogue {
         if self.cluster.is_some() {
             self.version += VERSIONS_SKIPPED;
+            self.doubt_move();
             self.preparation = None;
             // The group's first snapshot is kept for good, so no erasure could remove these from it.
             self.reports.values_mut().for_each(|report| report.results.clear());

@@ -59,6 +59,8 @@ impl Catalogue {
             // The lists of erased keys are among the records.
             erasures: _,
             // Unfinished operations and bookkeeping end with the cluster.
+            slot_moves: _,
+            growth: _,
             invitations: _,
             preparation: _,
             arrivals: _,
@@ -92,6 +94,8 @@ impl Catalogue {
             nodes: _,
             sharding: _,
             // No backup has these.
+            slot_moves: _,
+            growth: _,
             erasures: _,
             invitations: _,
             preparation: _,
@@ -120,6 +124,8 @@ impl Catalogue {
             // These are refused with several shards.
             reports: _,
             // Each shard is a cluster with its own nodes, primaries and operations.
+            slot_moves: _,
+            growth: _,
             version: _,
             level: _,
             regions: _,

@@ -45,8 +45,10 @@ pub(super) struct Flush {
 impl Session {
     /// Whether the current flush command takes several writes.
     pub(super) fn flushes_in_steps(&self, engine: &dyn Engine) -> bool {
-        let has_homes = |tables: &Tables| tables.has_primaries() && tables.level() >= Level::CONSENSUS;
-        let begins = || self.queue.is_none() && !self.caller.routing.may_have_run() && has_homes(&engine.tables());
+        // One op for all keys would delete the second copy of moving slots too.
+        let needs_steps =
+            |it: &Tables| it.has_primaries() && it.level() >= Level::CONSENSUS || it.slot_moves().running.is_some();
+        let begins = || self.queue.is_none() && !self.caller.routing.may_have_run() && needs_steps(&engine.tables());
         self.flush.is_some() || begins()
     }
 

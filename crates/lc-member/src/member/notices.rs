@@ -106,6 +106,9 @@ impl Member {
         }
         let created = self.records.created.iter_mut().flat_map(std::mem::take).collect();
         let announced = notifier.overdue.take_announced(entry);
+        if entry.is_slot_move() {
+            return;
+        }
         let after = After { records: &self.records, ended, all_ended: notifier.removes_ended, announced, created };
         let messages = notifier.notices.of_entry(entry, notifier.events.take(), &after);
         self.notify_after(self.dependency_on_entry(entry), messages);

@@ -4,6 +4,7 @@ use super::Member;
 use super::eviction::Eviction;
 use super::expiry::Expiring;
 use super::quotas::Quotas;
+use super::slot_moves::Mover;
 use super::storage::retention::Retention;
 use super::storage::scrub::Scrub;
 
@@ -14,14 +15,15 @@ pub(crate) struct Passes {
     pub(super) quotas: Quotas,
     pub(super) eviction: Eviction,
     pub(super) scrub: Scrub,
+    pub(super) mover: Mover,
 }
 
 impl Passes {
     /// Whether a pass needs the next tick soon. A new pass does not compile until it is listed here.
     pub(super) fn has_work(&self) -> bool {
         // Retention completes its check in one step.
-        let Passes { retention: _, expiry, quotas, eviction, scrub } = self;
-        expiry.has_work() || quotas.has_work() || eviction.has_work() || scrub.has_work()
+        let Passes { retention: _, expiry, quotas, eviction, mover, scrub } = self;
+        expiry.has_work() || quotas.has_work() || eviction.has_work() || mover.has_work() || scrub.has_work()
     }
 }
 

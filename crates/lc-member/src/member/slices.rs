@@ -90,7 +90,10 @@ impl Member {
 
     /// Whether any key is locked, or may become locked.
     pub fn has_locked_keys(&self) -> bool {
-        self.slices.running > 0 || !self.records.locked.is_empty() || self.is_at_cut()
+        self.slices.running > 0
+            || !self.records.locked.is_empty()
+            || self.is_at_cut()
+            || self.tables.slot_moves().frozen().is_some()
     }
 
     /// Whether [`Member::tick_slices`] has work.

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Entry, Op, RowError};
-use lc_policy::{Read, Tables};
+use lc_policy::{Read, SlotMoves, SlotSet, Tables, slot_of};
 
 use super::Member;
 use super::storage::records::Records;
@@ -14,6 +14,9 @@ use super::storage::records::Records;
 pub(super) struct ForeignRows {
     /// The version of the last split whose foreign rows are all removed.
     removed_for: u64,
+    /// The same for the rows of the running flush, and for those in the store.
+    flushing_for: u64,
+    flushed_for: u64,
     pub(super) shard: super::cloning::StoredShard,
 }
 
@@ -21,7 +24,21 @@ impl ForeignRows {
     pub(super) fn open(records: &Records) -> Result<ForeignRows, lc_store::Error> {
         let stored = records.table.get(SPLIT_ROW)?.and_then(|bytes| bytes.as_ref().try_into().ok());
         let shard = super::cloning::StoredShard::open(records)?;
-        Ok(ForeignRows { removed_for: stored.map_or(0, u64::from_le_bytes), shard })
+        let removed_for = stored.map_or(0, u64::from_le_bytes);
+        Ok(ForeignRows { removed_for, flushing_for: removed_for, flushed_for: removed_for, shard })
+    }
+
+    /// Whether a crash would bring removed rows back. Their removal is in no journal.
+    pub(super) fn wants_flush(&self) -> bool {
+        self.flushed_for < self.removed_for
+    }
+
+    pub(super) fn flush_begins(&mut self) {
+        self.flushing_for = self.removed_for;
+    }
+
+    pub(super) fn flush_succeeded(&mut self) {
+        self.flushed_for = self.flushing_for;
     }
 }
 
@@ -88,8 +105,10 @@ impl Member {
         if self.is_paused() { Err(paused()) } else { Ok(()) }
     }
 
-    /// Makes quorum reads wait, because the regions that they count may belong to another shard by now.
+    /// Makes quorum reads wait, because the regions that they count may belong to another shard by now. All reads of
+    /// slots that may have moved wait too.
     pub(super) fn check_quorum_read(&self, keys: &[&[u8]], is_merged: bool) -> Result<(), lc_db::Error> {
+        super::slot_moves::check_keys(self, SlotMoves::uncertain, keys.iter().copied())?;
         let has_quorum = |key: &&[u8]| matches!(self.tables.of_key(key).policy.read, Read::Quorum(_));
         let waits = self.is_at_cut() && (is_merged || keys.iter().any(has_quorum));
         if waits { Err(RowError::Locked.into()) } else { Ok(()) }
@@ -103,11 +122,7 @@ impl Member {
             self.records.shares.walk_all();
         }
         if (old.last_version, old.pause.is_some()) != (new.last_version, new.pause.is_some()) {
-            // Blocked commands run again: a primary returns forwarded ones to their senders, and those of the other
-            // half's keys are redirected.
-            self.exchange.waiters.call_all();
-            self.call_waiters();
-            self.note_unlock();
+            rerun_waiting_commands(self);
         }
     }
 
@@ -131,10 +146,18 @@ impl Member {
     /// An entry without its ops on other shards' keys; `None` if it has none. A node that joins after a split may get
     /// entries from before it.
     pub(super) fn without_foreign_ops(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
-        let shard = self.tables.shard().filter(|_| self.tables.splits().last_version > 0)?;
+        if self.tables.splits().last_version == 0 {
+            return None;
+        }
+        // Once slots have moved, the present ones no longer tell what a split has given away.
+        let closed = self.tables.slot_moves().splits.values();
+        let closed = closed.filter(|(entries, _)| entries.get(&entry.dot.replica.0) >= Some(&entry.dot.seq));
+        let kept = closed.map(|(_, slots)| slots).chain(self.tables.half().map(|half| &half.slots));
+        let owns =
+            |key: &[u8]| kept.clone().all(|slots: &SlotSet| slot_of(key).is_none_or(|slot| slots.contains(slot)));
         let is_own = |op: &Op| match op {
-            Op::Clear { resets } => resets.iter().all(|reset| shard.owns(&reset.at.key)),
-            op => op.key().is_none_or(|key| shard.owns(key)),
+            Op::Clear { resets } => resets.iter().all(|reset| owns(&reset.at.key)),
+            op => op.key().is_none_or(|key| owns(key)),
         };
         if entry.ops.iter().all(is_own) {
             return None;
@@ -142,12 +165,20 @@ impl Member {
         let mut entry = entry.clone();
         for op in &mut entry.ops {
             if let Op::Clear { resets } = op {
-                resets.retain(|reset| shard.owns(&reset.at.key));
+                resets.retain(|reset| owns(&reset.at.key));
             }
         }
         entry.ops.retain(is_own);
         Some(crate::placement::encoded(entry))
     }
+}
+
+/// Runs blocked commands again at either end of a pause: a primary returns forwarded ones to their senders, and those
+/// of another shard's keys are redirected.
+pub(super) fn rerun_waiting_commands(member: &mut Member) {
+    member.exchange.waiters.call_all();
+    member.call_waiters();
+    member.note_unlock();
 }
 
 /// The error of a write that has waited for the end of the pause in vain.

@@ -44,7 +44,11 @@ impl Histories {
 
     pub(crate) fn set_tables(&mut self, region: &str, tables: &Tables) {
         let mut before = std::mem::take(&mut self.partitions);
-        for table in tables.iter().filter(|table| sql_database(&table.name).is_some() && table.is_held_in(region)) {
+        // The second copy of a moving database has no readers.
+        let is_own = |name: &str| tables.shard().is_none_or(|shard| shard.owns(&SqlKey::Database.in_table(name)));
+        for table in
+            tables.iter().filter(|it| sql_database(&it.name).is_some() && it.is_held_in(region) && is_own(&it.name))
+        {
             let name = table.name.as_bytes();
             let mut history = before.remove(name).unwrap_or_else(|| History::new(&table.name, self.last_number));
             history.set_tables(tables);

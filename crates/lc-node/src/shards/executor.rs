@@ -43,14 +43,18 @@ impl Executor {
     /// Executes a frame of calls, and sends a response to each. An error ends the link.
     pub(super) async fn run(&mut self, link: &mut Link, frame: Bytes, is_member: bool) -> io::Result<()> {
         let mut reader = Reader::new(frame);
-        self.open(Opening::decode(&mut reader).map_err(io::Error::other)?);
+        let opening = Opening::decode(&mut reader).map_err(io::Error::other)?;
+        let subscriber = opening.subscriber;
+        self.open(opening);
         self.connection.begins(&mut self.session);
-        // One test for the whole frame: a later command must not overtake one that the sender retries.
-        let is_ready = is_member && matches!(self.connection.node.shards.ownership(), Ownership::Shard(_));
+        let mut is_ready = is_member && matches!(self.connection.node.shards.ownership(), Ownership::Shard(_));
         let mut turn = Turn::default();
         while reader.remaining() > 0 {
             let call = Call::decode(&mut reader).map_err(io::Error::other)?;
+            self.session.track_for(subscriber.filter(|_| call.caller.is_tracked));
             let reply = if is_ready { self.call(link, &call).await? } else { Unreleased::refusal(MOVED) };
+            // The slot may arrive at any moment, and a later command must not overtake one that the sender retries.
+            is_ready &= !matches!(reply.peek(), Reply::Error(Error::Moved(_)));
             self.unsent_bytes += reply.peek().bytes();
             let place = self.session.tally.current();
             self.unsent.push(Unsent { reply, place, wants_receipt: call.caller.wants_receipt });
@@ -88,6 +92,15 @@ impl Executor {
             return Ok(Unreleased::refusal(Reply::Error(error.clone())));
         }
         self.adopt(&call.caller);
+        if let [words] = commands
+            && let Some(number) = Session::watch_request(words)
+        {
+            if self.transaction.replace(number) != Some(number) {
+                self.session.discard(&mut self.connection);
+            }
+            let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+            return Ok(self.connection.run(|connection| self.session.serve_watches(&words, connection)).await);
+        }
         match call.watch {
             Watch::Begin(number) => {
                 self.session.discard(&mut self.connection);

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::VersionVector;
-use lc_db::{Error, Receipt, Reply, Session, ShardRoute, ToOwner};
+use lc_db::{Error, Receipt, Reply, Session, ShardRoute, Tally, ToOwner};
 use lc_member::{MayWait, Wait};
 
 use self::upstream::Upstream;
@@ -73,10 +73,14 @@ impl Connection {
         may_defer: bool,
     ) -> Option<Reply> {
         if let Some(reply) = self.forwarder.as_mut().and_then(|forwarder| forwarder.before(session, words)) {
+            self.client.invalidations.hold(false);
             return Some(if reply.is_later() { Reply::Error(self.request.suspend(Wait::Shard)) } else { reply });
         }
         match session.execute_or_route(parsed, words, self) {
-            Ok(reply) => Some(reply),
+            Ok(reply) => {
+                session.take_seen_across().into_iter().for_each(|seen| self.forwarder().resume(seen));
+                Some(reply)
+            }
             Err(route) => self.send_to_shards(session, *route, may_defer),
         }
     }
@@ -104,20 +108,23 @@ impl Connection {
         let forwarder = self.forwarder();
         let (database, overrides) = (session.database(), session.caller.overrides);
         let wants_receipt = wants_receipt || session.receipts;
-        let caller = Caller { user: session.user().to_owned(), is_trusted, database, overrides, wants_receipt };
+        let (user, is_tracked) = (session.user().to_owned(), session.is_tracked());
+        let caller = Caller { user, is_trusted, database, overrides, wants_receipt, is_tracked };
         if *forwarder.caller != caller {
             forwarder.caller = Arc::new(caller);
         }
         forwarder.resets = Some(session.resets());
         let caller = forwarder.caller.clone();
         match route {
-            ShardRoute::Owner(to) if may_defer && !to.blocks && !session.silent => {
+            ShardRoute::Owner(to) if may_defer && !to.blocks && !session.silent && !forwarder.is_arriving(to.slot) => {
                 forwarder.push_to_owner(caller, to);
                 None
             }
             route => {
-                session.set_blocked_in_shard(matches!(route, ShardRoute::Owner(ToOwner { blocks: true, .. })));
+                let blocks = matches!(route, ShardRoute::Owner(ToOwner { blocks: true, .. }));
+                session.set_blocked_in_shard(blocks);
                 forwarder.exclusive = Some((caller, route));
+                self.client.invalidations.hold(is_tracked && !blocks);
                 Some(Reply::Error(self.request.suspend(Wait::Shard)))
             }
         }
@@ -150,7 +157,7 @@ fn close_if_writes_are_lost(session: &mut Session, reply: Reply) -> Reply {
 impl Forwarder {
     /// Runs before each command. Returns the reply if the command has waited for other shards, or has to wait now.
     fn before(&mut self, session: &mut Session, words: &[&[u8]]) -> Option<Reply> {
-        if let Some(reply) = self.reply.take() {
+        if let Some(reply) = self.reply.take().and_then(|reply| session.accept_reply(reply)) {
             session.set_blocked_in_shard(false);
             return Some(close_if_writes_are_lost(session, reply));
         }
@@ -165,6 +172,11 @@ impl Forwarder {
             self.upstreams.values_mut().for_each(|upstream| upstream.has_session = false);
         }
         None
+    }
+
+    /// Whether a slot is moving to this shard. The next command on it could then run here, before a deferred one.
+    fn is_arriving(&self, slot: u16) -> bool {
+        self.node.tables().slot_moves().running.as_ref().is_some_and(|it| !it.is_source && it.slots.contains(slot))
     }
 
     /// Adds the parts of a session token.
@@ -217,6 +229,7 @@ impl Forwarder {
             self.send_queue().await;
         }
         let Some(mut pending) = self.queue.pop_front() else { return Reply::Nil };
+        let mut asked_at = self.node.now();
         let mut outcome = match std::mem::replace(&mut pending.state, State::New) {
             State::Sent(shard) => match self.upstreams.get_mut(&shard) {
                 Some(upstream) => upstream.response(&self.node, pending.writes).await.map(|it| (shard, it)),
@@ -227,22 +240,31 @@ impl Forwarder {
         };
         let mut retries = 0;
         loop {
+            if outcome.as_ref().is_err_and(|error| !matches!(error, Error::Moved(_))) {
+                self.count_unanswered(&pending);
+            }
             let reply = outcome.map_or_else(Reply::Error, |(shard, response)| {
                 self.seen.entry(shard).or_default().merge(&response.seen);
                 self.receipt = response.receipt;
                 response.reply
             });
             let (Reply::Error(Error::Moved(_)), Target::Slot(slot)) = (&reply, pending.target) else { return reply };
-            // A blocking command may have waited for long before its slot moved.
-            if retries == 0 && self.queue.is_empty() && self.deadline + SEARCH_MAX < self.node.now() {
-                self.deadline = self.node.now() + SEARCH_MAX;
-            }
+            // The command may have blocked, or have waited for the end of a pause, before its slot moved.
+            self.deadline += self.node.now().saturating_sub(asked_at);
             if retries > 0 && !self.wait_for_map().await {
+                self.count_unanswered(&pending);
                 return Reply::Error(self.node.no_owner(slot));
             }
-            retries += 1;
+            (retries, asked_at) = (retries + 1, self.node.now());
             outcome = self.retry(slot, &pending).await;
         }
+    }
+
+    /// A shard counts the commands that it answers. The others have failed on this node.
+    fn count_unanswered(&self, Pending { call, writes, .. }: &Pending) {
+        let mut tally = Tally::of_unanswered(&call.commands, call.caller.database, *writes);
+        let took = (self.node.now() + SEARCH_MAX).saturating_sub(self.deadline);
+        self.node.latencies.note(&mut tally, took, || self.node.tables());
     }
 
     /// Sends the new commands, in one frame for each shard. All of them are routed by the same map, so that two commands
@@ -273,7 +295,7 @@ impl Forwarder {
                 },
             };
             let calls: Vec<&Call> = positions.iter().map(|at| &self.queue[*at].call).collect();
-            upstream.send(self.seen.get(&shard), &calls).await;
+            upstream.send(&self.node, self.seen.get(&shard), &calls).await;
             positions.iter().for_each(|at| self.queue[*at].state = State::Sent(shard));
             self.upstreams.insert(shard, upstream);
         }
@@ -283,7 +305,7 @@ impl Forwarder {
     async fn retry(&mut self, slot: u16, pending: &Pending) -> Result<(u16, super::command_frames::Response), Error> {
         let (shard, _) = self.node.shards.map.read().owner(slot).ok_or(Error::Moved(slot))?;
         let mut upstream = Upstream::open(&self.node, shard).await?;
-        upstream.send(self.seen.get(&shard), &[&pending.call]).await;
+        upstream.send(&self.node, self.seen.get(&shard), &[&pending.call]).await;
         let response = upstream.response(&self.node, pending.writes).await;
         match self.upstreams.get_mut(&shard) {
             Some(own) => {
@@ -315,8 +337,8 @@ impl Drop for Forwarder {
 impl Node {
     /// The error that sends a cluster client to the owner of a slot.
     fn redirection(&self, slot: u16) -> Error {
-        let owners = self.other_slot_owners();
-        let Some(owner) = owners.iter().filter(|it| it.slots.contains(slot)).min_by_key(|it| it.slots.count()) else {
+        let (owners, newest) = (self.other_slot_owners(), self.shards.map.read().owner(slot));
+        let Some(owner) = newest.and_then(|(_, slots)| owners.iter().find(|it| it.slots == slots)) else {
             self.shards.poll_now.notify_one();
             return Error::Raised(format!("TRYAGAIN this node does not know yet where slot {slot} is served"));
         };
@@ -333,6 +355,6 @@ impl Node {
     }
 }
 
-/// Longer than the pause of a split.
+/// Longer than the pause of a split, and than the target of a move takes to learn of the commit.
 const SEARCH_MAX: Duration = Duration::from_secs(5);
 const SEARCH_PAUSE: Duration = Duration::from_millis(25);

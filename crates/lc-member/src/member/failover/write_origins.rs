@@ -20,10 +20,10 @@ impl Member {
         self.failover.write_origins.insert(table.to_owned(), WriteCounts::default()).unwrap_or_default()
     }
 
-    /// Counts an own entry, unless it was forwarded or only removes expired keys.
+    /// Counts an own entry, unless it was forwarded, moves slots or only removes expired keys.
     #[inline]
     pub(crate) fn count_own_write(&mut self, ops: &[Op], is_expiry: bool) {
-        if !self.failover.write_origins.is_empty() && !is_expiry {
+        if !self.failover.write_origins.is_empty() && !is_expiry && !lc_crdt::Entry::is_marked_as_slot_move(ops) {
             // Only a forwarded write stores its reply.
             let origin = Some(self.settings.node).filter(|_| !ops.iter().any(|op| matches!(op, Op::Answered { .. })));
             self.count_write(origin, ops.iter().filter_map(Op::key).map(AsRef::as_ref));

@@ -134,15 +134,19 @@ impl Member {
         if self.holds_lease() { Ok(()) } else { Err(self.no_home(keys)) }
     }
 
-    /// Whether a split, or a change of a table's `writers`, keeps every node from executing a write of these keys.
+    /// Whether a split, a move, or a change of a table's `writers`, keeps every node from executing a write of these keys.
     pub(super) fn is_paused_for(&self, write: &lc_db::ForwardedWrite) -> bool {
         let is_changing = |key: &&[u8]| self.tables.primary(key) == Ok(Primary::Changing);
-        self.is_paused() || self.tables.preparing().is_some() && write.sample_keys(&self.tables).iter().any(is_changing)
+        let may_change = self.tables.preparing().is_some() || self.tables.slot_moves().frozen().is_some();
+        self.is_paused() || may_change && write.sample_keys(&self.tables).iter().any(is_changing)
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
         if let Err(paused) = self.check_not_paused() {
             return paused;
+        }
+        if keys.iter().any(|key| self.tables.slot_moves().is_frozen(key)) {
+            return lc_db::Error::NoHome(crate::slot_moves::MOVING.to_owned());
         }
         if let Some(error) = lc_db::split_home(&self.tables, keys) {
             return error;

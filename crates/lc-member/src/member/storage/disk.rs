@@ -189,6 +189,7 @@ fn removes(op: &Op) -> bool {
     matches!(
         op,
         Op::Remove { .. }
+            | Op::Anchor { .. }
             | Op::RemoveSpan { .. }
             | Op::Delete { .. }
             | Op::Clear { .. }

@@ -19,6 +19,7 @@ use super::scrub_pass::ScrubPass;
 use crate::member::commit::touched::Touched;
 use crate::member::failover::heartbeats::Progress;
 use crate::member::slices::key_set::Keys;
+use crate::member::slot_moves::ChangedKeys;
 use crate::member::versions::Histories;
 use crate::shares::Shares;
 use crate::unsynced::key_hash;
@@ -109,6 +110,8 @@ pub(crate) struct Records {
     /// The versions of SQL databases.
     pub histories: Histories,
     tracking: Option<tracking::Tracking>,
+    /// Set while this node exports moving slots.
+    pub moving: Option<Box<ChangedKeys>>,
     range_counts: RangeCounts,
     pub cache_index: Option<CacheIndex>,
     /// Set at every use of a row, so that a long command keeps the node's lease.
@@ -237,6 +240,7 @@ impl Records {
             watches: Watches::default(),
             histories: Histories::of(region, &tables),
             tracking: None,
+            moving: None,
             cache_index: CacheIndex::of(&tables, region, None),
             range_counts: RangeCounts::default(),
             progress: Progress::default(),
@@ -471,7 +475,18 @@ impl Records {
     fn lose(&mut self, at: &Address, siblings: &[Sibling], rule: Option<&'static str>) {
         // Regions routinely record the progress of a stream's groups concurrently, and no client has written these values.
         // A conflict in a global copy repeats the one in its record.
-        if at.kind == Kind::Group || at.kind.combines_values() || KeyClass::of(&at.key).is_global() {
+        if matches!(at.kind, Kind::Group | Kind::Json) || at.kind.combines_values() || KeyClass::of(&at.key).is_global()
+        {
+            return;
+        }
+        // The source of a move has recorded the conflicts of the records that this shard imports.
+        if self
+            .tables
+            .slot_moves()
+            .running
+            .as_ref()
+            .is_some_and(|it| !it.is_source && !it.is_committed() && it.has(&at.key))
+        {
             return;
         }
         let table = self.tables.of_key(&at.key).clone();
@@ -499,6 +514,13 @@ impl Records {
             })
         });
         self.lost.extend(lost);
+    }
+
+    /// Records the writes that a cell of a JSON document hides. Unreadable rows are left out.
+    fn lose_in_document(&mut self, at: &Address, written: Option<&Sibling>) {
+        for lc_db::json::Loss { at, loser, winner } in lc_db::json::losses(self, at, written).unwrap_or_default() {
+            self.lost.push(Lost { table: self.tables.of_key(&at.key).name.clone(), at, loser, winner, rule: "lww" });
+        }
     }
 
     /// Records as lost all values but the kept one. The replica that collapsed them used a rule that may not have
@@ -570,6 +592,9 @@ impl Records {
         let (old_bytes, new_bytes) = (old.map(Bytes::as_ref), new.map(Bytes::as_ref));
         if matches!(kind, RowKind::Head | RowKind::Element) {
             self.digest.replace(row, old_bytes, new_bytes);
+            if let Some(moving) = &mut self.moving {
+                moving.row_changed(&self.tables, row, old, new);
+            }
             if let Some(index) = &self.cache_index {
                 index.changed(lc_crdt::key_of_row(row).unwrap_or_default());
             }
@@ -678,6 +703,10 @@ impl Rows for Records {
         }
     }
 
+    fn recent(&self, from: &[u8], to: &[u8]) -> Vec<(Vec<u8>, Bytes)> {
+        self.guard_all(from, to).map(|()| self.table.recent(from, to)).unwrap_or_default()
+    }
+
     fn key_usage(&self) -> Option<&dyn lc_crdt::KeyUsage> {
         self.cache_index.as_ref().map(|index| index as &dyn lc_crdt::KeyUsage)
     }
@@ -688,7 +717,9 @@ impl Rows for Records {
 
     fn key_counts(&self) -> Option<[u64; 16]> {
         self.note_touched(|touched, _| touched.is_all = true);
-        self.locked.is_empty().then(|| self.keys_by_database()).flatten()
+        // The counts include the second copy of moving slots.
+        let are_exact = self.locked.is_empty() && self.tables.slot_moves().running.is_none();
+        are_exact.then(|| self.keys_by_database()).flatten()
     }
 
     fn bring(&mut self, row: Bytes, new: Bytes) {
@@ -737,6 +768,7 @@ impl Rows for Records {
             Meeting::Replaced { gone, named: false } => self.lose(at, gone, Some("collapse")),
             Meeting::Replaced { named: true, .. } => {}
             Meeting::Collapsed { gone, kept } => self.collapsed(at, gone, kept),
+            Meeting::Document(written) => self.lose_in_document(at, written),
         }
     }
 }

@@ -48,14 +48,22 @@ impl Forwarder {
         combine: Combine,
     ) -> Result<Reply, Error> {
         let (deadline, writes) = (self.node.now() + SEARCH_MAX, combine == Combine::Same);
+        // The hints have a gap or an overlap for a moment after each move.
+        while self.node.shards.map.read().flaw().is_some() && self.wait_until(deadline, 0).await.is_ok() {}
         if let Some(why) = self.node.missing_shard().filter(|_| writes) {
             return Err(Error::Unavailable(format!("{why}; the command was not executed")));
         }
         let (mut done, mut replies) = (SlotSet::default(), Vec::new());
-        loop {
+        for is_first in std::iter::once(true).chain(std::iter::repeat(false)) {
+            if !writes {
+                // Replies from before and after a move would have its keys twice.
+                (done, replies) = Default::default();
+            }
             let mut round: Vec<(u16, SlotSet)> = Vec::new();
             for (number, shard) in &self.node.shards.map.read().shards {
-                if !done.overlaps(&shard.slots) && !round.iter().any(|(_, slots)| slots.overlaps(&shard.slots)) {
+                // A shard without slots needs the functions and scripts too.
+                let is_due = writes && is_first || !done.includes(&shard.slots);
+                if is_due && !round.iter().any(|(_, slots)| slots.overlaps(&shard.slots)) {
                     round.push((*number, shard.slots.clone()));
                 }
             }
@@ -83,10 +91,14 @@ impl Forwarder {
     pub(super) async fn scan(&mut self, caller: &Arc<Caller>, scan: &Scan) -> Result<Reply, Error> {
         let deadline = self.node.now() + SEARCH_MAX;
         loop {
-            let owner = self.node.shards.map.read().owner(scan.slot);
-            if let Some((shard, slots)) = owner
+            let owner = {
+                let map = self.node.shards.map.read();
+                map.owner(scan.slot).map(|(shard, slots)| (shard, slots, map.shards[&shard].epoch))
+            };
+            if let Some((shard, slots, epoch)) = owner
                 && let Some(range) = slots.range_of(scan.slot)
             {
+                let scan = scan.in_epoch(epoch.map_or(0, u64::from));
                 self.push_part(shard, caller, scan.words.clone(), Some(slots), false);
                 match self.next_reply().await {
                     Reply::Error(Error::Moved(_)) => {}

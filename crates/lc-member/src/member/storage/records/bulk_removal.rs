@@ -138,6 +138,7 @@ impl BulkRows for Records {
         }
         for (id, range) in self.remove_from_table(&ranges).into_iter().zip(&ranges) {
             self.shares.range_removed(&self.tables, id, range);
+            self.moving.iter_mut().for_each(|moving| moving.range_removed(&self.tables, &range.start));
             self.scrub_pass.iter_mut().for_each(|pass| pass.range_removed(id, range));
         }
     }

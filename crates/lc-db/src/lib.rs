@@ -7,6 +7,7 @@
 //! Start: commands.rs (the list), then commands/incr.rs as an example, then txn.rs.
 
 mod access_notes;
+pub mod across;
 pub mod arguments;
 mod bits;
 mod bounds;
@@ -32,6 +33,7 @@ mod geo;
 mod glob;
 mod hyperloglog;
 mod import_records;
+pub mod json;
 mod key_list;
 mod lists;
 mod locks;
@@ -41,6 +43,7 @@ mod monitoring;
 mod notices;
 mod patches;
 mod permissions;
+pub mod portable;
 mod proxying;
 pub mod quotas;
 mod receipt;
@@ -87,7 +90,7 @@ pub use forwarded_commands::ForwardedCommands;
 pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};
 pub use key_list::KeyList;
 pub use lists::{End, pushed_at};
-pub use locks::{Arrival, AttemptId, Lock, LockHolder, LockMode, LockRequest};
+pub use locks::{Arrival, AttemptId, ForeignHolder, Lock, LockHolder, LockMode, LockRequest, outlives_restore};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use monitoring::{Call, Excerpt, Monitoring, SlowEntry};
 pub use notices::{Event, Keys, Notices};

@@ -15,6 +15,7 @@ pub(crate) mod counter;
 pub(crate) mod rate_limit;
 mod shortage;
 mod stored;
+pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 

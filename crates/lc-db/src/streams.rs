@@ -1,7 +1,7 @@
 //! Ids of stream entries, and what is stored of streams and their groups.
 //!
 //! ```text
-//! entry            its id, 16 bytes                        -> number of texts varint, then each as bytes: fields and values in turns
+//! entry            its id, 16 bytes                        -> number of texts varint, then each as bytes: fields and values in turns; then its first writer if it came from another shard
 //! last id          m                                       -> id; only where the entry that had it is removed
 //! removed          r                                       -> how many entries varint, the highest id that XDEL removed as two varints
 //! group            g  length varint, name  0               -> the id after which it began
@@ -22,8 +22,8 @@ use std::fmt;
 
 use bytes::Bytes;
 use lc_core::ReplicaId;
-use lc_core::wire::{Reader, put_bytes, put_varint};
-use lc_crdt::Number;
+use lc_core::wire::{Reader, put_bytes, put_varint, varint_of};
+use lc_crdt::{Number, Sibling};
 
 use crate::Error;
 
@@ -134,6 +134,45 @@ pub fn unpacked(value: Bytes) -> Vec<Bytes> {
     (0..count).map_while(|_| reader.bytes(reader.remaining(), "field").ok()).collect()
 }
 
+/// The replica under which groups record the delivery of an entry: the one that has added it, in whichever shard.
+///
+/// A replica of this shard may have the same id. That does no harm, because its entries follow all imported ones.
+pub(crate) fn writer_of(entry: &Sibling) -> u16 {
+    first_writer(&entry.value).unwrap_or(entry.dot.replica.0)
+}
+
+/// The value of an entry for another shard, where it gets another dot.
+pub(crate) fn with_writer(entry: &Sibling) -> Bytes {
+    match first_writer(&entry.value) {
+        Some(_) => entry.value.clone(),
+        None => [&entry.value[..], &entry.dot.replica.0.to_be_bytes()].concat().into(),
+    }
+}
+
+fn first_writer(value: &Bytes) -> Option<u16> {
+    let mut reader = Reader::new(value.clone());
+    for _ in 0..reader.varint("fields").ok()? {
+        reader.bytes(reader.remaining(), "field").ok()?;
+    }
+    reader.rest().first_chunk().copied().map(u16::from_be_bytes)
+}
+
+/// Whether this is the name of a node's place, which refers to the order in which entries came to that node.
+pub(crate) fn is_cursor(name: &[u8]) -> bool {
+    matches!(split_name(name), Some((_, [1, _, _])))
+}
+
+/// Whether the highest of a cell's concurrent values counts, and not the newest.
+pub(crate) fn is_highest_id(name: &[u8]) -> bool {
+    name == lc_crdt::LAST_ID || matches!(split_name(name), Some((_, [2, ..])))
+}
+
+/// The group in a name, and the bytes after it.
+fn split_name(name: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, used) = varint_of(name.strip_prefix(b"g")?, "group").ok()?;
+    name[1 + used..].split_at_checked(length as usize)
+}
+
 /// The name under which [`Removed`] is kept.
 pub(crate) const REMOVED: &[u8] = b"r";
 
@@ -220,9 +259,8 @@ impl GroupNames {
 
 /// The group of a name, if it is that under which the group itself is stored.
 pub(crate) fn group_of(name: &[u8]) -> Option<Bytes> {
-    let mut reader = Reader::new(Bytes::copy_from_slice(name.strip_prefix(b"g")?));
-    let group = reader.bytes(reader.remaining(), "group").ok()?;
-    (reader.rest().as_ref() == [0]).then_some(group)
+    let (group, rest) = split_name(name)?;
+    (rest == [0]).then(|| Bytes::copy_from_slice(group))
 }
 
 /// An entry that a consumer was given and has not acknowledged.

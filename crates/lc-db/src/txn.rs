@@ -20,16 +20,21 @@ use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
 use crate::{AttemptId, Bounds, Capacity, Error, Lookups, Message, Reply, View};
 
+mod across;
+mod dry_run;
 mod events;
 mod eviction;
 mod field_expiry;
 mod global_copies;
+mod json;
 mod key_uses;
 mod lists;
 mod maps;
 mod parts;
 mod patches;
+mod portable;
 mod rewriting;
+mod slot_moves;
 mod streams;
 
 pub use field_expiry::Removable;
@@ -711,7 +716,7 @@ impl<'a> Txn<'a> {
         let always = View::new(self.rows, 0, 0);
         let Some(head) = always.stored_head(key)? else { return Ok(()) };
         push_resets(resets, &Address::string(Bytes::copy_from_slice(key)), head.string.resets());
-        for kind in [Kind::Hash, Kind::Sorted] {
+        for kind in [Kind::Hash, Kind::Sorted, Kind::Json] {
             if head.length(kind) > 0 && self.rows.may_have_increments(key, kind) {
                 self.collect_element_resets(key, kind, resets)?;
             }

@@ -19,6 +19,7 @@ use crate::{AttemptId, Capacity, Error, VersionedMaps};
 mod budget;
 mod field_expiry;
 pub(crate) mod global_copies;
+pub(crate) mod json;
 mod lists;
 pub(crate) mod patches;
 mod streams;
@@ -166,6 +167,10 @@ impl<'a> View<'a> {
     #[inline]
     pub fn with_quotas(self, quotas: Option<&'a QuotaContext>) -> View<'a> {
         View { quotas, ..self }
+    }
+
+    pub(crate) fn rows(&self) -> &'a dyn Rows {
+        self.rows
     }
 
     pub(crate) fn quotas(&self) -> Option<&'a QuotaContext> {
@@ -429,6 +434,22 @@ impl<'a> View<'a> {
         bad.map_or(Ok(()), |malformed| Err(Error::Rows(malformed.into())))
     }
 
+    /// The hash, name and cell of all elements of a small collection, if all were written just now.
+    pub(crate) fn recent_elements(&self, key: &[u8], kind: Kind) -> Option<Vec<(u32, Vec<u8>, Cell)>> {
+        const LENGTH_MAX: u64 = 128;
+        let head = self.head_of_kind(key, kind).ok()??;
+        if head.length(kind) > LENGTH_MAX || head.length(Kind::FieldExpiry) > 0 {
+            return None;
+        }
+        let prefix = element_prefix(key, kind);
+        let rows = self.rows.recent(&prefix, &past(&prefix));
+        let element = |(row, bytes): (Vec<u8>, Bytes)| {
+            let (hash, name) = element_of(&row, prefix.len());
+            Some((hash, name.to_vec(), Cell::decode(bytes).ok()?))
+        };
+        (rows.len() as u64 == head.length(kind)).then(|| rows.into_iter().map(element).collect())?
+    }
+
     /// Visits the elements of a key that have increments, including hidden and expired ones.
     pub(crate) fn each_counted_element(
         &self,
@@ -577,8 +598,8 @@ impl<'a> View<'a> {
         visit: &mut dyn FnMut(u32, &[u8], &Head) -> bool,
     ) -> Result<(), Error> {
         let (from, to) = head_span(cursor);
-        // After a split, the other half's keys are stored here until they have been removed.
-        let shard = self.tables.filter(|tables| tables.splits().last_version > 0).and_then(Tables::shard);
+        // After a split, and during a move, another shard's keys are stored here until they have been removed.
+        let shard = self.tables.and_then(Tables::shard).filter(|shard| !shard.slots.is_all());
         let is_hidden = |key: &[u8]| !includes(KeyClass::of(key)) || shard.is_some_and(|shard| !shard.owns(key));
         let mut bad = None;
         self.rows.scan(&from, &to, &mut |row, bytes| match Head::decode(bytes.clone()) {

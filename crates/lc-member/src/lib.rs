@@ -41,11 +41,14 @@ pub use member::failover::readiness::Readiness;
 pub use member::forwarding::TransactionCounters;
 pub use member::reads::long_reads::LongRead;
 pub use member::restoring::erasures::Erased;
+pub use member::restoring::references::{Reached, Survey};
+pub use member::shard_messages;
 pub use member::slices::SliceSettings;
 pub use member::slices::batches::EntryBatch;
 pub use member::slices::jobs::LongJob;
 pub use member::slices::long_write::{Attempts, LongWrite};
 pub use member::slices::writes::{Write, Written};
+pub use member::slot_moves;
 pub use member::storage::dirty_limits::DirtyLimits;
 pub use member::storage::salvage::{open_encrypted_records, open_records};
 pub use member::{

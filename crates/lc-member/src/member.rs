@@ -53,7 +53,9 @@ pub(crate) mod reads;
 mod remote;
 mod residency;
 pub(crate) mod restoring;
+pub mod shard_messages;
 pub(crate) mod slices;
+pub mod slot_moves;
 mod split;
 mod stamps;
 mod state_transfer;
@@ -144,6 +146,7 @@ struct Exchange {
     /// The last writes of keys that have a primary.
     recently: RecentWrites,
     answered: ReplyCache,
+    mailbox: shard_messages::Mailbox,
     notifier: notices::Notifier,
     popped_twice: std::collections::BTreeMap<String, PoppedTwice>,
 }
@@ -254,6 +257,7 @@ impl Member {
         self.update_lease_peers();
         self.placements_changed(&before);
         self.follow_split(&before);
+        slot_moves::follow_tables(self, &before);
         self.update_guards(&before);
         self.fail_discarded();
         self.skip_discarded_seqs();
@@ -437,7 +441,7 @@ impl Member {
             return Ok(());
         }
         match frame {
-            wire::Frame::Lease(_) | wire::Frame::Cache(_) | wire::Frame::Commit(_)
+            wire::Frame::Lease(_) | wire::Frame::Cache(_) | wire::Frame::Commit(_) | wire::Frame::Shard(_)
                 if self.tables.remotes().contains_key(&peer) => {}
             wire::Frame::Control(message) => {
                 self.replicate(now, Input::Message { peer, message }, out);
@@ -458,6 +462,7 @@ impl Member {
             }
             wire::Frame::Ask { id, ask } => self.on_ask(now, wall_ms, peer, id, &ask, out),
             wire::Frame::Forwarding(message) => self.on_forwarding((now, wall_ms), peer, message, out)?,
+            wire::Frame::Shard(envelope) => shard_messages::on_frame(self, (now, wall_ms), envelope, out),
             wire::Frame::UnknownAsk { id, kind } => Member::refuse_unknown(peer, id, kind, out),
             wire::Frame::Answer { id, answer } => self.on_answer(now, peer, id, answer, bytes, out),
         }
@@ -579,6 +584,7 @@ impl Member {
         self.check_for_corruption(now);
         self.fill(now, out);
         self.note_stranded(wall_ms);
+        slot_moves::tick(self, (now, wall_ms), out);
         // The passes over all keys pause while some cannot be read.
         let is_unlocked = self.records.locked.is_empty();
         if self.counters.entries_decided == executed && is_unlocked {

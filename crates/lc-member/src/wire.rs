@@ -5,6 +5,7 @@
 //!       | 2  count  (length entry)*
 //!       | 3  count  (length entry)*     the receiver is to tell at once when it has them
 //!       | 4  a message of state transfer; only to a peer that has told of its journal
+//!       | 5  a message between shards
 //! ```
 
 mod cache_wire;
@@ -25,6 +26,7 @@ use lc_repl::ranges::RangeMessage;
 use lc_repl::{HeartbeatTimes, JournalState, Known, Message, Shared, Standing, Watermark};
 use prost::Message as _;
 
+use crate::shard_messages::Envelope;
 use crate::{Label, LeaseHeartbeat, UnreplicatedTable};
 
 pub use cache_wire::CacheReport;
@@ -82,6 +84,8 @@ pub enum Frame {
     Cache(CacheReport),
     /// A message of state transfer.
     Ranges(RangeMessage),
+    /// A message between shards. Supported from [`lc_core::Level::LIFECYCLE`] on.
+    Shard(Envelope),
     /// A peer answers.
     Answer {
         /// This node's number for the question.
@@ -398,7 +402,8 @@ const BULK_ENTRIES_MIN: u8 = 4;
 
 /// Whether a frame is one of a member's, other than a lease heartbeat. These frames carry or announce records.
 pub fn concerns_records(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(CONTROL | ENTRIES | URGENT_ENTRIES | RANGES))) && !frame.starts_with(LEASE_START)
+    matches!(frame.first(), Some(&(CONTROL | ENTRIES | URGENT_ENTRIES | RANGES | SHARD_MESSAGE)))
+        && !frame.starts_with(LEASE_START)
 }
 
 /// The tag, and the protobuf key of `Control::lease`: field 6, length-delimited.
@@ -419,6 +424,7 @@ pub fn decode(frame: Bytes) -> Result<Frame, FrameError> {
             reader.end("entries")?;
             Ok(Frame::Entries { entries, urgent: tag == URGENT_ENTRIES })
         }
+        SHARD_MESSAGE => Ok(Frame::Shard(Envelope::decode(reader)?)),
         RANGES => Ok(Frame::Ranges(RangeMessage::decode(reader.rest())?)),
         _ => Err(Malformed::Unknown("frame tag").into()),
     }
@@ -591,6 +597,7 @@ const CONTROL: u8 = 1;
 const ENTRIES: u8 = 2;
 const URGENT_ENTRIES: u8 = 3;
 const RANGES: u8 = 4;
+pub(crate) const SHARD_MESSAGE: u8 = 5;
 /// The kind of a question that does not name its kind: it asks for the reply to a command if it has words, and for rows if not.
 const BY_WORDS: u32 = 0;
 /// The kind of a question that passes a write on.

@@ -6,25 +6,32 @@
 
 mod admin;
 mod command_frames;
+pub(crate) mod cross_slot;
 mod definitions;
 mod discovery;
 mod executor;
+pub(crate) mod feeds;
 mod forwarder;
 mod founding;
+mod generations;
+pub mod growth;
+pub(crate) mod invalidations;
 mod link;
 mod listener;
 mod map;
+pub(crate) mod member_frames;
 mod messages;
 mod requests;
+mod slot_moves;
 mod sql;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use lc_db::Ownership;
 use lc_net::Address;
-pub use lc_policy::{Shard, SlotRange};
+pub use lc_policy::{Shard, SlotRange, SlotSet};
 use parking_lot::{Mutex, RwLock};
 
 pub use admin::{AdminHandler, AdminRequest, AdminResponse, ShardProblem};
@@ -45,24 +52,32 @@ pub struct ShardConfig {
 /// A node's state about shards.
 #[derive(Default)]
 pub(crate) struct Shards {
-    /// The [`Ownership`], packed so that a command reads it with one load.
-    ownership: AtomicU64,
+    ownership: RwLock<Ownership>,
+    /// Lets the commands of a cluster without shards skip that lock.
+    is_enabled: AtomicBool,
     /// Set once shards are enabled, for callers that start tasks from outside the runtime.
     running: OnceLock<(tokio::runtime::Handle, std::sync::Weak<Node>)>,
     map: RwLock<map::ShardMap>,
     /// Makes the next poll begin at once.
     poll_now: tokio::sync::Notify,
     pool: link::Pool,
+    cross_slot: cross_slot::Refusals,
     copier: definitions::Copier,
     messages: messages::Relay,
+    outbox: member_frames::Outbox,
+    subscriptions: invalidations::Subscriptions,
     admin_handler: OnceLock<AdminHandler>,
     sql_acceptor: sql::Acceptor,
+    /// The section `[archive]` of the configuration, which spares inherit.
+    archive_settings: OnceLock<serde_json::Value>,
     /// The address that cluster clients are redirected to.
     cluster_address: OnceLock<String>,
     /// Why other shards cannot connect to this node.
     listener_trouble: Mutex<Option<String>>,
     /// A recent count of keys, so that a poll does not wait for the member's lock.
     keys: AtomicU64,
+    /// The time of the last change of slots that this node's archive has, Unix ms; `None` without an archive.
+    pub(crate) archived_slots_ms: Mutex<Option<u64>>,
     /// Commands sent to other shards.
     pub(crate) forwarded: AtomicU64,
     /// Commands that failed because another shard was unreachable.
@@ -74,21 +89,14 @@ pub(crate) struct Shards {
 impl Shards {
     #[inline]
     pub(crate) fn ownership(&self) -> Ownership {
-        match self.ownership.load(Ordering::Relaxed) {
-            UNSHARDED => Ownership::Unsharded,
-            STARTING => Ownership::Starting,
-            packed => {
-                let slots = SlotRange::new((packed >> 16) as u16, packed as u16).unwrap_or(SlotRange::ALL);
-                Ownership::Shard(Shard { number: (packed >> 32) as u16, slots })
-            }
-        }
+        if self.is_enabled.load(Ordering::Acquire) { self.ownership.read().clone() } else { Ownership::Unsharded }
     }
 }
 
 impl Node {
     /// This node's shard; `None` while shards are not enabled.
     pub fn shard(&self) -> Option<Shard> {
-        self.tables().shard().or(self.config.shard.founds)
+        self.tables().shard().or(self.config.shard.founds.as_ref()).cloned()
     }
 
     /// Whether the cluster has other shards than this node's.
@@ -96,27 +104,32 @@ impl Node {
         match self.shards.ownership() {
             Ownership::Unsharded => false,
             Ownership::Starting => true,
-            Ownership::Shard(shard) => shard.slots != SlotRange::ALL,
+            // Another shard may have no slots.
+            Ownership::Shard(shard) => !shard.slots.is_all() || self.shards.map.read().shards.len() > 1,
         }
     }
 
     /// Takes this node's shard from the catalogue that has just come into force.
     pub(crate) fn refresh_shard(&self, catalogue: &lc_catalogue::Catalogue) {
-        let (founds, has_declared) = (self.config.shard.founds, self.control_plane.restored.is_declared_in(catalogue));
-        let packed = match catalogue.sharding() {
-            _ if catalogue.awaits_definitions() || founds.is_some() && !has_declared => STARTING,
-            None if founds.is_some() => STARTING,
-            None => UNSHARDED,
-            Some(it) if it.shard.number != 0 && founds == Some(it.shard) && it.copied.version == 0 => STARTING,
-            Some(it) => {
-                let Shard { number, slots } = it.shard;
-                SHARDED | u64::from(number) << 32 | u64::from(slots.first()) << 16 | u64::from(slots.last())
+        let (founds, has_declared) =
+            (self.config.shard.founds.as_ref(), self.control_plane.restored.is_declared_in(catalogue));
+        let ownership = match catalogue.sharding() {
+            _ if catalogue.awaits_definitions() || founds.is_some() && !has_declared => Ownership::Starting,
+            _ if self.shards.map.read().is_replaced => Ownership::Starting,
+            None if founds.is_some() => Ownership::Starting,
+            None => Ownership::Unsharded,
+            Some(it) if it.shard.number != 0 && founds == Some(&it.shard) && it.copied.version == 0 => {
+                Ownership::Starting
             }
+            Some(it) => Ownership::Shard(it.shard.clone()),
         };
-        if packed != UNSHARDED {
+        let is_enabled = ownership != Ownership::Unsharded;
+        if is_enabled {
             self.shards.map.write().follow(catalogue, &self.config);
         }
-        if self.shards.ownership.swap(packed, Ordering::Relaxed) != packed {
+        let former = std::mem::replace(&mut *self.shards.ownership.write(), ownership.clone());
+        self.shards.is_enabled.store(is_enabled, Ordering::Release);
+        if former != ownership || !is_enabled && !catalogue.growth().spares.is_empty() {
             self.shards.poll_now.notify_one();
         }
     }
@@ -131,23 +144,30 @@ pub(crate) fn start(node: &Arc<Node>) {
     node.refresh_shard(&node.control_plane.catalogue());
     let node = node.clone();
     tokio::spawn(async move {
-        while node.shards.ownership() == Ownership::Unsharded {
-            if node.is_stopping() {
-                return;
-            }
-            node.next_tick_or(IDLE_CHECK, node.shards.poll_now.notified()).await;
+        if !idle_until(&node, growth::needs_links).await {
+            return;
         }
         tokio::spawn(listener::run(node.clone()));
+        tokio::spawn(growth::driver::run(node.clone()));
+        if !idle_until(&node, |node| node.shards.ownership() != Ownership::Unsharded).await {
+            return;
+        }
         tokio::spawn(founding::enable(node.clone()));
         tokio::spawn(definitions::follow(node.clone()));
+        tokio::spawn(slot_moves::follow(node.clone()));
         tokio::spawn(discovery::store_hints(node.clone()));
         let _ = node.shards.running.set((tokio::runtime::Handle::current(), Arc::downgrade(&node)));
         discovery::run(node).await;
     });
 }
 
-const UNSHARDED: u64 = 0;
-const STARTING: u64 = 1;
-const SHARDED: u64 = 1 << 48;
+/// Returns false if the node stops first.
+async fn idle_until(node: &Node, is_so: fn(&Node) -> bool) -> bool {
+    while !is_so(node) && !node.is_stopping() {
+        node.next_tick_or(IDLE_CHECK, node.shards.poll_now.notified()).await;
+    }
+    !node.is_stopping()
+}
+
 /// How soon a node without shards notices that it has stopped.
 const IDLE_CHECK: Duration = Duration::from_secs(1);

@@ -40,6 +40,26 @@ impl Home {
         }
     }
 
+    /// All that the rule uses of a key: nothing, a region's name, or its slot. Unlike the home, this is the same in
+    /// every shard and after every failover.
+    pub fn selector(&self, key: &[u8]) -> String {
+        match self {
+            Home::Unsaid | Home::Region(_) => String::new(),
+            Home::Segment(_) => String::from_utf8_lossy(self.of_key(key).unwrap_or_default()).into_owned(),
+            Home::Hash(_) => Slot::of(key).number().to_string(),
+        }
+    }
+
+    /// The home of the keys with this [selector](Home::selector).
+    pub fn of_selector<'a>(&'a self, selector: &'a str) -> Option<&'a str> {
+        match self {
+            Home::Unsaid => None,
+            Home::Region(name) => Some(name),
+            Home::Segment(_) => Some(selector),
+            Home::Hash(names) => Some(names.get(Home::position_of_slot(selector.parse().ok()?, names.len()))?),
+        }
+    }
+
     /// The position of a key's home in a `hash` rule over `count` regions.
     pub(crate) fn position(key: &[u8], count: usize) -> usize {
         Home::position_of_slot(Slot::of(key).number(), count)

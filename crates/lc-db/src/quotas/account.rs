@@ -129,7 +129,7 @@ impl Account {
 }
 
 impl Pool {
-    fn encode(self, out: &mut Vec<u8>) {
+    pub(super) fn encode(self, out: &mut Vec<u8>) {
         let parts = match self {
             Pool::Stock { hlc, creator } => [0, hlc, u64::from(creator.0)],
             Pool::Window { start_ms, length_ms } => [1, start_ms, length_ms],
@@ -137,7 +137,7 @@ impl Pool {
         parts.into_iter().for_each(|number| put_varint(out, number));
     }
 
-    fn decode(reader: &mut Reader) -> Result<Pool, Malformed> {
+    pub(super) fn decode(reader: &mut Reader) -> Result<Pool, Malformed> {
         match numbers(reader)? {
             [0, hlc, creator] if creator <= u64::from(u16::MAX) => {
                 Ok(Pool::Stock { hlc, creator: ReplicaId(creator as u16) })
@@ -148,7 +148,7 @@ impl Pool {
     }
 }
 
-fn numbers<const N: usize>(reader: &mut Reader) -> Result<[u64; N], Malformed> {
+pub(super) fn numbers<const N: usize>(reader: &mut Reader) -> Result<[u64; N], Malformed> {
     let mut numbers = [0; N];
     for number in &mut numbers {
         *number = reader.varint("quota")?;

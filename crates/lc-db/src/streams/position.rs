@@ -69,6 +69,11 @@ impl Position {
         Ok(Position { began, scopes, stored, delivered })
     }
 
+    /// Whether an id is above all that were delivered.
+    pub(crate) fn is_before(&self, id: Id) -> bool {
+        self.delivered.values().chain([&self.began]).all(|last| *last < id)
+    }
+
     /// Moves the position past an entry. Returns false if the entry was delivered before.
     pub(crate) fn advance(&mut self, writer: u16, id: Id) -> bool {
         let is_new = id > self.delivered.get(&writer).copied().unwrap_or(self.began);

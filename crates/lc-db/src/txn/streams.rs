@@ -48,6 +48,21 @@ impl<'a> Txn<'a> {
         self.put_element(key, Kind::Stream, &id.bytes(), &packed(texts)).map(drop)
     }
 
+    /// Whether an entry is pending in a group, or still to be delivered to it in this region.
+    pub(crate) fn is_unacknowledged(
+        &self,
+        (key, names): (&[u8], &GroupNames),
+        began: Id,
+        id: Id,
+    ) -> Result<bool, Error> {
+        let view = self.view();
+        let cell = view.element(key, Kind::Stream, &id.bytes())?;
+        let writer = cell.as_ref().and_then(Cell::winner).map(crate::streams::writer_of);
+        let mut position = Position::read(&view, (key, names), began, (self.catalogue, self.region))?;
+        let is_undelivered = position.is_before(id) || writer.is_some_and(|it| position.advance(it, id));
+        Ok(is_undelivered || view.of_group(key, &names.pending(id))?.is_some())
+    }
+
     /// Removes an entry. The stream stays, even if it was the last one.
     pub(crate) fn remove_entry(&mut self, key: &[u8], id: Id) -> Result<bool, Error> {
         if self.view().element(key, Kind::Stream, &id.bytes())?.is_none() {
@@ -152,7 +167,7 @@ impl<'a> Txn<'a> {
             let read = || Position::read(&view, (key, names), began, (self.catalogue, self.region));
             let Ok(position) = position.get_or_insert_with(read) else { return false };
             (last, is_mark_due) = (id, is_mark_due || is_milestone(id));
-            if position.advance(latest.dot.replica.0, id) {
+            if position.advance(crate::streams::writer_of(latest), id) {
                 given.push((id, cell.visible().map(text_of).unwrap_or_default()));
             }
             given.len() < count

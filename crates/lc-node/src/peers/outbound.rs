@@ -26,6 +26,10 @@ impl Node {
         // The catalogue may refuse a restored node's records, or restrict them.
         let is_withheld =
             self.control_plane.restored.is_pending() && lc_member::wire::concerns_records(&outgoing.frame);
+        // This frame stays in the region, so it needs no placement check.
+        if outgoing.to == lc_member::shard_messages::NEIGHBOUR {
+            return !is_withheld && crate::shards::member_frames::send(self, outgoing.frame);
+        }
         if is_withheld || !self.passes_placement_check(&outgoing) {
             return false;
         }

@@ -9,6 +9,7 @@ use lc_catalogue::{Change, ShardChange};
 use lc_db::SlotOwner;
 use tokio::task::JoinSet;
 
+use super::generations::{self, Generations};
 use super::map::Description;
 use super::requests::Request;
 use crate::Node;
@@ -25,6 +26,8 @@ pub(super) async fn run(node: Arc<Node>) {
             polls.spawn(poll(node.clone(), address, is_searching));
         }
         tokio::time::sleep(PAUSE_MIN).await;
+        super::member_frames::update_hints(&node);
+        super::invalidations::subscribe_to_all(&node);
         let _ = tokio::time::timeout(INTERVAL, node.shards.poll_now.notified()).await;
     }
 }
@@ -32,11 +35,19 @@ pub(super) async fn run(node: Arc<Node>) {
 async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
     let catalogue = node.control_plane.catalogue();
     let from = catalogue.shard().map(|shard| shard.number).zip(catalogue.shard_for_others());
-    match node.request_shard::<Description>(&address, &Request::Describe { from, wants_others }, POLL_MAX).await {
-        Ok(description) => node.shards.map.write().heard(node.now(), &address, description),
-        Err(refusal) => {
+    let request = Request::Describe { from, wants_others, generation: catalogue.generation() };
+    let response = async {
+        let mut description = node.request_shard(&address, &request, POLL_MAX).await.map_err(|refusal| refusal.text)?;
+        generations::review(&node, &mut description).await.map(|()| description)
+    };
+    match response.await {
+        Ok(description) => {
+            super::feeds::inherit_use(&node, description.feed_used_ms);
+            node.shards.map.write().heard(node.now(), &address, description);
+        }
+        Err(why) => {
             node.shards.pool.forget(&address);
-            node.shards.map.write().contacts.entry(address.clone()).or_default().failure = Some(refusal.text);
+            node.shards.map.write().contacts.entry(address.clone()).or_default().failure = Some(why);
         }
     }
     address
@@ -69,6 +80,9 @@ impl Node {
     fn addresses_to_poll(&self) -> (BTreeSet<String>, bool) {
         let mut map = self.shards.map.write();
         let (mut addresses, mut is_searching) = (BTreeSet::new(), map.flaw().is_some());
+        if !is_searching {
+            map.flawless_at = Some(self.now());
+        }
         for &number in map.shards.keys().filter(|number| Some(**number) != map.own) {
             let is_here = map.is_here(number);
             let nodes = map.nodes(number).filter(|node| !is_here || node.region == self.config.region);
@@ -80,9 +94,11 @@ impl Node {
         (addresses, is_searching)
     }
 
-    /// Updates the count of keys in this node's description.
+    /// Updates the count of keys and the last use of feeds in this node's description.
     pub(super) fn count_shard_keys(&self) {
-        self.shards.keys.store(self.member.read().key_count(), Ordering::Relaxed);
+        let member = self.member.read();
+        self.shards.keys.store(member.key_count(), Ordering::Relaxed);
+        self.feeds.used_ms.store(lc_member::changes::last_use_ms(&member), Ordering::Relaxed);
     }
 
     /// This node's response to a poll; `None` until its catalogue has a shard.
@@ -97,7 +113,9 @@ impl Node {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             level: catalogue.level().0,
             keys: self.shards.keys.load(Ordering::Relaxed),
+            feed_used_ms: self.feeds.used_ms.load(Ordering::Relaxed),
             copy_trouble: self.shards.copier.trouble(),
+            generations: Generations::of(&catalogue),
             others: if with_others { self.shards.map.read().shards.clone() } else { BTreeMap::new() },
         })
     }

@@ -25,6 +25,12 @@ pub(super) const COMMANDS: u8 = 2;
 pub(super) const MESSAGES: u8 = 3;
 /// The last frame in each direction. A stream between SQL servers follows; see `sql.rs`.
 pub(super) const SQL: u8 = 4;
+/// A message between members; see `member_frames.rs`.
+pub(super) const MEMBER: u8 = 5;
+/// The request or a page of a change feed; see `feeds/part.rs`.
+pub(super) const FEED: u8 = 6;
+/// A poll for invalidations, or its response; see `invalidations.rs`.
+pub(super) const INVALIDATIONS: u8 = 7;
 
 /// One end of a connection.
 pub(super) struct Link {
@@ -107,6 +113,25 @@ impl Link {
     }
 }
 
+/// A connection for frames without a response, which keeps them in order.
+#[derive(Default)]
+pub(super) struct OneWay(Option<(String, Link)>);
+
+impl OneWay {
+    /// Sends frames to the first of these nodes in this region that accepts a connection. False if they may be lost.
+    pub(super) async fn send(&mut self, node: &Node, addresses: Vec<String>, tag: u8, bodies: &[Bytes]) -> bool {
+        self.0.take_if(|(address, link)| !link.is_open() || addresses.first() != Some(address));
+        let current = match self.0.take() {
+            None => node.link_in_region(addresses).await.ok(),
+            current => current,
+        };
+        let Some((address, mut link)) = current else { return false };
+        bodies.iter().for_each(|body| link.put(tag, |out| out.extend_from_slice(body)));
+        self.0 = link.flush().await.is_ok().then_some((address, link));
+        self.0.is_some()
+    }
+}
+
 /// Idle connections by address, and the TLS settings for new ones.
 #[derive(Default)]
 pub(super) struct Pool {
@@ -166,7 +191,7 @@ impl Node {
             tls.connect(stream).await
         });
         let mut link = Link::new(tokio::time::timeout(CONNECT_MAX, connect).await??);
-        link.put(HELLO, |out| out.extend_from_slice(self.config.cluster.as_bytes()));
+        link.put(HELLO, |out| super::generations::put_hello(self, address, out));
         Ok(link)
     }
 }

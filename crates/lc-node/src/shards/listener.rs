@@ -8,8 +8,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::executor::Executor;
-use super::link::{COMMANDS, CONNECT_MAX, FRAME_BYTES_MAX, HELLO, Link, MESSAGES, REQUEST, SQL};
-use super::{messages, requests, sql};
+use super::link::{
+    COMMANDS, CONNECT_MAX, FEED, FRAME_BYTES_MAX, HELLO, INVALIDATIONS, Link, MEMBER, MESSAGES, REQUEST, SQL,
+};
+use super::{feeds, generations, invalidations, member_frames, messages, requests, sql};
 use crate::Node;
 
 pub(super) async fn run(node: Arc<Node>) {
@@ -61,14 +63,16 @@ async fn serve(node: &Arc<Node>, stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let tls = node.shard_tls()?;
     let mut link = Link::new(tokio::time::timeout(CONNECT_MAX, tls.accept(stream)).await??);
-    let (tag, cluster) = link.read(STRANGER_BYTES_MAX).await?;
+    let (tag, hello) = link.read(STRANGER_BYTES_MAX).await?;
+    let (cluster, sender) = generations::parse_hello(&hello);
+    let is_outdated = || sender.is_some_and(|(number, generation)| generations::is_outdated(node, number, generation));
     if tag != HELLO || cluster != node.config.cluster.as_bytes() {
         let why = format!("this node belongs to cluster {:?}; all shards need the same name", node.config.cluster);
         return requests::refuse(&mut link, why).await;
     }
     let mut executor = None;
     loop {
-        let is_known = |link: &Link| node.shards.map.read().has_node(&link.peer);
+        let is_known = |link: &Link| !is_outdated() && node.shards.map.read().has_node(&link.peer);
         let bytes_max = if is_known(&link) { FRAME_BYTES_MAX } else { STRANGER_BYTES_MAX };
         let (tag, body) = link.read(bytes_max).await?;
         let (is_member, is_near) = (is_known(&link), link.peer.region() == node.config.region);
@@ -78,6 +82,9 @@ async fn serve(node: &Arc<Node>, stream: TcpStream) -> io::Result<()> {
                 executor.get_or_insert_with(|| Executor::new(node)).run(&mut link, body, is_member).await?;
             }
             MESSAGES if is_near && is_member => messages::on_frame(node, body).map_err(io::Error::other)?,
+            MEMBER if is_near && is_member => member_frames::on_frame(node, link.peer.node_id(), body)?,
+            FEED if is_near && is_member => return feeds::serve(node, link, body).await,
+            INVALIDATIONS if is_near && is_member => return invalidations::serve(node, link, body).await,
             SQL if is_near && is_member => return sql::accept(node, link).await,
             _ => return Err(io::Error::other(format!("{} may not send a frame with tag {tag}", link.peer))),
         }

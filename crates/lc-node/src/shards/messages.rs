@@ -11,7 +11,7 @@ use lc_db::Message;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::link::{Link, MESSAGES};
+use super::link::{MESSAGES, OneWay};
 use crate::Node;
 
 /// One queue and one task for each other shard.
@@ -56,8 +56,7 @@ impl Node {
 }
 
 async fn send(node: Arc<Node>, number: u16, queue: Arc<Queue>) {
-    // One connection keeps the messages in order.
-    let mut current: Option<(String, Link)> = None;
+    let mut link = OneWay::default();
     while !node.is_stopping() {
         node.next_tick_or(super::IDLE_CHECK, queue.filled.notified()).await;
         let (bytes, count) = std::mem::take(&mut *queue.waiting.lock());
@@ -65,18 +64,9 @@ async fn send(node: Arc<Node>, number: u16, queue: Arc<Queue>) {
             continue;
         }
         let addresses = node.shards.map.read().addresses(number, false);
-        current.take_if(|(address, link)| !link.is_open() || addresses.first() != Some(address));
-        if current.is_none() {
-            current = node.link_in_region(addresses).await.ok();
+        if !link.send(&node, addresses, MESSAGES, &[bytes.into()]).await {
+            node.messages.dropped.fetch_add(count, Ordering::Relaxed);
         }
-        if let Some((_, link)) = &mut current {
-            link.put(MESSAGES, |out| out.extend_from_slice(&bytes));
-            if link.flush().await.is_ok() {
-                continue;
-            }
-        }
-        current = None;
-        node.messages.dropped.fetch_add(count, Ordering::Relaxed);
     }
 }
 

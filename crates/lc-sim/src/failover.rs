@@ -45,29 +45,7 @@ impl Kind for Failovers {
     }
 
     fn add(sum: &mut FailoverReport, report: &FailoverReport) {
-        sum.simulated += report.simulated;
-        sum.commands += report.commands;
-        sum.acknowledged += report.acknowledged;
-        sum.held += report.held;
-        sum.strong_reads += report.strong_reads;
-        sum.transactions += report.transactions;
-        sum.pipelined += report.pipelined;
-        sum.popped += report.popped;
-        sum.hang_ups += report.hang_ups;
-        sum.put_back += report.put_back;
-        sum.failbacks += report.failbacks;
-        sum.disk_faults += report.disk_faults;
-        sum.blocks += report.blocks;
-        sum.outages += report.outages;
-        sum.faults += report.faults;
-        sum.fences += report.fences;
-        sum.take_overs += report.take_overs;
-        sum.reopened += report.reopened;
-        sum.handovers += report.handovers;
-        sum.moves += report.moves;
-        sum.stranded += report.stranded;
-        sum.stranded_acknowledged += report.stranded_acknowledged;
-        report.refused.iter().for_each(|(code, count)| *sum.refused.entry(code).or_default() += count);
+        sum.add(report);
     }
 
     fn counts(sum: &FailoverReport) -> Vec<(&'static str, u64)> {

@@ -36,7 +36,9 @@ pub use faults::{FaultKind, FaultKinds};
 pub use report::{Report, Violation};
 pub use scenarios::bundles::{BundleBug, BundleReport, BundleScenario};
 pub use scenarios::catalogue::{CatalogueBug, CatalogueReport, CatalogueScenario};
-pub use scenarios::failover::{FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, SqlBug, TransactionBug};
+pub use scenarios::failover::{
+    FailoverBug, FailoverOptions, FailoverReport, FailoverScenario, ShardBug, SqlBug, TransactionBug,
+};
 pub use scenarios::placement::{PlacementBug, PlacementOptions, PlacementReport, PlacementScenario};
 pub use scenarios::quotas::{QuotaBug, QuotaOptions, QuotaReport, QuotaScenario};
 pub use scenarios::replication::{ReplicationOptions, ReplicationScenario};

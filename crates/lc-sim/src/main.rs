@@ -75,6 +75,9 @@ struct Options {
     /// Run the failover scenario with SQL sessions, and check their isolation, constraints and commits.
     #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions", "quotas"])]
     sql: bool,
+    /// Run several shards, with transactions across them and moves of slots.
+    #[arg(long, conflicts_with_all = ["catalogue", "placement", "failover", "transactions", "quotas", "sql"])]
+    shards: bool,
     /// Simulate nothing: check a list-append history of real processes for strict serializability.
     #[arg(long, value_name = "FILE", exclusive = true)]
     history: Option<PathBuf>,
@@ -100,6 +103,9 @@ fn main() -> ExitCode {
     }
     if options.sql {
         return kind::start(&options, transactions::Transactions::<lc_sim::SqlBug>::new(&options));
+    }
+    if options.shards {
+        return kind::start(&options, transactions::Transactions::<lc_sim::ShardBug>::new(&options));
     }
     if options.quotas {
         return kind::start(&options, quotas::Quotas::new(&options));

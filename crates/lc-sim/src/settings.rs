@@ -43,7 +43,8 @@ pub(crate) fn settings(rng: &Rng, index: usize, layout: Layout) -> Settings {
 /// The same for one start of the member: a process draws another number at each start.
 pub(crate) fn of_life(settings: &Settings, life: u64) -> Settings {
     let mut settings = settings.clone();
-    settings.table.hash_seed = xxh3_64_with_seed(&life.to_le_bytes(), u64::from(settings.node.0));
+    let shard = settings.tables.shard().map_or(0, |shard| u64::from(shard.number));
+    settings.table.hash_seed = xxh3_64_with_seed(&life.to_le_bytes(), shard << 16 | u64::from(settings.node.0));
     settings
 }
 

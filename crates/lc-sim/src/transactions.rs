@@ -1,4 +1,4 @@
-//! `sim --transactions` and `sim --sql`: transactions over consensus tables. `sim --history`: their checker alone.
+//! `sim --transactions`, `--sql` and `--shards`: transactions over consensus tables. `sim --history`: their checker alone.
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use lc_sim::checkers::serializability;
-use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, SqlBug, TransactionBug, Violation};
+use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, ShardBug, SqlBug, TransactionBug, Violation};
 
 use crate::failover::Failovers;
 use crate::kind::{Kind, Shown};
@@ -18,6 +18,11 @@ pub(crate) trait Workload: Copy + Debug + Send + 'static {
     const ABOUT: &'static str;
     const BUGS: &'static [Self];
     const RUN: fn(u64, FailoverOptions, Option<Self>) -> FailoverReport;
+
+    /// The sums that only this workload has.
+    fn counts(_sum: &FailoverReport) -> Vec<(&'static str, u64)> {
+        Vec::new()
+    }
 }
 
 impl Workload for TransactionBug {
@@ -32,6 +37,22 @@ impl Workload for SqlBug {
     const ABOUT: &'static str = "the SQL workloads";
     const BUGS: &'static [Self] = &Self::ALL;
     const RUN: fn(u64, FailoverOptions, Option<Self>) -> FailoverReport = FailoverScenario::run_sql;
+}
+
+impl Workload for ShardBug {
+    const OPTION: &'static str = "--shards";
+    const ABOUT: &'static str = "several shards";
+    const BUGS: &'static [Self] = &Self::ALL;
+    const RUN: fn(u64, FailoverOptions, Option<Self>) -> FailoverReport = FailoverScenario::run_shards;
+
+    fn counts(sum: &FailoverReport) -> Vec<(&'static str, u64)> {
+        vec![
+            ("several shards", sum.across_shards),
+            ("active writes", sum.acknowledged),
+            ("slot moves", sum.slot_moves),
+            ("aborted moves", sum.aborted_moves),
+        ]
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -64,14 +85,11 @@ impl<W: Workload> Kind for Transactions<W> {
     }
 
     fn add(sum: &mut FailoverReport, report: &FailoverReport) {
-        Failovers::add(sum, report);
-        sum.spanning += report.spanning;
-        sum.transfers += report.transfers;
-        sum.audits += report.audits;
+        sum.add(report);
     }
 
     fn counts(sum: &FailoverReport) -> Vec<(&'static str, u64)> {
-        vec![
+        let shared = vec![
             ("commands", sum.commands),
             ("transactions", sum.transactions),
             ("several primaries", sum.spanning),
@@ -84,7 +102,8 @@ impl<W: Workload> Kind for Transactions<W> {
             ("failbacks", sum.failbacks),
             ("handovers", sum.handovers),
             ("planned moves", sum.moves),
-        ]
+        ];
+        [shared, W::counts(sum)].concat()
     }
 }
 

@@ -319,6 +319,7 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     if form == Form::Short {
         let usual = worlds(&["--seeds", "70"])?.and(&worlds(&["--placement", "--seeds", "25"])?);
         let usual = usual.and(&worlds(&["--sql", "--seeds", "4"])?);
+        let usual = usual.and(&worlds(&["--shards", "--regions", "3", "--nodes-per-region", "1", "--seeds", "4"])?);
         return Ok(usual.and(&worlds(&["--homes", "--seeds", "30"])?));
     }
     let days = SystemTime::now().duration_since(UNIX_EPOCH).during("read the clock")?.as_secs() / 86_400;
@@ -329,7 +330,8 @@ fn simulate(form: Form) -> Result<Tally, Failure> {
     for scenario in ["--placement", "--failover", "--transactions", "--sql"] {
         usual = usual.and(&worlds(&[scenario, "--slices", "--seeds", "20"])?);
     }
-    usual = usual.and(&worlds(&["--sql", "--seeds", "40"])?);
+    usual = usual.and(&worlds(&["--sql", "--seeds", "40"])?).and(&worlds(&["--shards", "--seeds", "30"])?);
+    usual = usual.and(&worlds(&["--shards", "--slices", "--regions", "3", "--seeds", "10"])?);
     usual = usual.and(&worlds(&["--quotas", "--seeds", "100"])?);
     usual = usual.and(&worlds(&["--regions", "20", "--nodes-per-region", "1", "--seeds", "1"])?);
     let unseen = worlds(&["--from", &new, "--seeds", "100"])?;

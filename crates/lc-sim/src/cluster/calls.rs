@@ -1,7 +1,7 @@
 //! Client calls: executes their commands, resumes those that wait, and releases their replies.
 
 use lc_core::Dot;
-use lc_db::Session;
+use lc_db::{Error, Reply, Session, ShardRoute};
 use lc_member::{Member, Settled, Ticket, Wait};
 
 use super::call::Call;
@@ -67,7 +67,7 @@ pub(crate) trait Calls: Scenario {
             let words = call.steps[call.replies.len()].clone();
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             let step =
-                self.with_client(index, &mut call, |session, client| client.step(|it| session.execute(&words, it)));
+                self.with_client(index, &mut call, |session, client| client.step(|it| execute(session, &words, it)));
             let Some((reply, hold)) = step.flatten() else {
                 if end_wait(self, &mut call) {
                     continue;
@@ -142,6 +142,21 @@ pub(crate) trait Calls: Scenario {
 }
 
 impl<S: Scenario> Calls for S {}
+
+/// Executes a command. One that a node would forward to another shard is refused instead.
+fn execute(session: &mut Session, words: &[&[u8]], client: &mut Client<'_>) -> Reply {
+    loop {
+        let answer = match session.execute_or_route(None, words, client).map_err(|route| *route) {
+            Ok(reply) => return reply,
+            // It only waits for the connection's forwarded commands.
+            Err(ShardRoute::Divided(request)) if request.keys.is_empty() => Reply::Array(Vec::new()),
+            Err(_) => Reply::Error(Error::NoHome("a simulated node forwards no command to another shard".to_owned())),
+        };
+        if let Some(reply) = session.accept_reply(answer) {
+            return reply;
+        }
+    }
+}
 
 /// Delivers a ticket's outcome to its call.
 fn resume<S: Scenario>(scenario: &mut S, index: usize, ticket: Ticket, settled: Settled) {

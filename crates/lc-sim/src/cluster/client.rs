@@ -255,6 +255,9 @@ impl Host for Client<'_> {
     fn bounds(&self) -> Bounds {
         Bounds { copy_entry_bytes: 64, ..Bounds::default() }
     }
+    fn ownership(&self) -> lc_db::Ownership {
+        self.tables.shard().cloned().map(lc_db::Ownership::Shard).unwrap_or_default()
+    }
     fn now_ms(&self) -> u64 {
         self.runtime.wall_ms
     }

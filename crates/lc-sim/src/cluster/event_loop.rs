@@ -88,6 +88,9 @@ fn dispatch(scenario: &mut impl Scenario, event: ClusterEvent) {
         ClusterEvent::Tick { index, life } if scenario.machine(index).is_running(life) => {
             if scenario.machine(index).settings.slices.is_some() {
                 slices::advance(scenario, index);
+            }
+            // Commands on moving slots wait like those on locked keys.
+            if scenario.machine(index).settings.slices.is_some() || scenario.machine(index).tables.shard().is_some() {
                 scenario.retry_long_commands(index);
             }
             scenario.on_tick(index);

@@ -85,6 +85,10 @@ impl<Event, About> Harness<Event, About> {
         self.phase == Phase::Busy
     }
 
+    pub(crate) fn next_event_at(&self) -> Option<Duration> {
+        self.schedule.next_at()
+    }
+
     /// Schedules one of the scenario's events.
     pub(crate) fn after(&mut self, delay: Duration, event: Event) {
         self.schedule.plan(self.now + delay, Planned::Scenario(event));

@@ -18,6 +18,10 @@ impl<Event> Schedule<Event> {
         self.waiting.insert((at, self.planned), event);
     }
 
+    pub fn next_at(&self) -> Option<Duration> {
+        self.waiting.first_key_value().map(|((at, _), _)| *at)
+    }
+
     /// The next event and its time, if it is not after `end`.
     pub fn next(&mut self, end: Duration) -> Option<(Duration, Event)> {
         let next = self.waiting.first_entry().filter(|next| next.key().0 <= end)?;

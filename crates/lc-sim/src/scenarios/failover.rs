@@ -35,6 +35,7 @@ mod outages;
 mod place;
 mod queues;
 mod settling;
+mod shards;
 mod sql;
 mod stops;
 mod transactions;
@@ -42,6 +43,7 @@ mod workload;
 mod writes;
 
 pub use bug::FailoverBug;
+pub use shards::ShardBug;
 pub use sql::SqlBug;
 pub use transactions::TransactionBug;
 
@@ -51,6 +53,7 @@ use fences::Fence;
 use moves::Move;
 use place::Place;
 use queues::Queues;
+use shards::Sharded;
 use sql::Sql;
 use stops::Stop;
 use transactions::Transactions;
@@ -82,6 +85,12 @@ pub struct FailoverReport {
     pub transfers: u64,
     /// Of the transaction and SQL workloads: reads of all accounts that were answered.
     pub audits: u64,
+    /// List-append transactions that succeeded with keys inside and outside their client's shard.
+    pub across_shards: u64,
+    /// Moves of slots that were committed.
+    pub slot_moves: u64,
+    /// Moves of slots that were aborted.
+    pub aborted_moves: u64,
     /// Writes that were forwarded while an earlier one of their connection had no reply yet.
     pub pipelined: u64,
     /// Blocking pops that got an element.
@@ -123,6 +132,39 @@ pub struct FailoverReport {
 }
 
 impl FailoverReport {
+    /// Adds the counts of another report.
+    pub fn add(&mut self, report: &FailoverReport) {
+        self.simulated += report.simulated;
+        self.commands += report.commands;
+        self.acknowledged += report.acknowledged;
+        self.held += report.held;
+        self.strong_reads += report.strong_reads;
+        self.transactions += report.transactions;
+        self.pipelined += report.pipelined;
+        self.popped += report.popped;
+        self.hang_ups += report.hang_ups;
+        self.put_back += report.put_back;
+        self.failbacks += report.failbacks;
+        self.disk_faults += report.disk_faults;
+        self.blocks += report.blocks;
+        self.outages += report.outages;
+        self.faults += report.faults;
+        self.fences += report.fences;
+        self.take_overs += report.take_overs;
+        self.reopened += report.reopened;
+        self.handovers += report.handovers;
+        self.moves += report.moves;
+        self.stranded += report.stranded;
+        self.stranded_acknowledged += report.stranded_acknowledged;
+        self.spanning += report.spanning;
+        self.transfers += report.transfers;
+        self.audits += report.audits;
+        self.across_shards += report.across_shards;
+        self.slot_moves += report.slot_moves;
+        self.aborted_moves += report.aborted_moves;
+        report.refused.iter().for_each(|(code, count)| *self.refused.entry(code).or_default() += count);
+    }
+
     /// The first broken promise about what clients were told and regions hold. A world that only came to no rest is left out: some do without a seeded mistake.
     pub fn falsehood(&self) -> Option<&Violation> {
         self.violations.iter().find(|violation| !matches!(violation.checker, "recovery" | "progress"))
@@ -170,6 +212,8 @@ pub struct FailoverScenario {
     transactions: Option<Transactions>,
     /// Set if the SQL workload runs.
     sql: Option<Sql>,
+    /// Set if this is one of several shards.
+    sharded: Option<Sharded>,
     /// For each key of the table whose writes several regions hold: the numbers and members that clients know of.
     shown: BTreeMap<String, Shown>,
     bug: Option<FailoverBug>,
@@ -190,6 +234,7 @@ pub(crate) enum Event {
     Crash { region: usize },
     Move,
     MoveOn,
+    Neighbour { index: usize, frame: bytes::Bytes },
 }
 
 impl Nodes for FailoverScenario {
@@ -222,6 +267,7 @@ impl Scenario for FailoverScenario {
             Event::Crash { region } => self.crash(region, self.sim.rng.between(ms(20), ms(500))),
             Event::Move => self.plan_move(),
             Event::MoveOn => self.move_on(),
+            Event::Neighbour { index, frame } => self.on_neighbour_frame(index, frame),
         }
     }
 
@@ -241,6 +287,7 @@ impl Scenario for FailoverScenario {
         self.serve(index);
         self.sync_soon(index);
         self.propose_steps(index);
+        self.propose_move_step(index);
     }
 
     fn on_flush(&mut self, index: usize) {
@@ -307,6 +354,7 @@ impl FailoverScenario {
             queues: Queues::default(),
             transactions,
             sql,
+            sharded: None,
             shown: BTreeMap::new(),
             bug,
             blocks,
@@ -401,8 +449,11 @@ impl FailoverScenario {
         self.count_failbacks();
         let version = self.control.versions.len() - 1;
         self.sim.note(format_args!("version {version}: {change:?}; {}", self.control.shown()));
+        self.follow_move();
+        // A move of slots has a dozen phases, and every node must learn of each.
+        let soon = if matches!(change, Change::SlotMove(_)) { ms(100) } else { ms(400) };
         for region in 0..self.places.len() {
-            let late = if self.sim.rng.chance(self.late_percent) { ms(6000) } else { ms(400) };
+            let late = if self.sim.rng.chance(self.late_percent) { ms(6000) } else { soon };
             self.sim.after(self.sim.rng.between(ms(1), late), Event::Learn { region, version });
         }
     }

@@ -5,5 +5,6 @@ mod bundles;
 mod changes;
 mod failover;
 mod placement;
+mod shards;
 mod sql;
 mod transactions;

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use lc_catalogue::{
     Alteration, Catalogue, Change, ClusterId, Command, DatabaseChange, FencedAt, NodeClaim, Promotion, Refused, Secret,
+    ShardChange,
 };
 use lc_core::{Level, NodeId};
 use lc_member::{FailoverStep, Member};
-use lc_policy::{Placement, Policy, PolicyChange, Tables};
+use lc_policy::{Placement, Policy, PolicyChange, Shard, Tables};
 
 use super::FailoverBug;
 use crate::layout::Layout;
@@ -49,7 +50,11 @@ impl Control {
         let mut control = Control { catalogue: Catalogue::default(), versions: Vec::new() };
         let nodes: Vec<NodeId> = (0..layout.node_count()).map(node).collect();
         let claim = |index: usize| {
-            NodeClaim::new(node(index), &layout.region_name_of(index), &format!("10.0.0.{}:7379", index + 1))
+            let address = format!("10.0.0.{}:7379", index + 1);
+            NodeClaim {
+                instance: Some(index as u64),
+                ..NodeClaim::new(node(index), &layout.region_name_of(index), &address)
+            }
         };
         control.must(Change::Genesis {
             cluster: "simulated".to_owned(),
@@ -70,6 +75,17 @@ impl Control {
         }
         control.versions = vec![Arc::new(control.catalogue.tables())];
         control
+    }
+
+    /// Makes a new catalogue that of one shard. All shards have the same nodes.
+    pub(super) fn enable_shards(&mut self, own: &Shard, all: &[Shard]) {
+        self.must(Change::Shard(ShardChange::Enable(own.clone())));
+        for other in all.iter().filter(|other| other.number != own.number) {
+            let mut hint = self.catalogue.shard_for_others().expect("shards are enabled");
+            hint.slots = other.slots.clone();
+            self.must(Change::Shard(ShardChange::Learn(other.number, hint)));
+        }
+        self.versions = vec![Arc::new(self.catalogue.tables())];
     }
 
     fn add_partition(&mut self, database: &str, number: u8, mut policy: Policy, nodes: &[NodeId]) {

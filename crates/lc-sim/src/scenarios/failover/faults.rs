@@ -10,7 +10,9 @@ use crate::cluster::{ClusterEvent, EventLoop, Faults, Phase, ms};
 
 impl Faults for FailoverScenario {
     fn on_fault(&mut self) {
-        if self.sql.as_ref().is_some_and(|sql| sql.skips_fault(&self.sim.rng)) {
+        if self.sql.as_ref().is_some_and(|sql| sql.skips_fault(&self.sim.rng))
+            || self.sharded.as_ref().is_some_and(|it| !self.sim.rng.chance(it.faults_percent))
+        {
             return;
         }
         if self.blocks && self.sim.rng.chance(if self.transactions.is_some() { 20.0 } else { 60.0 }) {

@@ -9,8 +9,9 @@ use super::FailoverScenario;
 use crate::cluster::{Frames, InFlight, Links};
 
 impl Frames for FailoverScenario {
-    fn before_send(&mut self, from: usize, _frames: &mut Vec<Outgoing>) {
+    fn before_send(&mut self, from: usize, frames: &mut Vec<Outgoing>) {
         self.note_executed(from);
+        self.take_shard_frames(from, frames);
     }
 
     fn on_send(&mut self, from: usize, to: usize, frame: Bytes) {

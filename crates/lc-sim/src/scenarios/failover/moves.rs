@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use lc_catalogue::Change;
+use lc_policy::{Home, Writers};
 
 use super::{Event, FailoverScenario, control};
 use crate::cluster::ms;
@@ -28,6 +29,11 @@ impl FailoverScenario {
 
     /// An operator asks to move a table to the region of node `to`.
     pub(super) fn begin_move(&mut self, table: &str, to: usize) {
+        // One shard can move a home by itself, but all shards have the same kind of rule.
+        let writers = self.control.last().named(table).map(|table| &table.policy.writers);
+        if self.sharded.is_some() && !matches!(writers, Some(Writers::Home(Home::Region(_)))) {
+            return;
+        }
         let change = Box::new(control::move_to(table, &self.sim.layout.region_name_of(to)));
         let asked = self.any();
         if self.moving.is_some() || !self.reaches_most(asked) {

@@ -58,13 +58,13 @@ impl FailoverScenario {
     }
 
     /// The vector that all nodes have, if nothing is in progress.
-    fn settled(&self) -> Option<VersionVector> {
+    pub(super) fn settled(&self) -> Option<VersionVector> {
         let last = self.control.versions.len() - 1;
         let is_informed = self.places.iter().all(|place| place.known == last);
         self.converged().filter(|_| self.control.is_settled() && is_informed && !self.is_transferring())
     }
 
-    fn standings(&self) -> String {
+    pub(super) fn standings(&self) -> String {
         format!("{}; {}", self.node_states(), self.control.shown())
     }
 }

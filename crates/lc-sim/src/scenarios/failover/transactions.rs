@@ -14,6 +14,7 @@ use lc_db::{Error, Reply};
 
 use super::checkers::FIELD_HASH_BYTES;
 use super::control::{Dials, FAR, NEAR, tagged_key};
+use super::shards::ActiveWrites;
 use super::workload::About;
 use super::writes::was_not_applied;
 use super::{BUSY, FailoverOptions, FailoverReport, FailoverScenario};
@@ -32,6 +33,7 @@ pub(super) struct Transactions {
     pub bug: Option<TransactionBug>,
     appends: Appends,
     checkouts: Checkouts,
+    pub active: ActiveWrites,
 }
 
 /// The purpose of a call.
@@ -54,10 +56,12 @@ pub(crate) enum Purpose {
     Worker,
     /// Reads the payments of all checkouts.
     Payments,
+    /// The write of an active-active key with this number.
+    ActiveWrite(usize),
 }
 
 /// What a client knows about a request after its reply.
-enum Outcome {
+pub(super) enum Outcome {
     Done(Reply),
     NotApplied,
     Unknown,
@@ -88,7 +92,7 @@ impl FailoverScenario {
         run.finish()
     }
 
-    fn transactions(&mut self) -> &mut Transactions {
+    pub(super) fn transactions(&mut self) -> &mut Transactions {
         self.transactions.as_mut().expect("only the transaction workload asks")
     }
 
@@ -106,9 +110,13 @@ impl FailoverScenario {
         if !self.accepts_clients(index) {
             return;
         }
-        let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_TIMEOUT;
-        let calls_max = CLIENTS.div_ceil(self.places.len());
+        // Up to three shards share the clients, and transactions across them take longer.
+        let scale = if self.sharded.is_some() { 3 } else { 1 };
+        let is_recent = |call: &&Call<About>| self.sim.now < call.asked_at + CLIENT_TIMEOUT * scale;
+        let calls_max = CLIENTS.div_ceil(self.places.len() * scale as usize);
         match self.sim.rng.below(24) {
+            // Between shards, weak reads are not atomic, and transactions cannot include active-active keys.
+            0..2 | 17.. if self.sharded.is_some() => self.send_active_write(index),
             0..2 => self.send_audit(index, true),
             20..22 => self.send_worker(index),
             _ if self.sim.calls[index].iter().filter(is_recent).count() >= calls_max => {}
@@ -125,6 +133,7 @@ impl FailoverScenario {
             Purpose::Transfer => self.report.transfers += u64::from(matches!(outcome(&call), Outcome::Done(_))),
             Purpose::WatchedTransfer { from, to } => self.continue_transfer(index, [from, to], call),
             Purpose::Audit { is_local } => self.on_audit_answer(index, is_local, &call),
+            Purpose::ActiveWrite(number) => self.on_active_answer(number, &call),
             Purpose::Checkout => {}
             Purpose::Worker => self.on_worker_answer(&call),
             Purpose::Payments => self.on_payments_answer(&call),
@@ -132,7 +141,7 @@ impl FailoverScenario {
     }
 
     /// No node of the settled cluster stores a lock, or has a request in its lock queue.
-    fn check_lock_rows(&mut self) {
+    pub(super) fn check_lock_rows(&mut self) {
         let prefix = |table| {
             let mut row = element_row(&self.control.last().named(table)?.locks_key(), Kind::Hash, b"");
             row.truncate(row.len() - FIELD_HASH_BYTES);
@@ -162,6 +171,13 @@ impl FailoverScenario {
 }
 
 impl Transactions {
+    /// Clients that use this many lists of each group at one time.
+    pub(super) fn with_lists(count: u64) -> Transactions {
+        let mut clients = Transactions::default();
+        clients.appends.slots = count;
+        clients
+    }
+
     /// The dials of the two tables. `near` usually has several primaries, and `far` has one. Some are `global`.
     /// In five regions, `far` may be placed in three.
     pub(super) fn dials(&self, rng: &Rng, table: &str, regions: usize) -> Dials {
@@ -197,10 +213,10 @@ fn eval(script: &str, keys: &[&str], arguments: &str) -> Words {
 }
 
 /// The outcome of a call's last command.
-fn outcome(call: &Call<About>) -> Outcome {
+pub(super) fn outcome(call: &Call<About>) -> Outcome {
     let is_exec = call.steps.last().is_some_and(|words| words[0] == b"EXEC");
     match call.refused.clone().map(Reply::Error).or(call.replies.last().cloned()) {
-        Some(Reply::Error(Error::ExecAbort | Error::Elsewhere { .. })) => Outcome::NotApplied,
+        Some(Reply::Error(Error::ExecAbort | Error::Moved(_) | Error::Elsewhere { .. })) => Outcome::NotApplied,
         Some(Reply::Error(error)) if was_not_applied(&error) => Outcome::NotApplied,
         Some(Reply::Nil | Reply::NilArray) if is_exec => Outcome::NotApplied,
         Some(Reply::Error(_)) | None => Outcome::Unknown,

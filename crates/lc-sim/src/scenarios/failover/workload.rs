@@ -218,7 +218,10 @@ impl FailoverScenario {
             return;
         }
         self.report.commands += steps.len() as u64;
-        let call = Call::new(about, steps, self.sim.now, self.places[index].machine.tables.clone());
+        let mut call = Call::new(about, steps, self.sim.now, self.places[index].machine.tables.clone());
+        if self.sharded.is_some() {
+            call.session.client_kind = lc_db::ClientKind::Plain;
+        }
         self.submit(index, call);
     }
 

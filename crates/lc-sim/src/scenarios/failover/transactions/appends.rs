@@ -89,6 +89,9 @@ impl FailoverScenario {
         if kind == "ok" {
             let primary = |step: &Step| format!("{:?}", call.tables.primary(step.key.as_bytes()));
             let primaries: BTreeSet<String> = transaction.steps.iter().map(primary).collect();
+            let is_own = |step: &Step| call.tables.shard().is_some_and(|shard| shard.owns(step.key.as_bytes()));
+            let sides: BTreeSet<bool> = transaction.steps.iter().map(is_own).collect();
+            self.report.across_shards += u64::from(sides.len() > 1);
             self.report.transactions += 1;
             self.report.spanning += u64::from(primaries.len() > 1);
             self.report.strong_reads += u64::from(transaction.steps.iter().all(|step| step.element.is_none()));
@@ -97,18 +100,28 @@ impl FailoverScenario {
 
     /// Reads every list once more and appends to it, which no lock may prevent.
     pub(super) fn check_unlocked(&mut self) {
-        let appends = &self.transactions().appends;
-        let keys: BTreeSet<String> =
-            appends.sent.iter().flat_map(|sent| &sent.steps).map(|step| step.key.clone()).collect();
-        let first = appends.sent.len();
-        for key in keys {
-            let element = Some(self.transactions().appends.next_element());
-            let steps = vec![Step { key: key.clone(), element: None }, Step { key, element }];
-            let holders = self.holders_of(FAR);
-            let index = holders[self.sim.rng.below(holders.len() as u64) as usize];
-            self.send_history_transaction(index, Transaction::new(steps, Form::Multi));
-        }
+        let (first, keys) = self.used_lists();
+        keys.into_iter().for_each(|key| self.send_last_append(key));
         self.await_answers();
+        self.check_appended(first);
+    }
+
+    /// The number of transactions so far, and their keys.
+    pub(in crate::scenarios::failover) fn used_lists(&mut self) -> (usize, BTreeSet<String>) {
+        let sent = &self.transactions().appends.sent;
+        (sent.len(), sent.iter().flat_map(|sent| &sent.steps).map(|step| step.key.clone()).collect())
+    }
+
+    pub(in crate::scenarios::failover) fn send_last_append(&mut self, key: String) {
+        let element = Some(self.transactions().appends.next_element());
+        let steps = vec![Step { key: key.clone(), element: None }, Step { key, element }];
+        let holders = self.holders_of(FAR);
+        let index = holders[self.sim.rng.below(holders.len() as u64) as usize];
+        self.send_history_transaction(index, Transaction::new(steps, Form::Multi));
+    }
+
+    /// All transactions from this number on have succeeded.
+    pub(in crate::scenarios::failover) fn check_appended(&mut self, first: usize) {
         let blocked = self.transactions().appends.sent[first..].iter().filter(|sent| !sent.is_done);
         let blocked: Vec<String> = blocked.map(|sent| sent.steps[0].key.clone()).collect();
         if !blocked.is_empty() {
@@ -116,7 +129,7 @@ impl FailoverScenario {
         }
     }
 
-    pub(super) fn check_history(&mut self) {
+    pub(in crate::scenarios::failover) fn check_history(&mut self) {
         let appends = &mut self.transactions().appends;
         for number in 0..appends.sent.len() {
             if appends.sent[number].is_open {

@@ -25,7 +25,7 @@ impl FailoverScenario {
             }
             0 => (multi(both), Purpose::Transfer),
             1 => (vec![eval(TRANSFER, &[&from, &to], &amount.to_string())], Purpose::Transfer),
-            2 => (
+            2 if self.sharded.is_none() => (
                 vec![eval(TRANSFER, &[&from, &to, &counter_beside(first), COUNTER], &amount.to_string())],
                 Purpose::Transfer,
             ),
@@ -46,7 +46,7 @@ impl FailoverScenario {
         }
     }
 
-    pub(super) fn send_audit(&mut self, index: usize, is_local: bool) {
+    pub(in crate::scenarios::failover) fn send_audit(&mut self, index: usize, is_local: bool) {
         let accounts = (0..ACCOUNTS).map(account);
         let counters = (0..GROUPS as u64).map(counter_beside).chain([COUNTER.to_owned()]).filter(|_| is_local);
         let keys: Vec<String> = accounts.chain(counters).collect();

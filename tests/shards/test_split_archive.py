@@ -59,7 +59,7 @@ def test_both_halves_are_restored_from_one_archive(nodes: Nodes, archive: Path) 
 
     whole = nodes.init("us-east")
     for time in ([], ["--to-time", utc(after)]):
-        assert f'number = 1, slots = "{UPPER}"' in whole.refuses_restore("--from", archive, *time)
+        assert nodes.init("us-east").restore("--from", archive, *time)["shards"][1] == {"number": 1, "slots": UPPER}
     assert whole.restore("--from", archive, "--to-time", utc(before))["keys"] == 500
 
     lower = nodes.init("us-east").as_shard(0, LOWER)

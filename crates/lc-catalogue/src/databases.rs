@@ -1,8 +1,8 @@
 //! SQL databases. The table `sql@NAME` and its partitions `sql@NAME:N` have the rows and dials; the rest is here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use lc_policy::Policy;
+use lc_policy::{Placement, Policy};
 use serde::{Deserialize, Serialize};
 
 /// A database, besides its table.
@@ -21,9 +21,36 @@ pub struct Database {
     pub created_ms: u64,
     /// When it, or else the last database of this name, was dropped. A restore to a time needs that.
     pub dropped_ms: Option<u64>,
-    /// When DDL last moved a table into a partition, by the partition's number. A restore must not undo that unasked.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// What a restore to an earlier time must not undo unasked.
+    #[serde(default, skip_serializing_if = "Relocations::is_empty")]
+    pub relocations: Relocations,
+}
+
+/// How DDL has placed a database's tables. The keys are the numbers of partitions.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Relocations {
+    /// The number of transactions that have begun to commit the move of a table.
+    pub begun: u64,
+    /// The partitions into which such a transaction may still commit.
+    pub open: BTreeSet<u8>,
+    /// A time after the last other move into each partition, Unix ms.
     pub moved_ms: BTreeMap<u8, u64>,
+    /// The restricted placements that the database had when it was dropped.
+    pub last_placements: BTreeMap<u8, Placement>,
+}
+
+impl Relocations {
+    fn is_empty(&self) -> bool {
+        *self == Relocations::default()
+    }
+
+    pub(crate) fn close(&mut self, at_ms: u64) {
+        for number in std::mem::take(&mut self.open) {
+            let last = self.moved_ms.entry(number).or_default();
+            *last = at_ms.max(last.saturating_add(1));
+        }
+    }
 }
 
 /// A dropped database keeps its table until every node has deleted the rows. Without the table, a former primary that
@@ -58,8 +85,10 @@ pub enum DatabaseChange {
     },
     /// Every node has applied the deletion of a partition's rows, so that its table is dropped.
     PartitionDeleted(u8),
-    /// Advances [`Database::moved_ms`] for these partitions.
-    MovedInto(Vec<u8>),
+    /// A transaction is about to commit the move of a table into these partitions.
+    MoveBegins(Vec<u8>),
+    /// This many of those transactions have ended. No effect if [more](Relocations::begun) have begun.
+    MovesEnded(u64),
     /// Replaces [`Database::settings`].
     Settings(BTreeMap<String, String>),
     /// Leads to [`DatabaseState::Dropped`].

@@ -24,6 +24,9 @@ pub struct Setup {
     pub databases: BTreeMap<String, Database>,
 }
 
+/// A database with the most partitions takes about 8 KiB.
+const DATABASES_PER_PART: usize = 16;
+
 impl Setup {
     /// It is empty below level 14, because earlier releases cannot restore it.
     pub(crate) fn of(
@@ -54,12 +57,15 @@ impl Setup {
         let services: Vec<(String, Service)> = self.services.clone().into_iter().collect();
         let of_services =
             |some: &[(String, Service)]| Setup { services: some.iter().cloned().collect(), ..Setup::default() };
-        let databases = Setup { databases: self.databases.clone(), ..Setup::default() };
+        let databases = Vec::from_iter(self.databases.clone());
+        let of_databases =
+            |some: &[(String, Database)]| Setup { databases: some.iter().cloned().collect(), ..Setup::default() };
         let rest = Setup { services: BTreeMap::new(), databases: BTreeMap::new(), ..self.clone() };
         services
             .chunks(SERVICES_PER_PART)
             .map(of_services)
-            .chain([databases, rest])
+            .chain(databases.chunks(DATABASES_PER_PART).map(of_databases))
+            .chain([rest])
             .filter(|part| !part.is_empty())
             .collect()
     }

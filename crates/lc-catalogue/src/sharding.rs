@@ -16,6 +16,9 @@ pub struct Sharding {
     /// What this shard has copied from shard 0.
     #[serde(default)]
     pub copied: Copied,
+    /// The [generation](crate::Catalogue::generation) of each other shard that was restored. Earlier ones are refused.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub generations: BTreeMap<u16, u64>,
 }
 
 /// Another shard, as it was last seen.
@@ -26,6 +29,9 @@ pub struct OtherShard {
     pub version: u64,
     /// Its slots.
     pub slots: SlotSet,
+    /// See [`lc_policy::SlotMoves::epoch`]; `None` for 0, which release 7458f05 can read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<std::num::NonZeroU64>,
     /// Its active nodes.
     pub nodes: Vec<ShardNode>,
 }
@@ -54,6 +60,9 @@ pub struct Copied {
     /// A checksum of each table's home in shard 0. A home is copied only when it changes there, so that the copy does
     /// not undo a failover of this shard.
     pub homes: BTreeMap<String, u32>,
+    /// See [`Catalogue::common_id`](crate::Catalogue::common_id). From level 14 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
 }
 
 /// A change of [`Sharding`].
@@ -64,6 +73,8 @@ pub enum ShardChange {
     Enable(Shard),
     /// Stores the hint about another shard.
     Learn(u16, OtherShard),
+    /// Records the number, the generation and the hint of a restored shard, and settles a move with its predecessor.
+    Restored(u16, u64, OtherShard),
     /// Records a copy of shard 0's definitions.
     Copied(Copied),
     /// Replaces the users, the roles and the audit log's settings with those of shard 0.

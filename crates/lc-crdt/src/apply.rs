@@ -7,7 +7,7 @@ use crate::deletion::{delete, keys, remove_span};
 use crate::resets::Resets;
 use crate::row::{element_row, expiry_row, head_row, score_row};
 use crate::{Added, Address, Cell, Entry, Head, Kind, Meeting, Op, PlainString, Reset, RowError, Rows, Sibling, Stamp};
-use crate::{bulk, late};
+use crate::{bulk, document, late};
 
 /// Applies a whole entry. Its dependencies must have been applied. Applying it again over a later state, followed by
 /// all later entries, ends in that state again (recovery relies on it).
@@ -19,11 +19,11 @@ pub fn apply(rows: &mut dyn Rows, entry: &Entry) -> Result<(), RowError> {
 /// Applies one op of an entry.
 pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), RowError> {
     // `Op::key` is `None` for a withheld op too, but here `None` means every key.
-    if !matches!(op, Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Imported { .. }) {
+    if !matches!(op, Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_)) {
         rows.touched(op.key().map(AsRef::as_ref));
     }
     match op {
-        Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Imported { .. } => Ok(()),
+        Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_) => Ok(()),
         Op::Collapse { at, value, expires_ms, resets } => {
             StoredHead::read(rows, &at.key)?.collapse(rows, stamp, at, value, *expires_ms, resets);
             Ok(())
@@ -38,6 +38,7 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
             }
             change_head(rows, &at.key, |head| put_string(head, stamp, value, *expires_ms, resets))
         }
+        Op::Put { at, value, resets, .. } if at.kind == Kind::Json => document::put(rows, stamp, at, value, resets),
         Op::Put { at, value, resets, .. } => {
             change_element(rows, at, None, |cell| cell.put(stamp, value.clone(), None, resets))
         }
@@ -45,6 +46,7 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
             StoredHead::read(rows, &at.key)?.put_over(rows, stamp, at, value, *expires_ms, over);
             Ok(())
         }
+        Op::Add { at, added } if at.kind == Kind::Json => document::add(rows, stamp, at, added),
         Op::Add { at, added } => add(rows, stamp, at, added),
         Op::Remove { at, resets } => change_element(rows, at, None, |cell| cell.remove(stamp, resets)),
         Op::RemoveSpan { key, kind, from, to } => remove_span(rows, stamp, (key, *kind), from..to, &|_, _| true),
@@ -245,7 +247,7 @@ fn put_string(
     head.string.put(stamp, value.clone(), expires_ms, resets)
 }
 
-fn add(rows: &mut dyn Rows, stamp: &Stamp<'_>, at: &Address, added: &Added) -> Result<(), RowError> {
+pub(crate) fn add(rows: &mut dyn Rows, stamp: &Stamp<'_>, at: &Address, added: &Added) -> Result<(), RowError> {
     match at.kind {
         Kind::String => change_head(rows, &at.key, |head| {
             head.string.add(stamp, added);
@@ -280,7 +282,7 @@ fn move_due(rows: &mut dyn Rows, key: &[u8], before: Option<u64>, after: Option<
 }
 
 /// `stored` is the key's head, if the caller has read it already.
-fn change_element(
+pub(crate) fn change_element(
     rows: &mut dyn Rows,
     at: &Address,
     stored: Option<StoredHead>,

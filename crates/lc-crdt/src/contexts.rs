@@ -195,9 +195,7 @@ impl Contexts {
         let of_others = entry.deps.iter().filter(|(replica, _)| *replica != entry.dot.replica);
         let beyond: VersionVector = of_others.filter(|(replica, seq)| applied.get(*replica) < *seq).collect();
         let mut tears = false;
-        for op in
-            entry.ops.iter().filter(|op| !matches!(op, Op::Withheld { .. } | Op::Anchor { .. } | Op::Imported { .. }))
-        {
+        for op in entry.ops.iter().filter(|op| !matches!(op, Op::Withheld { .. } | Op::Anchor { .. } | Op::Note(_))) {
             let span = op.key().map_or_else(Span::all, |key| key_span(key));
             let mut parts = Vec::new();
             self.walk(&span, |part, piece| {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, VersionVector, limits};
 
-use crate::Op;
+use crate::{Note, Op};
 
 /// A write or a transaction, as it stands in every journal.
 #[derive(Clone, PartialEq, Debug)]
@@ -55,11 +55,27 @@ impl Entry {
         }
     }
 
-    /// The time that clocks and restores go by: its timestamp, unless it has an [`Op::Imported`].
+    /// Its notes.
+    pub fn notes(&self) -> impl Iterator<Item = Note> + '_ {
+        self.ops.iter().filter_map(|op| if let Op::Note(note) = op { Some(*note) } else { None })
+    }
+
+    /// Whether it imports or deletes the records of moving slots. Its anchor is no table, so no failover discards it.
+    pub fn is_slot_move(&self) -> bool {
+        Entry::is_marked_as_slot_move(&self.ops)
+    }
+
+    /// [`Entry::is_slot_move`] of an entry with these ops.
+    #[inline]
+    pub fn is_marked_as_slot_move(ops: &[Op]) -> bool {
+        matches!(ops.first(), Some(Op::Anchor { table }) if table.is_empty())
+    }
+
+    /// The time that clocks and restores go by: its timestamp, unless it has a [`Note::Imported`].
     #[inline]
     pub fn time(&self) -> Hlc {
         match self.ops.first() {
-            Some(Op::Imported { at_ms }) => Hlc::from_ms(*at_ms),
+            Some(Op::Note(Note::Imported { at_ms })) => Hlc::from_ms(*at_ms),
             _ => self.hlc,
         }
     }

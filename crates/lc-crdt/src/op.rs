@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, ReplicaId, limits};
 
-use crate::Number;
+use crate::{Note, Number};
 
 /// The type of a cell. If a key has several types at once, a reader sees the first one in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -33,11 +33,13 @@ pub enum Kind {
     Quota = 10,
     /// A row or an index entry of a SQL database. From [`lc_core::Level::LIFECYCLE`] on.
     Map = 11,
+    /// A value in a JSON [document](crate::document). From [`lc_core::Level::LIFECYCLE`] on.
+    Json = 12,
 }
 
 impl Kind {
     /// The kinds whose elements have a row each.
-    pub const COLLECTIONS: [Kind; 11] = [
+    pub const COLLECTIONS: [Kind; 12] = [
         Kind::Hash,
         Kind::Set,
         Kind::Sorted,
@@ -49,6 +51,7 @@ impl Kind {
         Kind::FieldExpiry,
         Kind::Quota,
         Kind::Map,
+        Kind::Json,
     ];
 
     /// Whether the rows of its elements are in the order of their names, and not of the hashes of these.
@@ -87,6 +90,7 @@ impl Kind {
             9 => Ok(Kind::FieldExpiry),
             10 => Ok(Kind::Quota),
             11 => Ok(Kind::Map),
+            12 => Ok(Kind::Json),
             _ => Err(Malformed::Unknown("kind")),
         }
     }
@@ -102,6 +106,7 @@ impl Kind {
             Kind::Stream | Kind::Group => "stream",
             Kind::Quota => "quota",
             Kind::Map => "map",
+            Kind::Json => "ReJSON-RL",
         }
     }
 }
@@ -289,12 +294,8 @@ pub enum Op {
         /// The table.
         table: Bytes,
     },
-    /// The first op of a remote node's write whose timestamp was in the future when an operator imported it. Clocks
-    /// follow this time instead of the timestamp. Changes nothing.
-    Imported {
-        /// The time of the import, Unix ms.
-        at_ms: u64,
-    },
+    /// A fact about the whole entry. Changes nothing.
+    Note(Note),
 }
 
 /// The runs of consecutive ops on one key. An op without a key is a run of its own.
@@ -320,7 +321,7 @@ impl Op {
             Op::Delete { key, .. } | Op::Expire { key, .. } | Op::RemoveSpan { key, .. } | Op::Answered { key, .. } => {
                 Some(key)
             }
-            Op::Clear { .. } | Op::Withheld { .. } | Op::Anchor { .. } | Op::Imported { .. } => None,
+            Op::Clear { .. } | Op::Withheld { .. } | Op::Anchor { .. } | Op::Note(_) => None,
         }
     }
 
@@ -359,7 +360,7 @@ impl Op {
             }
             Op::Answered { key, reply } => encode_answered(key, reply, out),
             Op::Anchor { table } => encode_anchor(table, out),
-            Op::Imported { at_ms } => encode_imported(*at_ms, out),
+            Op::Note(note) => note.encode(out),
             Op::Add { at, added } => {
                 out.push(TAG_ADD);
                 at.encode(out);
@@ -441,8 +442,7 @@ impl Op {
             }),
             TAG_CLEAR => Ok(Op::Clear { resets: decode_element_resets(reader)? }),
             TAG_ANCHOR => Ok(Op::Anchor { table: reader.bytes(limits::KEY_BYTES_MAX, "table")? }),
-            TAG_IMPORTED => Ok(Op::Imported { at_ms: reader.varint("time of an import")? }),
-            found => Err(Malformed::Version { what: "op tag", found, known: TAG_IMPORTED }),
+            tag => Note::decode(tag, reader).map(Op::Note),
         }
     }
 
@@ -495,13 +495,7 @@ const TAG_REMOVE_SPAN: u8 = 11;
 const TAG_ANSWERED: u8 = 12;
 /// Read from [`lc_core::Level::CONSENSUS`] on.
 const TAG_ANCHOR: u8 = 13;
-/// Read from [`lc_core::Level::LIFECYCLE`] on.
-const TAG_IMPORTED: u8 = 14;
-
-fn encode_imported(at_ms: u64, out: &mut Vec<u8>) {
-    out.push(TAG_IMPORTED);
-    put_varint(out, at_ms);
-}
+// The tags from 14 on are in `note.rs`.
 
 fn encode_anchor(table: &[u8], out: &mut Vec<u8>) {
     out.push(TAG_ANCHOR);

@@ -76,7 +76,7 @@ impl Within<'_> {
             Op::RemoveSpan { key, kind, from, to } => self.remove_span(rows, (key, *kind), from..to),
             Op::Delete { key, resets } => self.delete(rows, key, &Resets::new(resets)),
             Op::Clear { resets } => self.clear(rows, &Resets::new(resets)),
-            Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Imported { .. } => Ok(()),
+            Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_) => Ok(()),
         }
     }
 
@@ -100,9 +100,7 @@ impl Within<'_> {
                 head.expiry.retain(|choice| choice.dot != self.stamp.dot);
             }),
             Op::Remove { .. } | Op::RemoveSpan { .. } | Op::Delete { .. } | Op::Clear { .. } => self.apply(rows, op),
-            Op::Add { .. } | Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Imported { .. } => {
-                Ok(())
-            }
+            Op::Add { .. } | Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_) => Ok(()),
         }
     }
 

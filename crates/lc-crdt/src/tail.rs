@@ -264,7 +264,7 @@ impl Touched {
             }
             Op::RemoveSpan { key, .. } | Op::Delete { key, .. } => self.add_key(key),
             Op::Clear { .. } => self.all = true,
-            Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Imported { .. } => {}
+            Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_) => {}
         }
     }
 }

@@ -174,6 +174,9 @@ fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Ev
 
 /// The letter of an op's kind, and the name that Redis has for the change.
 fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
+    if let Some(change) = crate::json::Change::of(op) {
+        return Some((b'd', change.action.event()));
+    }
     Some(match op {
         _ if crate::is_bookkeeping(op) => return None,
         Op::Put { at, value, .. } if at.kind == Kind::FieldExpiry && crate::field_expiry::time_of(value).is_none() => {
@@ -189,7 +192,7 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::Bits => (b'$', "setbit"),
             Kind::Registers => (b'$', "pfadd"),
             Kind::FieldExpiry => (b'h', "hexpire"),
-            Kind::Group | Kind::Quota | Kind::Map => return None,
+            Kind::Group | Kind::Quota | Kind::Map | Kind::Json => return None,
         },
         Op::Add { at, .. } => match at.kind {
             Kind::Hash => (b'h', "hincrby"),
@@ -203,7 +206,7 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
             Kind::List => (b'l', "lrem"),
             Kind::Stream => (b't', "xdel"),
             Kind::String | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry => return None,
-            Kind::Quota | Kind::Map => return None,
+            Kind::Quota | Kind::Map | Kind::Json => return None,
         },
         Op::RemoveSpan { kind: Kind::List, .. } => (b'l', "ltrim"),
         Op::RemoveSpan { kind: Kind::Stream, .. } => (b't', "xtrim"),
@@ -215,7 +218,7 @@ fn event_of(op: &Op, hlc: Hlc) -> Option<(u8, &'static str)> {
         | Op::Withheld { .. }
         | Op::Answered { .. }
         | Op::Anchor { .. }
-        | Op::Imported { .. } => {
+        | Op::Note(_) => {
             return None;
         }
     })

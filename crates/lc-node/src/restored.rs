@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
-use lc_catalogue::{Access, Edition, Origin, Provenance, Restore, RestoredWrites, Setup};
+use lc_catalogue::{Access, Edition, Origin, Provenance, Restore, RestorePlan, RestoredWrites, Setup};
 use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_env::RealDisk;
 use lc_env::encryption::Keys;
-use lc_member::{BackupMoment, Restoring};
-use lc_policy::{Placement, Table, Tables, Writers};
+use lc_member::{BackupMoment, Reached, Restoring};
+use lc_policy::{Placement, Shard, Table, Tables, Writers};
 use lc_store::Store;
 use serde::Deserialize;
 use serde_json::Value;
@@ -25,7 +25,8 @@ use crate::control_plane::RESTORED_TABLES;
 use crate::encryption::{self, create_store, records_name};
 use crate::erasure::lists::{RESTORED_ERASURES, exported, imported};
 use crate::storage::archive::{Checkpoint, Definitions, Vector, stored, vector_of};
-use crate::{BEGINS_CLUSTER, Error};
+use crate::storage::bucket::begin_restore;
+use crate::{BEGINS_CLUSTER, Config, Error};
 
 /// A restored data directory that is being filled, beside its final path. If it is dropped before [`Draft::finish`], the next attempt removes it.
 pub struct Draft {
@@ -38,6 +39,10 @@ pub struct Draft {
     keys: Option<Arc<dyn Keys>>,
     /// The source's last uncommitted writes at the latest moment that was read.
     uncommitted: Vector,
+    /// Entries that wait for more, so that their rows are fetched together.
+    entries: Vec<Bytes>,
+    /// The last field, because it must be dropped after the store.
+    prefix: Option<lc_bucket::Restore>,
 }
 
 /// Where a backup comes from. It has the tables whose placements allow both regions.
@@ -84,8 +89,10 @@ pub struct Target<'a> {
     pub placement_version: Option<u64>,
     /// The regions whose backups the tables with a home wait for.
     pub awaited: &'a BTreeSet<String>,
-    /// Whether the node has only some of the slots.
-    pub is_shard: bool,
+    /// The node's shard, unless shards stay disabled. The backup may also have keys of slots that were moving.
+    pub shard: Option<&'a Shard>,
+    /// How spares restore the other shards.
+    pub plan: Option<&'a RestorePlan>,
     /// Whether the node begins the new cluster, although its configuration is that of a member.
     pub begins_cluster: bool,
 }
@@ -163,16 +170,37 @@ pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<(String, boo
 }
 
 impl Draft {
-    /// Begins a restore beside `place`, which must not exist yet. `tables` are the backup's tables, as they applied in its source.
-    pub fn begin(place: &Path, source: Source, tables: &Value, keys: Option<Arc<dyn Keys>>) -> Result<Draft, Error> {
+    /// Begins a restore beside the node's data directory, which must not exist yet. `tables` are the backup's tables, as they applied in its source.
+    pub fn begin(node: &Config, source: Source, tables: &Value, keys: Option<Arc<dyn Keys>>) -> Result<Draft, Error> {
+        let place = node.data_dir.as_path();
         refuse_taken(place)?;
         let draft = draft_of(place)?;
         let tables = Arc::new(tables_of(tables)?);
         clear(&draft)?;
         fs::create_dir_all(&draft).and_then(|()| fs::write(draft.join(MARK), MARK_TEXT)).map_err(on(&draft))?;
-        let store = create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?;
+        let begun = node.bucket.as_ref().map(|bucket| begin_restore(node, bucket, &draft, keys.as_ref()));
+        let (prefix, store) = match begun.transpose().inspect_err(|_| drop(clear(&draft)))? {
+            Some((prefix, store)) => (Some(prefix), store),
+            None => (None, create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?),
+        };
         let restoring = Restoring::new(store.clone(), &source.region, tables.clone())?;
-        Ok(Draft { place: place.to_owned(), source, draft, store, restoring, tables, keys, uncommitted: Vector::new() })
+        Ok(Draft {
+            place: place.to_owned(),
+            source,
+            draft,
+            store,
+            restoring,
+            tables,
+            keys,
+            uncommitted: Vector::new(),
+            entries: Vec::new(),
+            prefix,
+        })
+    }
+
+    /// Whether a restore to `place` has finished, and its node has not started yet.
+    pub fn is_finished(place: &Path) -> bool {
+        place.join(RESTORED_TABLES).exists()
     }
 
     /// The directory that will become the data directory.
@@ -192,11 +220,18 @@ impl Draft {
 
     /// Adds an entry.
     pub fn entry(&mut self, entry: Bytes) -> Result<(), Error> {
-        Ok(self.restoring.entry(entry)?)
+        let is_large = entry.len() > WAITING_ENTRY_BYTES_MAX;
+        self.entries.push(entry);
+        if is_large || self.entries.len() >= WAITING_ENTRIES_MAX { self.replay() } else { Ok(()) }
+    }
+
+    fn replay(&mut self) -> Result<(), Error> {
+        Ok(self.restoring.entries(std::mem::take(&mut self.entries))?)
     }
 
     /// Ends the entries of one backup, and checks the records against its moment.
     pub fn entries_end(&mut self, moment: &Value) -> Result<(), Error> {
+        self.replay()?;
         let level = moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level);
         self.needs(level)?;
         let end = moment_of(moment)?;
@@ -221,6 +256,11 @@ impl Draft {
         self.needs(Level(definitions.level))
     }
 
+    /// After [`Draft::stop_at`], also leaves out the entries that rely on more than these shards have.
+    pub fn stay_within(&mut self, shards: BTreeMap<u16, Reached>) {
+        self.restoring.stay_within(shards);
+    }
+
     /// Ends the rows of an archive's snapshot, and checks them if their digest is known.
     pub fn snapshot_end(&mut self, checkpoint: &Checkpoint) -> Result<(), Error> {
         match checkpoint.digest {
@@ -231,6 +271,7 @@ impl Draft {
 
     /// Checks the records after a segment of an archive's log, if they can be compared with the source's.
     pub fn segment_end(&mut self, checkpoint: &Checkpoint) -> Result<(), Error> {
+        self.replay()?;
         // A segment that ends in the middle of an upload has only a vector.
         if checkpoint.hlc > 0 {
             self.uncommitted.clone_from(&checkpoint.uncommitted);
@@ -256,7 +297,7 @@ impl Draft {
     /// Moves the directory to its place. Leaves out the tables that the target must not have by the declared
     /// placements, and those that it does not want.
     pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
-        let Draft { place, source, draft, store, mut restoring, tables, keys, uncommitted } = self;
+        let Draft { prefix, place, source, draft, store, mut restoring, tables, keys, uncommitted, .. } = self;
         let (Target { cluster, node_id, in_place_of, .. }, declared) = (*target, tables_of(target.tables)?);
         // Records are in the backup by their table of that time, and may be here by their table in the new cluster.
         let is_here = |then: &Table, now: &Table| source.has(then) && target.wants(then) && now.is_held_in(in_place_of);
@@ -271,14 +312,22 @@ impl Draft {
         restoring.follow_incarnation(target.provenance.incarnations.get(&node_id).copied().unwrap_or(0));
         let erased =
             restoring.apply_erasures(&imported(target.erasures).map_err(Error::Restore)?, &declared, has_all)?;
-        let keep = |key: &[u8]| is_here(tables.of_key(key), declared.of_key(key)) && !erased.keys.covers(key);
-        let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy);
+        let keep = |key: &[u8]| {
+            is_here(tables.of_key(key), declared.of_key(key))
+                && !erased.keys.covers(key)
+                && target.shard.is_none_or(|it| it.owns(key))
+        };
+        let has_foreign_keys = target.shard.map_or(Ok(false), |shard| restoring.has_keys_outside(shard))?;
+        let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy || has_foreign_keys);
         let disk = encryption::with_keys(RealDisk::open(&draft)?, keys.as_ref());
-        if keys.is_some() {
+        if keys.is_some() && prefix.is_none() {
             encryption::mark(disk.as_ref())?;
         }
         let node = NodeId(node_id);
         let (identity, moment) = if !is_copied {
+            restoring.finish(disk.as_ref(), cluster, node, None)?
+        } else if prefix.is_some() {
+            restoring.retain(&keep)?;
             restoring.finish(disk.as_ref(), cluster, node, None)?
         } else {
             // Removed rows would stay on this disk until a compaction, so the rows to keep are copied to a new store.
@@ -289,8 +338,9 @@ impl Draft {
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
         disk.write_atomic(RESTORED_ERASURES, lc_api::to_json(&list).to_string().as_bytes())?;
-        drop((store, disk));
-        if is_copied {
+        if let Some((prefix, store)) = prefix.zip(Some(store)) {
+            prefix.finish(store, is_copied).map_err(|error| Error::Bucket(error.to_string()))?;
+        } else if is_copied {
             let records = draft.join(records_name(keys.is_some()));
             fs::remove_dir_all(&records).map_err(on(&draft))?;
             fs::rename(draft.join("kept"), records).map_err(on(&draft))?;
@@ -348,7 +398,7 @@ fn declaration(
         edition: target.provenance.edition,
         records_edition: Some(target.edition).filter(|edition| *edition != target.provenance.edition),
         clusters: target.provenance.clusters.clone(),
-        is_shard: target.is_shard,
+        is_shard: target.shard.is_some_and(|shard| *shard != Shard::whole()),
     };
     let Target { region, in_place_of, .. } = *target;
     let invalid = |error| Error::Restore(format!("invalid users in the backup: {error}"));
@@ -360,6 +410,8 @@ fn declaration(
         access,
         setup,
         origin: Some(origin),
+        shard: target.shard.cloned(),
+        plan: target.plan.cloned().map(Box::new),
         merged: None,
         incarnations: used.into_iter().map(|(node, incarnation)| (node, incarnation.saturating_add(1))).collect(),
         tables: tables.into_iter().map(|table| table.renamed(in_place_of, region)).collect(),
@@ -462,6 +514,8 @@ fn moment_of(told: &Value) -> Result<BackupMoment, Error> {
     Ok(moment)
 }
 
+const WAITING_ENTRIES_MAX: usize = 256;
+const WAITING_ENTRY_BYTES_MAX: usize = 64 << 10;
 /// File that marks a draft directory, which a later restore may remove.
 const MARK: &str = "restore-draft";
 const MARK_TEXT: &str = "Made by `lightcone restore`, which was interrupted if this is still here.\n";

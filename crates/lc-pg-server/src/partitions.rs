@@ -67,10 +67,20 @@ impl Cluster for PartitionTables {
         Ok(found)
     }
 
-    fn note_move(&self, into: Partitions) -> Result<()> {
+    fn begin_move(&self, into: Partitions) -> Result<()> {
         let Identity { user, database, oid, .. } = &*self.identity;
-        let change = DatabaseChange::MovedInto(into.iter().map(|it| it.0).collect());
+        let change = DatabaseChange::MoveBegins(into.iter().map(|it| it.0).collect());
         databases::propose(&self.server, user, database, *oid, change)
+    }
+
+    fn open_moves(&self) -> Option<u64> {
+        let relocations = self.server.node.catalogue().database(&self.identity.database)?.relocations;
+        (!relocations.open.is_empty()).then_some(relocations.begun)
+    }
+
+    fn end_moves(&self, count: u64) -> Result<()> {
+        let Identity { user, database, oid, .. } = &*self.identity;
+        databases::propose(&self.server, user, database, *oid, DatabaseChange::MovesEnded(count))
     }
 
     fn advance(&self, partition: Partition, plan: &PartitionPlan, part: PlanPart) -> Result<bool> {

@@ -36,9 +36,11 @@ impl Catalogue {
         }
     }
 
-    /// The database of this name, if it has a table.
+    /// The database of this name, if it has a table and this shard owns its slot.
     pub fn database(&self, name: &str) -> Option<Database> {
-        self.history(&sql_table(name)).filter(|_| !name.contains(':'))?.policy()?;
+        self.history(&sql_table(name))
+            .filter(|it| !name.contains(':') && !self.is_of_other_shard(it.name()))?
+            .policy()?;
         // A restore can bring a table without its description.
         Some(self.databases.get(name).cloned().unwrap_or_else(|| {
             let hash = name.bytes().fold(0, |hash: u32, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
@@ -60,8 +62,11 @@ impl Catalogue {
                 if before.as_ref().is_none_or(|known| known.state != Emptied) {
                     self.declare_database(command, name, policy)?;
                 }
-                let dropped_ms = self.databases.get(name).and_then(|last| last.dropped_ms);
-                Some(Database { created_ms: command.at_ms, dropped_ms, ..new_database(oid, owner) })
+                Some(Database {
+                    created_ms: command.at_ms,
+                    dropped_ms: self.free_name(name),
+                    ..new_database(oid, owner)
+                })
             }
             (DatabaseChange::AddPartition { number, policy }, Some(known)) if known.state == Open => {
                 return self.add_partition(command, name, *number, policy);
@@ -71,11 +76,13 @@ impl Catalogue {
             {
                 return self.drop_sql_table(command, &sql_partition_table(name, *number));
             }
-            (DatabaseChange::MovedInto(numbers), Some(mut known)) => {
-                for number in self.partitions_of_database(name).filter(|it| numbers.contains(it)) {
-                    let last = known.moved_ms.entry(number).or_default();
-                    *last = command.at_ms.max(last.saturating_add(1));
-                }
+            (DatabaseChange::MoveBegins(numbers), Some(mut known)) if known.state == Open => {
+                known.relocations.open.extend(self.partitions_of_database(name).filter(|it| numbers.contains(it)));
+                known.relocations.begun += 1;
+                Some(known)
+            }
+            (DatabaseChange::MovesEnded(count), Some(mut known)) if known.relocations.begun == *count => {
+                known.relocations.close(command.at_ms);
                 Some(known)
             }
             (DatabaseChange::Settings(settings), Some(known)) => {
@@ -89,9 +96,7 @@ impl Catalogue {
             (DatabaseChange::Settings(_) | DatabaseChange::AddPartition { .. }, _) => {
                 return Err(Refused::NoSuchTable { table: names::shown(&table) });
             }
-            (DatabaseChange::Drop, Some(known)) if known.state == Open => {
-                Some(Database { state: Dropped, dropped_ms: Some(command.at_ms), ..known })
-            }
+            (DatabaseChange::Drop, Some(known)) if known.state == Open => Some(self.as_dropped(name, known, command)),
             (DatabaseChange::Deleted { everywhere }, Some(known))
                 if known.state != Open && self.partitions_of_database(name).count() == 1 =>
             {
@@ -114,11 +119,36 @@ impl Catalogue {
         Ok(Done::changed(Outcome::Noted))
     }
 
+    fn as_dropped(&self, name: &str, mut database: Database, command: &Command) -> Database {
+        let restricted = self.partitions_of_database(name).filter_map(|number| {
+            let placement = &self.history(&sql_partition_table(name, number))?.policy()?.placement;
+            (*placement != Placement::Everywhere).then(|| (number, placement.clone()))
+        });
+        database.relocations.last_placements = restricted.collect();
+        database.relocations.close(command.at_ms);
+        Database { state: Dropped, dropped_ms: Some(command.at_ms), ..database }
+    }
+
+    /// Keeps the restrictions of the last database of this name as `NAME:OID`. Returns the time of its drop.
+    fn free_name(&mut self, name: &str) -> Option<u64> {
+        let last = self.databases.get(name)?.clone();
+        if !last.relocations.last_placements.is_empty() {
+            self.databases.insert(format!("{name}:{}", last.oid), last.clone());
+            self.forget_oldest_deleted();
+        }
+        last.dropped_ms
+    }
+
+    /// Databases with restrictions are counted separately, so that the others do not displace them.
     fn forget_oldest_deleted(&mut self) {
         let deleted = self.databases.iter().filter(|(name, it)| it.state != Open && self.database(name).is_none());
-        let mut deleted: Vec<_> = deleted.map(|(name, database)| (database.dropped_ms, name.clone())).collect();
+        let mut deleted: Vec<_> = deleted
+            .map(|(name, it)| (it.relocations.last_placements.is_empty(), it.dropped_ms, name.clone()))
+            .collect();
         deleted.sort_unstable();
-        deleted.iter().rev().skip(limits::DELETED_DATABASES_MAX).for_each(|(_, name)| _ = self.databases.remove(name));
+        for class in deleted.chunk_by(|a, b| a.0 == b.0) {
+            class.iter().rev().skip(limits::DELETED_DATABASES_MAX).for_each(|it| _ = self.databases.remove(&it.2));
+        }
     }
 
     fn drop_sql_table(&mut self, command: &Command, table: &str) -> Result<Done, Refused> {
@@ -181,8 +211,8 @@ pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refu
 }
 
 fn new_database(oid: u32, owner: &str) -> Database {
-    let (settings, moved_ms) = Default::default();
-    Database { oid, owner: owner.to_owned(), settings, state: Open, created_ms: 0, dropped_ms: None, moved_ms }
+    let (settings, relocations) = Default::default();
+    Database { oid, owner: owner.to_owned(), settings, state: Open, created_ms: 0, dropped_ms: None, relocations }
 }
 
 fn refused(table: &str, why: &str) -> Refused {

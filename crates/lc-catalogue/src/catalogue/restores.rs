@@ -14,17 +14,18 @@ mod setup;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{NodeId, Numbering};
-use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Table, Tables, Topology, Writers};
+use lc_policy::{DEFAULT_TABLE, Failover, Home, Placement, Policy, Shard, Table, Tables, Topology, Writers};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::erasures::ShardErasures;
 use self::origins::Origins;
 use self::placements::Age;
 use super::{Catalogue, Done};
+use crate::growth::{GrowthChange, Plan, Step};
 use crate::placements::Placed;
 use crate::{
-    Access, Command, Edition, NodeClaim, Origin, Outcome, Refused, RestoredWrites, Setup, TableHistory, dials, limits,
-    names,
+    Access, Command, Edition, NodeClaim, Origin, Outcome, Refused, RestorePlan, RestoredWrites, Setup, ShardChange,
+    TableHistory, dials, limits, names,
 };
 
 /// A restored node's report about its backup. Reports add up, so every restored node sends its own, in any order and
@@ -49,6 +50,12 @@ pub struct Restore {
     /// The backup; absent in the reports of release 7458f05.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// The shard that a new cluster becomes, if its archive records one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<Shard>,
+    /// With `shard`, on the first node of a whole cluster: how spares restore the rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<Box<RestorePlan>>,
     /// The restored writes that a node has by now. Any node reports them, and then nothing else.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merged: Option<RestoredWrites>,
@@ -168,6 +175,7 @@ impl Catalogue {
             *first = incarnation.min(numbering.incarnation_max(NodeId(node))).max(*first);
         }
         let is_newest = after.add_origin(restore)?;
+        after.restore_shard(restore, command.at_ms)?;
         after.restore_access(restore, self.restored_edition());
         after.restore_databases(&restore.setup);
         after.restore_setup(command, is_newest.then_some(&restore.setup), self.restored_edition());
@@ -192,6 +200,14 @@ impl Catalogue {
         let changed = after != *self;
         *self = after;
         Ok(Done { changed, outcome: Outcome::Noted })
+    }
+
+    fn restore_shard(&mut self, restore: &Restore, at_ms: u64) -> Result<(), Refused> {
+        let Some(shard) = restore.shard.clone().filter(|_| self.sharding.is_none()) else { return Ok(()) };
+        self.change_sharding(&ShardChange::Enable(shard))?;
+        let Some(plan) = restore.plan.clone() else { return Ok(()) };
+        let plan = Plan { kind: "restore".to_owned(), steps: vec![Step::Restore(*plan)], warnings: Vec::new() };
+        self.change_growth(&GrowthChange::Begin { id: self.growth.next_id(), plan }, at_ms).map(drop)
     }
 
     /// Takes the users of the newest backup, so that an older one brings no deleted or disabled user back. `known` is

@@ -7,7 +7,7 @@ mod import;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, Hlc, NodeId, ReplicaId, Span, VersionVector, limits};
-use lc_crdt::{Entry, Op, PLACE_BYTES_MAX, SpanRows};
+use lc_crdt::{Entry, Note, Op, PLACE_BYTES_MAX, SpanRows};
 use lc_repl::{Message, Report, Watermark};
 
 use crate::{Frame, FrameError, wire};
@@ -109,13 +109,13 @@ impl Part {
     }
 }
 
-/// A frame in which the sender's entries that are dated after `now_ms` have an [`Op::Imported`], so that every node
+/// A frame in which the sender's entries that are dated after `now_ms` have a [`Note::Imported`], so that every node
 /// accepts them. They keep their timestamps, because the sender's rows have these.
 pub fn accept_future_timestamps(frame: &Bytes, sender: NodeId, now_ms: u64) -> Bytes {
     let accepted = |bytes: &Bytes| {
         let mut entry = Entry::decode(bytes.clone()).ok()?;
         (entry.dot.replica.node() == sender && entry.hlc.ms() > now_ms).then_some(())?;
-        entry.ops.insert(0, Op::Imported { at_ms: now_ms });
+        entry.ops.insert(0, Op::Note(Note::Imported { at_ms: now_ms }));
         Some(crate::placement::encoded(entry).1).filter(|bytes| bytes.len() <= limits::ENTRY_BYTES_MAX)
     };
     let entries: Vec<Bytes> = entries_of(frame).into_iter().map(|bytes| accepted(&bytes).unwrap_or(bytes)).collect();

@@ -2,6 +2,9 @@
 
 mod cut;
 pub(crate) mod erasures;
+mod in_bucket;
+mod locks;
+pub(crate) mod references;
 mod replies;
 
 use std::collections::BTreeMap;
@@ -9,12 +12,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, Numbering, VersionVector};
-use lc_crdt::{Entry, Kind, RowKind, Rows, element_prefix, forget_row, head_row};
+use lc_crdt::{Entry, RowKind, Rows, head_of, head_span};
 use lc_env::Disk;
-use lc_policy::Tables;
+use lc_policy::{Shard, Tables};
 use lc_store::{RowTable, Store, TableOptions, Trailer};
 
 use self::cut::{Cut, Verdict};
+use self::references::Reached;
 use super::backup::{BackupMoment, is_copied, is_ledger};
 use super::opening::replay_one;
 use super::state_transfer::ranges::Ranges;
@@ -85,6 +89,11 @@ impl Restoring {
         self.cut = Some((Cut::before(before_ms), tables));
     }
 
+    /// After [`Restoring::stop_at`], also leaves out the entries that rely on more than these shards have.
+    pub fn stay_within(&mut self, shards: BTreeMap<u16, Reached>) {
+        self.cut = self.cut.take().map(|(cut, tables)| (cut.within(shards), tables));
+    }
+
     /// The number of entries of which a failover discarded ops.
     pub fn discarded(&self) -> u64 {
         self.cut.as_ref().map_or(0, |(cut, _)| cut.discarded())
@@ -150,6 +159,22 @@ impl Restoring {
         if is_at { check(&self.records, moment, "the rows after replaying the log") } else { Ok(()) }
     }
 
+    /// Whether the records have keys of other shards, as they do while slots move.
+    pub fn has_keys_outside(&self, shard: &Shard) -> Result<bool, Error> {
+        let ((from, to), mut is_found) = (head_span(0), false);
+        if !shard.slots.is_all() {
+            self.records.scan(&from, &to, &mut |row, _| {
+                is_found = !shard.owns(head_of(row));
+                !is_found
+            })?;
+        }
+        Ok(is_found)
+    }
+
+    fn keeps(&self, row: &[u8], keep: &dyn Fn(&[u8]) -> bool) -> bool {
+        if is_ledger(row) { self.copies_ledger } else { key_of_any(row).is_some_and(keep) }
+    }
+
     /// Makes a node's data directory of the restored records. With `elsewhere` they go to another store, and only those of the chosen keys. `disk` gets an
     /// identity that no earlier write has, and an empty journal. Returns the identity and the moment that the node begins with.
     pub fn finish(
@@ -159,7 +184,7 @@ impl Restoring {
         node: NodeId,
         elsewhere: Option<Elsewhere<'_>>,
     ) -> Result<(Identity, BackupMoment), Error> {
-        drop_locks(&mut self.records)?;
+        locks::retain(&mut self.records, lc_db::outlives_restore)?;
         if let Some((store, keep)) = elsewhere {
             flush(&mut self.records, None)?;
             self.records = copied(&self, store, keep)?;
@@ -184,20 +209,6 @@ impl Restoring {
     }
 }
 
-/// Removes the locks of transactions that were running during the backup. Each of them is in it as a whole or not at all.
-fn drop_locks(records: &mut Records) -> Result<(), Error> {
-    for key in records.tables.clone().iter().map(|table| table.locks_key()) {
-        let head = head_row(&key);
-        let mut rows: Vec<(Vec<u8>, Bytes)> = records.get(&head)?.map(|value| (head, value)).into_iter().collect();
-        records.scan(&element_prefix(&key, Kind::Hash), &element_prefix(&key, Kind::Set), &mut |row, value| {
-            rows.push((row.to_vec(), value.clone()));
-            true
-        })?;
-        rows.iter().try_for_each(|(row, value)| forget_row(records, row, value))?;
-    }
-    Ok(())
-}
-
 /// The incarnation above every one of the node that wrote anything, because a dot is never used twice. It is never 0,
 /// like that of every node in a restored cluster.
 fn unused_incarnation(vector: &VersionVector, node: NodeId, known: u16) -> Result<u16, Error> {
@@ -216,12 +227,11 @@ fn unused_incarnation(vector: &VersionVector, node: NodeId, known: u16) -> Resul
 /// Copies the records of the chosen keys into another store. The conflict ledger stays behind if a table
 /// does, because it may quote that table.
 fn copied(restoring: &Restoring, store: Arc<dyn Store>, keep: &dyn Fn(&[u8]) -> bool) -> Result<Records, Error> {
-    let Restoring { records: from, region, copies_ledger, .. } = restoring;
+    let Restoring { records: from, region, .. } = restoring;
     let (mut to, _) = Records::open(RowTable::new(store, &table_options()), region, from.tables.clone())?;
     for row in from.table.scan(&[FIRST_ROW], None) {
         let (key, value) = row?;
-        let is_kept = if is_ledger(&key) { *copies_ledger } else { key_of_any(&key).is_some_and(keep) };
-        if is_copied(&key) && is_kept {
+        if is_copied(&key) && restoring.keeps(&key, keep) {
             put(&mut to, &key, &value);
             flush_if_large(&mut to)?;
         }

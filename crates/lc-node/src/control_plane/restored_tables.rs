@@ -208,7 +208,7 @@ async fn wait_for_peers(node: &Node, restore: &Restore) -> Result<(), Refusal> {
 
 /// Splits a restore into parts that each fit into a command.
 fn parts(restore: &Restore) -> Vec<Restore> {
-    let Restore { incarnations, tables, replaces, access, setup, origin, merged: _ } = restore;
+    let Restore { incarnations, tables, replaces, access, setup, origin, shard, plan, merged: _ } = restore;
     let of_all = Restore { incarnations: incarnations.clone(), origin: origin.clone(), ..Restore::default() };
     let common = Restore { replaces: replaces.clone(), ..of_all.clone() };
     let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
@@ -221,7 +221,8 @@ fn parts(restore: &Restore) -> Vec<Restore> {
     let setup = setup.parts().into_iter().map(|setup| Restore { setup, ..of_all.clone() });
     // A database's tables would be deleted if the catalogue knew only its dropped predecessor.
     let (databases, setup): (Vec<_>, Vec<_>) = setup.partition(|part| !part.setup.databases.is_empty());
-    users.chain(databases).chain(tables).chain(setup).collect()
+    let shard = shard.is_some().then(|| Restore { shard: shard.clone(), plan: plan.clone(), ..of_all.clone() });
+    users.chain(databases).chain(tables).chain(setup).chain(shard).collect()
 }
 
 /// Splits the tables into at least one batch, each of which fits into a command. A batch has the tables in its range of

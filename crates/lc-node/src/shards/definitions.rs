@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_catalogue::{Change, Copied, Edition, ErasureChange, ShardChange};
+use lc_core::Level;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 pub(super) use self::difference::Definitions;
+use super::generations;
 use super::requests::Request;
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
@@ -89,21 +91,22 @@ impl Node {
         if edition < own {
             return self.shards.copier.trouble().map_or(Ok(catalogue.version()), |why| Err(Refusal::unavailable(why)));
         }
-        if let Err(why) = self.require_erasures(source).await {
+        if let Err(why) = self.require_erasures(source).await.and_then(|()| generations::check_accepted(self)) {
             *self.shards.copier.trouble.lock() = Some(why.clone());
             return Err(Refusal::unavailable(why));
         }
         *latest = edition;
         let changes = source.changes_for(&catalogue, homes);
         let (has_changes, mut failure) = (!changes.is_empty(), self.copy_changes(changes).await.err());
-        let now = Copied { generation: edition.generation, version: edition.version, homes: source.homes() };
+        let cluster = source.cluster.clone().filter(|_| catalogue.level() >= Level::LIFECYCLE);
+        let now = Copied { generation: edition.generation, version: edition.version, homes: source.homes(), cluster };
         let is_new = (copied.generation, copied.version) != (now.generation, now.version);
         if failure.is_some() && copied.version > 0 && is_new {
             // A restored shard 0 must see that the changes which did succeed are newer than its backup.
             let partial = Copied { homes: copied.homes.clone(), ..now.clone() };
             let _ = self.copy_change(Change::Shard(ShardChange::Copied(partial))).await;
         }
-        if failure.is_none() && (has_changes || copied.generation != now.generation || copied.homes != now.homes) {
+        if failure.is_none() && (has_changes || *copied != Copied { version: copied.version, ..now.clone() }) {
             failure = self.copy_change(Change::Shard(ShardChange::Copied(now))).await.err().map(|it| it.text);
         }
         self.shards.copier.trouble.lock().clone_from(&failure);

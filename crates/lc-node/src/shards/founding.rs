@@ -40,7 +40,8 @@ pub(crate) fn check_records(
 pub(super) async fn enable(node: Arc<Node>) {
     let Some(shard) = node.config.shard.founds.clone() else { return };
     while !node.is_stopping() && node.control_plane.catalogue().shard().is_none() {
-        if node.control_plane.catalogue().level() >= Level::CONSENSUS {
+        // A restore names the slots itself, because a move may have changed them.
+        if node.control_plane.catalogue().level() >= Level::CONSENSUS && !node.control_plane.restored.is_pending() {
             let change = Change::Shard(ShardChange::Enable(shard.clone()));
             if let Err(refusal) = node.control_plane.propose(node.right_ms(), node.actor(), change).await {
                 tracing::debug!(%refusal, "cannot record this node's shard yet; retrying");

@@ -9,11 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 pub use lc_catalogue::{Edition, Provenance, Setup};
 use lc_core::{Level, NodeId, Numbering, ReplicaId, VersionVector};
+use lc_db::Ownership;
 use lc_journal::{Position, ReadJob};
 use lc_member::backup::{Item, items, put_entry, put_row};
-pub use lc_member::slot_of_row;
 use lc_member::{BackupMoment, Member, entry_for_archive, frozen_rows, is_row_for_archive};
-use lc_policy::{DiscardedRange, Homes, Shard, Tables};
+pub use lc_member::{Reached, Survey, slot_of_row};
+use lc_policy::{DiscardedRange, Homes, SlotSet, Tables};
 use lc_store::Frozen;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -48,9 +49,9 @@ pub struct Continuity {
     /// The catalogue version of the last split, which removes rows without an entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<u64>,
-    /// The node's shard, if the cluster has several and has reached level 14.
+    /// The number of the node's shard, if the cluster has had several and has reached level 14.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shard: Option<Shard>,
+    pub shard: Option<u16>,
     /// The region in which the archive is stored.
     pub location: String,
     /// The tables that the archive lacks, because of their placements.
@@ -91,6 +92,9 @@ pub struct Definitions {
     /// The cluster; absent below level 14.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provenance: Option<Provenance>,
+    /// The number of the shard's nodes in each region; empty without [`Continuity::shard`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub nodes: BTreeMap<String, usize>,
 }
 
 impl Definitions {
@@ -216,9 +220,11 @@ impl Node {
         let (tables, catalogue, region) = (self.tables(), self.control_plane.catalogue(), &self.config.region);
         let has_joined = self.control_plane.has_place(&catalogue) && !self.control_plane.restored.is_pending();
         // Until the catalogue names a new shard, its records would pass for those of a whole cluster.
-        let is_shard = self.config.shard.founds.is_some() || catalogue.awaits_definitions();
-        let knows_slots = !is_shard || tables.shard().is_some();
-        let cluster = catalogue.cluster().filter(|_| has_joined && knows_slots && tables.version > 0);
+        let is_shard = self.config.shard.founds.is_some() || catalogue.is_restored_shard();
+        let knows_slots = !is_shard || tables.shard().is_some() && self.shards.ownership() != Ownership::Starting;
+        let cluster = catalogue.common_id().filter(|_| has_joined && knows_slots && tables.version > 0);
+        let has_had_others =
+            tables.shard().is_some_and(|it| !it.slots.is_all() || !tables.slot_moves().history.is_empty());
         let cluster = cluster.ok_or_else(|| Refusal::unavailable("this node has not joined its cluster yet"))?;
         let left_out = tables.restricted().iter().filter(|it| !it.is_held_in(region) || !it.is_held_in(location));
         let names = |keep: &dyn Fn(&lc_policy::Table) -> bool| -> Vec<String> {
@@ -228,10 +234,7 @@ impl Node {
             instance: self.control_plane.instance(),
             transfers: member.transfers_begun().map_err(Refusal::unavailable)?,
             split: Some(tables.splits().last_version).filter(|version| *version > 0),
-            shard: tables
-                .shard()
-                .filter(|shard| **shard != Shard::whole() && tables.level() >= Level::LIFECYCLE)
-                .cloned(),
+            shard: tables.shard().map(|it| it.number).filter(|_| has_had_others && tables.level() >= Level::LIFECYCLE),
             location: location.to_owned(),
             left_out: names(&|_| true),
             tagged: names(&|table| table.policy.hash_tags),
@@ -245,7 +248,7 @@ impl Node {
         let staleness = ages.try_fold(Duration::ZERO, |worst, age| Some(worst.max(age?)));
         let staleness_ms = staleness.map(|staleness| staleness.as_millis() as u64 + CLOCK_MARGIN_MS);
         Ok(State {
-            cluster_id: cluster.id.short(),
+            cluster_id: cluster,
             at_ms,
             complete_ms: staleness_ms.map(|staleness_ms| at_ms.saturating_sub(staleness_ms)),
             checkpoint: Checkpoint::of(&moment, has_digest),
@@ -259,7 +262,30 @@ impl Node {
     }
 }
 
+/// Whether the node's archive, if it has one, has its shard's change of slots at this time and all entries before it.
+pub(crate) fn is_archived(node: &Node, at_ms: u64) -> bool {
+    node.shards.archived_slots_ms.lock().is_none_or(|archived_ms| archived_ms >= at_ms)
+}
+
+/// Notes the time of the last change of slots that the node's archive can restore; 0 if there is none yet.
+pub fn set_archived_slots(node: &Node, at_ms: u64) {
+    *node.shards.archived_slots_ms.lock() = Some(at_ms);
+}
+
 impl State {
+    /// See [`Catalogue::generation`](lc_catalogue::Catalogue::generation).
+    pub fn generation(&self) -> u64 {
+        self.catalogue.generation()
+    }
+
+    /// The shard's latest slots, each with the time from which it has them, oldest first.
+    pub fn slot_history(&self) -> Vec<(u64, SlotSet)> {
+        match self.tables.shard().filter(|_| self.continuity.shard.is_some()) {
+            Some(shard) if self.tables.slot_moves().history.is_empty() => vec![(0, shard.slots.clone())],
+            _ => self.tables.slot_moves().history.clone(),
+        }
+    }
+
     /// The version of the catalogue.
     pub fn catalogue_version(&self) -> u64 {
         self.tables.version
@@ -276,7 +302,11 @@ impl State {
         let tables = crate::restored::tables::to_json(&self.tables);
         let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
         let provenance = provenance.filter(|_| self.tables.level() >= Level::LIFECYCLE);
-        Definitions { tables, discards, level: self.level, access, setup, legacy_numbering, provenance }
+        let mut nodes = BTreeMap::new();
+        for node in self.catalogue.active_nodes().filter(|_| self.continuity.shard.is_some()) {
+            *nodes.entry(node.region.clone()).or_default() += 1;
+        }
+        Definitions { nodes, tables, discards, level: self.level, access, setup, legacy_numbering, provenance }
     }
 
     /// Whether a node in `region` has rows that the archive must not have.
@@ -358,11 +388,13 @@ impl Snapshot {
     }
 }
 
-pub(crate) fn stored(vector: &VersionVector) -> Vector {
+/// A version vector as archives store it.
+pub fn stored(vector: &VersionVector) -> Vector {
     vector.iter().map(|(replica, seq)| (replica.0, seq)).collect()
 }
 
-pub(crate) fn vector_of(vector: &Vector) -> VersionVector {
+/// The reverse of [`stored`].
+pub fn vector_of(vector: &Vector) -> VersionVector {
     vector.iter().filter(|(_, seq)| **seq > 0).map(|(replica, seq)| (ReplicaId(*replica), *seq)).collect()
 }
 

@@ -110,7 +110,7 @@ impl<'a> Replay<'a> {
             | Op::Withheld { .. }
             | Op::Answered { .. }
             | Op::Anchor { .. }
-            | Op::Imported { .. } => {}
+            | Op::Note(_) => {}
         }
     }
 

@@ -133,7 +133,7 @@ impl Act<'_> {
             | Op::Withheld { .. }
             | Op::Answered { .. }
             | Op::Anchor { .. }
-            | Op::Imported { .. } => false,
+            | Op::Note(_) => false,
         }
     }
 
@@ -156,7 +156,7 @@ impl Act<'_> {
             | Op::Withheld { .. }
             | Op::Answered { .. }
             | Op::Anchor { .. }
-            | Op::Imported { .. } => false,
+            | Op::Note(_) => false,
         }
     }
 }

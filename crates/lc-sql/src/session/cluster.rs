@@ -24,8 +24,16 @@ pub trait Cluster {
     fn add_partition(&self, unused: Partitions, _plan: &PartitionPlan) -> Result<Option<Partition>> {
         Ok(unused.first())
     }
-    /// Records the time at which a table moves into these partitions, for restores.
-    fn note_move(&self, _into: Partitions) -> Result<()> {
+    /// Records for restores that a table is about to move into these partitions.
+    fn begin_move(&self, _into: Partitions) -> Result<()> {
+        Ok(())
+    }
+    /// The number of moves that have begun, unless all are recorded as ended.
+    fn open_moves(&self) -> Option<u64> {
+        None
+    }
+    /// Records that this many moves have committed or failed by now.
+    fn end_moves(&self, _count: u64) -> Result<()> {
         Ok(())
     }
     /// Takes one step towards a part of the plan. True once that part is in force.

@@ -15,6 +15,7 @@ impl Session {
         process.activity.lock().is_hidden = true;
         while process.check_interrupt().is_ok() {
             self.txn.maintain();
+            self.end_moves(lc_sql_txn::LockWait::NoWait);
             process.park(interval);
             self.begin_request();
         }

@@ -3,8 +3,9 @@
 //! A *timeline* is an unbroken log of one node's journal, with snapshots from which the log can be replayed. A node
 //! starts another timeline whenever its rows change in another way than by journal entries.
 
-use lc_node::Shard;
+use lc_node::{Shard, SlotSet};
 
+use super::objects::checksum;
 use super::store::Store;
 use crate::Error;
 
@@ -27,12 +28,14 @@ pub struct Timeline {
 }
 
 /// The folder of a shard's nodes. Node ids repeat between shards.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ShardFolder {
-    /// The shard's number, and the slots of all timelines in the folder.
-    pub shard: Shard,
-    /// Rises whenever the shard gets other slots: the catalogue version of its last split, or 0.
+    /// The shard's number.
+    pub number: u16,
+    /// When the shard was founded or restored, Unix ms.
     pub generation: u64,
+    /// The catalogue version of its last split, or 0.
+    pub split: u64,
 }
 
 /// The name of a log segment.
@@ -62,12 +65,25 @@ pub struct Restorable {
     pub snapshots: Vec<Snapshot>,
     /// Its last log segment.
     pub last: Segment,
+    /// In a shard's folder, the shard's slots with the time from which it had them, oldest first.
+    pub slots: Vec<(u64, SlotSet)>,
 }
 
 impl Restorable {
     /// The earliest time to which it can be restored, Unix ms.
     pub fn start_ms(&self) -> u64 {
         self.snapshots[0].from_ms
+    }
+
+    /// Whether it can be restored to this time.
+    pub fn includes(&self, ms: u64) -> bool {
+        (self.start_ms()..=self.last.until_ms).contains(&ms)
+    }
+
+    /// The shard as it was at a time, or else at the end. `None` outside a shard's folder.
+    pub fn shard_at(&self, ms: Option<u64>) -> Option<Shard> {
+        let (_, slots) = self.slots.iter().rfind(|(from_ms, _)| ms.is_none_or(|ms| *from_ms <= ms))?;
+        Some(Shard { number: self.timeline.shard?.number, slots: slots.clone() })
     }
 }
 
@@ -114,16 +130,30 @@ impl Timeline {
         Ok(timelines)
     }
 
-    /// Creates the objects that mark the archive and name the shard's slots, unless they exist.
-    pub async fn mark(&self, store: &Store) -> Result<(), Error> {
-        let slots =
-            self.shard.as_ref().map(|it| (format!("{}/{SLOTS}", self.shard_folder()), format!("{}\n", it.shard.slots)));
-        for (key, text) in [(MARKER.to_owned(), MARKER_TEXT.to_owned())].into_iter().chain(slots) {
-            if store.get(&key).await?.is_none() {
-                store.put(&key, text.into_bytes()).await?;
-            }
+    /// Records that the shard has these slots from a time on. That counts once the log has reached `segment`.
+    pub async fn write_slots(
+        &self,
+        store: &Store,
+        (from_ms, slots): &(u64, SlotSet),
+        segment: u64,
+    ) -> Result<(), Error> {
+        let (key, text) = (self.key(&format!("slots/{from_ms:013}-{segment:012}")), slots.to_string());
+        store.put(&key, [text.as_bytes(), &checksum(&key, text.as_bytes())].concat()).await
+    }
+
+    /// The slots are not encrypted, so that a listing needs no other region's key.
+    async fn slots(&self, store: &Store, last: Segment) -> Result<Vec<(u64, SlotSet)>, Error> {
+        let names = if self.shard.is_some() { store.objects(&self.key("slots"), "").await? } else { Vec::new() };
+        let mut history = Vec::new();
+        for name in names {
+            let Some((from_ms, _)) = numbers(&name).filter(|(_, segment)| *segment <= last.number) else { continue };
+            let key = self.key(&format!("slots/{name}"));
+            let bytes = store.get(&key).await?.unwrap_or_default();
+            let text = bytes.split_last_chunk().filter(|(text, sum)| checksum(&key, text) == **sum);
+            let slots = text.and_then(|(text, _)| std::str::from_utf8(text).ok()?.parse().ok());
+            history.push((from_ms, slots.ok_or_else(|| Error::Usage(format!("{}/{key} is corrupt", store.url())))?));
         }
-        Ok(())
+        Ok(history)
     }
 
     /// The folder that has the nodes of this timeline's shard, or of its cluster.
@@ -157,7 +187,8 @@ impl Timeline {
         let segments = self.segments(store, newest.first_segment.saturating_sub(1)).await?;
         let Some(&last) = segments.last() else { return Ok(None) };
         snapshots.retain(|snapshot| snapshot.from_ms <= last.until_ms && snapshot.first_segment <= last.number);
-        Ok((!snapshots.is_empty()).then(|| Restorable { timeline: self.clone(), snapshots, last }))
+        let slots = self.slots(store, last).await?;
+        Ok((!snapshots.is_empty()).then(|| Restorable { timeline: self.clone(), snapshots, last, slots }))
     }
 
     fn node_folder(&self) -> String {
@@ -184,7 +215,6 @@ pub async fn timelines(store: &Store) -> Result<Vec<Timeline>, Error> {
     let mut timelines = Vec::new();
     for cluster in store.folders("").await?.into_iter().filter(|name| name.contains('.')) {
         for shard in shard_folders(store, &cluster).await? {
-            // A shard's folder looks like a node's, but has no timelines.
             for name in store.folders(&folder_of(&cluster, shard)).await? {
                 let Some((region, Ok(node))) = name.rsplit_once('.').map(|(region, id)| (region, id.parse())) else {
                     continue;
@@ -200,27 +230,24 @@ pub async fn timelines(store: &Store) -> Result<Vec<Timeline>, Error> {
 
 /// The folders of a cluster that can have nodes: its own, followed by those of its shards.
 async fn shard_folders(store: &Store, cluster: &str) -> Result<Vec<Option<ShardFolder>>, Error> {
-    let mut folders = vec![None];
-    for name in store.folders(cluster).await? {
-        let parts = name.strip_prefix("shard-").and_then(|rest| rest.split_once('.'));
-        let Some((Ok(number), Ok(generation))) = parts.map(|(number, rest)| (number.parse(), rest.parse())) else {
-            continue;
-        };
-        // A region may be called `shard-1` too.
-        let key = format!("{cluster}/{name}/{SLOTS}");
-        let Some(text) = store.get(&key).await? else { continue };
-        let slots = String::from_utf8_lossy(&text).trim().parse();
-        let slots = slots.map_err(|why: String| Error::Usage(format!("{}/{key} is corrupt: {why}", store.url())))?;
-        folders.push(Some(ShardFolder { shard: Shard { number, slots }, generation }));
-    }
-    Ok(folders)
+    let parse = |name: &String| {
+        let (number, rest) = name.strip_prefix("shard-")?.split_once('.')?;
+        let (generation, split) = numbers(rest)?;
+        Some(ShardFolder { number: number.parse().ok()?, generation, split })
+    };
+    Ok([None].into_iter().chain(store.folders(cluster).await?.iter().filter_map(parse).map(Some)).collect())
 }
 
 fn folder_of(cluster: &str, shard: Option<ShardFolder>) -> String {
     match shard {
-        Some(ShardFolder { shard, generation }) => format!("{cluster}/shard-{}.{generation}", shard.number),
+        Some(ShardFolder { number, generation, split }) => format!("{cluster}/shard-{number}.{generation}-{split}"),
         None => cluster.to_owned(),
     }
+}
+
+/// Creates the object that marks the archive, unless it exists.
+pub async fn mark(store: &Store) -> Result<(), Error> {
+    if store.get(MARKER).await?.is_none() { store.put(MARKER, MARKER_TEXT.into()).await } else { Ok(()) }
 }
 
 /// Those of the timelines that can be restored.
@@ -237,6 +264,4 @@ fn numbers(name: &str) -> Option<(u64, u64)> {
     Some((first.parse().ok()?, second.parse().ok()?))
 }
 
-/// The object in a shard's folder that has its slots as text. It is not encrypted, so that a listing needs no key.
-const SLOTS: &str = "slots";
 const MARKER_TEXT: &str = "This is a Lightcone archive. `lightcone restore-points` lists what it can restore.\n";

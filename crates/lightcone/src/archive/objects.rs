@@ -20,6 +20,9 @@ pub struct SegmentHeader {
     pub complete_ms: Option<u64>,
     /// The catalogue version under which the timeline's `tables` folder has the table definitions.
     pub catalogue_version: u64,
+    /// The node's catalogue had reached this version; 0 in segments of release 7458f05.
+    #[serde(default)]
+    pub known_version: u64,
     /// The same in all segments of a timeline.
     pub continuity: Continuity,
 }

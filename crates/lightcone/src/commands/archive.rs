@@ -1,15 +1,14 @@
 //! `lightcone restore-points`: lists the times to which an archive can restore.
 
-mod periods;
+pub(super) mod periods;
 
 use std::path::PathBuf;
 
 use clap::Args;
 use lc_keys::Provider;
-use lc_node::SlotSet;
 use serde_json::json;
 
-use self::periods::{Period, covered_periods};
+use self::periods::covered_periods;
 use crate::Error;
 use crate::archive::listing::{self, MARKER, Restorable, Timeline};
 use crate::archive::objects::SegmentHeader;
@@ -62,7 +61,7 @@ pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
         let (from_ms, until_ms, left_out) = (found.start_ms(), found.last.until_ms, header.continuity.left_out);
         let complete = header.complete_ms.map_or("unknown".to_owned(), utc);
         let times = [utc(from_ms), utc(until_ms), complete];
-        let shard = found.timeline.shard.clone().map(|folder| folder.shard);
+        let shard = found.shard_at(None);
         let (number, slots) = (shard.as_ref().map(|it| it.number), shard.as_ref().map(|it| it.slots.to_string()));
         let of_shard = [number.map(|it| it.to_string()), slots.clone()].map(|cell| cell.unwrap_or("-".to_owned()));
         let place = [cluster.clone()].into_iter().chain(of_shard.into_iter().filter(|_| has_shards));
@@ -72,10 +71,8 @@ pub async fn run(options: ArchiveOptions) -> Result<(), Error> {
             "complete_ms": header.complete_ms, "snapshots": found.snapshots.len(), "left_out": left_out,
             "shard": number, "slots": slots, "timeline": found.timeline.key(""),
         }));
-        let whole = header.continuity.split.is_none().then(SlotSet::all);
-        spans.extend(
-            shard.map(|it| it.slots).or(whole).map(|slots| (slots, Period { start_ms: from_ms, end_ms: until_ms })),
-        );
+        // Release 7458f05 does not record the slots of a split's halves.
+        spans.extend((shard.is_some() || header.continuity.split.is_none()).then_some(found));
     }
     let periods = covered_periods(&spans);
     terminal::print(&match (options.json, listed.is_empty()) {

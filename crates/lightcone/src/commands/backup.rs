@@ -197,7 +197,7 @@ async fn take(
         users: users::write(&draft.dir, &told["access"], key.map(NewKey::keyring).as_ref())?,
         setup: serde_json::from_value(told["setup"].clone()).map_err(|error| broken(&error.to_string()))?,
         key: None,
-        shard: options.of_shard,
+        shard: options.of_shard.clone(),
         provenance: serde_json::from_value(told["provenance"].clone()).map_err(|error| broken(&error.to_string()))?,
     };
     let seconds = progress.elapsed().as_secs_f64();

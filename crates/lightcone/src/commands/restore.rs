@@ -1,9 +1,11 @@
 //! `lightcone restore`: makes a data directory from a backup or an archive, before the node's first start.
 
+mod cluster_cut;
 mod databases;
 mod from_archive;
 mod from_backups;
 mod latest;
+mod shards;
 pub mod tables;
 pub mod time;
 mod timeline_choice;
@@ -24,6 +26,8 @@ use serde_json::{Value, json};
 
 use self::from_archive::Plan;
 use self::latest::Latest;
+use self::shards::Part;
+pub use self::shards::on_spare;
 use self::timeline_choice::Wanted;
 use super::erase::list;
 use crate::Error;
@@ -49,6 +53,8 @@ struct Content<'a> {
     erasures: ErasureList,
     /// See [`Target::placement_version`].
     placement_version: Option<u64>,
+    shard: Option<Shard>,
+    part: &'a Part,
 }
 
 /// A finished restore.
@@ -65,7 +71,7 @@ pub async fn run(options: RestoreOptions) -> Result<(), Error> {
     let is_archive = |from: &&str| from.contains("://") || Path::new(from).join(MARKER).exists();
     match options.from.as_deref().filter(|from| !is_archive(from)) {
         Some(from) => restore_backups(Path::new(from), &options).await,
-        None => restore_archive(&options).await,
+        None => terminal::print(&restore_archive(&options, None).await?),
     }
 }
 
@@ -99,33 +105,110 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let placement_version = last.manifest.provenance.is_none().then_some(last.manifest.placement_version);
     let tables = &last.manifest.tables;
     let edition = last.manifest.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
-    let content =
-        Content { source, tables, edition, access: &access, setup, latest: &latest, erasures, placement_version };
+    let content = Content {
+        source,
+        tables,
+        edition,
+        access: &access,
+        setup,
+        latest: &latest,
+        erasures,
+        placement_version,
+        shard: node.shard.founds.clone(),
+        part: &Part::default(),
+    };
     let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
-    print(&node, &outcome, options, json!({ "backup": last.dir.display().to_string() }), "")
+    terminal::print(&report(&node, &outcome, options, json!({ "backup": last.dir.display().to_string() }), ""))
 }
 
-async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
+/// Returns the report. `part` is that of a spare.
+async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result<String, Error> {
     let config::Config { node, archive, encryption, .. } = config::load(&options.config)?;
     let providers = providers(encryption.as_ref(), &options.key_config)?;
     let (store, timelines) = super::archive::open(options.from.as_deref(), &archive, providers).await?;
     let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
     let (cluster, timeline) = (options.source_cluster.as_deref(), options.source_timeline.as_deref());
     let shard = node.shard.founds.clone().unwrap_or_else(Shard::whole);
-    let wanted = Wanted { cluster, region, timeline, shard, before_ms: options.to_time };
-    let url = store.url().to_owned();
-    let plan = Plan::make(store.clone(), &timelines, &wanted).await?;
+    let mut wanted = Wanted { cluster, region, timeline, shard, before_ms: options.to_time };
+    let part = match part {
+        Some(part) => part,
+        None => shards::part_of(&node, options, (&store, &timelines), &wanted).await?,
+    };
+    let cut = part.cut.as_ref();
+    wanted.before_ms = cut.map(|cut| cut.before_ms).or(options.to_time);
+    if let Some((shard, timeline)) = &part.first {
+        (wanted.shard, wanted.timeline) = (shard.clone(), Some(timeline.as_str()));
+    }
+    let plan = Plan::make(store.clone(), &timelines, &wanted, cut).await?;
+    let shard = restored_shard(&node, &wanted.shard, plan.shard.as_ref())?;
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = Source { region: region.clone(), location: plan.location.clone() };
-    let fill = async |draft: &mut Draft| plan.fill(draft).await;
+    let fill = async |draft: &mut Draft| plan.fill(draft, cut).await;
     let (tables, access, setup) = (&plan.definitions.tables, &plan.definitions.access, &plan.definitions.setup);
     let edition = plan.definitions.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
-    let content =
-        Content { source, tables, edition, access, setup, latest: &plan.latest, erasures, placement_version: None };
+    let content = Content {
+        source,
+        tables,
+        edition,
+        access,
+        setup,
+        latest: &plan.latest,
+        erasures,
+        placement_version: None,
+        shard,
+        part: &part,
+    };
     let outcome = restore(&node, encryption.as_ref(), options, content, fill).await?;
     let (restored, complete_ms) = (&outcome.restored, outcome.complete_ms);
-    let timeline = format!("{url}/{}", plan.timeline.key(""));
-    let mut notes = format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms));
+    let timeline = format!("{}/{}", store.url(), plan.timeline.key(""));
+    let mut notes =
+        format!("this is the state at {} UTC, from {timeline}\n", utc(plan.time_ms)) + &notes(&plan, &outcome);
+    let mut details = json!({
+        "backup": timeline, "time_ms": plan.time_ms, "complete_ms": complete_ms, "discarded": restored.discarded,
+    });
+    if options.to_time > Some(plan.time_ms) {
+        eprintln!(
+            "warning: restored to {} UTC, because the archive has only part of a later transaction",
+            utc(plan.time_ms)
+        );
+    }
+    if let Some(cluster) = part.plan.as_ref().filter(|_| part.first.is_some()) {
+        details["shards"] = json!(cluster.shards);
+        details["spares"] = cluster.free_seats().map(|(_, region)| region.as_str()).collect();
+        let _ = writeln!(
+            notes,
+            "this node has shard 0 of {} shards; once it runs, spares restore the rest: add {} with `lightcone join --spare`, and see `lightcone shard status`",
+            cluster.shards.len(),
+            cluster.missing_spares()
+        );
+    } else if cut.is_none() && !wanted.shard.slots.is_all() {
+        let end = (&restored.vector, complete_ms.unwrap_or(0));
+        match shards::divided_transactions(&store, &timelines, &plan.timeline, end).await {
+            Ok(divided) => {
+                divided.iter().for_each(|it| eprintln!("warning: this archive lacks part of the transaction in {it}"))
+            }
+            Err(error) => eprintln!("warning: cannot check the transactions across shards: {error}"),
+        }
+    }
+    Ok(report(&node, &outcome, options, details, &notes))
+}
+
+/// A lost shard's first node takes only those of its slots that the archive has. The source of a move takes the others back.
+fn restored_shard(node: &lc_node::Config, wanted: &Shard, archived: Option<&Shard>) -> Result<Option<Shard>, Error> {
+    let Some(archived) = archived else { return Ok(node.shard.founds.clone()) };
+    let slots = wanted.slots.intersection(&archived.slots);
+    if slots != wanted.slots && (slots.is_empty() || !is_first_node(node)) {
+        return Err(Error::Usage(format!(
+            "nothing was restored, because this archive of shard {} ends with slots {}",
+            archived.number, archived.slots
+        )));
+    }
+    Ok(Some(Shard { number: wanted.number, slots }))
+}
+
+/// What the operator should know about a restore from an archive.
+fn notes(plan: &Plan, &Outcome { ref restored, complete_ms, .. }: &Outcome) -> String {
+    let mut notes = String::new();
     if complete_ms < Some(plan.time_ms) {
         let since = complete_ms.map_or(String::new(), |ms| format!(" after {} UTC", utc(ms)));
         // Writing to a String cannot fail, here and below.
@@ -138,10 +221,7 @@ async fn restore_archive(options: &RestoreOptions) -> Result<(), Error> {
     if restored.discarded > 0 {
         let _ = writeln!(notes, "left out {} writes that a failover discarded", restored.discarded);
     }
-    let details = json!({
-        "backup": timeline, "time_ms": plan.time_ms, "complete_ms": complete_ms, "discarded": restored.discarded,
-    });
-    print(&node, &outcome, options, details, &notes)
+    notes
 }
 
 /// Checks the tables, lets `fill` write the records, and moves the data directory into place. `fill` returns
@@ -150,26 +230,25 @@ async fn restore(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     options: &RestoreOptions,
-    Content { source, tables, edition, access, setup, latest, mut erasures, placement_version }: Content<'_>,
+    Content { source, tables, edition, access, setup, latest, mut erasures, placement_version, shard, part }: Content<
+        '_,
+    >,
     fill: impl AsyncFnOnce(&mut Draft) -> Result<Option<u64>, Error>,
 ) -> Result<Outcome, Error> {
     for file in &options.erasures {
         erasures.merge(list::read_file(file)?);
     }
-    let (declared, restricted) = match options.roll_back.contains(&RollBack::Restrictions) {
-        true => (tables.clone(), Vec::new()),
-        false => {
-            databases::check_moves(setup, latest, &options.table)?;
-            keep_restrictions(tables, &latest.tables)?
-        }
-    };
-    check_tables(tables, "--table", &options.table)?;
-    check_tables(&declared, "--may-leave-out", &options.may_leave_out)?;
+    let (declared, restricted, setup) =
+        declarations(shard.as_ref().unwrap_or(&Shard::whole()), (tables, setup), latest, options)?;
+    check_tables(tables, "--table", &options.table, part)?;
+    check_tables(&declared, "--may-leave-out", &options.may_leave_out, part)?;
     let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
     check_jurisdictions(&declared, node, in_place_of)?;
-    let mut awaited = awaited_regions(node, &options.wait_for, &latest.provenance.regions)?;
+    let mut awaited = match &part.plan {
+        Some(plan) => plan.regions.iter().cloned().collect(),
+        None => awaited_regions(node, &options.wait_for, &latest.provenance.regions)?,
+    };
     awaited.retain(|region| has_founder_in(node, region) || region != in_place_of && *region != node.region);
-    let latest_setup = databases::latest_setup(setup, &latest.setup);
     let target = Target {
         cluster: &node.cluster,
         node_id: node.node_id,
@@ -179,26 +258,17 @@ async fn restore(
         erasures: &erasures,
         tables: &declared,
         access: if options.roll_back.contains(&RollBack::Users) { access } else { &latest.access },
-        setup: if options.roll_back.contains(&RollBack::Services) { setup } else { &latest_setup },
+        setup: &setup,
         provenance: &latest.provenance,
         edition,
         placement_version,
         awaited: &awaited,
-        is_shard: node.shard.founds.as_ref().is_some_and(|shard| *shard != Shard::whole()),
-        begins_cluster: begins_cluster(node, options, latest)?,
+        shard: shard.as_ref(),
+        plan: part.plan.as_ref().filter(|_| part.first.is_some()),
+        begins_cluster: begins_cluster(node, options, latest, part.first.is_some())?,
     };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
-    let keys = match provider {
-        Some(provider) => {
-            Some(DirectoryKeys::create(provider, context(node, DATA), RealClock::default().wall_ms()).await?)
-        }
-        None => None,
-    };
-    let mut draft =
-        Draft::begin(&node.data_dir, source, tables, keys.as_ref().map(|keys| keys.keyring() as Arc<dyn Keys>))?;
-    if let Some(keys) = keys {
-        keys.write(&RealDisk::open(draft.directory()).map_err(lc_keys::Error::from)?)?;
-    }
+    let mut draft = begin_draft(node, provider, source, tables).await?;
     let outcome = match fill(&mut draft).await {
         Ok(complete_ms) => {
             // No other archive has more writes from before a time until which this one is complete.
@@ -216,6 +286,40 @@ async fn restore(
     outcome.inspect_err(|_| drop(lc_node::discard_draft(&node.data_dir)))
 }
 
+async fn begin_draft(
+    node: &lc_node::Config,
+    provider: Option<&Provider>,
+    source: Source,
+    tables: &Value,
+) -> Result<Draft, Error> {
+    let Some(provider) = provider else { return Ok(Draft::begin(node, source, tables, None)?) };
+    let keys = DirectoryKeys::create(provider, context(node, DATA), RealClock::default().wall_ms()).await?;
+    let draft = Draft::begin(node, source, tables, Some(keys.keyring() as Arc<dyn Keys>))?;
+    keys.write(&RealDisk::open(draft.directory()).map_err(lc_keys::Error::from)?)?;
+    Ok(draft)
+}
+
+/// The tables that a shard declares, the names of those that keep a later restriction, and its setup.
+fn declarations(
+    shard: &Shard,
+    (tables, setup): (&Value, &Setup),
+    latest: &Latest,
+    options: &RestoreOptions,
+) -> Result<(Value, Vec<String>, Setup), Error> {
+    let (mut tables, mut setup) = (databases::filtered(tables, |name| databases::is_in(shard, name)), setup.clone());
+    setup.databases.retain(|name, _| databases::is_in(shard, name));
+    let mut restricted = Vec::new();
+    if !options.roll_back.contains(&RollBack::Restrictions) {
+        let later = databases::filtered(&latest.tables, |name| setup.databases.contains_key(name));
+        (tables, restricted) = keep_restrictions(&tables, &later)?;
+        databases::check_restrictions(&setup, &tables, latest, &options.table)?;
+    }
+    if !options.roll_back.contains(&RollBack::Services) {
+        setup = databases::latest_setup(&setup, &latest.setup);
+    }
+    Ok((tables, restricted, setup))
+}
+
 /// Whether `lightcone cluster init` has written the configuration. It names no peer, so the node cannot join a cluster.
 fn is_first_node(node: &lc_node::Config) -> bool {
     node.joined && node.peers.is_empty() && node.remote.is_none()
@@ -223,14 +327,19 @@ fn is_first_node(node: &lc_node::Config) -> bool {
 
 /// Whether a first node that is restored in place begins a new cluster. Other nodes of its cluster may still run, and
 /// two clusters would then accept writes under one name, so that is the operator's decision.
-fn begins_cluster(node: &lc_node::Config, options: &RestoreOptions, latest: &Latest) -> Result<bool, Error> {
+fn begins_cluster(
+    node: &lc_node::Config,
+    options: &RestoreOptions,
+    latest: &Latest,
+    is_planner: bool,
+) -> Result<bool, Error> {
     if options.new_cluster && node.joined && !is_first_node(node) {
         return Err(Error::Usage(
             "--new-cluster needs a configuration from `lightcone cluster init`, and this one is from `lightcone join`"
                 .to_owned(),
         ));
     }
-    Ok(is_first_node(node) && (options.new_cluster || latest.provenance.nodes == 1))
+    Ok(is_first_node(node) && (options.new_cluster || latest.provenance.nodes == 1 && !is_planner))
 }
 
 /// Whether the node begins its cluster together with a peer in this region.
@@ -278,9 +387,11 @@ fn check_jurisdictions(tables: &Value, node: &lc_node::Config, in_place_of: &str
     Ok(())
 }
 
-fn check_tables(tables: &Value, option: &str, named: &[String]) -> Result<(), Error> {
+fn check_tables(tables: &Value, option: &str, named: &[String], part: &Part) -> Result<(), Error> {
+    // Only one of a plan's shards has each SQL database.
+    let mut named = named.iter().filter(|name| part.plan.is_none() || lc_policy::sql_database(name).is_none());
     let known: Vec<&str> = tables.as_array().into_iter().flatten().filter_map(|table| table["name"].as_str()).collect();
-    match named.iter().find(|name| !known.contains(&name.as_str())) {
+    match named.find(|name| !known.contains(&name.as_str())) {
         None => Ok(()),
         Some(unknown) => {
             Err(Error::Usage(format!("{option} {unknown}: the backup has no such table; it has {}", known.join(", "))))
@@ -339,13 +450,13 @@ fn warn_of_waits(node: &lc_node::Config, begins_cluster: bool, awaited: &[String
     }
 }
 
-fn print(
+fn report(
     node: &lc_node::Config,
     Outcome { restored, restricted, .. }: &Outcome,
     options: &RestoreOptions,
     mut details: Value,
     notes: &str,
-) -> Result<(), Error> {
+) -> String {
     let Restored { keys, vector, digest, incarnation, left_out, has_ledger, awaited, .. } = restored;
     let data_dir = node.data_dir.display().to_string();
     let begins_cluster = node.data_dir.join(BEGINS_CLUSTER).exists();
@@ -360,7 +471,7 @@ fn print(
             "ledger_left_out": !has_ledger, "restrictions_kept": restricted, "awaited_regions": awaited,
         });
         shared.as_object().into_iter().flatten().for_each(|(name, value)| details[name] = value.clone());
-        return terminal::print(&format!("{details}\n"));
+        return format!("{details}\n");
     }
     let mut text =
         format!("restored {data_dir}: {keys} keys at version vector {}, digest {digest}\n{notes}", json!(vector));
@@ -386,5 +497,5 @@ fn print(
     if begins_cluster {
         text.push_str("it begins a new cluster: stop all old nodes first, and add the others with `lightcone join`\n");
     }
-    terminal::print(&text)
+    text
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_api::backups::ArchiveStatus;
-use lc_node::archive::State;
+use lc_node::archive::{State, set_archived_slots};
 use lc_node::{Node, Sample};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -47,6 +47,7 @@ struct Progress {
 impl Archiver {
     /// Starts to archive the node.
     pub fn start(node: Arc<Node>, target: ArchiveTarget) -> Arc<Archiver> {
+        set_archived_slots(&node, 0);
         let (started_ms, progress) = (node.right_ms(), Mutex::default());
         let archiver =
             Arc::new(Archiver { node, target, started_ms, progress, stop: Notify::new(), stopped: Notify::new() });
@@ -141,6 +142,7 @@ impl Archiver {
         progress.prune_failure = prune_failure;
         if log.is_restorable() {
             progress.archived_ms = Some(state.at_ms);
+            set_archived_slots(&self.node, log.slots_ms());
         }
         outcome
     }

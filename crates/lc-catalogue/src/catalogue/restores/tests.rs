@@ -531,8 +531,15 @@ fn the_drop_of_a_database_spares_its_successor_in_either_order_of_the_backups() 
         let mut catalogue = crate::catalogue::testing::three_regions();
         for (oid, state) in backups {
             let (owner, settings, created_ms) = ("ann".to_owned(), BTreeMap::new(), u64::from(oid) * 10);
-            let database =
-                crate::Database { oid, owner, settings, state, created_ms, dropped_ms: Some(15), moved_ms: [].into() };
+            let database = crate::Database {
+                oid,
+                owner,
+                settings,
+                state,
+                created_ms,
+                dropped_ms: Some(15),
+                relocations: Default::default(),
+            };
             let setup = crate::Setup { databases: [("shop".to_owned(), database)].into(), ..Default::default() };
             apply(&mut catalogue, 30, Change::Restore(Restore { setup, ..Restore::default() })).expect("accepted");
         }

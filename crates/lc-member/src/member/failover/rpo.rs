@@ -91,8 +91,7 @@ fn count_entry(entry: &Entry, tables: &Tables, searches: &mut [Search]) {
     for key in entry.ops.iter().filter_map(|op| op.key()) {
         touched.entry(&tables.of_key(key).name).or_default().push(key);
     }
-    let clears =
-        entry.ops.iter().any(|op| op.key().is_none() && !matches!(op, Op::Anchor { .. } | Op::Imported { .. }));
+    let clears = entry.ops.iter().any(|op| op.key().is_none() && !matches!(op, Op::Anchor { .. } | Op::Note(_)));
     for search in searches.iter_mut().filter(|search| entry.dot.seq > search.held) {
         let keys = touched.get(search.table.as_str());
         if keys.is_none() && !clears {

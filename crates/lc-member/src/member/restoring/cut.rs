@@ -6,6 +6,8 @@ use lc_core::ReplicaId;
 use lc_crdt::{Entry, Op};
 use lc_policy::Tables;
 
+use super::references::{Reached, are_met};
+
 /// Keeps the entries from before a time, without the ops that a failover discarded.
 ///
 /// The result depends only on the entries' timestamps, not on their order in a journal. So the archives of different
@@ -17,6 +19,8 @@ pub(super) struct Cut {
     /// For each replica, the first entry that was left out.
     first_left_out: BTreeMap<ReplicaId, u64>,
     discarded: u64,
+    /// Entries that rely on more of these shards are left out.
+    shards: BTreeMap<u16, Reached>,
 }
 
 /// What becomes of an entry.
@@ -33,13 +37,28 @@ impl Cut {
         Cut { before_ms, ..Cut::default() }
     }
 
-    /// Judges the next entry of a journal. `tables` has the discarded ranges.
-    pub(super) fn judge(&mut self, entry: &Entry, tables: &Tables) -> Verdict {
+    pub(super) fn within(self, shards: BTreeMap<u16, Reached>) -> Cut {
+        Cut { shards, ..self }
+    }
+
+    /// Whether the next entry of a journal counts.
+    pub(super) fn keeps(&mut self, entry: &Entry) -> bool {
         // A timestamp is normally above those of the entry's dependencies, but not after a clock was far ahead.
         let needs = |(replica, seq): (ReplicaId, u64)| self.first_left_out.get(&replica).is_some_and(|it| *it <= seq);
         let is_late = self.before_ms.is_some_and(|before| entry.time().ms() >= before);
-        if is_late || entry.deps.iter().chain([(entry.dot.replica, entry.dot.seq)]).any(needs) {
+        if is_late
+            || !are_met(entry, &self.shards)
+            || entry.deps.iter().chain([(entry.dot.replica, entry.dot.seq)]).any(needs)
+        {
             self.first_left_out.entry(entry.dot.replica).or_insert(entry.dot.seq);
+            return false;
+        }
+        true
+    }
+
+    /// Judges the next entry of a journal. `tables` has the discarded ranges.
+    pub(super) fn judge(&mut self, entry: &Entry, tables: &Tables) -> Verdict {
+        if !self.keeps(entry) {
             return Verdict::LeftOut;
         }
         let is_discarded = |op: &Op| op.key().is_some_and(|key| tables.is_op_discarded(entry.anchor(), key, entry.dot));

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_crdt::{Cell, Entry, Kind, RowError, Rows, element_prefix, head_of, head_span};
 use lc_db::View;
+use lc_db::across::Decision;
 use lc_db::erasure::{ErasedKeys, KeyHashes, list_names};
 use lc_policy::{KeyClass, Quotes, Tables};
 
@@ -37,6 +38,7 @@ impl Restoring {
         declared: &Tables,
         has_all_tables: bool,
     ) -> Result<Erased, Error> {
+        self.copies_ledger = has_all_tables;
         let listed = list_names(&View::new(&self.records, 0, 0), &self.records.tables)
             .map_err(|error| RowError::Corrupt(error.to_string()))?;
         let tables: BTreeSet<&String> = listed.iter().chain(known.iter().map(|keys| &keys.table)).collect();
@@ -59,7 +61,6 @@ impl Restoring {
         let with_keys = known.iter().chain(&own).filter(|keys| !keys.hashes.is_empty());
         let by_time: BTreeSet<(u64, u64)> = with_keys.map(|keys| (keys.requested_ms, keys.id)).collect();
         let ids = by_time.into_iter().rev().map(|(_, id)| id).collect();
-        self.copies_ledger = has_all_tables;
         let keys: KeyHashes = unfinished.iter().flat_map(|keys| keys.hashes.iter().copied()).collect();
         self.redact_replies(&unfinished, &keys, declared)?;
         // Rows that the replayed entries have deleted are still in the store's files.
@@ -74,6 +75,9 @@ impl Restoring {
         if erased.keys.is_empty() {
             return Ok(erased);
         }
+        // A decision record would write an erased key of another shard again.
+        let is_erased = |field: &[u8]| Decision::key_in(field).is_some_and(|key| erased.keys.covers(key));
+        super::locks::retain(&mut self.records, |field, _| !is_erased(field))?;
         let ((from, to), mut stranded) = (head_span(0), Vec::new());
         self.records.scan(&from, &to, &mut |row, _| {
             erased.records +=

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
+use lc_db::json::{Assembly, Change};
 use lc_db::{ConsistencyOverride, CopyMarker, End, Reply, pushed_at};
 use lc_policy::{Ack, KeyClass, Read, stranded_key};
 use serde_json::{Value, json};
@@ -21,7 +22,7 @@ impl Node {
     /// Executes a stranded write again, on the current primary. If it would replace a later value, nothing of it is done and it stays on the
     /// list, unless `body` has `"over": true`. With `"check": true` it only reports what would be left out.
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
-        let entry = self.stranded_write(table, id).await.and_then(replayable)?;
+        let entry = self.stranded_write(table, id).await.and_then(replayable).map(Assembly::completed)?;
         let was_retried = self.read_records(|member| member.was_retried_by_client(&entry));
         if was_retried.map_err(Refusal::unavailable)? && body["check"] != true {
             self.drop_stranded(table, id).await?;
@@ -168,8 +169,11 @@ fn as_script(first_key: Bytes, commands: &[Vec<Bytes>]) -> Vec<Bytes> {
     words
 }
 
-/// Whether an op changes an element of a list that was there before.
+/// Whether an op changes an element of a list or a JSON array that was there before.
 fn changes_place(op: &Op, hlc: Hlc) -> bool {
+    if let Some(change) = Change::of(op) {
+        return change.command().is_none();
+    }
     match op {
         Op::Put { at, .. } => at.kind == Kind::List && pushed_at(&at.field, hlc).is_none(),
         Op::Remove { at, .. } => at.kind.is_ordered(),
@@ -180,6 +184,9 @@ fn changes_place(op: &Op, hlc: Hlc) -> bool {
 
 /// The command that does what an op with this stamp did; `None`: it changed nothing here.
 fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
+    if let Some(change) = Change::of(op) {
+        return change.command();
+    }
     let words = |words: &[&[u8]]| Some(words.iter().map(|word| Bytes::copy_from_slice(word)).collect());
     match op {
         Op::Put { at, value, expires_ms, .. }
@@ -196,7 +203,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
             },
             Kind::Stream => entry_command(at, value),
             // Entries that a group has given out are not given out again.
-            Kind::Group | Kind::Quota | Kind::Map => None,
+            Kind::Group | Kind::Quota | Kind::Map | Kind::Json => None,
             Kind::Bits | Kind::Registers | Kind::FieldExpiry => lc_db::command_of_patch(op),
             Kind::Set => words(&[b"SADD", &at.key, &at.field]),
             Kind::Sorted => {
@@ -229,7 +236,7 @@ fn command_of(op: &Op, hlc: Hlc) -> Option<Vec<Bytes>> {
         | Op::Withheld { .. }
         | Op::Answered { .. }
         | Op::Anchor { .. }
-        | Op::Imported { .. } => None,
+        | Op::Note(_) => None,
     }
 }
 
@@ -245,7 +252,7 @@ fn removal(at: &Address) -> Option<Vec<Bytes>> {
         Kind::List | Kind::Stream | Kind::Group | Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota => {
             return None;
         }
-        Kind::Map => return None,
+        Kind::Map | Kind::Json => return None,
         Kind::Hash => b"HDEL",
         Kind::Set => b"SREM",
         Kind::Sorted => b"ZREM",

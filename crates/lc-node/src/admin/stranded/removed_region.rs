@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
+use lc_db::json::{Assembly, Change};
 use lc_journal::Position;
 use lc_member::changes::ErasedWrites;
 use lc_policy::Tables;
@@ -88,7 +89,7 @@ impl Elsewhere {
     /// The operations of an entry that no other region is known to have.
     fn stranded(&self, entry: Bytes) -> Vec<Value> {
         // Every record was read when the journal was opened, so a record that does not decode was written by a later release.
-        let Ok(entry) = Entry::decode(entry) else { return Vec::new() };
+        let Ok(entry) = Entry::decode(entry).map(Assembly::completed) else { return Vec::new() };
         let shown = |op: &Op| {
             let lacking = self.lacking(entry.dot, op.key())?;
             let mut line = line(op)?;
@@ -125,6 +126,12 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
     };
     let of_key = |key: &Bytes, operation: &str| json!({ "key": text_or_base64(key), "operation": operation });
     let mut line;
+    if let Some(change) = Change::of(op) {
+        line = of_key(op.key()?, change.action.name());
+        (line["type"], line["field"]) = (Kind::Json.name().into(), change.path().into());
+        line["value"] = change.value.map(text_or_base64).into();
+        return Some(line);
+    }
     if let Some(words) = lc_db::command_of_patch(op).filter(|_| !lc_db::is_bookkeeping(op)) {
         line = of_key(&words[1], "command");
         line["words"] = words.iter().map(text_or_base64).collect();
@@ -138,7 +145,9 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
             line = of_cell(at, "set");
             line["value"] = match at.kind {
                 Kind::String | Kind::Hash | Kind::List | Kind::Stream | Kind::Group => text_or_base64(value),
-                Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map => text_or_base64(value),
+                Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map | Kind::Json => {
+                    text_or_base64(value)
+                }
                 Kind::Set => Value::Null,
                 Kind::Sorted => {
                     json!(number(Number::Float(score_of_value(value))))
@@ -163,7 +172,7 @@ pub(crate) fn line(op: &Op) -> Option<Value> {
             line["expires_ms"] = json!(at_ms);
         }
         Op::Clear { .. } => line = json!({ "operation": "clear" }),
-        Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Imported { .. } => return None,
+        Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_) => return None,
     }
     Some(line)
 }

@@ -13,6 +13,7 @@ use lc_core::Level;
 use super::{Definitions, FETCH_MAX, RETRY_PAUSE};
 use crate::Node;
 use crate::admin::Refusal;
+use crate::shards::generations;
 use crate::shards::requests::Request;
 
 /// Makes one attempt, if this node leads a shard 0 that has yet to adopt. If the future is dropped, the next call
@@ -29,6 +30,7 @@ pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
         return Ok(());
     }
     let copies = collect(node).await?;
+    generations::check_accepted(node)?;
     for copy in &copies {
         node.require_erasures(copy).await?;
     }
@@ -47,7 +49,8 @@ pub(super) async fn adopt_if_due(node: &Node) -> Result<(), String> {
         return Err(why);
     }
     let generation = generation.max(published.unwrap_or(0));
-    let adopted = Copied { generation, version: catalogue.version(), homes: BTreeMap::new() };
+    let cluster = others.iter().filter(|other| other.is_reconciled).find_map(|other| other.cluster.clone());
+    let adopted = Copied { generation, version: catalogue.version(), homes: BTreeMap::new(), cluster };
     node.copy_change(Change::Shard(ShardChange::Copied(adopted))).await.map_err(|refusal| refusal.text)
 }
 

@@ -18,6 +18,9 @@ pub(in crate::shards) struct Definitions {
     /// Whether the sender has compared its definitions with another shard's: by a copy, or in shard 0 by an adoption.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_reconciled: bool,
+    /// See [`Catalogue::common_id`].
+    #[serde(default)]
+    pub cluster: Option<String>,
     tables: BTreeMap<String, Policy>,
     access: Access,
     traffic: Traffic,
@@ -37,6 +40,7 @@ impl Definitions {
             generation,
             version,
             is_reconciled: catalogue.copied().is_some(),
+            cluster: catalogue.common_id(),
             tables: declared_tables(catalogue),
             access: access.clone(),
             traffic,
@@ -91,6 +95,7 @@ impl Definitions {
             generation: _,
             version: _,
             is_reconciled: _,
+            cluster: _,
             erasures: _,
         } = self;
         let mut changes = Vec::new();

@@ -1,49 +1,72 @@
-//! The periods in which the timelines of an archive cover every slot.
+//! The periods in which a region's timelines cover every slot, and the shards that they show at a time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use lc_node::SlotSet;
+use lc_node::{Shard, SlotSet};
 use serde::Serialize;
 
+use crate::archive::listing::Restorable;
 use crate::output::utc::utc;
 
-/// Times in Unix ms, both included.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+/// Times to which all shards of a cluster can be restored from the timelines of one region.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Period {
-    /// The first time.
+    /// The cluster's folder.
+    pub cluster: String,
+    /// The region.
+    pub region: String,
+    /// The first time, Unix ms.
     pub start_ms: u64,
-    /// The last time.
+    /// The last time, Unix ms.
     pub end_ms: u64,
 }
 
-/// The periods in which some of the timelines together have every slot once.
-pub fn covered_periods(timelines: &[(SlotSet, Period)]) -> Vec<Period> {
-    let changes = timelines.iter().flat_map(|(_, period)| [period.start_ms, period.end_ms + 1]);
-    let changes = Vec::from_iter(changes.collect::<BTreeSet<u64>>());
+/// Shard 0 and the shards that have slots, each with its timeline.
+pub type Layout<'a> = Vec<(Shard, &'a Restorable)>;
+
+/// The shards at a time, from timelines of one cluster and region. `None` unless they have every slot once, which
+/// includes that both sides of a move agree on it.
+pub fn layout_at<'a>(timelines: impl IntoIterator<Item = &'a Restorable>, ms: u64) -> Option<Layout<'a>> {
+    let mut present: Vec<_> = timelines.into_iter().filter(|it| it.includes(ms)).collect();
+    // The last one of each shard wins: a node may continue to archive although it is cut off, or was replaced.
+    present.sort_by_key(|it| (it.timeline.shard, it.slots.last().map(|(from_ms, _)| *from_ms), it.last.until_ms));
+    let shards = present.into_iter().filter_map(|it| it.shard_at(Some(ms)).map(|shard| (shard.number, (shard, it))));
+    let mut shards: BTreeMap<_, _> = shards.collect();
+    shards.retain(|number, (shard, _)| *number == 0 || !shard.slots.is_empty());
+    let mut slots = shards.values().map(|(shard, _)| &shard.slots);
+    let all = slots.try_fold(SlotSet::default(), |all, slots| (!all.overlaps(slots)).then(|| all.union(slots)))?;
+    (all.is_all() && shards.contains_key(&0)).then(|| shards.into_values().collect())
+}
+
+/// The periods by cluster, region and time. A timeline outside a shard's folder must have all slots.
+pub fn covered_periods(timelines: &[Restorable]) -> Vec<Period> {
+    let mut places = BTreeMap::<_, Vec<&Restorable>>::new();
+    timelines.iter().for_each(|it| places.entry((&it.timeline.cluster, &it.timeline.region)).or_default().push(it));
     let mut periods: Vec<Period> = Vec::new();
-    for pair in changes.windows(2).filter(|pair| is_covered(timelines, pair[0])) {
-        match periods.last_mut() {
-            Some(last) if last.end_ms + 1 == pair[0] => last.end_ms = pair[1] - 1,
-            _ => periods.push(Period { start_ms: pair[0], end_ms: pair[1] - 1 }),
+    for ((cluster, region), timelines) in places {
+        let changes = timelines
+            .iter()
+            .flat_map(|it| it.slots.iter().map(|it| it.0).chain([it.start_ms(), it.last.until_ms.saturating_add(1)]));
+        let (changes, first) = (Vec::from_iter(changes.collect::<BTreeSet<u64>>()), periods.len());
+        let is_whole = |ms| timelines.iter().any(|it| it.timeline.shard.is_none() && it.includes(ms));
+        for pair in
+            changes.windows(2).filter(|it| is_whole(it[0]) || layout_at(timelines.iter().copied(), it[0]).is_some())
+        {
+            let (start_ms, end_ms) = (pair[0], pair[1] - 1);
+            match periods[first..].last_mut() {
+                Some(last) if last.end_ms + 1 == start_ms => last.end_ms = end_ms,
+                _ => periods.push(Period { cluster: cluster.clone(), region: region.clone(), start_ms, end_ms }),
+            }
         }
     }
     periods
 }
 
-fn is_covered(timelines: &[(SlotSet, Period)], ms: u64) -> bool {
-    let present = timelines.iter().filter(|(_, period)| (period.start_ms..=period.end_ms).contains(&ms));
-    // The sets that can be formed from timelines without common slots, adding the lowest missing slot each time.
-    let mut unions = BTreeSet::from([SlotSet::default()]);
-    for slots in present.map(|(slots, _)| slots).collect::<BTreeSet<_>>() {
-        let fitting = unions.iter().filter(|it| it.complement().first() == slots.first() && !it.overlaps(slots));
-        unions.extend(Vec::from_iter(fitting.map(|it| it.union(slots))));
-    }
-    unions.contains(&SlotSet::all())
-}
-
 /// One line for each period.
 pub fn text(periods: &[Period]) -> String {
-    let line = |it: &Period| format!("all slots can be restored from {} until {}\n", utc(it.start_ms), utc(it.end_ms));
+    let line = |Period { cluster, region, start_ms, end_ms }: &Period| {
+        format!("all shards of {cluster} can be restored in {region} from {} until {}\n", utc(*start_ms), utc(*end_ms))
+    };
     match periods {
         [] => "at no time does this archive have all slots; the other shards may use other archives\n".to_owned(),
         _ => periods.iter().map(line).collect(),
@@ -52,14 +75,27 @@ pub fn text(periods: &[Period]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Period, covered_periods};
+    use super::covered_periods;
+    use crate::archive::listing::{Restorable, Segment, ShardFolder, Snapshot, Timeline};
+
+    fn found(number: Option<u16>, (from_ms, until_ms): (u64, u64), slots: &[(u64, &str)]) -> Restorable {
+        let shard = number.map(|number| ShardFolder { number, generation: 1, split: 1 });
+        Restorable {
+            timeline: Timeline { cluster: "a.1".to_owned(), shard, region: "oslo".to_owned(), node: 1, began_ms: 0 },
+            snapshots: vec![Snapshot { from_ms, first_segment: 1 }],
+            last: Segment { number: 9, until_ms },
+            slots: slots.iter().map(|(ms, slots)| (*ms, slots.parse().unwrap_or_default())).collect(),
+        }
+    }
 
     #[test]
-    fn a_split_leaves_a_gap_until_both_halves_have_a_snapshot() {
-        let period = |start_ms, end_ms| Period { start_ms, end_ms };
-        let timelines = [("0-16383", 10, 20), ("0-16383", 15, 30), ("0-8191", 32, 90), ("8192-16383", 35, 80)];
-        let timelines = timelines.map(|(slots, start, end)| (slots.parse().expect("a range"), period(start, end)));
-        assert_eq!(covered_periods(&timelines), [period(10, 30), period(35, 80)]);
-        assert_eq!(covered_periods(&timelines[2..3]), []);
+    fn a_split_leaves_a_gap_and_a_move_only_while_its_sides_disagree() {
+        let periods = |upper: &[(u64, &str)]| {
+            let lower = found(Some(0), (32, 90), &[(0, "0-8191"), (50, "0-16383")]);
+            let all = covered_periods(&[found(None, (10, 30), &[]), lower, found(Some(1), (35, 60), upper)]);
+            Vec::from_iter(all.iter().map(|it| (it.start_ms, it.end_ms)))
+        };
+        assert_eq!(periods(&[(0, "8192-16383"), (50, "")]), [(10, 30), (35, 90)]);
+        assert_eq!(periods(&[(0, "8192-16383")]), [(10, 30), (35, 49), (61, 90)]);
     }
 }

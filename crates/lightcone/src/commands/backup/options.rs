@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use serde::{Deserialize, Serialize};
 
 use super::retire::RetireOptions;
 use crate::cli::EndpointOptions;
@@ -48,7 +49,9 @@ pub enum BackupAction {
 }
 
 /// `lightcone restore`.
-#[derive(Args, Debug)]
+// The plan for spares stores these fields by name.
+#[derive(Args, Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct RestoreOptions {
     /// An archive of continuous backup (a directory, or s3://BUCKET/PREFIX), a single backup, or a directory of backups
     /// from which the newest complete one is used. Default: the archive in the configuration.
@@ -85,6 +88,7 @@ pub struct RestoreOptions {
     pub new_cluster: bool,
     /// The new node's configuration file. Its data directory must be empty or absent.
     #[arg(long, value_name = "FILE")]
+    #[serde(skip)]
     pub config: PathBuf,
     /// The directory of the keys of encrypted backups. Default: the folder `keys` beside the backups.
     #[arg(long, value_name = "DIR")]
@@ -114,7 +118,7 @@ pub struct RestoreOptions {
 }
 
 /// What a restore takes back in time only on request.
-#[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum RollBack {
     /// Placements and residency dials.
     Restrictions,

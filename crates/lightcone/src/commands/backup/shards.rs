@@ -33,9 +33,7 @@ pub(super) async fn take_all(mut options: BackupOptions) -> Result<(), Error> {
         }
     }
     if shards_of(&node, only).await? != shards {
-        return Err(Error::Asked(
-            "a shard was split during the backup, so some slots may be missing; repeat it".to_owned(),
-        ));
+        return Err(Error::Asked("slots have moved during the backup, so some may be missing; repeat it".to_owned()));
     }
     if options.endpoint.json { terminal::print(&format!("{{\"shards\":[{}]}}\n", results.join(","))) } else { Ok(()) }
 }
@@ -67,6 +65,12 @@ pub fn directories(place: &str) -> Vec<String> {
     names.sort();
     let below = names.iter().map(|name| Path::new(place).join(name).display().to_string());
     [place.to_owned()].into_iter().chain(below).collect()
+}
+
+/// The directory that has the backups of all shards, given one that has a chain of backups.
+pub fn cluster_directory(chain: &Path) -> &Path {
+    let is_shard = chain.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX));
+    chain.parent().filter(|_| is_shard).unwrap_or(chain)
 }
 
 /// Refuses a directory with the backups of several shards, even if it also has older ones from before the first split.

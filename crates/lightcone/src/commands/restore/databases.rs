@@ -1,8 +1,10 @@
 //! Which SQL databases existed at the restored time. The restored cluster deletes what is left of the others.
 
-use lc_catalogue::{DatabaseState, Setup};
+use std::collections::BTreeSet;
+
+use lc_catalogue::{DatabaseState, Setup, limits};
 use lc_node::archive::Definitions;
-use lc_policy::{Placement, Policy, sql_partition_table, sql_table};
+use lc_policy::{Placement, Policy, Shard, SqlKey, sql_partition_table, sql_table};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -11,29 +13,49 @@ use crate::Error;
 
 /// A segment's definitions are from its end, and `earlier` are from its start. Undoes later drops and moves.
 pub fn rewind(definitions: &mut Definitions, earlier: Option<&Definitions>, time_ms: u64) {
-    for (name, database) in &mut definitions.setup.databases {
-        database.moved_ms.values_mut().for_each(|ms| *ms = time_ms.saturating_sub(1).min(*ms));
+    for (name, database) in definitions.setup.databases.iter_mut().filter(|(name, _)| !name.contains(':')) {
+        database.relocations.moved_ms.values_mut().for_each(|ms| *ms = time_ms.saturating_sub(1).min(*ms));
         let Some(dropped_ms) = database.dropped_ms else { continue };
         let is_successor = database.state == DatabaseState::Open;
         if is_successor && database.created_ms < time_ms {
             continue;
         }
         // The tables are needed to read the rows, and also to delete them.
-        if let Some((earlier, tables)) = earlier.zip(definitions.tables.as_array_mut())
+        if let Some(earlier) = earlier
             && let Some(before) = earlier.setup.databases.get(name).filter(|it| is_successor || it.oid == database.oid)
         {
-            let is_own = |table: &Value| table["name"].as_str().and_then(lc_policy::sql_database) == Some(name);
-            for table in earlier.tables.as_array().into_iter().flatten().filter(|table| is_own(table)) {
-                match tables.binary_search_by(|known| known["name"].as_str().cmp(&table["name"].as_str())) {
-                    Ok(at) => tables[at] = table.clone(),
-                    Err(at) => tables.insert(at, table.clone()),
-                }
-            }
+            copy_tables(name, &earlier.tables, &mut definitions.tables);
             *database = before.clone();
         }
         let existed = database.created_ms < time_ms && time_ms <= dropped_ms;
         database.state = if existed { DatabaseState::Open } else { DatabaseState::Dropped };
     }
+}
+
+/// The database that a table of a backup belongs to.
+pub fn of_table(table: &Value) -> Option<&str> {
+    table["name"].as_str().and_then(lc_policy::sql_database)
+}
+
+/// The tables without those of the databases that `keep` rejects.
+pub fn filtered(tables: &Value, keep: impl Fn(&str) -> bool) -> Value {
+    tables.as_array().into_iter().flatten().filter(|table| of_table(table).is_none_or(&keep)).cloned().collect()
+}
+
+/// Adds or replaces the tables of one database.
+pub fn copy_tables(database: &str, from: &Value, to: &mut Value) {
+    let Some(tables) = to.as_array_mut() else { return };
+    for table in from.as_array().into_iter().flatten().filter(|table| of_table(table) == Some(database)) {
+        match tables.binary_search_by(|known| known["name"].as_str().cmp(&table["name"].as_str())) {
+            Ok(at) => tables[at] = table.clone(),
+            Err(at) => tables.insert(at, table.clone()),
+        }
+    }
+}
+
+/// Whether a shard has the slot of a database.
+pub fn is_in(shard: &Shard, database: &str) -> bool {
+    shard.owns(&SqlKey::Database.in_table(&sql_table(database.split(':').next().unwrap_or(database))))
 }
 
 /// The latest setup with the restored databases. Those that still exist have their latest owner and settings.
@@ -47,24 +69,71 @@ pub fn latest_setup(restored: &Setup, latest: &Setup) -> Setup {
     Setup { databases, ..latest.clone() }
 }
 
-/// Refuses to take a table back out of a restricted partition. No dial could keep its rows in their placement.
-pub fn check_moves(restored: &Setup, latest: &Latest, only: &[String]) -> Result<(), Error> {
-    let is_restricted = |name: String| {
-        let table = latest.tables.as_array().into_iter().flatten().find(|table| table["name"] == name);
-        table
-            .is_some_and(|it| !Policy::deserialize(&it["policy"]).is_ok_and(|it| it.placement == Placement::Everywhere))
-    };
-    for (name, then) in restored.databases.iter().filter(|(_, it)| it.state == DatabaseState::Open) {
-        let Some(now) = latest.setup.databases.get(name).filter(|now| now.oid == then.oid) else { continue };
-        let mut later = now.moved_ms.iter().filter(|(number, ms)| then.moved_ms.get(number) < Some(ms));
-        if (only.is_empty() || only.contains(&sql_table(name)))
-            && later.any(|(number, _)| is_restricted(sql_partition_table(name, *number)))
-        {
-            return Err(Error::Asked(format!(
-                "a table of database {name} was moved into a restricted placement later, and this restore would undo \
-                 that; restore a later state, or pass --roll-back restrictions"
-            )));
+/// Refuses to lift a restriction that the `declared` tables cannot keep: to take a table back out of a restricted
+/// partition, or to widen a partition of a dropped database.
+pub fn check_restrictions(restored: &Setup, declared: &Value, latest: &Latest, only: &[String]) -> Result<(), Error> {
+    let known = &latest.setup.databases;
+    let remembered =
+        BTreeSet::from_iter(known.values().filter(|it| !it.relocations.last_placements.is_empty()).map(|it| it.oid))
+            .len();
+    let is_wanted = |name: &str| only.is_empty() || only.iter().any(|it| lc_policy::sql_database(it) == Some(name));
+    for (name, then) in
+        restored.databases.iter().filter(|(name, it)| it.state == DatabaseState::Open && is_wanted(name))
+    {
+        let refuse =
+            |why: String| Err(Error::Asked(format!("{why}; restore a later state, or pass --roll-back restrictions")));
+        let now = known.get(&format!("{name}:{}", then.oid)).or(known.get(name).filter(|it| it.oid == then.oid));
+        let Some(now) = now else {
+            if remembered >= limits::DELETED_DATABASES_MAX {
+                return refuse(format!("database {name} was dropped, and its last placements are no longer known"));
+            }
+            continue;
+        };
+        for number in 0..limits::SQL_PARTITIONS_MAX {
+            let (table, relocations) = (sql_partition_table(name, number), &now.relocations);
+            let placement = match now.state {
+                DatabaseState::Open => policy_of(&latest.tables, &table).map(|it| it.placement),
+                _ => relocations.last_placements.get(&number).cloned(),
+            };
+            let Some(placement) = placement.filter(|it| *it != Placement::Everywhere) else { continue };
+            if then.relocations.moved_ms.get(&number) < relocations.moved_ms.get(&number)
+                || latest.is_after_records && relocations.open.contains(&number)
+            {
+                return refuse(format!("a table of database {name} was moved into a restricted placement later"));
+            }
+            if policy_of(declared, &table).is_some_and(|it| Policy { placement, ..it.clone() }.restricts_more_than(&it))
+            {
+                return refuse(format!("database {name} was restricted later, and then dropped"));
+            }
         }
     }
     Ok(())
+}
+
+/// The dials of a backup's table.
+pub fn policy_of(tables: &Value, name: &str) -> Option<Policy> {
+    Policy::deserialize(&tables.as_array()?.iter().find(|table| table["name"] == name)?["policy"]).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use lc_catalogue::{Database, DatabaseState, Relocations, Setup};
+    use lc_policy::Policy;
+    use serde_json::{Value, json};
+
+    use super::{Latest, check_restrictions};
+
+    #[test]
+    fn a_move_whose_end_was_not_recorded_may_be_after_any_earlier_state() {
+        let relocations = Relocations { begun: 1, open: [2].into(), ..Relocations::default() };
+        let (owner, settings, state) = (String::new(), [].into(), DatabaseState::Open);
+        let database = Database { oid: 1, owner, settings, state, created_ms: 1, dropped_ms: None, relocations };
+        let setup = Setup { databases: [("shop".to_owned(), database)].into(), ..Setup::default() };
+        let tables = json!([{ "name": "sql@shop:2", "policy": Policy::from_words([("placement", "oslo")]).unwrap() }]);
+        for is_after_records in [false, true] {
+            let (access, provenance) = (Value::Null, Default::default());
+            let latest = Latest { tables: tables.clone(), access, setup: setup.clone(), provenance, is_after_records };
+            assert_eq!(check_restrictions(&setup, &tables, &latest, &[]).is_err(), is_after_records);
+        }
+    }
 }

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use lc_node::Draft;
 use lc_node::archive::{Definitions, Discards, Vector};
 use lc_node::backup::{Item, items};
+use lc_node::{Draft, Shard};
 use serde::de::DeserializeOwned;
 
+use super::cluster_cut::ClusterCut;
 use super::latest::{self, Latest};
 use super::timeline_choice::{Wanted, choose};
 use crate::Error;
@@ -20,6 +21,8 @@ pub struct Plan {
     store: Store,
     /// The timeline to restore.
     pub timeline: Timeline,
+    /// Its shard at the time, if the archive records that.
+    pub shard: Option<Shard>,
     snapshot: (Snapshot, SnapshotHeader),
     segments: Vec<Segment>,
     before_ms: Option<u64>,
@@ -37,13 +40,18 @@ pub struct Plan {
 
 impl Plan {
     /// Chooses the timeline and the snapshot, and checks that no segment up to the time is missing.
-    pub async fn make(store: Store, timelines: &[Timeline], wanted: &Wanted<'_>) -> Result<Plan, Error> {
+    pub async fn make(
+        store: Store,
+        timelines: &[Timeline],
+        wanted: &Wanted<'_>,
+        cut: Option<&ClusterCut>,
+    ) -> Result<Plan, Error> {
         let choice = choose(&store, timelines, wanted).await?;
         let found = &choice.found;
         let time_ms = wanted.before_ms.unwrap_or(found.last.until_ms);
         let of_shard = latest::of_shard(&store, timelines, &choice).await?;
         let discards = of_shard.as_ref().map(|latest| latest.discards.clone()).unwrap_or_default();
-        let snapshot = snapshot_for(&store, found, time_ms, &discards).await?;
+        let snapshot = snapshot_for(&store, found, time_ms, &discards, cut).await?;
         let segments = found.timeline.segments(&store, snapshot.0.first_segment).await?;
         let at_time = match wanted.before_ms {
             Some(_) => segments.iter().position(|segment| segment.until_ms >= time_ms),
@@ -51,14 +59,10 @@ impl Plan {
         };
         let at_time = at_time.ok_or_else(|| Error::Asked("the archive was pruned meanwhile; retry".to_owned()))?;
         let (header, _) = store.read::<SegmentHeader>(&found.timeline.segment_key(segments[at_time])).await?;
-        if header.continuity.shard != found.timeline.shard.clone().map(|folder| folder.shard) {
-            let (url, folder) = (store.url(), found.timeline.shard_folder());
-            return Err(Error::Usage(format!("{url}/{folder}/slots is corrupt: its timelines have other slots")));
-        }
         let (mut definitions, _) =
             store.read::<Definitions>(&found.timeline.tables_key(header.catalogue_version)).await?;
         let of_shard = of_shard.unwrap_or_else(|| definitions.clone());
-        let latest = latest::of_archive(&store, timelines, &choice, of_shard).await;
+        let latest = latest::of_archive(&store, timelines, &choice, of_shard, wanted.before_ms.is_some()).await;
         let late_ms = Some(segments[at_time].until_ms).filter(|until_ms| *until_ms > time_ms + UPLOAD_DELAY_MS_MAX);
         let (mut late_definitions_ms, mut at_start) = (None, None);
         // The replay reports a segment that cannot be read.
@@ -76,6 +80,7 @@ impl Plan {
         Ok(Plan {
             store,
             timeline: found.timeline.clone(),
+            shard: found.shard_at(wanted.before_ms),
             snapshot,
             segments: segments[..needed].to_vec(),
             before_ms: wanted.before_ms,
@@ -88,11 +93,12 @@ impl Plan {
     }
 
     /// Fills the draft. Returns the time before which it has the writes of all nodes, if that is known.
-    pub async fn fill(&self, draft: &mut Draft) -> Result<Option<u64>, Error> {
+    pub async fn fill(&self, draft: &mut Draft, cut: Option<&ClusterCut>) -> Result<Option<u64>, Error> {
         let (snapshot, header) = &self.snapshot;
         draft.stop_at(self.before_ms, &self.definitions)?;
-        let keys = (0..header.parts).map(|part| self.timeline.part_key(*snapshot, part));
-        let mut parts = std::pin::pin!(self.download::<()>(keys));
+        draft.stay_within(cut.map(ClusterCut::reached).unwrap_or_default());
+        let keys = (0..header.parts).map(|part| self.timeline.part_key(*snapshot, part)).collect();
+        let mut parts = std::pin::pin!(download::<()>(&self.store, keys));
         while let Some(part) = parts.next().await {
             take(draft, &part?.1, true)?;
         }
@@ -102,8 +108,9 @@ impl Plan {
 
     async fn replay(&self, draft: &mut Draft) -> Result<Option<u64>, Error> {
         let (snapshot, header) = &self.snapshot;
-        let keys = self.segments.iter().map(|segment| self.timeline.segment_key(*segment));
-        let mut downloads = std::pin::pin!(self.download::<SegmentHeader>(keys).zip(stream::iter(&self.segments)));
+        let keys = self.segments.iter().map(|segment| self.timeline.segment_key(*segment)).collect();
+        let mut downloads =
+            std::pin::pin!(download::<SegmentHeader>(&self.store, keys).zip(stream::iter(&self.segments)));
         let (mut next, mut read, mut complete_ms) = (snapshot.first_segment, header.checkpoint.vector.clone(), None);
         while let Some((download, segment)) = downloads.next().await {
             let follows = |(header, _): &(SegmentHeader, Bytes)| segment.number <= next && covers(&read, &header.begin);
@@ -135,18 +142,18 @@ impl Plan {
     fn is_reached_by(&self, complete_ms: Option<u64>, margin_ms: u64) -> bool {
         self.before_ms.is_some_and(|before_ms| complete_ms >= Some(before_ms.saturating_add(margin_ms)))
     }
+}
 
-    /// Reads objects in order, several at a time. They are tasks, so that they continue while the draft is written.
-    fn download<H: DeserializeOwned + Send + 'static>(
-        &self,
-        keys: impl Iterator<Item = String>,
-    ) -> impl Stream<Item = Result<(H, Bytes), Error>> {
-        let tasks = stream::iter(keys).map(|key| {
-            let store = self.store.clone();
-            tokio::spawn(async move { store.read(&key).await })
-        });
-        tasks.buffered(DOWNLOADS_MAX).map(|done| done.unwrap_or_else(|error| Err(Error::Asked(error.to_string()))))
-    }
+/// Reads objects in order, several at a time. They are tasks, so that they continue while the draft is written.
+pub fn download<H: DeserializeOwned + Send + 'static>(
+    store: &Store,
+    keys: Vec<String>,
+) -> impl Stream<Item = Result<(H, Bytes), Error>> {
+    let tasks = stream::iter(keys).map(|key| {
+        let store = store.clone();
+        tokio::spawn(async move { store.read(&key).await })
+    });
+    tasks.buffered(DOWNLOADS_MAX).map(|done| done.unwrap_or_else(|error| Err(Error::Asked(error.to_string()))))
 }
 
 fn take(draft: &mut Draft, records: &Bytes, are_rows: bool) -> Result<(), Error> {
@@ -170,22 +177,26 @@ async fn snapshot_for(
     found: &Restorable,
     time_ms: u64,
     discards: &Discards,
+    cut: Option<&ClusterCut>,
 ) -> Result<(Snapshot, SnapshotHeader), Error> {
     for snapshot in found.snapshots.iter().rev().filter(|snapshot| snapshot.from_ms <= time_ms) {
         let (header, _) = store.read::<SnapshotHeader>(&found.timeline.snapshot_key(*snapshot)).await?;
-        if !discards.may_be_in(&header.checkpoint.vector, &header.discards) {
+        let is_in_cut = cut
+            .zip(found.timeline.shard)
+            .is_none_or(|(cut, shard)| cut.includes(shard.number, snapshot.from_ms, &header.checkpoint.vector));
+        if is_in_cut && !discards.may_be_in(&header.checkpoint.vector, &header.discards) {
             return Ok((*snapshot, header));
         }
     }
     Err(Error::Usage(format!(
-        "the snapshots of {} from before that time may contain writes that a failover discarded; pass \
-         --source-region with another region",
+        "the snapshots of {} from before that time may contain writes that a failover discarded, or parts of \
+         transactions across shards; pass --source-region with another region",
         found.timeline.region
     )))
 }
 
 /// The log is read this much further than the time, for the writes of a node whose clock was behind.
-const CLOCK_SKEW_MS: u64 = 60_000;
+pub const CLOCK_SKEW_MS: u64 = 60_000;
 /// Twice the default interval of uploads.
 const UPLOAD_DELAY_MS_MAX: u64 = 2000;
 /// Each download holds up to about 20 MiB.

@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use lc_catalogue::DatabaseState;
 use lc_keys::Provider;
 use lc_node::archive::{Definitions, Provenance, Setup};
 use serde_json::Value;
 
+use super::databases;
 use super::timeline_choice::Choice;
 use crate::Error;
 use crate::archive::listing::Timeline;
@@ -25,14 +27,36 @@ pub struct Latest {
     pub setup: Setup,
     /// The restored cluster or shard, with the edition of `tables` and `access`.
     pub provenance: Provenance,
+    /// Whether the old cluster may have had later writes than the restored ones.
+    pub is_after_records: bool,
 }
 
 impl Latest {
-    /// Takes the definitions of a later state, which may be from another shard or from a restored cluster.
+    /// Takes the shared definitions of a later state, which may be from another shard or from a restored cluster.
     fn advance(&mut self, tables: Value, access: Value, setup: Setup, provenance: Option<&Provenance>) {
-        (self.tables, self.access, self.setup) = (tables, access, setup);
+        let own = std::mem::replace(&mut self.tables, databases::filtered(&tables, |_| false));
+        let databases = std::mem::take(&mut self.setup.databases);
+        databases.keys().for_each(|name| databases::copy_tables(name, &own, &mut self.tables));
+        (self.access, self.setup) = (access, Setup { databases, ..setup });
         self.provenance.edition = provenance.map(|it| it.edition).unwrap_or_default().max(self.provenance.edition);
         self.provenance.nodes = provenance.map_or(0, |it| it.nodes).max(self.provenance.nodes);
+    }
+
+    /// Takes the SQL databases of a later state. Only one shard has each, and editions do not order its changes.
+    fn advance_databases(&mut self, tables: &Value, setup: &Setup) {
+        for (name, database) in &setup.databases {
+            if database.state != DatabaseState::Open {
+                // A shard also lists a database as dropped if its slot has moved away, but never a restricted one.
+                if !database.relocations.last_placements.is_empty() {
+                    let name = name.split(':').next().unwrap_or(name);
+                    self.setup.databases.insert(format!("{name}:{}", database.oid), database.clone());
+                }
+            } else if self.setup.databases.get(name).is_none_or(|known| known.created_ms <= database.created_ms) {
+                self.setup.databases.insert(name.clone(), database.clone());
+                self.tables = databases::filtered(&self.tables, |other| other != name);
+                databases::copy_tables(name, tables, &mut self.tables);
+            }
+        }
     }
 }
 
@@ -44,8 +68,15 @@ pub async fn of_backups(
 ) -> Result<Latest, Error> {
     let provenance = restored.manifest.provenance.clone().unwrap_or_default();
     let setup = restored.manifest.setup.clone().unwrap_or_default();
-    let mut latest = Latest { tables: restored.manifest.tables.clone(), access: access.clone(), setup, provenance };
-    for backup in later_backups(restored)?.into_iter().rev() {
+    let (tables, access, mut later) = (restored.manifest.tables.clone(), access.clone(), later_backups(restored)?);
+    let mut latest = Latest { tables, access, setup, provenance, is_after_records: !later.is_empty() };
+    for Backup { manifest, .. } in &later {
+        manifest.setup.iter().for_each(|setup| latest.advance_databases(&manifest.tables, setup));
+    }
+    let edition = |backup: &Backup| backup.manifest.provenance.as_ref().map(|it| it.edition);
+    later.retain(|backup| edition(backup).is_none() || edition(backup) > edition(restored));
+    later.sort_by_key(edition);
+    for backup in later.into_iter().rev() {
         let unlocked = chain_keys::unlock(&backup, &chain_keys::directory(keys, &backup.dir), providers).await;
         match unlocked.and_then(|keys| users::read(&backup, keys.as_ref())) {
             Ok(access) => {
@@ -64,11 +95,15 @@ fn later_backups(restored: &Backup) -> Result<Vec<Backup>, Error> {
     let Some(parent) = restored.dir.parent().filter(|_| number(&restored.name()).is_some()) else {
         return Ok(Vec::new());
     };
+    let parent = shards::cluster_directory(parent);
     let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
     let (own, mut later) = (&restored.manifest, Vec::new());
     let is_later = |other: &Backup| match (&own.provenance, &other.manifest.provenance) {
-        (Some(own), Some(other)) => {
-            other.edition > own.edition && own.clusters.first().is_some_and(|id| other.clusters.contains(id))
+        (Some(earlier), Some(later)) => {
+            let is_other_shard = own.shard.is_some() && own.shard != other.manifest.shard;
+            let is_related = earlier.clusters.first().is_some_and(|id| later.clusters.contains(id))
+                || is_other_shard && later.edition.generation == earlier.edition.generation;
+            is_related && (later.edition > earlier.edition || other.manifest.made_ms > own.made_ms)
         }
         _ => other.manifest.cluster == own.cluster && other.manifest.made_ms > own.made_ms,
     };
@@ -80,7 +115,7 @@ fn later_backups(restored: &Backup) -> Result<Vec<Backup>, Error> {
             }
         }
     }
-    later.sort_by_key(|backup| (backup.manifest.provenance.as_ref().map(|it| it.edition), backup.manifest.made_ms));
+    later.sort_by_key(|backup| backup.manifest.made_ms);
     Ok(later)
 }
 
@@ -97,13 +132,24 @@ pub async fn of_shard(store: &Store, timelines: &[Timeline], choice: &Choice) ->
 
 /// The state in `definitions`, unless another shard or a successor of the cluster has archived a later one. A successor
 /// was restored from the cluster after its end, unlike a copy for tests.
-pub async fn of_archive(store: &Store, timelines: &[Timeline], choice: &Choice, definitions: Definitions) -> Latest {
+pub async fn of_archive(
+    store: &Store,
+    timelines: &[Timeline],
+    choice: &Choice,
+    definitions: Definitions,
+    is_after_records: bool,
+) -> Latest {
     let own = &choice.found.timeline;
     let (name, id) = own.cluster.rsplit_once('.').unwrap_or_default();
     let of_folder = || Provenance { clusters: vec![id.to_owned()], ..Provenance::default() };
     let provenance = definitions.provenance.unwrap_or_else(of_folder);
-    let mut latest =
-        Latest { tables: definitions.tables, access: definitions.access, setup: definitions.setup, provenance };
+    let mut latest = Latest {
+        tables: definitions.tables,
+        access: definitions.access,
+        setup: definitions.setup,
+        provenance,
+        is_after_records,
+    };
     let began_later = |cluster: &str| {
         let mut its_timelines = timelines.iter().filter(|it| it.cluster == cluster);
         cluster.starts_with(&format!("{name}.")) && its_timelines.all(|it| it.began_ms > choice.cluster_until_ms)
@@ -112,19 +158,41 @@ pub async fn of_archive(store: &Store, timelines: &[Timeline], choice: &Choice, 
     for timeline in timelines.iter().filter(|it| it.cluster == own.cluster || began_later(&it.cluster)) {
         folders.entry(timeline.shard_folder()).or_default().push(timeline);
     }
-    folders.remove(&own.shard_folder());
+    if folders.len() == 1 {
+        return latest;
+    }
+    let mut states = Vec::new();
     for (folder, timelines) in folders {
-        let edition = latest.provenance.edition;
-        let is_later = |it: &Provenance| it.edition > edition && it.clusters.iter().any(|other| other == id);
-        match newest(store, timelines, &own.region).await {
-            Ok(Some(found)) if found.provenance.as_ref().is_some_and(is_later) => {
-                latest.advance(found.tables, found.access, found.setup, found.provenance.as_ref());
+        let is_own_cluster = timelines[0].cluster == own.cluster;
+        let is_related = |it: &Provenance| is_own_cluster || it.clusters.iter().any(|other| other == id);
+        let state = async {
+            Ok::<_, Error>((end_of(store, &timelines).await?, newest(store, timelines.clone(), &own.region).await?))
+        };
+        match state.await {
+            Ok((end_ms, Some(found))) if found.provenance.as_ref().is_some_and(is_related) => {
+                states.push((end_ms, found))
             }
             Ok(_) => {}
             Err(error) => warn_ignored(&folder, &error),
         }
     }
+    states.sort_by_key(|(end_ms, _)| *end_ms);
+    for (_, found) in states {
+        latest.advance_databases(&found.tables, &found.setup);
+        if found.provenance.as_ref().is_some_and(|it| it.edition > latest.provenance.edition) {
+            latest.advance(found.tables, found.access, found.setup, found.provenance.as_ref());
+        }
+    }
     latest
+}
+
+/// When the last of these timelines ends, Unix ms.
+async fn end_of(store: &Store, timelines: &[&Timeline]) -> Result<u64, Error> {
+    let mut end_ms = 0;
+    for timeline in timelines {
+        end_ms = end_ms.max(timeline.restorable(store).await?.map_or(timeline.began_ms, |it| it.last.until_ms));
+    }
+    Ok(end_ms)
 }
 
 /// The newest definitions in timelines of one catalogue. Another region's archive may be encrypted with a key that this

@@ -41,7 +41,12 @@ struct Candidate {
 
 impl Wanted<'_> {
     fn is_in(&self, found: &Restorable) -> bool {
-        self.before_ms.is_none_or(|ms| (found.start_ms()..=found.last.until_ms).contains(&ms))
+        self.before_ms.is_none_or(|ms| found.includes(ms))
+    }
+
+    /// A lost shard's archive may end before or after a move that the other shards know otherwise.
+    fn is_successor_of(&self, last: &Shard) -> bool {
+        self.before_ms.is_none() && !self.shard.slots.is_all() && self.shard.number == last.number
     }
 
     fn names(&self, timeline: &Timeline) -> bool {
@@ -55,7 +60,11 @@ pub async fn choose(store: &Store, timelines: &[Timeline], wanted: &Wanted<'_>) 
     let of_region = of_region(store.url(), timelines, wanted)?;
     let mut all = Vec::new();
     for found in listing::restorable(store, &of_region).await? {
-        let slots = if wanted.is_in(&found) { Slots::read(store, &found).await? } else { Slots::listed(&found) };
+        let slots = if wanted.is_in(&found) {
+            Slots::read(store, &found, wanted.before_ms).await?
+        } else {
+            Slots::listed(&found, wanted.before_ms)
+        };
         all.push(Candidate { found, slots });
     }
     let chosen = best(store.url(), &all, wanted)?;
@@ -71,7 +80,7 @@ pub async fn choose(store: &Store, timelines: &[Timeline], wanted: &Wanted<'_>) 
 
 /// The timelines of the wanted cluster and region. Another region's may contain tables that must not come here, so it
 /// is never chosen automatically.
-fn of_region(url: &str, timelines: &[Timeline], wanted: &Wanted<'_>) -> Result<Vec<Timeline>, Error> {
+pub fn of_region(url: &str, timelines: &[Timeline], wanted: &Wanted<'_>) -> Result<Vec<Timeline>, Error> {
     let is_named = |timeline: &&Timeline| {
         wanted.cluster.is_none_or(|name| timeline.cluster == name || timeline.cluster.starts_with(&format!("{name}.")))
     };
@@ -102,6 +111,7 @@ fn best<'a>(url: &str, all: &'a [Candidate], wanted: &Wanted<'_>) -> Result<&'a 
     // The operator's word overrides a sample, but not a record.
     let fit = |it: &Candidate| match it.slots {
         Slots::Sampled { .. } if wanted.timeline.is_some() => Fit::Yes,
+        Slots::Recorded(ref last) if it.found.timeline.shard.is_some() && wanted.is_successor_of(last) => Fit::Yes,
         _ => it.slots.fit(&wanted.shard),
     };
     let (fitting, others): (Vec<&Candidate>, Vec<&Candidate>) = allowed.partition(|it| fit(it) != Fit::No);
@@ -109,7 +119,7 @@ fn best<'a>(url: &str, all: &'a [Candidate], wanted: &Wanted<'_>) -> Result<&'a 
         list.iter().copied().filter(|it| wanted.is_in(&it.found)).collect()
     };
     let (in_time, others) = (at_time(&fitting), at_time(&others));
-    let Some(best) = in_time.iter().copied().max_by_key(|it| it.found.last.until_ms) else {
+    let Some(best) = in_time.iter().copied().max_by_key(|it| (it.found.timeline.shard, it.found.last.until_ms)) else {
         return Err(if others.is_empty() { outside(url, &fitting, wanted) } else { other_slots(url, &others, wanted) });
     };
     let Restorable { timeline, last, .. } = &best.found;
@@ -122,7 +132,10 @@ fn best<'a>(url: &str, all: &'a [Candidate], wanted: &Wanted<'_>) -> Result<&'a 
         let Restorable { timeline: its, last: end, .. } = &other.found;
         let follows =
             its.cluster == timeline.cluster && its.began_ms > timeline.began_ms && end.until_ms > last.until_ms;
-        wanted.before_ms.is_none() && follows && other.slots.overlaps(&wanted.shard.slots)
+        wanted.before_ms.is_none()
+            && follows
+            && its.shard.zip(timeline.shard).is_none_or(|(its, own)| its.split > own.split)
+            && other.slots.overlaps(&wanted.shard.slots)
     };
     let later: Vec<&Candidate> = others.into_iter().filter(is_later).collect();
     if !later.is_empty() {
@@ -181,6 +194,7 @@ mod tests {
             timeline: Timeline { cluster, shard: None, region, node, began_ms: from_ms },
             snapshots: vec![Snapshot { from_ms, first_segment: 1 }],
             last: Segment { number: 9, until_ms },
+            slots: Vec::new(),
         };
         Candidate { found, slots: Slots::Recorded(Shard::whole()) }
     }

@@ -38,20 +38,21 @@ pub enum Fit {
 }
 
 impl Slots {
-    /// The slots that the timeline's folder names.
-    pub fn listed(found: &Restorable) -> Slots {
+    /// The slots that the archive records for a time, or else for the end.
+    pub fn listed(found: &Restorable, ms: Option<u64>) -> Slots {
         let unknown = Slots::Sampled { is_split: false, sample: BTreeSet::new() };
-        found.timeline.shard.clone().map_or(unknown, |folder| Slots::Recorded(folder.shard))
+        found.shard_at(ms).map_or(unknown, Slots::Recorded)
     }
 
     /// Reads the timeline's objects if its folder names no slots. A corrupt object tells nothing, and fails a restore
     /// only if that needs it.
-    pub async fn read(store: &Store, found: &Restorable) -> Result<Slots, Error> {
-        if found.timeline.shard.is_some() {
-            return Ok(Slots::listed(found));
+    pub async fn read(store: &Store, found: &Restorable, ms: Option<u64>) -> Result<Slots, Error> {
+        if let Some(folder) = found.timeline.shard {
+            let none = Shard { number: folder.number, slots: SlotSet::default() };
+            return Ok(Slots::Recorded(found.shard_at(ms).unwrap_or(none)));
         }
         match inspect(store, found).await {
-            Err(Error::Usage(_) | Error::Key(_)) => Ok(Slots::listed(found)),
+            Err(Error::Usage(_) | Error::Key(_)) => Ok(Slots::listed(found, ms)),
             outcome => outcome,
         }
     }
@@ -96,11 +97,11 @@ impl fmt::Display for Slots {
     }
 }
 
-async fn inspect(store: &Store, Restorable { timeline, snapshots, last }: &Restorable) -> Result<Slots, Error> {
+async fn inspect(store: &Store, Restorable { timeline, snapshots, last, .. }: &Restorable) -> Result<Slots, Error> {
     let (header, _) = store.read::<SegmentHeader>(&timeline.segment_key(*last)).await?;
     let (definitions, _) = store.read::<Definitions>(&timeline.tables_key(header.catalogue_version)).await?;
     if definitions.provenance.is_some() {
-        return Ok(Slots::Recorded(header.continuity.shard.clone().unwrap_or_else(Shard::whole)));
+        return Ok(Slots::Recorded(Shard::whole()));
     }
     let mut sample = BTreeSet::new();
     if let Some(&snapshot) = snapshots.last() {

@@ -19,8 +19,7 @@ impl Erasures {
         if lists != self.0 {
             let list = node.erased_keys(&target.location).await.map_err(refused)?;
             // Node ids repeat between shards, and two writers of one object could undo each other's additions.
-            let shard =
-                timeline.shard.as_ref().map(|folder| format!(".shard-{}", folder.shard.number)).unwrap_or_default();
+            let shard = timeline.shard.map(|folder| format!(".shard-{}", folder.number)).unwrap_or_default();
             list::update_archive(&target.store, &timeline.cluster, format!("{}{shard}", timeline.node), list).await?;
             self.0 = lists;
         }

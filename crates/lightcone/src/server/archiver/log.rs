@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use lc_node::archive::{Checkpoint, Continuity, Definitions, State, Vector};
-use lc_node::{Node, Position};
+use lc_node::{Node, Position, SlotSet};
+use lc_policy::SlotMoves;
 
 use super::erasures::Erasures;
 use super::refused;
 use super::snapshots::Snapshots;
 use crate::Error;
-use crate::archive::listing::{Segment, ShardFolder, Timeline};
+use crate::archive::listing::{self, Segment, ShardFolder, Timeline};
 use crate::archive::objects::SegmentHeader;
 use crate::archive::store::Store;
 use crate::server::config::ArchiveTarget;
@@ -29,6 +30,8 @@ pub struct Log {
     vector: Vector,
     position: Position,
     tables: Option<Uploaded>,
+    /// The shard's last archived slots, with the time from which it has them.
+    slots: Option<(u64, SlotSet)>,
     /// The last empty segment that was not due, with its time.
     skipped: Option<(u64, SegmentHeader)>,
     snapshots: Snapshots,
@@ -64,7 +67,7 @@ impl Log {
         // The newest timeline must sort last, even after the clock went back.
         let last = timeline.siblings(store).await?.pop();
         timeline.began_ms = last.map_or(0, |last| last.began_ms + 1).max(state.at_ms);
-        timeline.mark(store).await?;
+        listing::mark(store).await?;
         Ok(Log::at(store, timeline, state, (state.checkpoint.vector.clone(), state.position)))
     }
 
@@ -82,7 +85,9 @@ impl Log {
         let Some(position) = node.journal_after(&header.end.vector) else { return Ok(None) };
         let log = Log::at(store, timeline, state, (header.end.vector, position));
         let snapshots = Snapshots::after(found.snapshots.last().map(|newest| newest.from_ms));
-        Ok(Some(Log { next: found.last.number + 1, until_ms: found.last.until_ms, snapshots, ..log }))
+        let (next, slots) = (found.last.number + 1, found.slots.last().cloned());
+        Ok(Some(Log { next, until_ms: found.last.until_ms, snapshots, slots, ..log })
+            .filter(|it| it.continues_to(state)))
     }
 
     fn at(store: &Store, timeline: Timeline, state: &State, (vector, position): (Vector, Position)) -> Log {
@@ -96,6 +101,7 @@ impl Log {
             vector,
             position,
             tables: None,
+            slots: None,
             skipped: None,
             snapshots: Snapshots::after(None),
             erasures: Erasures::default(),
@@ -105,6 +111,21 @@ impl Log {
     /// Whether journal entries alone lead from this log to `state`.
     pub fn continues_to(&self, state: &State) -> bool {
         self.continuity == state.continuity
+            && self.timeline.cluster.ends_with(&state.cluster_id)
+            && self.new_slots(state).is_some()
+    }
+
+    /// The changes of slots that the archive lacks; `None` if the catalogue may have forgotten some.
+    fn new_slots(&self, state: &State) -> Option<Vec<(u64, SlotSet)>> {
+        let mut history = state.slot_history();
+        let Some(last) = &self.slots else { return Some(history) };
+        let next = history.iter().rposition(|it| it == last).map(|at| at + 1);
+        Some(history.split_off(next.or((history.len() < SlotMoves::HISTORY_MAX).then_some(0))?))
+    }
+
+    /// The time of the last archived change of slots, Unix ms.
+    pub fn slots_ms(&self) -> u64 {
+        self.slots.as_ref().map_or(0, |(from_ms, _)| *from_ms)
     }
 
     /// Whether the log has reached a complete snapshot.
@@ -136,10 +157,13 @@ impl Log {
     /// if `is_forced`, as proof that it had no writes.
     pub async fn append(&mut self, node: &Node, state: &State, is_forced: bool) -> Result<Appended, Error> {
         let catalogue_version = self.upload_tables(state).await?;
+        let mut slots = self.new_slots(state).unwrap_or_default();
+        let idle_ms = if self.timeline.shard.is_some() { SHARD_IDLE_MS } else { IDLE_MS };
         let is_due = is_forced
+            || !slots.is_empty()
             || self.vector != state.checkpoint.vector
             || self.until_ms < self.entries_ms + SETTLE_MS
-            || self.until_ms + IDLE_MS <= state.at_ms
+            || self.until_ms + idle_ms <= state.at_ms
             || self.snapshot_ms().is_some_and(|from_ms| self.until_ms < from_ms);
         if !is_due {
             let end = Checkpoint { vector: self.vector.clone(), ..Checkpoint::default() };
@@ -158,6 +182,9 @@ impl Log {
                 true => (state.at_ms.max(self.until_ms), state.complete_ms, state.checkpoint.clone()),
                 false => (self.until_ms, None, Checkpoint { vector: entries.vector.clone(), ..Checkpoint::default() }),
             };
+            for change in slots.iter().filter(|_| is_last) {
+                self.timeline.write_slots(&self.store, change, self.next).await?;
+            }
             let header = self.header(end, complete_ms, catalogue_version);
             let key = self.timeline.segment_key(Segment { number: self.next, until_ms });
             self.store.write(&key, &header, entries.records).await?;
@@ -168,6 +195,7 @@ impl Log {
             (self.vector, self.position) = (entries.vector, entries.next);
             node.set_archived(self.position);
             if is_last {
+                self.slots = slots.pop().or(self.slots.take());
                 return Ok(Appended::All);
             }
         }
@@ -175,7 +203,8 @@ impl Log {
 
     fn header(&self, end: Checkpoint, complete_ms: Option<u64>, catalogue_version: u64) -> SegmentHeader {
         let (begin, continuity) = (self.vector.clone(), self.continuity.clone());
-        SegmentHeader { begin, end, complete_ms, catalogue_version, continuity }
+        let known_version = self.tables.as_ref().map_or(0, |uploaded| uploaded.same_until);
+        SegmentHeader { begin, end, complete_ms, catalogue_version, known_version, continuity }
     }
 
     /// A restore takes the definitions of the first segment at or after its time. So if they change while the node is
@@ -216,12 +245,14 @@ fn timeline_of(node: &Node, state: &State) -> Timeline {
     let config = node.config();
     // A restored cluster often has the name and the archive of the old one.
     let cluster = format!("{}.{}", config.cluster, state.cluster_id);
-    let generation = state.continuity.split.unwrap_or(0);
-    let shard = state.continuity.shard.clone().map(|shard| ShardFolder { shard, generation });
+    let (generation, split) = (state.generation(), state.continuity.split.unwrap_or(0));
+    let shard = state.continuity.shard.map(|number| ShardFolder { number, generation, split });
     Timeline { cluster, shard, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
 }
 
 /// The interval of empty segments.
 const IDLE_MS: u64 = 10_000;
+/// All shards are restored to one time, so an idle one would hold back the last writes of the others.
+const SHARD_IDLE_MS: u64 = 500;
 /// Empty segments continue for this long after a write, until they prove that no earlier write is still on its way.
 const SETTLE_MS: u64 = 3000;

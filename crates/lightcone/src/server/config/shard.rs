@@ -20,9 +20,6 @@ pub(super) fn shard(section: &Reading<'_>) -> Result<ShardConfig, Error> {
     let seeds = section.text_if_any("seeds")?;
     let seeds: Vec<_> = seeds.iter().flat_map(|list| list.split(',')).map(seed).collect::<Result<_, _>>()?;
     match founds {
-        Some(shard) if (shard.number == 0) != shard.slots.contains(0) => {
-            Err(section.together("slots", "shard 0 must begin at slot 0, and no other shard may"))
-        }
         Some(shard) if shard.number != 0 && seeds.is_empty() => {
             Err(section.together("number", "requires seeds, with the link address of a node of shard 0"))
         }

@@ -1,0 +1,29 @@
+//! Removes locks and decision records from restored records.
+
+use lc_crdt::{Cell, Head, Kind, RowError, Rows, element_of, element_prefix, head_row};
+
+use crate::member::storage::records::Records;
+
+/// Keeps those fields of each table's hash of locks that `keep` accepts, given the field and its value.
+pub(super) fn retain(records: &mut Records, keep: impl Fn(&[u8], &[u8]) -> bool) -> Result<(), RowError> {
+    for key in records.tables.clone().iter().map(|table| table.locks_key()) {
+        let Some(old) = records.get(&head_row(&key))? else { continue };
+        let (prefix, mut rows) = (element_prefix(&key, Kind::Hash), Vec::new());
+        records.scan(&prefix, &element_prefix(&key, Kind::Set), &mut |row, value| {
+            rows.push((row.to_vec(), value.clone()));
+            true
+        })?;
+        let mut head = Head::default();
+        for (row, value) in rows {
+            let field = element_of(&row, prefix.len()).1;
+            match Cell::decode(value.clone())?.winner().is_some_and(|it| keep(field, &it.value)) {
+                true => head.lengths[Kind::Hash as usize - 1] += 1,
+                false => records.replace(row, Some(&value), None),
+            }
+        }
+        let mut new = Vec::new();
+        head.encode(&mut new);
+        records.replace(head_row(&key), Some(&old), head.has_elements().then(|| new.into()));
+    }
+    Ok(())
+}

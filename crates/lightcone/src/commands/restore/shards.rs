@@ -1,0 +1,255 @@
+//! The restore of a cluster with shards: the plan that its first node makes, and the part of each spare.
+//! `docs/internals/shard-restores.md` gives the reasons.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use lc_catalogue::RestorePlan;
+use lc_node::archive::{Definitions, Reached, Vector, vector_of};
+use lc_node::{Draft, Shard};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::cluster_cut::{ClusterCut, survey};
+use super::from_archive::Plan;
+use super::timeline_choice::{Wanted, of_region};
+use super::{awaited_regions, databases, is_first_node, restore_archive};
+use crate::Error;
+use crate::archive::listing::{self, Restorable, Timeline};
+use crate::archive::store::Store;
+use crate::cli::RestoreOptions;
+use crate::commands::archive::periods::{Layout, covered_periods, layout_at, text};
+use crate::output::utc::utc;
+use crate::server::config;
+
+/// [`RestorePlan::details`] of a whole cluster.
+#[derive(Serialize, Deserialize)]
+struct Details {
+    options: RestoreOptions,
+    cut: ClusterCut,
+    /// The regions that the first node's archive has. The others use their own.
+    archived: BTreeSet<String>,
+    /// Each shard's folder and timeline in the first region.
+    timelines: BTreeMap<u16, (String, String)>,
+}
+
+/// A node's part in the restore of shards.
+#[derive(Default)]
+pub struct Part {
+    /// The state that all shards are restored to.
+    pub cut: Option<ClusterCut>,
+    /// The plan that the node follows, or has made.
+    pub plan: Option<RestorePlan>,
+    /// The node's shard and timeline, if it has made the plan.
+    pub first: Option<(Shard, String)>,
+}
+
+/// Restores a spare by a [`RestorePlan`], or leaves it empty if it may copy its records from other nodes.
+/// If the future is dropped, the next call begins again.
+pub async fn on_spare(config: &Path, order: &Value) -> Result<(), Error> {
+    let invalid = |error| Error::Usage(format!("the plan of the restore is invalid: {error}"));
+    let plan = RestorePlan::deserialize(order).map_err(invalid)?;
+    let node = config::load(config)?.node;
+    if Draft::is_finished(&node.data_dir) {
+        return Ok(());
+    }
+    let number = node.shard.founds.as_ref().map_or(0, |shard| shard.number);
+    let (mut options, mut cut) = (RestoreOptions::default(), None);
+    if let Some(mut details) = Option::<Details>::deserialize(&plan.details).map_err(invalid)? {
+        let (folder, timeline) = details.timelines.remove(&number).unzip();
+        (options, cut) = (RestoreOptions { source_timeline: timeline, ..details.options }, Some(details.cut));
+        if plan.regions.first() != Some(&node.region) {
+            (options.source_timeline, options.source_region, options.in_place_of) = (folder, None, None);
+            options.from.take_if(|_| !details.archived.contains(&node.region));
+        }
+    }
+    (options.config, options.source_cluster) = (config.to_owned(), Some(plan.cluster.clone()));
+    let is_source = plan.regions.iter().take(plan.sources).any(|region| *region == node.region);
+    match restore_archive(&options, Some(Part { cut, plan: Some(plan), first: None })).await {
+        Err(Error::Usage(why)) if !is_source => tracing::warn!(why, "this node copies its records from other regions"),
+        report => report?.lines().for_each(|line| tracing::info!("{line}")),
+    }
+    Ok(())
+}
+
+/// The part of a node that the operator restores. A cluster's first node without a section `[shard]` plans for all.
+pub async fn part_of(
+    node: &lc_node::Config,
+    options: &RestoreOptions,
+    (store, timelines): (&Store, &[Timeline]),
+    wanted: &Wanted<'_>,
+) -> Result<Part, Error> {
+    let is_planner = node.shard.founds.is_none() && is_first_node(node) && wanted.timeline.is_none();
+    let near = of_region(store.url(), timelines, wanted)?;
+    if near.iter().all(|it| it.shard.is_none()) || !is_planner && wanted.before_ms.is_none() {
+        return Ok(Part::default());
+    }
+    let mut near = listing::restorable(store, &near).await?;
+    let mut periods = covered_periods(&near);
+    let known = text(&periods);
+    periods.retain(|it| wanted.before_ms.is_none_or(|ms| (it.start_ms..=it.end_ms).contains(&ms)));
+    let Some(last) = periods.last() else {
+        let why = format!("{} does not cover all shards at that time", store.url());
+        if is_planner {
+            return Err(Error::Usage(format!("nothing was restored, because {why}\n{}", known.trim_end())));
+        }
+        eprintln!("warning: {why}, so transactions across shards are not checked");
+        return Ok(Part::default());
+    };
+    if periods[0].cluster != last.cluster {
+        // In release 7458f05, shards that were founded separately look like clusters. The node's slots tell them apart.
+        if !is_planner {
+            return Ok(Part::default());
+        }
+        return Err(Error::Usage(format!(
+            "{} has several clusters; pass --source-cluster with one of them\n{}",
+            store.url(),
+            known.trim_end()
+        )));
+    }
+    near.retain(|it| it.timeline.cluster == last.cluster);
+    let mut before_ms = wanted.before_ms.unwrap_or(last.end_ms);
+    if wanted.before_ms.is_none() && near.iter().any(|it| it.last.until_ms > before_ms + END_SPREAD_MS_MAX) {
+        return Err(Error::Usage(format!(
+            "nothing was restored: the archives of some shards end long before others; to give up the later writes of all shards, pass --to-time '{}'",
+            utc(before_ms)
+        )));
+    }
+    let of_cluster = Vec::from_iter(timelines.iter().filter(|it| it.cluster == last.cluster && is_planner).cloned());
+    let all = listing::restorable(store, &of_cluster).await?;
+    if wanted.before_ms.is_none() {
+        // Other regions stop uploading a moment earlier or later, and may have tables that this one lacks.
+        let ends: BTreeMap<_, _> = covered_periods(&all).into_iter().map(|it| (it.region, it.end_ms)).collect();
+        let earliest_ms = before_ms.saturating_sub(REGION_SPREAD_MS_MAX).max(last.start_ms);
+        before_ms = ends.into_values().filter(|ms| *ms >= earliest_ms).fold(before_ms, u64::min);
+    }
+    if layout_at(&near, before_ms).is_none_or(|layout| layout.len() == 1) {
+        return Ok(Part::default());
+    }
+    let (cut, layout) = ClusterCut::find(store, &near, before_ms).await?;
+    if let Some((shard, _)) = layout.iter().find(|(_, found)| found.timeline.began_ms > cut.complete_ms) {
+        eprintln!(
+            "warning: the log of shard {} begins while a node was unreachable, so its earlier transactions across shards are not checked",
+            shard.number
+        );
+    }
+    if !is_planner {
+        return Ok(Part { cut: Some(cut), ..Part::default() });
+    }
+    let plan = Planner { node, options, store, timelines, all: &all, cut: &cut }.plan(&layout).await?;
+    Ok(Part { cut: Some(cut), plan: Some(plan), first: Some((layout[0].0.clone(), layout[0].1.timeline.key(""))) })
+}
+
+struct Planner<'a> {
+    node: &'a lc_node::Config,
+    options: &'a RestoreOptions,
+    store: &'a Store,
+    timelines: &'a [Timeline],
+    /// The cluster's timelines in all regions.
+    all: &'a [Restorable],
+    cut: &'a ClusterCut,
+}
+
+impl Planner<'_> {
+    /// Also makes the checks of every shard's restore, so that a refusal comes before anything has changed.
+    async fn plan(&self, layout: &Layout<'_>) -> Result<RestorePlan, Error> {
+        let Planner { node, options, cut, .. } = *self;
+        let (own, first) = (options.in_place_of.as_ref().unwrap_or(&node.region), &layout[0].1.timeline);
+        let (mut sources, mut counts, mut timelines) = (vec![own.clone()], BTreeMap::new(), BTreeMap::new());
+        for (shard, found) in layout {
+            let (key, before_ms) = (found.timeline.key(""), Some(cut.before_ms));
+            let wanted = Wanted {
+                cluster: Some(&first.cluster),
+                region: &first.region,
+                timeline: Some(&key),
+                shard: shard.clone(),
+                before_ms,
+            };
+            let plan = Plan::make(self.store.clone(), self.timelines, &wanted, Some(cut)).await?;
+            let Definitions { tables, setup, nodes, .. } = &plan.definitions;
+            if shard.number == 0 {
+                let regions = awaited_regions(node, &options.wait_for, &plan.latest.provenance.regions)?;
+                counts.extend(regions.into_iter().chain([own.clone()]).map(|region| (region, usize::MAX)));
+            }
+            // A shard that was about to be split had twice its nodes.
+            counts.iter_mut().for_each(|(region, count)| *count = nodes.get(region).map_or(1, |it| *it.min(count)));
+            let (declared, ..) = super::declarations(shard, (tables, setup), &plan.latest, options)?;
+            self.add_sources(layout, &declared, &counts, &mut sources)?;
+            timelines.insert(shard.number, (found.timeline.shard_folder(), key));
+        }
+        let renamed = |region: &String| if region == own { node.region.clone() } else { region.clone() };
+        let regions = counts.iter().flat_map(|(region, count)| vec![renamed(region); *count]).collect();
+        let shards = layout.iter().map(|(shard, _)| shard.clone()).collect();
+        let plan = RestorePlan::new(first.cluster.clone(), shards, sources.iter().map(renamed).collect(), regions);
+        let archived = self.all.iter().map(|it| it.timeline.region.clone()).collect();
+        let details = Details { options: for_spares(options), cut: cut.clone(), archived, timelines };
+        let details = serde_json::to_value(details).map_err(|error| Error::Usage(error.to_string()))?;
+        Ok(RestorePlan { details, ..plan })
+    }
+
+    /// Adds regions until each of a shard's tables is stored in one of `sources`.
+    fn add_sources(
+        &self,
+        layout: &Layout<'_>,
+        tables: &Value,
+        regions: &BTreeMap<String, usize>,
+        sources: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        let ms = self.cut.before_ms;
+        let covers = |region: &&String| {
+            let present = self.all.iter().filter(|it| it.timeline.region == **region && it.includes(ms));
+            let shards = Vec::from_iter(present.filter_map(|it| it.shard_at(Some(ms))));
+            layout.iter().all(|(shard, _)| shards.contains(shard))
+        };
+        let has_own_archive = |region: &&String| self.all.iter().all(|it| it.timeline.region != **region);
+        for name in tables.as_array().into_iter().flatten().filter_map(|table| table["name"].as_str()) {
+            let placement = databases::policy_of(tables, name).unwrap_or_default().placement;
+            let holders = || regions.keys().filter(|region| placement.holds(region));
+            let is_needed = holders().next().is_some() && !self.options.may_leave_out.iter().any(|it| it == name);
+            if is_needed && !holders().any(|region| sources.contains(region)) {
+                sources.push(holders().find(covers).or(holders().find(has_own_archive)).cloned().ok_or_else(|| {
+                    Error::Usage(format!("nothing was restored: table {name} is placed in {placement}, and no archive there has all shards at {} UTC; choose another --to-time, or pass --may-leave-out {name}", utc(ms)))
+                })?);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Spares run in other directories.
+fn for_spares(options: &RestoreOptions) -> RestoreOptions {
+    let mut options = RestoreOptions { new_cluster: false, json: false, ..options.clone() };
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    options.erasures.iter_mut().chain(&mut options.key_config).for_each(|path| *path = absolute(path));
+    if let Some(directory) = options.from.as_mut().filter(|from| !from.contains("://")) {
+        *directory = absolute(Path::new(directory)).display().to_string();
+    }
+    options
+}
+
+/// After the restore of one shard to `vector`, names the other shards' entries that rely on its lost ones.
+pub async fn divided_transactions(
+    store: &Store,
+    timelines: &[Timeline],
+    lost: &Timeline,
+    (vector, complete_ms): (&Vector, u64),
+) -> Result<Vec<String>, Error> {
+    let Some(own) = lost.shard else { return Ok(Vec::new()) };
+    let reached = Reached { generation: own.generation, version: u64::MAX, vector: vector_of(vector) };
+    let mut divided = BTreeSet::new();
+    for timeline in timelines.iter().filter(|it| (&it.cluster, &it.region) == (&lost.cluster, &lost.region)) {
+        let Some(folder) = timeline.shard.filter(|folder| folder.number != own.number) else { continue };
+        let Some(found) = timeline.restorable(store).await?.filter(|it| it.last.until_ms >= complete_ms) else {
+            continue;
+        };
+        let (survey, _) =
+            survey(store, &found, (complete_ms, u64::MAX), [(own.number, reached.clone())].into()).await?;
+        divided.extend(survey.unmet.into_iter().map(|(ms, dot)| (ms, folder.number, dot)));
+    }
+    Ok(divided.into_iter().map(|(ms, shard, dot)| format!("entry {dot} of shard {shard} at {} UTC", utc(ms))).collect())
+}
+
+/// Without `--to-time`, a restore gives up at most this much of a shard's archive because another one ends earlier.
+const END_SPREAD_MS_MAX: u64 = 60_000;
+/// Three uploads at the default interval.
+const REGION_SPREAD_MS_MAX: u64 = 3000;

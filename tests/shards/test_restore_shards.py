@@ -1,0 +1,267 @@
+"""One `lightcone restore` for all shards, and `lightcone shard restore` for a lost one."""
+
+import hashlib
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+import redis
+from harness import wait_until
+from restoring import Node, Nodes, holds, lightcone, moment, running_nodes, utc
+from splitting import Writer, wait_for_progress
+
+US, EU, AP = "us-east", "eu-west", "ap-south"
+KEYS = [f"key:{number}" for number in range(300)]
+# In the lower and in the upper half of the slots.
+ACCOUNTS = ["bank:{bar}", "bank:{foo}"]
+
+
+def archiving(node: Node, archive: Path) -> Node:
+    archive.mkdir(exist_ok=True)
+    return node.archive_to(url=archive, location=node.region)
+
+
+def add_spares(nodes: Nodes, first: Node, archive: Path, *regions: str) -> list[Node]:
+    spares = [archiving(nodes.join(first, region, "--spare"), archive) for region in regions]
+    for spare in spares:
+        spare.spawn()
+    wait_until(lambda: all("this spare waits" in spare.log.read_text() for spare in spares), "the spares start")
+    return spares
+
+
+def two_shards(nodes: Nodes, archive: Path, *regions: str) -> tuple[list[Node], list[Node]]:
+    first = archiving(nodes.init(US), archive).start()
+    lower = [first, *(archiving(nodes.join(first, region), archive).start() for region in regions)]
+    upper = add_spares(nodes, first, archive, US, *regions)
+    first.cli("shard", "add")
+    covered(archive, US, *regions)
+    return lower, upper
+
+
+def periods(archive: Path) -> list[Any]:
+    return json.loads(lightcone("archive", "--from", archive, "--json").stdout or '{"periods": []}')["periods"]
+
+
+def covered(archive: Path, *regions: str) -> int:
+    """Returns the present time once these regions have archived all shards beyond it."""
+    now = moment()
+    wait_until(lambda: {it["region"] for it in periods(archive) if it["end_ms"] >= now} >= {US, *regions}, "archived")
+    return now
+
+
+def destroy(nodes: Nodes) -> None:
+    for node in nodes.all:
+        node.stop(is_crash=True)
+
+
+def wait_restored(first: Node) -> None:
+    def is_done() -> bool:
+        if (operation := first.get("/v1/shards/growth")["operation"])["state"] != "done":
+            raise OSError(operation)
+        return True
+
+    wait_until(is_done, "the restore ends", timeout_s=120)
+
+
+def restore(nodes: Nodes, archive: Path, *options: object) -> tuple[Node, Any]:
+    first = archiving(nodes.init(US), archive)
+    plan = first.restore(*options)
+    first.start()
+    if "spares" in plan:
+        with pytest.raises(redis.RedisError, match="shard list"):
+            first.redis.get("bar")
+        add_spares(nodes, first, archive, *plan["spares"])
+        wait_restored(first)
+    return first, plan
+
+
+def write(node: Node, value: str) -> None:
+    pipeline = node.redis.pipeline(transaction=False)
+    for key in KEYS:
+        pipeline.set(key, value)
+    pipeline.execute()
+
+
+def assert_keys(node: Node, value: str) -> None:
+    assert wait_until(lambda: node.redis.mget(KEYS), "all shards serve") == [value] * len(KEYS)
+    assert node.redis.dbsize() == len(KEYS)
+
+
+def slots(node: Node) -> dict[int, str]:
+    return {it["shard"]: it["slots"] for it in node.get("/v1/shards")["shards"]}
+
+
+@pytest.mark.short
+def test_a_lost_shard_is_restored_and_then_the_whole_cluster(nodes: Nodes, tmp_path: Path) -> None:
+    [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
+    write(first, "old")
+    first.redis.set("foo", "private")
+    first.cli("erase", "foo", "--now")
+    covered(archive)
+    command = ("shard", "restore", 1, "--nodes-are-gone", "--at", first.url)
+    assert "still runs" in lightcone(*command).stderr
+    lost.stop(is_crash=True)
+    assert f"more spares: 1 in {US}" in lightcone(*command).stderr
+    add_spares(nodes, first, archive, US)
+    first.cli(*command[:-2])
+    assert_keys(first, "old")
+
+    lost.spawn()
+    wait_until(lambda: "restored on other nodes" in lost.log.read_text(), "the old node learns of its successor")
+    with pytest.raises(redis.RedisError, match="shard list"):
+        lost.redis.set("foo", "unseen")
+    write(first, "new")
+    covered(archive)
+    destroy(nodes)
+    assert_keys(restore(nodes, archive)[0], "new")
+
+
+@pytest.mark.long
+def test_every_layout_is_restored_also_in_the_middle_of_a_move(nodes: Nodes, tmp_path: Path) -> None:
+    [first], _ = two_shards(nodes, archive := tmp_path / "archive")
+    add_spares(nodes, first, archive, US)
+    first.cli("shard", "add")
+    covered(archive)
+    write(first, "three")
+    before, gaps = slots(first), len(periods(archive))
+    first.cli("shard", "move", "--slots", "9000-12999", "--to", 0)
+    moved_ms = max(int(path.name[:13]) for path in archive.glob("**/slots/*"))
+    states = [(moved_ms - 1, before, "three"), (moved_ms, slots(first), "three")]
+    for number in sorted(before)[1:]:
+        first.cli("shard", "remove", number)
+        write(first, f"without {number}")
+        states.append((covered(archive), slots(first), f"without {number}"))
+    assert len(periods(archive)) == gaps
+    write(first, "too late")
+    for ms, layout, value in states:
+        destroy(nodes)
+        restored, _ = restore(nodes, archive, "--to-time", utc(ms))
+        assert slots(restored) == layout
+        assert_keys(restored, value)
+    assert "does not cover all shards" in nodes.init(US).refuses_restore("--from", archive, "--to-time", utc(10**12))
+
+
+@pytest.mark.long
+def test_restricted_tables_come_from_their_region_and_a_restored_cluster_is_restored_again(nodes: Nodes, tmp_path: Path) -> None:
+    [first, eu], _ = two_shards(nodes, archive := tmp_path / "archive", EU)
+    first.cli("table", "create", "patients", "--placement", EU)
+    keys = ["patients:{bar}", "patients:{foo}"]
+    for key in keys:
+        wait_until(lambda key=key: eu.redis.set(key, "diagnosis"), "the table takes writes")
+    covered(archive, EU)
+    for _ in range(2):
+        at = covered(archive, EU)
+        destroy(nodes)
+        first, plan = restore(nodes, archive, "--to-time", utc(at))
+        assert sorted(plan["spares"]) == [EU, EU, US]
+        eu = next(node for node in nodes.all[-3:] if node.region == EU)
+        assert wait_until(lambda eu=eu: eu.redis.mget(keys), "the table is readable") == ["diagnosis"] * 2
+        covered(archive, EU)
+    for node in nodes.all[-3:]:
+        if node.get("/v1/shards")["own"] == 1:
+            node.stop(is_crash=True)
+    eu, _ = add_spares(nodes, first, archive, EU, US)
+    first.cli("shard", "restore", 1, "--nodes-are-gone")
+    assert wait_until(lambda: eu.redis.mget(keys), "the table is readable") == ["diagnosis"] * 2
+    destroy(nodes)
+    assert not any(holds(node.data, "diagnosis") for node in nodes.all if node.region == US)
+    for folder in archive.glob(f"*/shard-1.*/{EU}.*"):
+        shutil.rmtree(folder)
+    assert "table patients is placed in" in nodes.init(US).refuses_restore("--from", archive, "--to-time", utc(at))
+
+
+@pytest.mark.long
+def test_a_restored_shard_0_continues_in_the_archive_of_its_cluster(nodes: Nodes, tmp_path: Path) -> None:
+    [lost], [survivor] = two_shards(nodes, archive := tmp_path / "archive")
+    write(lost, "old")
+    covered(archive)
+    lost.stop(is_crash=True)
+    new = archiving(nodes.init(US, "--shard-of", str(lost.directory)), archive).as_shard(0, slots(survivor)[0], survivor)
+    new.restore()
+    assert_keys(new.start(), "old")
+    covered(archive)
+    assert len({it["cluster"] for it in periods(archive)}) == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("slots_moved", ["0-3999", "9000-12999"])
+def test_a_shard_that_is_lost_before_it_has_archived_a_move_loses_no_slot(nodes: Nodes, tmp_path: Path, slots_moved: str) -> None:
+    [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
+    write(first, "old")
+    covered(archive)
+    lost.stop()
+    lost.config.write_text(lost.config.read_text().replace("interval_ms = 100", "interval_ms = 60000\nlag_alarm_s = 120"))
+    lost.start()
+    wait_until(lambda: lightcone("shard", "list", "--at", first.url).returncode == 0, "the shard is back")
+    before = slots(first)[0]
+    first.cli("shard", "move", "--slots", slots_moved, "--to", int(slots_moved.startswith("0")), "--no-wait")
+    wait_until(lambda: slots(first)[0] != before, "the move is committed")
+    lost.stop(is_crash=True)
+    # The same machine comes back with an empty disk.
+    shutil.rmtree(lost.directory)
+    nodes.all.pop().log.unlink()
+    add_spares(nodes, first, archive, US)
+    first.cli("shard", "restore", 1, "--nodes-are-gone")
+    assert_keys(first, "old")
+
+
+@pytest.mark.long
+def test_a_region_that_was_down_at_the_time_copies_its_records(nodes: Nodes, tmp_path: Path) -> None:
+    lower, upper = two_shards(nodes, archive := tmp_path / "archive", EU)
+    for node in (lower[1], upper[1]):
+        node.stop(is_crash=True)
+    write(lower[0], "unreplicated")
+    at = covered(archive)
+    destroy(nodes)
+    restore(nodes, archive, "--to-time", utc(at))
+    assert_keys(next(node for node in nodes.all[-3:] if node.region == EU), "unreplicated")
+
+
+def transfer(node: Node) -> None:
+    node.redis.pipeline().decr(ACCOUNTS[0]).incr(ACCOUNTS[1]).execute()
+
+
+@pytest.fixture(scope="module")
+def bank(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, int, int]:
+    """An archive, a time during transfers between two shards, and a time after them."""
+    with running_nodes(tmp_path_factory.mktemp("bank")) as nodes:
+        [first, *_], _ = two_shards(nodes, archive := nodes.directory / "archive", EU, AP)
+        first.cli("table", "create", "bank", "--writers", f"consensus({US})")
+        writer = Writer(lambda _: transfer(first), pause_s=0)
+        wait_for_progress([writer], 20)
+        during = covered(archive)
+        wait_for_progress([writer], 20)
+        writer.stop()
+        after = covered(archive, EU, AP)
+    return archive, during, after
+
+
+def lose_entries(archive: Path, shard: int, from_ms: int, until_ms: int) -> None:
+    """Makes a shard's logs those of nodes that have received nothing from a time on, and have kept uploading."""
+    for log in archive.glob(f"*/shard-{shard}.*/*/*/log"):
+        last, *later = sorted(path for path in log.glob("[0-9]*[0-9]") if int(path.name[13:26]) >= from_ms)
+        renamed, content = last.with_name(f"{last.name[:13]}{until_ms}"), last.read_bytes()[:-32]
+        for path in [last, *later]:
+            path.unlink()
+        renamed.write_bytes(content + hashlib.sha256(str(renamed.relative_to(archive)).encode() + content).digest())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("incomplete", [None, 0, 1])
+def test_no_transfer_is_divided(bank: tuple[Path, int, int], nodes: Nodes, tmp_path: Path, incomplete: int | None) -> None:
+    original, at, after = bank
+    archive = shutil.copytree(original, tmp_path / "archive")
+    if incomplete is not None:
+        lose_entries(archive, incomplete, at, after)
+        alone = nodes.init(US)
+        alone.as_shard(incomplete, ["0-8191", "8192-16383"][incomplete], alone)
+        assert "lacks part of the transaction" in lightcone("restore", "--config", alone.config, "--from", archive).stderr
+        at = after
+    first, plan = restore(nodes, archive, "--to-time", utc(at))
+    assert (plan["time_ms"] < at) == (incomplete is not None)
+    paid, received = map(int, wait_until(lambda: first.redis.mget(ACCOUNTS), "the locks are released"))
+    assert -paid == received >= 20
+    transfer(first)
+    assert first.redis.get(ACCOUNTS[1]) == str(received + 1)

@@ -170,7 +170,8 @@ pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<(String, boo
 }
 
 impl Draft {
-    /// Begins a restore beside the node's data directory, which must not exist yet. `tables` are the backup's tables, as they applied in its source.
+    /// Begins a restore beside the node's data directory, which must not exist yet.
+    /// `tables` are the backup's tables, as they applied in its source.
     pub fn begin(node: &Config, source: Source, tables: &Value, keys: Option<Arc<dyn Keys>>) -> Result<Draft, Error> {
         let place = node.data_dir.as_path();
         refuse_taken(place)?;

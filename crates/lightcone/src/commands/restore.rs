@@ -5,6 +5,7 @@ mod databases;
 mod from_archive;
 mod from_backups;
 mod latest;
+mod report;
 mod shards;
 pub mod tables;
 pub mod time;
@@ -21,11 +22,12 @@ use lc_env::encryption::Keys;
 use lc_env::{Clock, RealClock, RealDisk};
 use lc_keys::{DirectoryKeys, Provider};
 use lc_node::archive::Setup;
-use lc_node::{BEGINS_CLUSTER, Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
+use lc_node::{Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
 use serde_json::{Value, json};
 
 use self::from_archive::Plan;
 use self::latest::Latest;
+use self::report::{notes, report};
 use self::shards::Part;
 pub use self::shards::on_spare;
 use self::timeline_choice::Wanted;
@@ -177,7 +179,8 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
         details["spares"] = cluster.free_seats().map(|(_, region)| region.as_str()).collect();
         let _ = writeln!(
             notes,
-            "this node has shard 0 of {} shards; once it runs, spares restore the rest: add {} with `lightcone join --spare`, and see `lightcone shard status`",
+            "this node has shard 0 of {} shards; once it runs, spares restore the rest: add {} with `lightcone \
+             join --spare`, and see `lightcone shard status`",
             cluster.shards.len(),
             cluster.missing_spares()
         );
@@ -193,7 +196,7 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
     Ok(report(&node, &outcome, options, details, &notes))
 }
 
-/// A lost shard's first node takes only those of its slots that the archive has. The source of a move takes the others back.
+/// A lost shard's first node takes only the slots that the archive has. The source of a move takes the others back.
 fn restored_shard(node: &lc_node::Config, wanted: &Shard, archived: Option<&Shard>) -> Result<Option<Shard>, Error> {
     let Some(archived) = archived else { return Ok(node.shard.founds.clone()) };
     let slots = wanted.slots.intersection(&archived.slots);
@@ -204,24 +207,6 @@ fn restored_shard(node: &lc_node::Config, wanted: &Shard, archived: Option<&Shar
         )));
     }
     Ok(Some(Shard { number: wanted.number, slots }))
-}
-
-/// What the operator should know about a restore from an archive.
-fn notes(plan: &Plan, &Outcome { ref restored, complete_ms, .. }: &Outcome) -> String {
-    let mut notes = String::new();
-    if complete_ms < Some(plan.time_ms) {
-        let since = complete_ms.map_or(String::new(), |ms| format!(" after {} UTC", utc(ms)));
-        // Writing to a String cannot fail, here and below.
-        let _ = writeln!(notes, "warning: this archive may lack writes that other nodes accepted{since}");
-    }
-    if let Some(late_ms) = plan.late_definitions_ms {
-        let why = "because the archive has no upload in between; pass an earlier time for the earlier ones";
-        let _ = writeln!(notes, "warning: tables, users and services are those of {} UTC, {why}", utc(late_ms));
-    }
-    if restored.discarded > 0 {
-        let _ = writeln!(notes, "left out {} writes that a failover discarded", restored.discarded);
-    }
-    notes
 }
 
 /// Checks the tables, lets `fill` write the records, and moves the data directory into place. `fill` returns
@@ -432,70 +417,4 @@ fn refuse_lacking(lacking: &[Lacking], source: &Source, region: &str, options: &
         lines.join("\n  "),
         names.join(" --may-leave-out ")
     )))
-}
-
-/// Says what the node will wait for before it accepts all writes. A script that uses `--json` shows this too.
-fn warn_of_waits(node: &lc_node::Config, begins_cluster: bool, awaited: &[String]) {
-    if is_first_node(node) && !begins_cluster {
-        eprintln!(
-            "warning: this node accepts no writes until the other nodes of its cluster connect to it; if none is left, \
-             move its data directory away and restore it again with --new-cluster"
-        );
-    } else if awaited.iter().any(|region| !has_founder_in(node, region)) && (begins_cluster || !node.joined) {
-        eprintln!(
-            "warning: tables with a home accept no writes until these regions have joined: {}; to do without them, \
-             restore with --wait-for none, or run `lightcone region remove` for each",
-            awaited.join(", ")
-        );
-    }
-}
-
-fn report(
-    node: &lc_node::Config,
-    Outcome { restored, restricted, .. }: &Outcome,
-    options: &RestoreOptions,
-    mut details: Value,
-    notes: &str,
-) -> String {
-    let Restored { keys, vector, digest, incarnation, left_out, has_ledger, awaited, .. } = restored;
-    let data_dir = node.data_dir.display().to_string();
-    let begins_cluster = node.data_dir.join(BEGINS_CLUSTER).exists();
-    warn_of_waits(node, begins_cluster, awaited);
-    if options.json {
-        if restored.erased > 0 {
-            details["erased"] = restored.erased.into();
-        }
-        let shared = json!({
-            "data_dir": data_dir, "cluster": node.cluster, "region": node.region, "node": node.node_id,
-            "incarnation": incarnation, "keys": keys, "digest": digest, "vector": vector, "left_out": left_out,
-            "ledger_left_out": !has_ledger, "restrictions_kept": restricted, "awaited_regions": awaited,
-        });
-        shared.as_object().into_iter().flatten().for_each(|(name, value)| details[name] = value.clone());
-        return format!("{details}\n");
-    }
-    let mut text =
-        format!("restored {data_dir}: {keys} keys at version vector {}, digest {digest}\n{notes}", json!(vector));
-    if !left_out.is_empty() {
-        let why = "not named by --table, not placed in this region, or not in the backup";
-        let _ = writeln!(text, "tables without records here ({why}): {}", left_out.join(", "));
-    }
-    if restored.erased > 0 {
-        let _ = writeln!(text, "erased records that were left out: {}", restored.erased);
-    }
-    if !has_ledger {
-        text.push_str("also left out: the conflict ledger (`lightcone conflicts` starts empty)\n");
-    }
-    if !restricted.is_empty() {
-        let undo = "--roll-back restrictions would restore the earlier ones";
-        let _ = writeln!(
-            text,
-            "tables that were restricted since have their latest dials ({undo}): {}",
-            restricted.join(", ")
-        );
-    }
-    let _ = writeln!(text, "next: start node {} of {}. It declares the backup's tables", node.node_id, node.cluster);
-    if begins_cluster {
-        text.push_str("it begins a new cluster: stop all old nodes first, and add the others with `lightcone join`\n");
-    }
-    text
 }

@@ -38,7 +38,11 @@ impl ClusterCut {
     ) -> Result<(ClusterCut, Layout<'a>), Error> {
         loop {
             let layout = layout_at(timelines, before_ms).ok_or_else(|| {
-                Error::Usage(format!("the archive has only part of a transaction of {} UTC, and does not cover that time; pass --source-region with another region, or an earlier --to-time", utc(before_ms)))
+                Error::Usage(format!(
+                    "the archive has only part of a transaction of {} UTC, and does not cover that time; pass \
+                     --source-region with another region, or an earlier --to-time",
+                    utc(before_ms)
+                ))
             })?;
             let mut complete_ms = before_ms;
             for (_, found) in &layout {

@@ -111,7 +111,8 @@ pub async fn part_of(
     let mut before_ms = wanted.before_ms.unwrap_or(last.end_ms);
     if wanted.before_ms.is_none() && near.iter().any(|it| it.last.until_ms > before_ms + END_SPREAD_MS_MAX) {
         return Err(Error::Usage(format!(
-            "nothing was restored: the archives of some shards end long before others; to give up the later writes of all shards, pass --to-time '{}'",
+            "nothing was restored: the archives of some shards end long before others; to give up the later \
+             writes of all shards, pass --to-time '{}'",
             utc(before_ms)
         )));
     }
@@ -129,7 +130,8 @@ pub async fn part_of(
     let (cut, layout) = ClusterCut::find(store, &near, before_ms).await?;
     if let Some((shard, _)) = layout.iter().find(|(_, found)| found.timeline.began_ms > cut.complete_ms) {
         eprintln!(
-            "warning: the log of shard {} begins while a node was unreachable, so its earlier transactions across shards are not checked",
+            "warning: the log of shard {} begins while a node was unreachable, so its earlier transactions across \
+             shards are not checked",
             shard.number
         );
     }
@@ -208,7 +210,11 @@ impl Planner<'_> {
             let is_needed = holders().next().is_some() && !self.options.may_leave_out.iter().any(|it| it == name);
             if is_needed && !holders().any(|region| sources.contains(region)) {
                 sources.push(holders().find(covers).or(holders().find(has_own_archive)).cloned().ok_or_else(|| {
-                    Error::Usage(format!("nothing was restored: table {name} is placed in {placement}, and no archive there has all shards at {} UTC; choose another --to-time, or pass --may-leave-out {name}", utc(ms)))
+                    Error::Usage(format!(
+                        "nothing was restored: table {name} is placed in {placement}, and no archive there has \
+                         all shards at {} UTC; choose another --to-time, or pass --may-leave-out {name}",
+                        utc(ms)
+                    ))
                 })?);
             }
         }

@@ -110,6 +110,7 @@ impl Open {
     pub(super) fn checked(dir: &Path, options: &FjallOptions) -> Result<Open, Error> {
         {
             let _lock = lock(dir).map_err(failed_io(OPENING))?;
+            discard_unfinished(dir).map_err(failed_io(OPENING))?;
             let keyspaces = keyspaces(dir).map_err(failed_io(OPENING))?;
             if !keyspaces.is_empty() && !dir.join("version").try_exists().map_err(failed_io(OPENING))? {
                 return Err(Error::Corrupt { doing: OPENING, why: "its version is missing".to_owned() });
@@ -150,6 +151,17 @@ fn lock(dir: &Path) -> io::Result<Option<File>> {
         }
     }
     Err(io::Error::new(ErrorKind::WouldBlock, "another process uses it"))
+}
+
+/// Removes the files of a creation that a crash has interrupted, because fjall cannot resume it. Such a store has
+/// neither a version nor a keyspace, and so no rows.
+fn discard_unfinished(dir: &Path) -> io::Result<()> {
+    let (journal, version) = (dir.join("0.jnl"), dir.join("version"));
+    let has_version = version.try_exists()? && version.metadata()?.len() > 0;
+    if has_version || !keyspaces(dir)?.is_empty() {
+        return Ok(());
+    }
+    [version, journal].iter().filter(|file| file.exists()).try_for_each(std::fs::remove_file)
 }
 
 fn table_bytes(dir: &Path) -> io::Result<u64> {

@@ -7,6 +7,7 @@ import re
 import shutil
 import ssl
 import subprocess
+import tomllib
 import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -151,6 +152,18 @@ def test_an_upgrade_adds_the_port_of_shards_and_never_removes_the_links(shell: S
     for is_enabled in ("true", "false"):
         must(shell, f"{upgrade} --set shards.enabled={is_enabled}")
         assert ports_of(shell, "db-peers") == {"7379/UDP", "7379/TCP", "8379/TCP"}
+
+
+def test_a_spare_with_a_bucket_gets_its_port_and_its_settings(shell: Shell) -> None:
+    install = "helm install db lightcone-*.tgz --set region=eu,host=db.example.org,shards.spare=true"
+    assert "requires join" in shell(install).stderr
+    bucket = "bucket.url=s3://records/db,bucket.accessKeyId=KEY,bucket.diskCacheBytes=10000000000"
+    must(shell, f"{install},join=https://db1.example.org:8379,{bucket}")
+    assert "7379/TCP" in ports_of(shell, "db-peers")
+    assert {"name": "LIGHTCONE_SPARE", "value": "1"} in spec_of(shell, "statefulset/db")["template"]["spec"]["containers"][0]["env"]
+    text = json.loads(must(shell, "kubectl get -o json configmap/db"))["data"]["extra.toml"]
+    key = {"access_key_id": "KEY", "secret_access_key_file": "/secrets/bucket.secret"}
+    assert tomllib.loads(text) == {"bucket": {"url": "s3://records/db", "disk_cache_bytes": 10**10, **key}}
 
 
 def test_values_for_a_cloud_reach_the_services_and_the_pod(shell: Shell, tmp_path: Path) -> None:

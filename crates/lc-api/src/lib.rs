@@ -24,6 +24,7 @@ pub mod bundles;
 pub mod cost;
 pub mod dns;
 pub mod erasures;
+pub mod growth;
 pub mod keys;
 pub mod merge_functions;
 pub mod proxies;

@@ -2,6 +2,7 @@
 
 mod bundles;
 mod erasures;
+mod growth;
 mod keys;
 mod quotas;
 mod reports;
@@ -42,6 +43,7 @@ pub fn all() -> Map<String, Value> {
         keys::keys(),
         shards::shards(),
         splits::all(),
+        growth::all(),
         repairs(),
         watching(),
         monitoring(),
@@ -175,11 +177,11 @@ fn records() -> Value {
         "Keys": object(&["keys", "next"], json!({ "keys": list_of(reference("Value")), "next": next() })),
         "Record": object(&["key", "type", "value", "ttl_ms"], json!({
             "key": reference("Value"),
-            "type": { "enum": ["string", "hash", "list", "set", "zset", "stream"] },
+            "type": { "enum": ["string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"] },
             "length": { "type": "integer", "description": "With `limit` or `cursor`: the number of elements in the whole collection." },
             "next": next(),
             "value": {
-                "description": "A string's value; a hash's fields; a list's elements; a set's members; a sorted set's members with scores; a stream's entries, each with `id` and `fields`, a list of pairs.",
+                "description": "A string's value; a JSON document's text; a hash's fields; a list's elements; a set's members; a sorted set's members with scores; a stream's entries, each with `id` and `fields`, a list of pairs.",
                 "oneOf": [
                     reference("Value"),
                     { "type": "object" },
@@ -235,6 +237,8 @@ fn elements() -> Value {
         "AddedCount": object(&["added"], json!({ "added": { "type": "integer" } })),
         "Field": object(&["field", "value"], json!({ "field": reference("Value"), "value": reference("Value") })),
         "NewField": exact(&["value"], json!({ "value": reference("SentValue") })),
+        "Json": { "description": "Any JSON value." },
+        "JsonResults": list_of(json!({ "type": ["number", "null"], "description": "Null for a match of another type." })),
         "Added": object(&["added"], json!({ "added": { "type": "boolean" } })),
         "Members": object(&["members", "next"], json!({ "members": list_of(reference("Value")), "next": next() })),
         "Member": object(
@@ -410,7 +414,7 @@ fn control() -> Value {
             "authority": text("The certificate of the signing CA, PEM."),
             "trusted": text("Every CA that nodes currently trust, PEM. There are two while the CA is being replaced."),
         })),
-        "Join": { "type": "object", "description": "The one-time token and the node's request for a certificate." },
+        "Join": { "type": "object", "description": "The one-time token and the node's request for a certificate. With `spare: true`, the machine becomes a spare." },
         "Joined": { "type": "object", "description": "The node's certificate, the CA certificate, the regions to connect to, and `overlap_lost` as in an invitation." },
     })
 }
@@ -431,11 +435,11 @@ fn losses() -> Value {
             "nodes": list_of(json!({ "type": "integer" })),
         })),
         "StrandedWrite": object(&["operation", "decided_ms", "dot", "elsewhere"], json!({
-            "operation": { "enum": ["set", "increment", "remove", "remove several", "delete", "expire", "clear"] },
+            "operation": { "enum": ["set", "increment", "remove", "remove several", "delete", "expire", "clear", "append", "remove_range", "update"] },
             "table": { "type": ["string", "null"] },
             "key": reference("Value"),
             "command": { "type": ["string", "null"], "description": "The operation as a readable command." },
-            "type": { "enum": ["string", "hash", "list", "set", "zset", "stream"] },
+            "type": { "enum": ["string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"] },
             "field": { "description": "The field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
             "value": { "description": "The value that was set: text for a score, null for a member of a set.", "oneOf": [reference("Value"), { "type": "null" }] },
             "by": text("The amount of the increment."),
@@ -545,7 +549,7 @@ fn stamps() -> Value {
         "Stamp": object(&["table", "key", "type", "stamp", "ahead_ms", "region"], json!({
             "table": { "type": "string" },
             "key": reference("Value"),
-            "type": { "enum": ["string", "hash", "list", "set", "zset"] },
+            "type": { "enum": ["string", "hash", "list", "set", "zset", "ReJSON-RL"] },
             "field": { "description": "The field or member; null for a string.", "oneOf": [reference("Value"), { "type": "null" }] },
             "stamp": text("The timestamp: Unix ms and a counter within that millisecond."),
             "at_ms": { "type": "integer", "description": "The timestamp in Unix ms." },

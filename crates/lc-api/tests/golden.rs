@@ -53,6 +53,11 @@ fn sql_bodies_are_compatible() {
 }
 
 #[test]
+fn growth_is_compatible() {
+    assert_compatible_since::<lc_api::growth::Growth>(&[], "growth");
+}
+
+#[test]
 fn cost_is_compatible() {
     assert_compatible::<Cost>("cost");
 }

@@ -7,6 +7,7 @@ pub(crate) mod databases;
 mod declarations;
 mod erasures;
 mod failovers;
+mod growth;
 mod handovers;
 mod hash_tags;
 mod home_moves;
@@ -22,6 +23,7 @@ mod reports;
 mod residency;
 pub(crate) mod restores;
 mod sharding;
+mod slot_moves;
 mod splits;
 #[cfg(test)]
 mod testing;
@@ -92,6 +94,12 @@ pub struct Catalogue {
     /// The running split of this shard, and the completed ones.
     #[serde(default, skip_serializing_if = "crate::split::Splits::is_empty")]
     splits: crate::split::Splits,
+    /// The running move of slots from or to this shard, and the ended ones.
+    #[serde(default, skip_serializing_if = "lc_policy::SlotMoves::is_empty")]
+    slot_moves: lc_policy::SlotMoves,
+    /// The spares, the operations on shards, and the removed shards.
+    #[serde(default, skip_serializing_if = "crate::growth::Growth::is_empty")]
+    growth: crate::growth::Growth,
     /// Size of all tables' versions when encoded, bytes.
     #[serde(skip)]
     versions_bytes: usize,
@@ -128,8 +136,10 @@ impl Catalogue {
         if self.changes_primary(&command.change) && self.clone().carry_out(command)?.changed {
             return Err(preparations::not_prepared_for(&command.change));
         }
+        let premises = self.move_premises(&command.change)?;
         let Done { changed, outcome } = self.carry_out(command)?;
         if changed {
+            self.follow_move(command, premises);
             self.version += 1;
             self.end_waits();
             self.end_split_after(&command.change);
@@ -290,6 +300,7 @@ impl Catalogue {
             .with_remotes(self.remotes())
             .in_shard(self.shard())
             .with_splits(self.shown_splits())
+            .with_slot_moves(self.slot_moves.clone())
     }
 
     /// Whether any kept version of any table has a target placement.
@@ -361,7 +372,9 @@ impl Catalogue {
             Change::Restore(restore) => self.add_restore(command, restore),
             Change::Access(change) => self.change_access(change),
             Change::Shard(change) => self.change_sharding(change),
+            Change::SlotMove(step) => self.step_move(command, step),
             Change::Split(change) => self.change_split(command, change),
+            Change::Growth(change) => self.change_growth(change, command.at_ms),
             Change::Traffic(change) => self.change_traffic(command, change),
             Change::SetJurisdictions { region, jurisdictions } => self.set_jurisdictions(region, jurisdictions),
             Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),

@@ -268,6 +268,10 @@ pub enum Change {
     Shard(crate::ShardChange),
     /// Begins, advances or ends a split of this shard.
     Split(crate::SplitChange),
+    /// Begins, advances or aborts a move of slots from or to this shard.
+    SlotMove(lc_policy::MoveStep),
+    /// Changes the spares, or an operation that adds, rebalances or removes shards.
+    Growth(crate::growth::GrowthChange),
     /// Raises the format level, because every node can read a newer one. Has no effect if the level is reached already, or if there is an active node that is
     /// not in `nodes`.
     Level {
@@ -326,14 +330,15 @@ impl Change {
             Change::MoveHomes { .. } | Change::Restore(_) | Change::Primary(PrimaryStep::Release { .. }) => {
                 Level::CONSENSUS
             }
-            Change::InviteRemote { .. } => Level::CONSENSUS,
-            Change::Database { .. } => Level::LIFECYCLE,
+            Change::Growth(_) | Change::SlotMove(_) | Change::Database { .. } => Level::LIFECYCLE,
             Change::Traffic(change) => change.level(),
             Change::Erasure(change) => change.level(),
             Change::Report(change) => change.level(),
             Change::Access(change) => change.level(),
             Change::Shard(crate::ShardChange::Access(access)) => access.level(),
-            Change::Shard(_) | Change::Split(_) => Level::CONSENSUS,
+            Change::Shard(crate::ShardChange::Restored(..)) => Level::LIFECYCLE,
+            Change::Shard(crate::ShardChange::Copied(copied)) if copied.cluster.is_some() => Level::LIFECYCLE,
+            Change::Shard(_) | Change::Split(_) | Change::InviteRemote { .. } => Level::CONSENSUS,
             Change::Fence { live, .. } if !live.is_empty() => Level::CONSENSUS,
             Change::Primary(_) => Level::HANDOVER,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }

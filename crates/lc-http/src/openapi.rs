@@ -106,6 +106,7 @@ pub(crate) fn place_meaning(name: &str) -> &'static str {
         "id" => "The conflict's id.",
         "alarm" => "The alarm's id, percent-encoded.",
         "region" => "The region's name.",
+        "spare" => "The spare's link address.",
         "backup" => "The backup's id.",
         "export" | "import" => "The id that the start of the transfer has returned.",
         "erasure" => "The erasure's id.",

@@ -17,14 +17,16 @@ mod actions;
 mod backups;
 mod bdbs;
 mod bundles;
-mod changes;
+pub(crate) mod changes;
 mod collections;
 mod conflicts;
 mod dns;
 mod erasures;
 mod fields;
+mod growth;
 mod homes;
 mod increment;
+mod json;
 mod key_pages;
 mod keys;
 mod members;
@@ -57,6 +59,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         fields::ROUTES,
         members::ROUTES,
         scores::ROUTES,
+        json::ROUTES,
         quotas::ROUTES,
         sessions::ROUTES,
         sql::ROUTES,
@@ -77,6 +80,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         backups::ROUTES,
         erasures::ROUTES,
         splits::ROUTES,
+        growth::ROUTES,
         reports::ROUTES,
         keys::ROUTES,
         repairs::ROUTES,

@@ -31,6 +31,7 @@ mod tables;
 mod traffic;
 mod users;
 
+pub(crate) use admission::host_of_spare;
 pub(crate) use backups::Backups;
 pub(crate) use conflicts::text_or_base64;
 pub use dns_records::DnsRecords;
@@ -38,4 +39,5 @@ pub use invitation::Invitation;
 pub use refusal::{Refusal, RefusalKind};
 pub(crate) use rpo::{Told, ask_around};
 pub use services::Declaration;
+pub(crate) use splits::why_unfit_for_pause;
 pub(crate) use stranded::removed_region::Witness;

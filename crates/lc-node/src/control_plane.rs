@@ -420,7 +420,8 @@ fn apply(node: &Node, catalogue: &Catalogue) {
     {
         tracing::warn!(%error, "cannot notify all removed nodes");
     }
-    if catalogue.nodes().any(|other| other.id.0 == node.config.node_id && !other.is_active()) {
+    let has_left = catalogue.nodes().any(|other| other.id.0 == node.config.node_id && !other.is_active());
+    if has_left || catalogue.is_removed_shard() {
         removal::remove(node, None);
     }
     follow_incarnation(node, catalogue);

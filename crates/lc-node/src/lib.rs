@@ -53,7 +53,9 @@ pub use request::waiting::Hold;
 pub use restored::tables::keep_restrictions;
 pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lacking, placed_elsewhere};
 pub use routing::Locator;
-pub use shards::{AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet};
+pub use shards::{
+    AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, growth,
+};
 pub use sql::SqlNode;
 pub use storage::archive;
 pub use storage::bucket::BucketStatus;

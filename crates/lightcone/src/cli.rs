@@ -239,6 +239,10 @@ pub struct DevOptions {
     /// it, 100 higher. Cluster clients use a node's Redis port + 25. `lightcone fault` calls the nodes of shard 1 REGION/s1.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub shards: u16,
+    /// Spares per region, for `lightcone shard add`. Their ports and their names REGION/n follow those of the region's
+    /// nodes.
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=8), conflicts_with = "remote")]
+    pub spares: u16,
     /// Directory for data, certificates and logs, kept between runs. Default: a temporary directory that is removed on
     /// exit.
     #[arg(long, value_name = "DIR")]
@@ -284,6 +288,9 @@ pub struct DevOptions {
     /// How many times faster than light the bundles travel. The real delay to Mars is about 750 s.
     #[arg(long, value_name = "FACTOR", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub mars_speedup: u32,
+    /// Records in object storage.
+    #[command(flatten)]
+    pub bucket: Box<crate::dev::BucketOptions>,
     /// Name servers, gateways and an edge.
     #[command(flatten)]
     pub routing: Box<crate::dev::RoutingOptions>,

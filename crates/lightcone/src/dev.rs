@@ -1,5 +1,6 @@
 //! `lightcone dev`: a cluster on one machine for development. Each node is a process of its own, so that it can really be killed.
 
+mod bucket;
 mod control;
 mod encryption;
 pub(crate) mod fault;
@@ -10,6 +11,7 @@ mod plan;
 mod relay;
 mod remote;
 mod routing;
+mod spares;
 mod world;
 
 use std::fs;
@@ -21,6 +23,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
+pub use self::bucket::BucketOptions;
 pub use self::orders::{Done, LinkView, Order, WorldView};
 use self::plan::Plan;
 pub use self::routing::RoutingOptions;
@@ -41,6 +44,7 @@ pub async fn run(mut options: DevOptions) -> Result<(), Error> {
     let remotes = remote::Remotes::plan(&options, &plan)?;
     directory.remember_shards(options.shards)?;
     directory.remember(&plan.regions(), options.nodes_per_region)?;
+    directory.remember_spares(options.spares)?;
     let world = Arc::new(Mutex::new(World::prepare(plan, faults)?));
     // The listeners' ports are released only now, for the nodes to take.
     let control = listener(claimed.keep_control())?;
@@ -84,7 +88,7 @@ async fn live(
         lc_http::control_router(Arc::new(control::Supervisor(world.clone()))),
         std::future::pending(),
     );
-    tokio::join!(orders, watch(world), remotes.run());
+    tokio::join!(orders, watch(world), follow_spares(world), remotes.run());
     Ok(())
 }
 
@@ -95,6 +99,14 @@ async fn watch(world: &Mutex<World>) {
         for line in world.lock().await.ended() {
             eprintln!("{line}");
         }
+    }
+}
+
+/// The cluster gives spares new peers at any time, and their links need the emulated distances and faults.
+async fn follow_spares(world: &Mutex<World>) {
+    loop {
+        world.lock().await.shape_links_of_spares().await;
+        tokio::time::sleep(SPARES_PAUSE).await;
     }
 }
 
@@ -139,6 +151,20 @@ impl Directory {
         written.map_err(Error::system(format!("write {}", file.display())))
     }
 
+    /// Checks that no spare of an earlier start is left out: it may be a node now.
+    fn remember_spares(&self, spares: u16) -> Result<(), Error> {
+        let file = self.path.join("spares");
+        let before = fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+        if spares < before {
+            let path = self.path.display();
+            return Err(Error::Usage(format!(
+                "{path} contains a dev cluster with spares; pass --spares {before} or more"
+            )));
+        }
+        let written = if spares > before { fs::write(&file, format!("{spares}\n")) } else { Ok(()) };
+        written.map_err(Error::system(format!("write {}", file.display())))
+    }
+
     /// Checks that the regions and the number of their nodes are the same as at the last start. Data belongs to the node id under which it was
     /// written, and ids follow the order of the regions.
     fn remember(&self, regions: &[&str], nodes_per_region: u16) -> Result<(), Error> {
@@ -171,6 +197,7 @@ impl Directory {
 const NODES_OPTION: &str = " --nodes-per-region ";
 /// Interval between checks of the processes.
 const WATCH_PAUSE: Duration = Duration::from_millis(200);
+const SPARES_PAUSE: Duration = Duration::from_secs(1);
 /// Time limit for the running order when the world is told to stop.
 const LAST_ORDER_MAX: Duration = Duration::from_secs(2);
 

@@ -120,7 +120,12 @@ fn config_action(action: &ConfigAction) -> Result<(), Error> {
             server::startup::prepare(&mut config)?;
             server::startup::check_machine(&config)?;
             println!("{}", memory_line(&config));
-            println!("{} is valid: node {} in {}", file.display(), config.node.node_id, config.node.region);
+            println!(
+                "{} is valid: {} in {}",
+                file.display(),
+                commands::new_node::title(config.node.node_id),
+                config.node.region
+            );
         }
     }
     Ok(())

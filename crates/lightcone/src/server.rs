@@ -11,6 +11,7 @@ pub(crate) mod metrics;
 pub(crate) mod open_files;
 pub(crate) mod readiness;
 pub(crate) mod reload;
+mod spare;
 pub(crate) mod sql;
 pub(crate) mod startup;
 pub(crate) mod stop_signal;
@@ -42,17 +43,17 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     lc_alloc::release_in_background();
     // Installed first, so that SIGHUP does not end a node that is still starting.
     let hangups = stop_signal::hangups()?;
-    let mut config = config::load(&options.config)?;
+    let config = config::load(&options.config)?;
     logging::start(&config.log_filter)?;
     logging::stop_on_panic();
     let mut stop = Box::pin(stop_signal::of_node(options.exit_with_stdin)?);
-    tokio::select! {
-        () = encryption::wait_for_credentials(&config) => {}
+    let mut config = tokio::select! {
+        config = wait_until_startable(&options.config, config) => config?,
         _ = &mut stop => return Ok(()),
-    }
+    };
     let Prepared { webhooks, exporter, resp_tls, http_tls, dns } = startup::prepare(&mut config)?;
     let encryption = encryption::Encryption::start(&options.config, &mut config).await?;
-    let Config { node, resp, http, sql, alarms, archive, budgets, world_port, .. } = config;
+    let Config { node, resp, http, sql, alarms, archive, archive_settings, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
     let node = lc_node::Config { only_copy: options.only_copy, has_archive: archive.target.is_some(), ..node };
     let certificates = [
@@ -69,6 +70,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     let read_token = secret("http read token", http.read_token_file.as_deref(), http_listener.read_token());
     let metrics_token = secret("http metrics token", http.metrics_token_file.as_deref(), http_listener.metrics_token());
     let node = Node::start(node).await?;
+    archive_settings.into_iter().for_each(|settings| lc_node::growth::offer_archive(&node, settings));
     node.set_listeners(resp.listen, http.listen);
     node.set_cluster_listener(resp.cluster_listen.unwrap_or(resp.listen));
     dns.as_ref().zip(dns_listener).map(|(dns, listener)| dns.start(listener, &node)).transpose()?;
@@ -102,6 +104,11 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     serve(&node, resp_listener, sql_listener, (http_listener, inside), stop).await;
     shut_down(&node, &watcher, archiver.as_deref(), is_alone).await;
     Ok(())
+}
+
+async fn wait_until_startable(file: &Path, config: Config) -> Result<Config, Error> {
+    encryption::wait_for_credentials(&config).await;
+    spare::stand_by(file, config).await
 }
 
 /// `is_alone`: whether the other nodes keep running.

@@ -19,10 +19,24 @@ ports:
 
 # With shards, each release is one node of one shard. See docs/operate/shards.md.
 shards:
-  # Opens the link port for TCP too. Set this in every release before `lightcone shard enable`.
+  # Opens the link port for TCP too. Set this in every release before `lightcone shard add`.
   enabled: false
+  # Joins as a spare, through a node of shard 0. The pod is not ready until it is part of a shard. Keep this set afterwards.
+  spare: false
   # A second Redis port, for cluster clients, which connect to `host`. 0: none.
   clusterPort: 0
+
+# Keeps the records in an S3-compatible bucket. See docs/operate/object-storage.md.
+bucket:
+  # s3://BUCKET/PREFIX. Every release needs a prefix of its own. If empty, the records are on the volume.
+  url: ""
+  # Default: Amazon S3.
+  endpoint: ""
+  region: ""
+  # The key's secret is bucket.secret in the secret below. If empty, the pod's environment provides the credentials.
+  accessKeyId: ""
+  # The cache on the volume. 0: the default.
+  diskCacheBytes: 0
 
 # The secret with the first node's authority.pem, tokens and resp.password. A node needs it to join.
 secretName: lightcone-cluster

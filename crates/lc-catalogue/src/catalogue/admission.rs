@@ -74,15 +74,11 @@ impl Catalogue {
             if self.node(node).is_some_and(|node| !node.is_active()) {
                 return Err(Refused::Left { node: node.0 });
             }
-            let same = used.instance == newcomer.instance;
-            return if same { Ok(Done::unchanged(outcome)) } else { Err(Refused::InvitationUsed { node: node.0 }) };
+            if used.instance == newcomer.instance {
+                return Ok(Done::unchanged(outcome));
+            }
         }
-        if invitation.revoked_ms.is_some() {
-            return Err(Refused::InvitationRevoked);
-        }
-        if !invitation.is_open(command.at_ms) {
-            return Err(Refused::InvitationExpired { ago_s: (command.at_ms - invitation.expires_ms) / 1000 });
-        }
+        check_open(&invitation, command.at_ms)?;
         // The node's data directory does not exist yet: the first directory that registers gets the id.
         let claim = NodeClaim {
             coordinates: *newcomer.coordinates,
@@ -168,7 +164,7 @@ impl Catalogue {
     }
 
     /// The requested id, or the lowest one that was never used and is not reserved.
-    fn free_node_id(&self, wanted: Option<NodeId>, is_remote: bool, at_ms: u64) -> Result<NodeId, Refused> {
+    pub(super) fn free_node_id(&self, wanted: Option<NodeId>, is_remote: bool, at_ms: u64) -> Result<NodeId, Refused> {
         if let Some(node) = wanted {
             match self.node(node) {
                 Some(known) if known.is_active() => return Err(Refused::NodeTaken { node: node.0 }),
@@ -199,6 +195,16 @@ impl Catalogue {
         for (_, token_hash) in &closed[..surplus] {
             self.invitations.remove(token_hash);
         }
+    }
+}
+
+/// Checks that an invitation can still be used.
+pub(super) fn check_open(invitation: &Invitation, at_ms: u64) -> Result<(), Refused> {
+    match () {
+        () if invitation.used.is_some() => Err(Refused::InvitationUsed { node: invitation.node.0 }),
+        () if invitation.revoked_ms.is_some() => Err(Refused::InvitationRevoked),
+        () if invitation.is_open(at_ms) => Ok(()),
+        () => Err(Refused::InvitationExpired { ago_s: (at_ms - invitation.expires_ms) / 1000 }),
     }
 }
 

@@ -24,6 +24,16 @@ impl Catalogue {
         self.sharding.as_ref().map(|sharding| &sharding.copied).filter(|copied| copied.version > 0)
     }
 
+    /// When this shard was founded or restored, Unix ms. The halves of a split keep it.
+    pub fn generation(&self) -> u64 {
+        self.cluster.as_ref().map_or(0, |cluster| cluster.founded_ms)
+    }
+
+    /// The short id under which all shards archive: that of the first shard 0.
+    pub fn common_id(&self) -> Option<String> {
+        self.copied().and_then(|copied| copied.cluster.clone()).or(self.cluster().map(|cluster| cluster.id.short()))
+    }
+
     /// Whether this is a restored shard whose definitions may be older than those of another shard.
     pub fn awaits_definitions(&self) -> bool {
         self.is_restored_shard() && self.copied().is_none()
@@ -56,11 +66,21 @@ impl Catalogue {
         }
     }
 
+    /// The active nodes, as other shards know them.
+    pub fn shard_nodes(&self) -> Vec<ShardNode> {
+        let node = |it: &crate::Node| ShardNode { id: it.id.0, region: it.region.clone(), address: it.address.clone() };
+        self.active_nodes().map(node).collect()
+    }
+
     /// This shard as the other shards store it.
     pub fn shard_for_others(&self) -> Option<OtherShard> {
-        let node = |it: &crate::Node| ShardNode { id: it.id.0, region: it.region.clone(), address: it.address.clone() };
-        let nodes = self.active_nodes().map(node).collect();
-        Some(OtherShard { version: self.version, slots: self.shard()?.slots, nodes })
+        let nodes = self.shard_nodes();
+        Some(OtherShard {
+            version: self.version,
+            slots: self.shard()?.slots,
+            epoch: self.slot_moves.epoch.try_into().ok(),
+            nodes,
+        })
     }
 
     pub(super) fn change_sharding(&mut self, change: &ShardChange) -> Result<Done, Refused> {
@@ -78,7 +98,12 @@ impl Catalogue {
                 return Err(Refused::bounds("shard", number, format!("numbers are below {}", Shard::COUNT_MAX)));
             }
             (ShardChange::Enable(shard), unset @ None) => {
-                *unset = Some(Sharding { shard: shard.clone(), others: BTreeMap::new(), copied: Copied::default() });
+                *unset = Some(Sharding {
+                    shard: shard.clone(),
+                    others: BTreeMap::new(),
+                    copied: Copied::default(),
+                    generations: BTreeMap::new(),
+                });
             }
             (ShardChange::Enable(shard), Some(Sharding { shard: own, .. })) if *shard != *own => {
                 return Err(refused(format!("this is already shard {} with slots {}", own.number, own.slots)));
@@ -86,8 +111,15 @@ impl Catalogue {
             (ShardChange::Enable(_), Some(_)) => {}
             (_, None) => return Err(refused("shards are not enabled; run `lightcone shard enable`")),
             (ShardChange::Learn(number, other), Some(sharding)) => {
-                if *number != sharding.shard.number {
+                if *number != sharding.shard.number && !self.growth.removed.contains(number) {
                     sharding.others.insert(*number, other.clone());
+                }
+            }
+            (ShardChange::Restored(number, generation, other), Some(sharding)) => {
+                if *number != sharding.shard.number && sharding.generations.get(number) < Some(generation) {
+                    sharding.generations.insert(*number, *generation);
+                    sharding.others.insert(*number, other.clone());
+                    self.settle_move_with(*number, &other.slots);
                 }
             }
             (ShardChange::Copied(copied), Some(sharding)) => sharding.copied = copied.clone(),

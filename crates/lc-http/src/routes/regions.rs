@@ -265,7 +265,7 @@ async fn renew_node(asked: &mut Asked) -> Result<Response, Problem> {
 async fn certify(asked: &mut Asked) -> Result<Response, Problem> {
     let id = node_id(asked)?;
     let body: Value = asked.order_json().await?;
-    change(asked, StatusCode::OK, async move |node| node.certify(id, &body)).await
+    change(asked, StatusCode::OK, async move |node| node.certify(id, &body).await).await
 }
 
 fn node_id(asked: &Asked) -> Result<u16, Problem> {

@@ -1,10 +1,12 @@
 //! The cluster's side of joining: creating invitations, and admitting the nodes that present them.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::sync::Arc;
 
+use lc_catalogue::growth::{GrowthChange, Spare};
+use lc_catalogue::{Change, Outcome, TokenHash};
 use lc_env::{Random, RealRandom};
-use lc_net::{Address, Authority, Fingerprint, NodeName};
+use lc_net::Address;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -12,6 +14,7 @@ use super::invitation::Invitation;
 use super::regions::{Neighbour, Newcomer};
 use super::{Refusal, RefusalKind};
 use crate::Node;
+use crate::growth::signer::{Signer, Subject};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -33,6 +36,8 @@ struct Join {
     longitude: Option<f64>,
     #[serde(default)]
     jurisdictions: BTreeSet<String>,
+    #[serde(default)]
+    spare: bool,
 }
 
 #[derive(Deserialize)]
@@ -46,9 +51,9 @@ struct Certify {
 
 impl Node {
     /// Creates a one-time token for a node of a region: `{"region", "expires_s"?}`.
-    pub async fn invite(&self, body: &Value) -> Result<Value, Refusal> {
+    pub async fn invite(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
         let Invite { region, expires_s, remote } = read_body(body)?;
-        let (_, fingerprint) = self.authority()?;
+        let fingerprint = Signer::find(self).await?.fingerprint()?;
         let mut secret = [0; 32];
         RealRandom.fill(&mut secret);
         let invitation = Invitation::new(&fingerprint, secret);
@@ -72,16 +77,19 @@ impl Node {
     }
 
     /// Admits a newcomer. Its certificate is made before its invitation is used up, so that a failure leaves nothing half-done.
-    pub async fn join(&self, body: &Value) -> Result<Value, Refusal> {
+    pub async fn join(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
         let join: Join = read_body(body)?;
-        let (authority, fingerprint) = self.authority()?;
+        let signer = Signer::find(self).await?;
         let invitation = Invitation::parse(&join.token)?;
-        if !invitation.is_of(&fingerprint) {
+        if !invitation.is_of(&signer.fingerprint()?) {
             let text = "this token is for another cluster: it names a different CA";
             return Err(Refusal::new(RefusalKind::Token, text));
         }
         let address: Address =
             join.link_address.parse().map_err(|error| Refusal::invalid(format!("link_address: {error}")))?;
+        if join.spare {
+            return join_spare(self, &signer, TokenHash(invitation.hash()), &join, address.to_string()).await;
+        }
         let link_address = self.address_for_all(&address).await.map_err(|error| {
             Refusal::invalid(format!(
                 "link_address: nodes of an earlier release need an IP address, and {address} cannot be \
@@ -95,12 +103,11 @@ impl Node {
         self.may_join(&newcomer)?;
         // Find every defect of the request before the token is used up.
         let host = host_alone(&address, &self.nodes());
-        let sign = |name: NodeName| authority.sign(&join.csr, &name, host.as_deref());
-        let trial = NodeName::new("trial", 1).and_then(sign);
-        trial.map_err(|error| Refusal::invalid(format!("csr: {error}")))?;
+        let subject = Subject { csr: join.csr, region: "trial".to_owned(), node_id: 1, host };
+        signer.sign(subject.clone()).await?;
         let admitted = self.admit(&newcomer).await?;
-        let signed = NodeName::new(&admitted.region, admitted.node_id).and_then(sign);
-        let signed = signed.map_err(Refusal::unavailable)?;
+        let signed =
+            signer.sign(Subject { region: admitted.region.clone(), node_id: admitted.node_id, ..subject }).await?;
         let peers = self.nodes().into_iter().filter(|other| other.node_id != admitted.node_id);
         let peers: Vec<Value> = peers.map(neighbour).collect();
         let mut joined = json!({
@@ -108,7 +115,7 @@ impl Node {
             "region": admitted.region,
             "cluster": self.config.cluster,
             "certificate": signed,
-            "authority": authority.certificate_pem(),
+            "authority": signer.certificates.authority,
             "peers": peers,
             "tables_to_restore": self.control_plane.catalogue().tables_to_restore_in(&admitted.region),
             "overlap_lost": self.overlap_lost(&admitted.region, admitted.node_id),
@@ -122,22 +129,21 @@ impl Node {
     }
 
     /// Signs a new certificate for an existing node of any shard: `{"csr", "region"?, "link_address"?}`.
-    pub fn certify(&self, node_id: u16, body: &Value) -> Result<Value, Refusal> {
+    pub async fn certify(self: &Arc<Node>, node_id: u16, body: &Value) -> Result<Value, Refusal> {
         let Certify { csr, region, link_address } = read_body(body)?;
-        let (authority, _) = self.authority()?;
+        let signer = Signer::find(self).await?;
         let mut nodes = self.nodes_of_all_shards();
         let known = nodes.remove(position_of(&nodes, node_id, region.as_deref(), link_address.as_deref())?);
         let place = known.name.as_ref().unwrap_or(&known.address).parse::<Address>().ok();
         let host = place.and_then(|place| host_alone(&place, &nodes));
-        let signed =
-            NodeName::new(&known.region, node_id).and_then(|name| authority.sign(&csr, &name, host.as_deref()));
+        let signed = signer.sign(Subject { csr, region: known.region.clone(), node_id, host }).await?;
         Ok(json!({
             "node_id": node_id,
             "region": known.region,
             "cluster": self.config.cluster,
-            "certificate": signed.map_err(|error| Refusal::invalid(format!("csr: {error}")))?,
-            "authority": authority.certificate_pem(),
-            "trusted": read_file(&self.config.link.authority_file)?,
+            "certificate": signed,
+            "authority": signer.certificates.authority,
+            "trusted": signer.certificates.trusted,
         }))
     }
 
@@ -148,21 +154,43 @@ impl Node {
         nodes.extend(known.distant.iter().map(|(peer, _)| node(peer.node_id, peer.region.clone(), peer.address(None))));
         let others = shards.shards.into_iter().filter(|shard| Some(shard.shard) != shards.own);
         nodes.extend(others.flat_map(|shard| shard.nodes).map(|other| node(other.node, other.region, other.address)));
+        let spares = self.control_plane.catalogue().growth().spares.clone();
+        nodes.extend(spares.into_iter().map(|spare| node(Spare::NODE_ID, spare.region, spare.address)));
         nodes
     }
+}
 
-    /// The authority and its certificate's fingerprint, on nodes that have the authority's key.
-    fn authority(&self) -> Result<(Authority, Fingerprint), Refusal> {
-        let Some(key_file) = &self.config.authority_key_file else {
-            let text = "this node does not have the CA key ([link] authority_key_file); send the request to a node that \
-                has it";
-            return Err(Refusal::new(RefusalKind::NotOffered, text));
-        };
-        let (certificate, key) = (read_file(&self.config.link.authority_file)?, read_file(key_file)?);
-        let authority = Authority::load(&certificate, &key).map_err(Refusal::unavailable)?;
-        let fingerprint = Fingerprint::of_certificate(&authority.certificate_pem()).map_err(Refusal::unavailable)?;
-        Ok((authority, fingerprint))
-    }
+/// Registers a spare. Its certificate names no node, and lets it do nothing but wait for a role.
+async fn join_spare(
+    node: &Node,
+    signer: &Signer<'_>,
+    token_hash: TokenHash,
+    join: &Join,
+    address: String,
+) -> Result<Value, Refusal> {
+    let change = GrowthChange::AddSpare { token_hash, instance: instance(&join.instance)?, address: address.clone() };
+    node.reaches_level(lc_core::Level::LIFECYCLE).await;
+    let Outcome::Joined { region, .. } = node.preview(&Change::Growth(change.clone()))?.outcome else {
+        return Err(Refusal::unavailable("unexpected catalogue response to a join"));
+    };
+    let (csr, host) = (join.csr.clone(), host_of_spare(node, &address));
+    let certificate = signer.sign(Subject { csr, region: region.clone(), node_id: Spare::NODE_ID, host }).await?;
+    crate::growth::propose(node, change).await?;
+    Ok(json!({
+        "node_id": Spare::NODE_ID,
+        "region": region,
+        "cluster": node.config.cluster,
+        "certificate": certificate,
+        "authority": signer.certificates.authority,
+        "peers": [],
+    }))
+}
+
+/// The host for the certificate of the spare at this link address.
+pub(crate) fn host_of_spare(node: &Node, address: &str) -> Option<String> {
+    let mut others = node.nodes_of_all_shards();
+    others.retain(|other| other.address != address && other.name.as_deref() != Some(address));
+    host_alone(&address.parse().ok()?, &others)
 }
 
 /// Finds the node that a certificate is for. Ids repeat between shards; without further details the first node counts.
@@ -208,10 +236,6 @@ fn host_alone(address: &Address, others: &[Neighbour]) -> Option<String> {
     let own = host(address);
     let mut places = others.iter().flat_map(|other| [Some(&other.address), other.name.as_ref()]).flatten();
     (!places.any(|place| place.parse().is_ok_and(|place| host(&place) == own))).then_some(own)
-}
-
-fn read_file(file: &Path) -> Result<String, Refusal> {
-    lc_env::read_text(file).map_err(|error| Refusal::unavailable(format!("read {}: {error}", file.display())))
 }
 
 fn instance(text: &str) -> Result<u64, Refusal> {

@@ -2,6 +2,7 @@
 //! if this node fails.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lc_api::splits::{NewSplit, ShardHalf, SplitResult};
@@ -18,7 +19,7 @@ impl Node {
     ///
     /// # Errors
     /// Why the shard was not split, or `Unknown` if this node has not heard the outcome in time.
-    pub async fn split_shard(&self, request: NewSplit) -> Result<SplitResult, Refusal> {
+    pub async fn split_shard(self: &Arc<Node>, request: NewSplit) -> Result<SplitResult, Refusal> {
         let catalogue = self.control_plane.catalogue();
         let nodes = if request.nodes.is_empty() { catalogue.newer_half() } else { request.nodes.into_iter().collect() };
         let plan = catalogue.plan_split(&nodes, self.right_ms()).map_err(Refusal::of_catalogue)?;
@@ -27,20 +28,24 @@ impl Node {
                 "not every node is known to run this release, and earlier ones freeze bounded counters",
             ));
         }
-        let shard = catalogue.shard().unwrap_or(Shard::WHOLE);
+        let shard = catalogue.shard().unwrap_or_else(Shard::whole);
         let staying = catalogue.active_nodes().map(|node| node.id.0).filter(|id| !nodes.contains(id)).collect();
         let mut result = SplitResult {
             dry_run: request.dry_run,
-            kept: half(plan.kept, staying),
-            new: half(plan.new, nodes.iter().copied().collect()),
+            kept: half(&plan.kept, staying),
+            new: half(&plan.new, nodes.iter().copied().collect()),
             paused_ms: None,
         };
+        if !request.dry_run {
+            let reserved = crate::growth::reserve_number(self, plan.new.number).await;
+            reserved.map_err(|why| not_split(&format!("shard 0 did not reserve the new shard's number ({why})")))?;
+        }
         for _ in 0..ATTEMPTS_MAX {
             self.wait_until_fit_for_split().await?;
             if request.dry_run {
                 return Ok(result);
             }
-            if let Some((split, paused)) = self.attempt_split(shard, &nodes).await? {
+            if let Some((split, paused)) = self.attempt_split(shard.clone(), &nodes).await? {
                 result.new.number = split.as_ref().unwrap_or(&plan).new.number;
                 return Ok(SplitResult { paused_ms: Some(paused.as_millis() as u64), ..result });
             }
@@ -52,20 +57,9 @@ impl Node {
     async fn wait_until_fit_for_split(&self) -> Result<(), Refusal> {
         let until = self.now() + FIT_WITHIN;
         loop {
-            let own = self.member.read().why_unfit_for_split().map(|why| (self.config.node_id, why));
-            let peers = self.status().peers;
-            let of_peer = peers.iter().find_map(|peer| match () {
-                () if !peer.up || peer.silent_ms.is_none_or(|ms| ms > LAG_MS_MAX) => {
-                    Some((peer.node_id, "is unreachable"))
-                }
-                () if peer.disk_fault.is_some() => Some((peer.node_id, "cannot write to its disk")),
-                () if peer.agrees == Some(false) => Some((peer.node_id, "has different records")),
-                () if peer.staleness_ms.is_none_or(|ms| ms > LAG_MS_MAX) => Some((peer.node_id, "is lagging")),
-                () => None,
-            });
-            let Some((node, why)) = own.or(of_peer) else { return Ok(()) };
+            let Some(why) = why_unfit_for_pause(self) else { return Ok(()) };
             if self.now() >= until {
-                return Err(not_split(&format!("node {node} in {} {why}", self.region_of(node))));
+                return Err(not_split(&why));
             }
             tokio::time::sleep(POLL).await;
         }
@@ -105,7 +99,21 @@ impl Node {
     }
 }
 
-fn half(shard: Shard, nodes: Vec<u16>) -> ShardHalf {
+/// Why a split or a move of slots would not get the reports of all nodes in time.
+pub(crate) fn why_unfit_for_pause(node: &Node) -> Option<String> {
+    let own = node.member.read().why_unfit_for_split().map(|why| (node.config.node_id, why));
+    let peers = node.status().peers;
+    let of_peer = peers.iter().find_map(|peer| match () {
+        () if !peer.up || peer.silent_ms.is_none_or(|ms| ms > LAG_MS_MAX) => Some((peer.node_id, "is unreachable")),
+        () if peer.disk_fault.is_some() => Some((peer.node_id, "cannot write to its disk")),
+        () if peer.agrees == Some(false) => Some((peer.node_id, "has different records")),
+        () if peer.staleness_ms.is_none_or(|ms| ms > LAG_MS_MAX) => Some((peer.node_id, "is lagging")),
+        () => None,
+    });
+    own.or(of_peer).map(|(id, why)| format!("node {id} in {} {why}", node.region_of(id)))
+}
+
+fn half(shard: &Shard, nodes: Vec<u16>) -> ShardHalf {
     ShardHalf { number: shard.number, slots: shard.slots.to_string(), nodes }
 }
 

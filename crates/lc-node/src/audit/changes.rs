@@ -1,6 +1,7 @@
 //! Describes changes of the catalogue for the audit log.
 
 use lc_audit::Event;
+use lc_catalogue::growth::{GrowthChange, Progress};
 use lc_catalogue::{AccessChange, Catalogue, Change, DatabaseChange, TrafficChange, decode_command};
 use lc_policy::Policy;
 use serde_json::Value;
@@ -34,6 +35,13 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
         Change::Traffic(TrafficChange::Latencies(_) | TrafficChange::EndStep { .. }) => return None,
         Change::Shard(lc_catalogue::ShardChange::Learn(..) | lc_catalogue::ShardChange::Copied(_)) => return None,
         Change::Shard(lc_catalogue::ShardChange::Access(_)) => "copy the users and roles of shard 0".to_owned(),
+        Change::Growth(change) => describe_growth(change, after)?,
+        Change::SlotMove(_) => {
+            let is_commit =
+                |it: &&lc_policy::SlotMove| it.phase == lc_policy::MovePhase::Committed && it.reported.is_empty();
+            let moved = after.slot_moves().running.as_ref().filter(is_commit)?;
+            format!("move slots {} {} shard {}", moved.slots, if moved.is_source { "to" } else { "from" }, moved.peer)
+        }
         Change::Split(_) => {
             let split = after.split().filter(|split| split.is_committed)?;
             format!("split shard {}: slots {} go to shard {}", split.kept.number, split.new.slots, split.new.number)
@@ -52,7 +60,10 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
                 let table = lc_policy::sql_partition_table(name, *number);
                 format!("create table {table}: {}", dials(&table))
             }
-            DatabaseChange::Deleted { .. } | DatabaseChange::PartitionDeleted(_) | DatabaseChange::MovedInto(_) => {
+            DatabaseChange::Deleted { .. }
+            | DatabaseChange::PartitionDeleted(_)
+            | DatabaseChange::MoveBegins(_)
+            | DatabaseChange::MovesEnded(_) => {
                 return None;
             }
         },
@@ -67,6 +78,22 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
             None => outline(&serde_json::to_value(change).ok()?),
         },
         other => outline(&serde_json::to_value(other).ok()?),
+    })
+}
+
+fn describe_growth(change: &GrowthChange, after: &Catalogue) -> Option<String> {
+    Some(match change {
+        GrowthChange::AddSpare { address, .. } => format!("add spare {address}"),
+        GrowthChange::RemoveSpare { address } => format!("remove spare {address}"),
+        GrowthChange::Admit(spare) => format!("admit spare {} as a node in {}", spare.address, spare.region),
+        GrowthChange::Begin { id, plan } => format!("begin operation {id}: shard {}", plan.kind),
+        GrowthChange::Report { id, step, progress: Progress::Done } => {
+            format!("operation {id}: {}", after.growth().operations.last()?.plan.steps.get(*step)?)
+        }
+        GrowthChange::Cancel(id) => format!("cancel operation {id}"),
+        GrowthChange::Automatic(is_on) => format!("set balance={}", if *is_on { "auto" } else { "manual" }),
+        GrowthChange::Forget(number) => format!("remove shard {number}"),
+        GrowthChange::Report { .. } | GrowthChange::Seat(..) | GrowthChange::Reserve { .. } => return None,
     })
 }
 

@@ -68,10 +68,7 @@ impl Node {
     pub async fn enable_shards(&self) -> Result<api::Shards, Refusal> {
         if self.shard().is_none() {
             self.reaches_level(Level::CONSENSUS).await;
-            if let Some(report) = self.aggregate_reports().reports.first() {
-                let text = format!("aggregate reports cannot span shards; drop report {:?} first", report.name);
-                return Err(Refusal::conflict(text));
-            }
+            check_no_reports(self)?;
             self.propose(Change::Shard(ShardChange::Enable(Shard::whole()))).await?;
         }
         Ok(self.list_shards())
@@ -118,15 +115,17 @@ impl Node {
         let failure = |address: &str| map.contacts.get(address)?.failure.clone();
         let why = |failure: Option<String>| failure.map(|why| format!(" ({why})")).unwrap_or_default();
         let of_seeds = why(self.config.shard.seeds.iter().find_map(|seed| failure(&seed.to_string())));
-        add("slots", true, map.flaw().map(|flaw| flaw + &of_seeds));
+        add("slots", true, map.lasting_flaw(self.now()).map(|flaw| flaw + &of_seeds));
         let is_starting = self.shards.ownership() == Ownership::Starting;
         add(
             "start",
             true,
             is_starting.then(|| "this shard serves no key until it has the newest definitions".to_owned()),
         );
+        add("balance", false, super::growth::trouble(self));
         add("listener", true, self.shards.listener_trouble.lock().clone());
         add("definitions", false, self.shards.copier.trouble());
+        add("replaced", true, map.is_replaced.then(|| super::generations::REPLACED.to_owned()));
         for &number in map.shards.keys().filter(|number| Some(**number) != map.own) {
             let why = why(map.neighbours(number).find_map(|node| failure(&node.address)));
             let lost = (!map.is_here(number)).then(|| format!("shard {number} has no reachable node in {region}{why}"));
@@ -205,6 +204,18 @@ impl Node {
             }
         }
     }
+}
+
+/// The lowest format level of this shard and of those that respond.
+pub(super) fn lowest_level(node: &Node) -> Level {
+    let (own, map) = (node.tables().level(), node.shards.map.read());
+    let level_of = |&number: &u16| map.nodes(number).filter_map(|it| Some(Level(map.live(number, it)?.level))).max();
+    map.shards.keys().filter_map(level_of).fold(own, Level::min)
+}
+
+pub(super) fn check_no_reports(node: &Node) -> Result<(), Refusal> {
+    let refusal = |name| Refusal::conflict(format!("aggregate reports cannot span shards; drop report {name:?} first"));
+    node.aggregate_reports().reports.into_iter().next().map_or(Ok(()), |report| Err(refusal(report.name)))
 }
 
 fn listed(map: &ShardMap, number: u16, own: Option<&Description>) -> api::Shard {

@@ -1,6 +1,6 @@
 //! What this node knows of all shards. It is a hint: a shard refuses the keys that it does not own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
@@ -24,8 +24,13 @@ pub(super) struct Description {
     pub release: String,
     pub level: u32,
     pub keys: u64,
+    /// When a change feed last needed its shard, Unix ms; 0 for never.
+    #[serde(default)]
+    pub feed_used_ms: u64,
     /// Why it lacks shard 0's definitions.
     pub copy_trouble: Option<String>,
+    #[serde(default)]
+    pub generations: super::generations::Generations,
     /// Its hints, if they were requested.
     pub others: BTreeMap<u16, OtherShard>,
 }
@@ -46,6 +51,14 @@ pub(super) struct ShardMap {
     /// All shards, including this node's.
     pub shards: BTreeMap<u16, OtherShard>,
     pub contacts: BTreeMap<String, Contact>,
+    /// When the map was last seen without a [flaw](ShardMap::flaw).
+    pub flawless_at: Option<Duration>,
+    /// The recorded generations of restored shards.
+    pub generations: BTreeMap<u16, u64>,
+    /// Whether another shard has recorded a successor of this one.
+    pub is_replaced: bool,
+    /// The removed shards, which other nodes may still name.
+    removed: BTreeSet<u16>,
     region: String,
     /// The address at which this node reaches its own listener.
     own_address: String,
@@ -60,7 +73,11 @@ impl ShardMap {
         if let Some(former) = self.own.replace(sharding.shard.number) {
             self.shards.remove(&former);
         }
+        self.removed.clone_from(&catalogue.growth().removed);
+        self.shards.retain(|number, _| !self.removed.contains(number));
         self.shards.insert(sharding.shard.number, own);
+        self.shards.retain(|it, _| Some(*it) == self.own || self.generations.get(it) == sharding.generations.get(it));
+        self.generations.clone_from(&sharding.generations);
         for (number, other) in &sharding.others {
             self.shards.entry(*number).or_insert_with(|| other.clone());
         }
@@ -68,6 +85,10 @@ impl ShardMap {
 
     /// Takes the response of a node that this node has chosen to poll.
     pub(super) fn heard(&mut self, now: Duration, address: &str, mut description: Description) {
+        if self.removed.contains(&description.number) {
+            return;
+        }
+        description.others.retain(|number, _| !self.removed.contains(number));
         let others = std::mem::take(&mut description.others);
         let (number, known) = (description.number, self.shards.get(&description.number));
         // A restored shard's versions begin again, so its leader is believed whatever its version.
@@ -86,18 +107,23 @@ impl ShardMap {
     /// Takes the word of a node that has polled this one, but only if it fills a gap or its shard is lost. A node that
     /// was removed, or configured with the slots of another shard, thus cannot disturb a working cluster.
     pub(super) fn introduced(&mut self, number: u16, shard: OtherShard) {
+        if self.removed.contains(&number) {
+            return;
+        }
         let is_free = self.shards.iter().all(|(other, it)| *other == number || !it.slots.overlaps(&shard.slots));
         let has_failed = |node: &ShardNode| self.contacts.get(&node.address).is_some_and(|it| it.failure.is_some());
-        let is_lost = |known: &OtherShard| known.slots == shard.slots && known.nodes.iter().all(has_failed);
+        let is_lost = |known: &OtherShard| known.slots.overlaps(&shard.slots) && known.nodes.iter().all(has_failed);
         if is_free && Some(number) != self.own && self.shards.get(&number).is_none_or(is_lost) {
             self.shards.insert(number, shard);
         }
     }
 
-    /// The number and the slots of a slot's shard. During a split two hints may include the slot; the narrower is newer.
+    /// The number and the slots of a slot's shard. Of two hints that include the slot, the newer has the higher epoch
+    /// after a move, and is narrower after a split.
     pub(super) fn owner(&self, slot: u16) -> Option<(u16, SlotSet)> {
         let owners = self.shards.iter().filter(|(_, shard)| shard.slots.contains(slot));
-        owners.map(|(number, shard)| (*number, shard.slots.clone())).min_by_key(|(_, slots)| slots.count())
+        let newest = owners.min_by_key(|(_, shard)| (std::cmp::Reverse(shard.epoch), shard.slots.count()));
+        newest.map(|(number, shard)| (*number, shard.slots.clone()))
     }
 
     /// Why the shards do not cover every slot exactly once.
@@ -119,6 +145,11 @@ impl ShardMap {
             (next, previous) = (slots.last() + 1, number);
         }
         (next < Slot::COUNT).then(|| format!("no known shard owns slots {next}-{}", Slot::COUNT - 1))
+    }
+
+    /// A flaw that has outlasted the end of a move. Commands wait for that long.
+    pub(super) fn lasting_flaw(&self, now: Duration) -> Option<String> {
+        self.flaw().filter(|_| self.flawless_at.is_none_or(|at| now > at + Duration::from_secs(3)))
     }
 
     /// The last description of a node, if its last poll has succeeded.
@@ -187,7 +218,7 @@ mod tests {
 
     fn shard(slots: &str, address: &str) -> OtherShard {
         let nodes = vec![ShardNode { id: 1, region: "oslo".to_owned(), address: address.to_owned() }];
-        OtherShard { version: 1, slots: slots.parse().expect("a range"), nodes }
+        OtherShard { version: 1, slots: slots.parse().expect("a range"), epoch: None, nodes }
     }
 
     #[test]
@@ -207,5 +238,7 @@ mod tests {
         map.shards.extend([(0, shard("0-16383", "a:1")), (1, shard("8192-16383", "b:1"))]);
         assert_eq!([0, 9000].map(|slot| map.owner(slot).map(|(number, _)| number)), [Some(0), Some(1)]);
         assert_eq!(map.flaw().as_deref(), Some("shards 0 and 1 both claim slot 8192"));
+        map.shards.insert(0, OtherShard { epoch: 1.try_into().ok(), ..shard("0-16383", "a:1") });
+        assert_eq!(map.owner(9000).map(|(number, _)| number), Some(0), "a later move has returned the slots");
     }
 }

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::admin::AdminRequest;
 use super::definitions::{Definitions, NOT_THE_LEADER};
+use super::growth::orders::{self, Order};
 use super::link::{FRAME_BYTES_MAX, Link, REQUEST};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
@@ -22,7 +23,12 @@ use crate::admin::{Refusal, RefusalKind};
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     /// A poll, with the sender's shard. The response is a `Description`.
-    Describe { from: Option<(u16, OtherShard)>, wants_others: bool },
+    Describe {
+        from: Option<(u16, OtherShard)>,
+        wants_others: bool,
+        #[serde(default)]
+        generation: u64,
+    },
     /// Asks a node of shard 0 for its [`Definitions`].
     Definitions,
     /// Asks the leader of another shard for its copy of them. Needs level 14.
@@ -34,6 +40,8 @@ pub(super) enum Request {
     Await { version: u64 },
     /// A request of the HTTP API. The response is an `AdminResponse`.
     Admin(AdminRequest),
+    /// A part of an operation that adds, rebalances or removes shards. Needs level 14.
+    Growth(Order),
     /// Asks shard 0 for the change of a SQL statement. Needs level 14.
     ChangeUsers { by: String, change: lc_acl::UserChange, is_admin: bool },
 }
@@ -84,13 +92,18 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
     };
     let mut response_body = Bytes::new();
     let head: Result<Value, String> = match request {
-        Request::Describe { from, wants_others } => {
+        Request::Describe { from, wants_others, generation } => {
+            let from = from.filter(|(number, _)| !super::generations::is_outdated(node, *number, generation));
             if let Some((number, shard)) = from.filter(|(number, _)| *number < lc_policy::Shard::COUNT_MAX) {
                 node.shards.map.write().introduced(number, shard);
             }
             node.describe_shard(wants_others).map(|it| json!(it)).ok_or_else(|| "its shard is starting".to_owned())
         }
-        _ if !is_member => Err(format!("no shard that this node knows has {}", link.peer)),
+        Request::Growth(order) if is_member || is_peer(node, &link.peer) => {
+            orders::obey(node, order).await.map_err(|refusal| refusal.text)
+        }
+        Request::Growth(_) => Err(stranger(link)),
+        _ if !is_member => Err(stranger(link)),
         Request::Definitions => node.definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
         Request::KeptDefinitions => node.kept_definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
         Request::Copy { definitions, homes } => {
@@ -117,19 +130,30 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
     link.flush().await
 }
 
+/// The map is empty until shards are enabled, so this asks the catalogue.
+fn is_peer(node: &Node, name: &lc_net::NodeName) -> bool {
+    let catalogue = node.control_plane.catalogue();
+    catalogue.sharding().is_none()
+        && catalogue.active_nodes().any(|it| it.id.0 == name.node_id() && it.region == name.region())
+}
+
+fn stranger(link: &Link) -> String {
+    format!("no shard that this node knows has {}", link.peer)
+}
+
 pub(super) async fn refuse(link: &mut Link, why: String) -> io::Result<()> {
     put(link, &Err::<(), _>(why), &[]);
     link.flush().await
 }
 
-fn put(link: &mut Link, head: &impl Serialize, body: &[u8]) {
+pub(super) fn put(link: &mut Link, head: &impl Serialize, body: &[u8]) {
     link.put(REQUEST, |out| {
         put_bytes(out, &serde_json::to_vec(head).unwrap_or_default());
         out.extend_from_slice(body);
     });
 }
 
-fn parse<T: DeserializeOwned>(frame: Bytes) -> io::Result<(T, Bytes)> {
+pub(super) fn parse<T: DeserializeOwned>(frame: Bytes) -> io::Result<(T, Bytes)> {
     let mut reader = Reader::new(frame);
     let head = reader.bytes(FRAME_BYTES_MAX, "head of a request").map_err(io::Error::other)?;
     Ok((serde_json::from_slice(&head)?, reader.rest()))

@@ -1,7 +1,7 @@
 //! `lightcone certificate`: renews and explains the certificates of a node on this machine, and replaces the cluster's authority.
 
 mod authority;
-mod files;
+pub(crate) mod files;
 pub(crate) mod options;
 mod page;
 mod recovery;

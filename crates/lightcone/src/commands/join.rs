@@ -93,6 +93,9 @@ fn asked(options: &JoinOptions, invitation: &Invitation, request: &SigningReques
         body["latitude"] = json!(latitude);
         body["longitude"] = json!(longitude);
     }
+    if options.spare {
+        body["spare"] = true.into();
+    }
     // A restored table with `within` can name this region already, and admits it only with that jurisdiction.
     if let Some(names) = &options.node.jurisdictions {
         body["jurisdictions"] = names.split(',').map(str::trim).collect();
@@ -109,8 +112,8 @@ fn instance(request: &SigningRequest) -> String {
 fn after_admission(error: Error) -> Error {
     Error::Asked(format!(
         "{error}\nthe cluster admitted this node and the token is used up, but no files were written here. \
-         Find the node's id with `lightcone region list`, remove it with `lightcone region remove-node ID`, \
-         then invite it again"
+         Find the node's id with `lightcone region list`, remove it with `lightcone region remove-node ID` \
+         unless it is a spare, then invite it again"
     ))
 }
 

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use lc_env::{Random, RealRandom};
 
 pub use self::directory::NewDirectory;
-pub use self::settings::{AUTHORITY_KEY, DATA, HTTP_TOKEN, METRICS_TOKEN, Member, RESP_PASSWORD, Settings};
+pub use self::settings::{AUTHORITY_KEY, DATA, HTTP_TOKEN, METRICS_TOKEN, Member, RESP_PASSWORD, ROLE, Settings};
 use crate::Error;
 
 /// The node's credentials, PEM.
@@ -53,6 +53,11 @@ pub fn fill(
         files.extend([(HTTP_TOKEN, token.as_str()), (METRICS_TOKEN, &metrics_token)]);
     }
     directory.fill(&[files.as_slice(), more].concat())
+}
+
+/// `node 3`, or `spare`.
+pub fn title(node_id: u16) -> String {
+    if node_id == lc_catalogue::growth::Spare::NODE_ID { "spare".to_owned() } else { format!("node {node_id}") }
 }
 
 /// 256 random bits as a line of text.

@@ -1,5 +1,6 @@
-//! `lightcone shard`: enables, lists and splits shards.
+//! `lightcone shard`: lists, adds, rebalances and removes shards.
 
+mod growth;
 mod split;
 
 use clap::{Args, Subcommand};
@@ -28,11 +29,13 @@ pub struct ShardOptions {
 pub enum ShardAction {
     /// List the shards with their slots, keys and nodes. Exits with status 1 if they need an operator.
     List,
-    /// Make the cluster shard 0, so that it can be split. From then on the keys of a transaction, a script or an atomic
-    /// command must be in one slot. This cannot be undone.
+    /// Spares and operations.
+    #[command(flatten)]
+    Growth(growth::GrowthAction),
+    /// Make the cluster shard 0, so that it can be split. `shard add` does this by itself. This cannot be undone.
     Enable,
     /// Split the shard in two while clients keep running. Half of its nodes become a new shard, with the upper half of
-    /// its slots. Writes pause for about a second. This cannot be undone.
+    /// its slots. Writes pause for about a second. `shard add` does this with spares.
     Split(split::SplitOptions),
 }
 
@@ -41,13 +44,14 @@ pub async fn run(options: ShardOptions) -> Result<(), Error> {
     let method = match options.action {
         ShardAction::List => "GET",
         ShardAction::Enable => "POST",
+        ShardAction::Growth(action) => return growth::run(&options.endpoint, action).await,
         ShardAction::Split(split) => return split::run(&options.endpoint, split).await,
     };
     let body = NodeEndpoint::open(&options.endpoint)?.ask(method, "/v1/shards", None, &[]).await?;
     let shards: Shards = body.parse()?;
     terminal::print(&match shards.own {
         _ if options.endpoint.json => format!("{}\n", body.text),
-        None => "shards are not enabled; see `lightcone shard enable --help`\n".to_owned(),
+        None => "shards are not enabled; see `lightcone shard add --help`\n".to_owned(),
         Some(_) if method == "POST" => body.in_cluster("shards are enabled\n".to_owned()) + &table(&shards),
         Some(_) => table(&shards),
     })?;

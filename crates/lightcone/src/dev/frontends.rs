@@ -142,7 +142,7 @@ fn gateways(plan: &Plan) -> Result<Vec<Frontend>, Error> {
     write_secret(&secret).map_err(Error::system(format!("write {}", secret.display())))?;
     let gateway = |(position, region): (usize, &str)| {
         // As the manual recommends: all local nodes, and nodes of other regions.
-        let (local, remote): (Vec<&Member>, Vec<_>) = plan.members.iter().partition(|it| it.place.region == region);
+        let (local, remote): (Vec<&Member>, Vec<_>) = plan.founders().partition(|it| it.place.region == region);
         let nodes = local.into_iter().chain(remote.into_iter().filter(|it| it.number.unwrap_or(1) == 1).take(2));
         let urls: Vec<String> = nodes.map(|member| Target::local(member.http_port).shown()).collect();
         let arguments = [
@@ -178,7 +178,7 @@ pub(super) fn write_secret(path: &Path) -> std::io::Result<()> {
 
 async fn edge(plan: &Plan, place: &Place, rtt_scale: f64) -> Result<Frontend, Error> {
     let rtt_ms = |member: &Member| place.expected_rtt_ms(&member.place);
-    let mut nearest_first: Vec<&Member> = plan.members.iter().collect();
+    let mut nearest_first: Vec<&Member> = plan.founders().collect();
     nearest_first.sort_by(|a, b| rtt_ms(a).total_cmp(&rtt_ms(b)));
     let mut urls = Vec::new();
     for member in nearest_first {

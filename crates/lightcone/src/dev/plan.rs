@@ -13,6 +13,7 @@ use super::orders::node_name;
 use super::routing::RoutingOptions;
 use crate::Error;
 use crate::cli::DevOptions;
+use crate::commands::new_node::ROLE;
 use crate::output::text_table::TextTable;
 
 /// Regions, ports and directories of a dev world.
@@ -28,6 +29,7 @@ pub struct Plan {
     pub encrypts: bool,
     /// The absolute path of the nodes' archive, if they have one.
     pub archive: Option<PathBuf>,
+    bucket: super::BucketOptions,
     /// The port on which the world takes orders.
     control_port: u16,
     /// Share of the machine's memory for all nodes together.
@@ -43,10 +45,14 @@ pub struct Member {
     pub number: Option<u16>,
     /// The node's shard; `None` in a cluster without shards.
     pub shard: Option<Shard>,
+    /// Whether the node begins as a spare. Then it has no shard and no id here.
+    pub is_spare: bool,
     /// The node's id. The first nodes of all regions come first, so a region's first node has the same id however many nodes there are.
     pub node_id: u16,
     /// Port of the RESP listener.
     pub resp_port: u16,
+    /// The port for cluster clients; `None` in a cluster without shards and spares.
+    cluster_port: Option<u16>,
     /// Port of the HTTP listener.
     pub http_port: u16,
     /// Port of the SQL listener, if there is one.
@@ -65,12 +71,12 @@ impl Member {
 
     /// The number of the node's shard.
     pub fn shard_number(&self) -> Option<u16> {
-        self.shard.map(|shard| shard.number)
+        self.shard.as_ref().map(|shard| shard.number)
     }
 
-    /// The port for cluster clients; `None` in a cluster without shards.
-    fn cluster_port(&self) -> Option<u16> {
-        self.shard.map(|_| self.resp_port.saturating_add(CLUSTER_PORT_OFFSET))
+    /// Whether both nodes are among the founders of one shard, and so name each other in their configurations.
+    pub fn founds_with(&self, other: &Member) -> bool {
+        !self.is_spare && !other.is_spare && self.shard == other.shard
     }
 
     /// The node's zone: `a` for the first node of a region, and so on; `None` where each region has one node.
@@ -96,10 +102,11 @@ impl Claimed {
 impl Plan {
     /// Checks regions and ports, and occupies the ports. Writes no files.
     pub fn make(options: &DevOptions, directory: &Path) -> Result<(Plan, Claimed), Error> {
-        let places = places(&options.regions, options.nodes_per_region * options.shards)?;
-        if options.nodes_per_region * options.shards > 9 {
+        let per_region = options.nodes_per_region * options.shards + options.spares;
+        let places = places(&options.regions, per_region)?;
+        if per_region > 9 {
             return Err(Error::Usage(
-                "--shards: a region of a dev cluster has at most 9 nodes in all shards".to_owned(),
+                "--shards: a region of a dev cluster has at most 9 nodes in all shards, spares included".to_owned(),
             ));
         }
         let mut members = members(options, &places, directory)?;
@@ -113,6 +120,7 @@ impl Plan {
                 memory_percent: within("--memory-percent", options.memory_percent, MEMORY_PERCENT_MIN, 95.0)?,
                 routing: (*options.routing).clone(),
                 encrypts: options.encrypt,
+                bucket: (*options.bucket).clone(),
                 archive: archive.map_err(Error::system("find the directory of --archive"))?,
                 control_port,
             },
@@ -127,6 +135,16 @@ impl Plan {
             member.place.region == name || of_shard == name || member.name() == name
         };
         (0..self.members.len()).filter(|&at| is_meant(&self.members[at])).collect()
+    }
+
+    /// The nodes that do not begin as spares.
+    pub fn founders(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| !member.is_spare)
+    }
+
+    /// Whether any node begins as a spare.
+    pub fn has_spares(&self) -> bool {
+        self.members.iter().any(|member| member.is_spare)
     }
 
     /// The first node of each region, with its position.
@@ -186,19 +204,23 @@ impl Plan {
         let own = &self.members[at];
         let mut text = format!(
             "# Written by `lightcone dev` at every start of this node.\n\
-             node_id = {}\nregion = \"{}\"\n{}latitude = {:?}\nlongitude = {:?}\ncluster = \"dev\"\ndata_dir = \"data\"\nemulation_allowed = true\nworld_port = {}\n\n\
+             {}\nregion = \"{}\"\n{}latitude = {:?}\nlongitude = {:?}\ncluster = \"dev\"\ndata_dir = \"data\"\nemulation_allowed = true\nworld_port = {}\n\n\
              [resp]\nlisten = \"127.0.0.1:{}\"\n{}\n[http]\nlisten = \"127.0.0.1:{}\"\n\n\
              [link]\nlisten = \"127.0.0.1:{}\"\ncertificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"../ca.pem\"\n\
              authority_key_file = \"../ca.key\"\n\n\
              [storage]\nmemory_percent = {:?}\n",
-            own.node_id,
+            if own.is_spare {
+                format!("role_file = \"{ROLE}\"\njoined = true")
+            } else {
+                format!("node_id = {}", own.node_id)
+            },
             own.place.region,
             own.zone().map(|zone| format!("zone = \"{zone}\"\n")).unwrap_or_default(),
             own.place.latitude,
             own.place.longitude,
             self.control_port,
             own.resp_port,
-            own.cluster_port().map(|port| format!("cluster_listen = \"127.0.0.1:{port}\"\n")).unwrap_or_default(),
+            own.cluster_port.map(|port| format!("cluster_listen = \"127.0.0.1:{port}\"\n")).unwrap_or_default(),
             own.http_port,
             own.link_port,
             (self.memory_percent / self.members.len() as f64).max(MEMORY_PERCENT_MIN),
@@ -206,11 +228,12 @@ impl Plan {
         text += &self.routing.dns_toml(own.resp_port - self.members[0].resp_port);
         text.extend(own.sql_port.map(|port| format!("\n[sql]\nlisten = \"127.0.0.1:{port}\"\n")));
         text += &self.shard_toml(own);
+        text += &self.bucket.section(own);
         if let Some(archive) = &self.archive {
             let url = toml::Value::from(archive.display().to_string());
             text += &format!("\n[archive]\nurl = {url}\nlocation = \"{}\"\n", own.place.region);
         }
-        for (to, peer) in self.members.iter().enumerate().filter(|(to, peer)| *to != at && peer.shard == own.shard) {
+        for (to, peer) in self.members.iter().enumerate().filter(|(to, peer)| *to != at && peer.founds_with(own)) {
             let link = faults.emulation(at, to, peer.node_id);
             // Writing to a String cannot fail.
             let _ = write!(
@@ -235,25 +258,31 @@ impl Plan {
 
     /// The section `[shard]`. Link ports change at each start, so all nodes of the other shards are seeds.
     fn shard_toml(&self, own: &Member) -> String {
-        let Some(Shard { number, slots }) = own.shard else { return String::new() };
-        let others = self.members.iter().filter(|other| other.shard != own.shard);
+        let others = self.members.iter().filter(|other| !other.founds_with(own) && other.link_port != own.link_port);
         let seeds: Vec<String> = others.map(|other| format!("127.0.0.1:{}", other.link_port)).collect();
-        format!("\n[shard]\nnumber = {number}\nslots = \"{slots}\"\nseeds = \"{}\"\n", seeds.join(", "))
+        let shard = own.shard.iter().map(|Shard { number, slots }| format!("number = {number}\nslots = \"{slots}\"\n"));
+        if seeds.is_empty() {
+            String::new()
+        } else {
+            format!("\n[shard]\n{}seeds = \"{}\"\n", shard.collect::<String>(), seeds.join(", "))
+        }
     }
 
     /// The nodes with their listeners, then the round trips between regions with their lower bounds, for people.
     pub fn text(&self, faults: &Faults, bold: bool) -> String {
         let name = if self.nodes().is_empty() { "region" } else { "node" };
         let zone: &[&str] = if self.members[0].number.is_some() { &["zone"] } else { &[] };
-        let shard: &[&str] = if self.members[0].shard.is_some() { &["slots", "cluster RESP"] } else { &[] };
+        let shard: &[&str] = if self.members[0].cluster_port.is_some() { &["slots", "cluster RESP"] } else { &[] };
         let sql: &[&str] = if self.members[0].sql_port.is_some() { &["SQL"] } else { &[] };
         let mut nodes = TextTable::new([&[name], zone, &["RESP", "HTTP"], sql, shard, &["measured at"]].concat());
         for member in &self.members {
             let ports =
                 [member.resp_port, member.http_port].into_iter().chain(member.sql_port).map(|port| port.to_string());
             let place = member.place.measured_at.clone();
-            let shard =
-                member.shard.zip(member.cluster_port()).map(|(it, port)| [it.slots.to_string(), port.to_string()]);
+            let slots = member.shard.clone().unwrap_or_else(Shard::whole).slots.to_string();
+            let shard = member
+                .cluster_port
+                .map(|port| [if member.is_spare { "spare".to_owned() } else { slots }, port.to_string()]);
             let start = std::iter::once(member.name()).chain(member.zone()).chain(ports);
             nodes.row(start.chain(shard.into_iter().flatten()).chain([place]));
         }
@@ -299,18 +328,21 @@ fn places(regions: &[String], nodes_per_region: u16) -> Result<Vec<Place>, Error
 /// The nodes of all regions. A region's further nodes have ids behind those of all first nodes, and ports behind those of its first node.
 fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<Vec<Member>, Error> {
     let (regions, nodes) = (places.len() as u16, options.nodes_per_region);
-    let per_region = nodes * options.shards;
+    let per_region = nodes * options.shards + options.spares;
     let links = free_link_ports(usize::from(regions * per_region))?;
     let seats = (0u16..).zip(places).flat_map(|(k, place)| (0..per_region).map(move |seat| (k, place, seat)));
     let member = |((k, place, seat), link_port): ((u16, &Place, u16), u16)| {
-        let (s, n) = (seat / nodes, seat % nodes);
-        let shard =
-            SlotRange::part(s, options.shards).filter(|_| options.shards > 1).map(|slots| Shard { number: s, slots });
-        let number = (nodes > 1).then_some(n + 1);
+        let is_spare = seat >= nodes * options.shards;
+        let is_sharded = options.shards > 1 && !is_spare;
+        let (s, n) = if is_spare { (0, seat) } else { (seat / nodes, seat % nodes) };
+        let shard = SlotRange::part(s, options.shards)
+            .filter(|_| is_sharded)
+            .map(|slots| Shard { number: s, slots: slots.into() });
+        let number = (nodes > 1 || options.spares > 0).then_some(n + 1);
         let port = |base: u16, listener: &str, option: &str| {
             let beyond = k + seat * PORTS_BETWEEN_NODES;
             base.checked_add(beyond).ok_or_else(|| {
-                let of = format!("{listener} of {}", node_name(&place.region, shard.map(|_| s), number));
+                let of = format!("{listener} of {}", node_name(&place.region, is_sharded.then_some(s), number));
                 Error::Usage(format!(
                     "{option} {base}: port {base} + {beyond} for {of} is out of range; pass a smaller base port"
                 ))
@@ -319,15 +351,19 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
         // No region's name has a dot, so this is no other region's directory.
         let own = if n == 0 { place.region.clone() } else { format!("{}.{}", place.region, n + 1) };
         let own = if s == 0 { own } else { format!("{own}.s{s}") };
+        let (resp_port, directory) = (port(options.resp_base, "RESP", "--resp-base")?, directory.join(own));
         Ok(Member {
+            is_spare,
             number,
             shard,
-            node_id: n * regions + k + 1,
-            resp_port: port(options.resp_base, "RESP", "--resp-base")?,
+            node_id: if is_spare { 0 } else { n * regions + k + 1 },
+            resp_port,
+            cluster_port: (per_region > nodes).then(|| resp_port.saturating_add(CLUSTER_PORT_OFFSET)),
             http_port: port(options.http_base, "HTTP", "--http-base")?,
             sql_port: None,
-            link_port,
-            directory: directory.join(own),
+            // The address identifies a spare, so it stays the same.
+            link_port: super::spares::joined(&directory).map_or(link_port, |(_, port)| port),
+            directory,
             place: place.clone(),
         })
     };
@@ -358,7 +394,7 @@ fn claim(options: &DevOptions, members: &mut [Member]) -> Result<Claimed, Error>
     for member in &*members {
         ports.push(take(member.resp_port, &format!("RESP of {}", member.name()), "--resp-base")?);
         ports.push(take(member.http_port, &format!("HTTP of {}", member.name()), "--http-base")?);
-        if let Some(port) = member.cluster_port() {
+        if let Some(port) = member.cluster_port {
             ports.push(take(port, &format!("cluster RESP of {}", member.name()), "--resp-base")?);
         }
     }

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use lc_api::bundles::{NewExport, RemoteRegions};
 use lc_env::{Clock, RealClock};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::process::{Child, Command};
 
 use super::plan::{Plan, free_link_ports};
+use super::spares;
 use crate::Error;
 use crate::cli::DevOptions;
 use crate::client::endpoint::NodeEndpoint;
@@ -103,22 +104,12 @@ impl Remotes {
 
     /// Returns the node's id and its link port.
     async fn join(&self, remote: &Remote) -> Result<(u64, u16), Error> {
-        let (file, near) = (remote.directory.join("dev-node"), endpoint(self.near[0].3)?);
-        if let Some(known) = fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()) {
+        if let Some(known) = spares::joined(&remote.directory) {
             return Ok(known);
         }
         let wish = json!({ "region": remote.name, "remote": { "delay_ms": remote.link_delay_ms() } });
-        let invited: Value = near.ask("POST", "/v1/invitations", Some(&wish), &[]).await?.json()?;
-        let known = (invited["node_id"].as_u64().unwrap_or_default(), free_link_ports(1)?[0]);
-        let mut join = Command::new(program()?);
-        join.args(["join", "--to", &near.shown(), "--token", invited["token"].as_str().unwrap_or_default()]);
-        join.args(["--link-address", &format!("127.0.0.1:{}", known.1), "--data"]).arg(&remote.directory);
-        let output = join.output().await.map_err(Error::system("run lightcone join"))?;
-        if !output.status.success() {
-            return Err(Error::Asked(String::from_utf8_lossy(&output.stderr).into_owned()));
-        }
-        fs::write(&file, json!(known).to_string()).map_err(Error::system(format!("write {}", file.display())))?;
-        Ok(known)
+        let link_port = free_link_ports(1)?[0];
+        Ok((spares::join(self.near[0].3, &wish, (&remote.directory, link_port), &[]).await?, link_port))
     }
 
     fn node_toml(&self, remote: &Remote, link_port: u16) -> String {
@@ -201,7 +192,7 @@ impl Remote {
     }
 }
 
-fn endpoint(port: u16) -> Result<NodeEndpoint, Error> {
+pub(super) fn endpoint(port: u16) -> Result<NodeEndpoint, Error> {
     NodeEndpoint::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)
 }
 
@@ -223,7 +214,7 @@ async fn wait_for(port: u16, route: &str) -> Result<(), Error> {
     Ok(())
 }
 
-fn program() -> Result<PathBuf, Error> {
+pub(super) fn program() -> Result<PathBuf, Error> {
     std::env::current_exe().map_err(Error::system("find the path of this program"))
 }
 

@@ -1,5 +1,6 @@
 //! The processes of a dev world: starts, kills and stops them, and applies link faults.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -7,13 +8,14 @@ use std::time::Duration;
 
 use lc_http::{Emulation, Problem};
 use lc_net::{Authority, NodeName};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 use super::faults::Faults;
 use super::frontends::Frontends;
 use super::orders::{LinkView, Order, RegionView, WorldView};
 use super::plan::{Member, Plan};
+use super::spares;
 use crate::Error;
 use crate::client::http::Target;
 use crate::output::names::suggestion;
@@ -25,6 +27,10 @@ pub struct World {
     executable: PathBuf,
     processes: Vec<Process>,
     frontends: Frontends,
+    /// The pairs of a former spare and another node that were last seen in one shard.
+    spare_links: BTreeSet<(usize, usize)>,
+    /// The state of those links that each running node has, as JSON.
+    shaped: BTreeMap<usize, Value>,
 }
 
 /// The state of a node's process.
@@ -42,24 +48,67 @@ impl World {
         if let Some(archive) = &plan.archive {
             fs::create_dir_all(archive).map_err(Error::system(format!("create {}", archive.display())))?;
         }
-        for member in &plan.members {
+        for member in plan.founders() {
             fs::create_dir_all(&member.directory)
                 .map_err(Error::system(format!("create {}", member.directory.display())))?;
             let issued = authority.issue(&NodeName::new(&member.place.region, member.node_id)?)?;
             issued.write(&member.directory.join("node.pem"), &member.directory.join("node.key"))?;
         }
         let processes = plan.members.iter().map(|_| Process::Ended).collect();
-        Ok(World { plan, faults, executable, processes, frontends: Frontends::default() })
+        Ok(World {
+            plan,
+            faults,
+            executable,
+            processes,
+            frontends: Frontends::default(),
+            spare_links: BTreeSet::new(),
+            shaped: BTreeMap::new(),
+        })
     }
 
     /// Starts every node and returns once all are healthy and all links are up.
     pub async fn start_all(&mut self) -> Result<(), Error> {
-        for at in 0..self.plan.members.len() {
-            self.spawn(at)?;
+        let is_new = |it: &Member| it.is_spare && spares::joined(&it.directory).is_none();
+        let (new, known): (Vec<_>, Vec<_>) =
+            (0..self.plan.members.len()).partition(|at| is_new(&self.plan.members[*at]));
+        self.start_each(&known).await?;
+        self.wait_for_links().await?;
+        for spare in new.iter().map(|at| &self.plan.members[*at]) {
+            let (first, invitation) = (self.plan.members[0].http_port, json!({ "region": spare.place.region }));
+            spares::join(first, &invitation, (&spare.directory, spare.link_port), &["--spare"]).await?;
         }
-        for at in 0..self.plan.members.len() {
-            self.healthy(at).await?;
+        self.start_each(&new).await
+    }
+
+    async fn start_each(&mut self, nodes: &[usize]) -> Result<(), Error> {
+        nodes.iter().try_for_each(|at| self.spawn(*at))?;
+        for at in nodes {
+            self.healthy(*at).await?;
         }
+        self.shape_links_of_spares().await;
+        Ok(())
+    }
+
+    /// Sends every node the state of its links to and from former spares. A node that fails is told in a later call.
+    pub async fn shape_links_of_spares(&mut self) {
+        for (at, own) in self.plan.members.iter().enumerate().filter(|_| self.plan.has_spares()) {
+            let Some(ids) = spares::ids_by_port(own).await else { continue };
+            let mut links = Vec::new();
+            for (to, other) in self.plan.members.iter().enumerate().filter(|(to, it)| *to != at && !it.founds_with(own))
+            {
+                let (id, ends) = (ids.get(&other.link_port), (at.min(to), at.max(to)));
+                self.spare_links.remove(&ends);
+                self.spare_links.extend(id.filter(|_| own.shard == other.shard).map(|_| ends));
+                links.extend(id.map(|id| self.faults.emulation(at, to, *id)));
+            }
+            let state = json!(links);
+            if self.shaped.get(&at) != Some(&state) && self.tell_node(at, &Emulation { links }).await.is_ok() {
+                self.shaped.insert(at, state);
+            }
+        }
+    }
+
+    async fn wait_for_links(&self) -> Result<(), Error> {
         let linked = async {
             while !self.all_links_up().await {
                 tokio::time::sleep(POLL).await;
@@ -127,7 +176,9 @@ impl World {
 
     /// The current state of the world.
     pub fn view(&mut self) -> WorldView {
-        let is_in_shard = |(a, b): (usize, usize)| self.plan.members[a].shard == self.plan.members[b].shard;
+        let is_in_shard = |(a, b): (usize, usize)| {
+            self.plan.members[a].founds_with(&self.plan.members[b]) || self.spare_links.contains(&(a, b))
+        };
         let links = self
             .faults
             .links()
@@ -209,6 +260,7 @@ impl World {
             .spawn()
             .map_err(Error::system(format!("start {}", self.executable.display())))?;
         self.processes[at] = Process::Running(child);
+        self.shaped.remove(&at);
         Ok(())
     }
 
@@ -227,8 +279,7 @@ impl World {
                         last_words(member)
                     )));
                 }
-                let answer = Target::local(member.http_port).ask("GET", "/health", None, ANSWER_MAX).await;
-                if answer.is_ok_and(|answer| answer.status == 200) {
+                if is_ready(member).await {
                     return Ok(());
                 }
                 tokio::time::sleep(POLL).await;
@@ -260,11 +311,11 @@ impl World {
     /// Whether every node reaches all other shards.
     async fn all_know_the_shards(&self) -> bool {
         let is_sound = |shards: &Value| shards["problems"].as_array().is_some_and(Vec::is_empty);
-        self.plan.members[0].shard.is_none() || self.all("/v1/shards", &is_sound).await
+        self.plan.members[0].shard.is_none() && !self.plan.has_spares() || self.all("/v1/shards", &is_sound).await
     }
 
     async fn all(&self, path: &str, is_so: &(dyn Fn(&Value) -> bool + Sync)) -> bool {
-        for member in &self.plan.members {
+        for member in self.plan.members.iter().filter(|it| !is_idle(it) && !is_removed(it)) {
             let Ok(answer) = Target::local(member.http_port).ask("GET", path, None, ANSWER_MAX).await else {
                 return false;
             };
@@ -307,11 +358,8 @@ impl World {
             return Err(Problem::invalid(format!("{name} is already running")));
         }
         let failed = |error: Error| Problem::unavailable(error.to_string());
-        for &at in &nodes {
-            self.spawn(at).map_err(failed)?;
-        }
+        self.start_each(&nodes).await.map_err(failed)?;
         for at in nodes {
-            self.healthy(at).await.map_err(failed)?;
             self.frontends.restart(&self.plan.members[at].place.region).await.map_err(failed)?;
         }
         Ok(format!("{name} is running"))
@@ -321,13 +369,14 @@ impl World {
     async fn tell(&mut self, links: &[(usize, usize)], one: &str, many: &str) -> Result<String, Problem> {
         for at in 0..self.plan.members.len() {
             let others = links.iter().filter_map(|&(a, b)| if a == at { Some(b) } else { (b == at).then_some(a) });
-            let others = others.filter(|other| self.plan.members[*other].shard == self.plan.members[at].shard);
+            let others = others.filter(|other| self.plan.members[*other].founds_with(&self.plan.members[at]));
             let links: Vec<_> =
                 others.map(|other| self.faults.emulation(at, other, self.plan.members[other].node_id)).collect();
             if !links.is_empty() && matches!(self.processes[at], Process::Running(_)) {
                 self.tell_node(at, &Emulation { links }).await?;
             }
         }
+        self.shape_links_of_spares().await;
         Ok(match self.plan.link_names(links).as_slice() {
             [] => "no faults to heal".to_owned(),
             [link] => format!("{link} {one}"),
@@ -398,6 +447,23 @@ impl World {
     }
 }
 
+/// A spare is ready once it listens. The node of a removed shard never becomes healthy.
+async fn is_ready(member: &Member) -> bool {
+    if is_idle(member) {
+        return tokio::net::TcpStream::connect(("127.0.0.1", member.link_port)).await.is_ok();
+    }
+    let answer = Target::local(member.http_port).ask("GET", "/health", None, ANSWER_MAX).await;
+    answer.is_ok_and(|answer| answer.status == 200 || is_removed(member))
+}
+
+fn is_idle(member: &Member) -> bool {
+    member.is_spare && spares::assigned_id(member).is_none()
+}
+
+fn is_removed(member: &Member) -> bool {
+    member.directory.join("data/removed").exists()
+}
+
 fn region_view(member: &Member, process: &mut Process) -> RegionView {
     let (state, pid) = match process {
         Process::Running(child) => match child.try_wait() {
@@ -413,7 +479,7 @@ fn region_view(member: &Member, process: &mut Process) -> RegionView {
         shard: member.shard_number(),
         zone: member.zone(),
         place: member.place.measured_at.clone(),
-        node_id: member.node_id,
+        node_id: spares::assigned_id(member).unwrap_or(member.node_id),
         process: state.to_owned(),
         pid,
         resp_port: member.resp_port,

@@ -10,6 +10,7 @@ mod memory;
 mod monitoring;
 pub mod page;
 mod reading;
+mod role;
 mod settings;
 mod shard;
 mod sql;
@@ -29,11 +30,12 @@ pub use bucket::load_other_bucket;
 pub use dns::DnsConfig;
 pub use encryption::load_provider;
 pub use error::Error;
-pub use files::troubles;
+pub use files::{absent_archive, troubles};
 use memory::Memory;
 pub use monitoring::{AlarmsConfig, Format, TracesConfig, WebhookConfig};
 use reading::{File, Reading};
 pub use reading::{is_label, syntax_error};
+pub use role::load_with_role;
 
 /// The configuration of `lightcone server`.
 #[derive(Debug)]
@@ -54,6 +56,10 @@ pub struct Config {
     pub traces: TracesConfig,
     /// Continuous backup.
     pub archive: ArchiveConfig,
+    /// The section `[archive]` as it is written, for the spares that inherit it.
+    pub archive_settings: Option<serde_json::Value>,
+    /// Where a spare stores its role.
+    pub role_file: Option<PathBuf>,
     /// The holder of the region key, if the node is encrypted.
     pub encryption: Option<lc_keys::Provider>,
     /// How much tables may send to other regions.
@@ -171,14 +177,19 @@ fn read_text(path: &Path) -> Result<String, Error> {
 
 /// Parses a configuration; relative paths start at the directory of `path`.
 pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
-    let file = File::parse(path, text)?;
+    let mut file = File::parse(path, text)?;
+    role::complete(&mut file)?;
+    of_file(&file)
+}
+
+fn of_file(file: &File) -> Result<Config, Error> {
     let memory = Memory::share(lc_env::memory_bytes(), file.section("storage").number("memory_percent")?);
     let bounds = bounds(&file.section("limits"))?;
     let resp = resp(&file.section("resp"), memory, &bounds)?;
     let password = secret(&file.section("resp"), "password_file")?;
     guard_clients(&file.section("resp"), resp.listen, &resp)?;
     let http = http(&file.section("http"), memory)?;
-    let node = node(&file, memory, &resp, bounds, password.map(Credential::new))?;
+    let node = node(file, memory, &resp, bounds, password.map(Credential::new))?;
     guard_buffers(&file.section("resp"), &resp, &node.bounds)?;
     let world_port = file.section("").whole_if_any("world_port")?.map(|port| port as u16);
     let log_filter = file.section("log").text("filter")?;
@@ -188,11 +199,13 @@ pub fn parse(path: &Path, text: &str) -> Result<Config, Error> {
         resp,
         http,
         dns: dns::dns(&file.section("dns"))?,
-        alarms: monitoring::alarms(&file)?,
+        alarms: monitoring::alarms(file)?,
         traces: monitoring::traces(&file.section("traces"))?,
         archive: archive::archive(&file.section("archive"))?,
         encryption: encryption::provider(&file.section("encryption"))?,
-        budgets: budgets(&file)?,
+        budgets: budgets(file)?,
+        archive_settings: file.raw("archive").and_then(|section| serde_json::to_value(section).ok()),
+        role_file: role::path(file)?,
         world_port,
         log_filter,
     })
@@ -206,7 +219,7 @@ fn node(
     password: Option<Credential>,
 ) -> Result<lc_node::Config, Error> {
     let (top, storage) = (file.section(""), file.section("storage"));
-    let node_id = top.whole("node_id")? as u16;
+    let node_id = role::node_id(file)?;
     let peers = peers(file, node_id)?;
     let emulation = top.flag("emulation_allowed")?;
     let coordinates = coordinates(&top)?;

@@ -40,5 +40,5 @@ the port once it has it, and an upgrade that cannot add it fails.
 {{- $command := printf "kubectl patch service %s -n %s --type=json -p '%s'" $name .Release.Namespace $patch }}
 {{- fail (printf "Helm cannot add the TCP port for shards to this service. Run this command, and repeat the upgrade: %s" $command) }}
 {{- end }}
-{{- if or .Values.shards.enabled $ports.shards }}{{ toJson $port }}{{ end }}
+{{- if or .Values.shards.enabled .Values.shards.spare $ports.shards }}{{ toJson $port }}{{ end }}
 {{- end }}

@@ -4,4 +4,4 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "lightcone.labels" . | nindent 4 }}
 data:
-  extra.toml: {{ .Values.extraConfig | quote }}
+  extra.toml: {{ include "lightcone.extraConfig" . | quote }}

@@ -6,6 +6,11 @@ metadata:
 spec:
   # Each node needs an address of its own. Install another release for another node.
   replicas: 1
+  {{- if .Values.shards.spare }}
+  {{- if not .Values.join }}{{ fail "shards.spare requires join" }}{{ end }}
+  # An idle spare is not ready, and the default policy would never upgrade it.
+  podManagementPolicy: Parallel
+  {{- end }}
   serviceName: {{ .Release.Name }}
   selector:
     matchLabels: {{- include "lightcone.labels" . | nindent 6 }}
@@ -13,7 +18,7 @@ spec:
     metadata:
       labels: {{- include "lightcone.labels" . | nindent 8 }}
       annotations:
-        checksum/config: {{ .Values.extraConfig | sha256sum | quote }}
+        checksum/config: {{ include "lightcone.extraConfig" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- with .Values.serviceAccountName }}
@@ -50,6 +55,9 @@ spec:
             - { name: LIGHTCONE_RESP_PORT, value: {{ .Values.ports.resp | quote }} }
             - { name: LIGHTCONE_HTTP_PORT, value: {{ .Values.ports.http | quote }} }
             - { name: LIGHTCONE_AT, value: "https://{{ .Values.region }}:{{ .Values.ports.http }}" }
+            {{- if .Values.shards.spare }}
+            - { name: LIGHTCONE_SPARE, value: "1" }
+            {{- end }}
             {{- with .Values.shards.clusterPort }}
             - { name: LIGHTCONE_CLUSTER_PORT, value: {{ . | quote }} }
             {{- end }}

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::commands::new_node::Member;
+use crate::commands::new_node::{Member, title};
 use crate::commands::region::overlap_lost;
 
 /// The answer to `POST /v1/join`.
@@ -125,7 +125,7 @@ impl Admitted {
 
     /// The node's identity and the command that starts it, for people.
     pub fn text(&self, path: &Path) -> String {
-        let mut text = format!("node {} of cluster {}, in region {}\n", self.node_id, self.cluster, self.region);
+        let mut text = format!("{} of cluster {}, in region {}\n", title(self.node_id), self.cluster, self.region);
         for peer in &self.peers {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "  peer {} in {} at {}", peer.node_id, peer.region, peer.place());

@@ -16,6 +16,10 @@ pub struct JoinOptions {
     /// the token on its first line.
     #[arg(long, value_name = "TOKEN")]
     pub token: String,
+    /// Join as a spare, which stores nothing until `lightcone shard add` or a restore makes it a node of a shard. With
+    /// shards, the invitation must come from shard 0.
+    #[arg(long)]
+    pub spare: bool,
     /// The new node.
     #[command(flatten)]
     pub node: NewNodeOptions,

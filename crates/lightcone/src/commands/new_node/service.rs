@@ -22,7 +22,7 @@ fn text(path: &Path, program: &Path, user: &str, member: &Member<'_>) -> String 
     let command = format!("{} server --config {config}", word(&program.display().to_string())).replace('$', "$$");
     format!(
         "[Unit]
-Description=Lightcone, node {} in {}
+Description=Lightcone, {} in {}
 Wants=network-online.target
 After=network-online.target time-sync.target
 
@@ -51,7 +51,8 @@ ReadWritePaths={directory}
 [Install]
 WantedBy=multi-user.target
 ",
-        member.node_id, member.region
+        super::title(member.node_id),
+        member.region
     )
 }
 

@@ -133,11 +133,12 @@ impl Settings {
             true => format!("# Written by `lightcone join`; admitted by {from}.\n"),
             false => "# Written by `lightcone cluster init`.\n".to_owned(),
         };
+        let id = match member.node_id {
+            lc_catalogue::growth::Spare::NODE_ID => format!("role_file = \"{ROLE}\""),
+            id => format!("node_id = {id}"),
+        };
         // The first node, too: it begins the cluster by a file in its data directory, so that a later, empty one does not begin a second cluster.
-        let who = format!(
-            "node_id = {}\nregion = \"{}\"\ncluster = \"{}\"\njoined = true\n",
-            member.node_id, member.region, member.cluster
-        );
+        let who = format!("{id}\nregion = \"{}\"\ncluster = \"{}\"\njoined = true\n", member.region, member.cluster);
         let peer = |(node_id, region, place): &(u16, &str, &str)| {
             format!("\n[[peers]]\nnode_id = {node_id}\nregion = \"{region}\"\naddress = \"{place}\"\n")
         };
@@ -205,6 +206,8 @@ impl Settings {
 
 /// The data directory, in the node's directory.
 pub const DATA: &str = "data";
+/// The file in which a spare stores its role.
+pub const ROLE: &str = "role.toml";
 /// The file with the authority's own key, where a cluster begins.
 pub const AUTHORITY_KEY: &str = "authority.key";
 /// The file with the token of the HTTP API, in the node's directory.

@@ -32,7 +32,7 @@ pub fn troubles(config: &Config, now_ms: u64) -> Vec<String> {
 }
 
 /// The node starts without its archive, which may be a network mount, but it never creates the directory.
-fn absent_archive(config: &Config) -> Option<String> {
+pub fn absent_archive(config: &Config) -> Option<String> {
     let url = config.archive.target.as_ref()?.store.url();
     (url.starts_with('/') && !Path::new(url).is_dir())
         .then(|| format!("archive.url = \"{url}\": there is no such directory; nothing is archived until it exists"))

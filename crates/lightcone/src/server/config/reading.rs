@@ -57,6 +57,22 @@ impl File {
             .collect()
     }
 
+    /// A section or a setting at the top of the file, as it is written.
+    pub fn raw(&self, name: &str) -> Option<&Value> {
+        self.table.get(name)
+    }
+
+    /// Takes the settings that this file lacks from another. A section that names a `url` stays as it is.
+    pub fn complete(&mut self, other: File) {
+        for (name, value) in other.table {
+            if let (Value::Table(own), Value::Table(more)) = (self.table.entry(name).or_insert(value.clone()), value)
+                && !own.contains_key("url")
+            {
+                *own = more.into_iter().chain(own.clone()).collect();
+            }
+        }
+    }
+
     fn check_names(&self) -> Result<(), Error> {
         for (key, value) in &self.table {
             match SECTIONS.iter().find(|section| !section.name.is_empty() && section.name == key) {

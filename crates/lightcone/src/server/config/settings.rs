@@ -163,7 +163,15 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1, 1023),
         absent: Absent::Required,
         example: "1",
-        text: "This node's id. No other node of the cluster may ever use the same id.",
+        text: "This node's id. No other node of the cluster may ever use the same id. A spare has role_file instead.",
+    },
+    Setting {
+        section: "",
+        name: "role_file",
+        kind: Kind::Path,
+        absent: Absent::Nothing,
+        example: "\"role.toml\"",
+        text: "Makes the machine a spare. Written by `lightcone join --spare`. The server waits until the cluster assigns it to a shard, and stores its node id and further settings in this file.",
     },
     Setting {
         section: "",

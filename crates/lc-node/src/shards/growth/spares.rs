@@ -1,0 +1,54 @@
+//! Gives a spare its role: a node id in a shard, a certificate for it, and the settings that it lacks.
+
+use std::sync::Arc;
+
+use lc_catalogue::growth::Spare;
+use lc_policy::Shard;
+use serde_json::Value;
+
+use super::orders::{self, Order};
+use super::probes;
+use super::signer::{Signer, Subject};
+use super::standby::Role;
+use crate::Node;
+use crate::admin::Refusal;
+
+/// The place of a spare.
+pub(crate) enum Seat {
+    /// A further node of the shard with this number.
+    Join(u16),
+    /// The first node of a shard.
+    Found(Shard),
+}
+
+/// Assigns a spare unless it has a role, and returns its node id. With `restore`, it restores its records before it
+/// starts. Safe to cancel and to repeat.
+pub(crate) async fn assign(
+    node: &Arc<Node>,
+    spare: &Spare,
+    seat: Seat,
+    restore: Option<Value>,
+) -> Result<u16, Refusal> {
+    let probe = probes::probe(node, &spare.address).await?;
+    if !probe.is_idle() {
+        return Ok(probe.node_id);
+    }
+    let model = if let Seat::Join(number) = seat { number } else { 0 };
+    let near = probes::of_shard(node, model).await.into_iter().filter(|(other, _)| other.region == spare.region);
+    let archive = near.filter_map(|(_, probe)| probe.ok()).find_map(|probe| probe.archive);
+    let csr = orders::send(node, &spare.address, Order::Offer { archive: archive.clone() }).await?;
+    let signer = Signer::find(node).await?;
+    let (node_id, shard, mut peers): (u16, Option<Shard>, Vec<lc_catalogue::ShardNode>) = match seat {
+        Seat::Join(number) => orders::to_shard(node, number, Order::Admit(probe.claim)).await?,
+        Seat::Found(shard) => (1, Some(shard), Vec::new()),
+    };
+    peers.retain(|peer| peer.id != node_id);
+    let host = crate::admin::host_of_spare(node, &spare.address);
+    let certificate = signer.sign(Subject { csr, region: spare.region.clone(), node_id, host }).await?;
+    // A node that copies its records learns its shard from the catalogue.
+    let shard = shard.filter(|_| peers.is_empty() || restore.is_some());
+    let seeds = probes::nodes_of(node, 0).into_iter().map(|seed| seed.address).collect();
+    let certificate = certificate + &signer.certificates.authority;
+    let role = Role { node_id, certificate, peers, shard, seeds, archive, restore };
+    orders::send(node, &spare.address, Order::Assign(Box::new(role))).await.map(|()| node_id)
+}

@@ -1,0 +1,101 @@
+//! The listener of a spare. It speaks the shard link protocol, and knows only the orders that lead to a role.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_catalogue::ShardNode;
+use lc_catalogue::growth::Spare;
+use lc_net::ShardTls;
+use lc_policy::Shard;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::orders::Order;
+use super::probes::Probe;
+use crate::Config;
+use crate::shards::link::{CONNECT_MAX, HELLO, Link, REQUEST};
+use crate::shards::requests::{self, Request};
+
+/// Everything that turns a spare into a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Role {
+    /// The node's id in its shard.
+    pub node_id: u16,
+    /// Its certificate and that of the CA, PEM. Only the holder of the CA key can therefore assign a role.
+    pub certificate: String,
+    /// The other nodes of its shard. Without any, it founds the shard.
+    pub peers: Vec<ShardNode>,
+    /// The shard, if the node founds it or is restored.
+    pub shard: Option<Shard>,
+    /// The link addresses of shard 0.
+    pub seeds: Vec<String>,
+    /// The section `[archive]`, for a spare without its own.
+    pub archive: Option<Value>,
+    /// What to restore before the first start.
+    pub restore: Option<Value>,
+}
+
+/// The program's side of a spare. Errors are for the operator.
+pub trait Standby: Send + Sync + 'static {
+    /// The configuration with which the spare has started.
+    fn config(&self) -> &Config;
+    /// Whether the node will encrypt its files.
+    fn is_encrypted(&self) -> bool;
+    /// The assigned node id, and why the node cannot start yet.
+    fn state(&self) -> (u16, Option<String>);
+    /// Checks that the node could start with this inherited `[archive]`, and returns a certificate request.
+    fn offer(&self, archive: Option<&Value>) -> Result<String, String>;
+    /// Stores the role durably, unless the spare has one.
+    fn assign(&self, role: &Role) -> Result<(), String>;
+}
+
+/// Responds to orders. Dropping the future closes the listener and all connections.
+pub async fn serve(listener: TcpListener, spare: Arc<dyn Standby>) -> Infallible {
+    let mut tasks = JoinSet::new();
+    loop {
+        let accepted = listener.accept().await;
+        while tasks.try_join_next().is_some() {}
+        match accepted {
+            Ok((stream, _)) if tasks.len() < CONNECTIONS_MAX => drop(tasks.spawn(converse(stream, spare.clone()))),
+            _ => tokio::time::sleep(PAUSE).await,
+        }
+    }
+}
+
+async fn converse(stream: TcpStream, spare: Arc<dyn Standby>) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    // The files are read each time, so that a renewed certificate needs no restart.
+    let tls = crate::peers::links::identity(&spare.config().link).and_then(|identity| ShardTls::new(&identity));
+    let tls = tls.map_err(|error| io::Error::other(error.to_string()))?;
+    let mut link = Link::new(timeout(CONNECT_MAX, tls.accept(stream)).await??);
+    let (tag, hello) = timeout(IDLE_MAX, link.read(FRAME_BYTES_MAX)).await??;
+    let (cluster, _) = crate::shards::generations::parse_hello(&hello);
+    if tag != HELLO || cluster != spare.config().cluster.as_bytes() || link.peer.node_id() == Spare::NODE_ID {
+        return requests::refuse(&mut link, "this spare takes orders only from the nodes of its cluster".to_owned())
+            .await;
+    }
+    while let (REQUEST, frame) = timeout(IDLE_MAX, link.read(FRAME_BYTES_MAX)).await?? {
+        let response = match requests::parse(frame)?.0 {
+            Request::Growth(Order::Probe) => {
+                let ((node_id, trouble), is_encrypted) = (spare.state(), spare.is_encrypted());
+                Ok(json!(Probe { node_id, trouble, is_encrypted, is_spare: true, ..Probe::of_config(spare.config()) }))
+            }
+            Request::Growth(Order::Offer { archive }) => spare.offer(archive.as_ref()).map(Value::from),
+            Request::Growth(Order::Assign(role)) => spare.assign(&role).map(|()| Value::Null),
+            _ => Err("this node has not started yet".to_owned()),
+        };
+        requests::put(&mut link, &response, &[]);
+        link.flush().await?;
+    }
+    Ok(())
+}
+
+const CONNECTIONS_MAX: usize = 256;
+const FRAME_BYTES_MAX: usize = 16 << 20;
+const IDLE_MAX: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(50);

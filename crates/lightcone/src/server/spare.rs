@@ -1,0 +1,173 @@
+//! The time of a server as a spare: it waits for a role, stores it, and restores its records if the role says so.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use lc_catalogue::growth::Spare;
+use lc_env::{Disk, RealDisk};
+use lc_net::{Identity, NodeName, SigningRequest};
+use lc_node::growth::standby::{self, Role, Standby};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use super::config::{self, Config};
+use super::{readiness, startup};
+use crate::Error;
+use crate::commands::certificate::files::{read, replace};
+
+/// The files and the state of a spare.
+struct Machine {
+    config: lc_node::Config,
+    is_encrypted: bool,
+    config_file: PathBuf,
+    role_file: PathBuf,
+    /// The node id, and why the restore has failed.
+    state: watch::Sender<(u16, Option<String>)>,
+}
+
+/// Returns the configuration of a node that can start; at once unless it is a spare. Safe to cancel.
+pub(super) async fn stand_by(config_file: &Path, mut config: Config) -> Result<Config, Error> {
+    let (node_id, address) = (config.node.node_id, config.node.link.listen);
+    let waits = |role_file: &PathBuf| node_id == Spare::NODE_ID || restore_file(role_file).exists();
+    let Some(role_file) = config.role_file.clone().filter(waits) else { return Ok(config) };
+    check_start(&mut config).await?;
+    let listener = TcpListener::bind(address).await.map_err(Error::system(format!("listen on TCP {address}")))?;
+    let machine = Arc::new(Machine {
+        is_encrypted: config.encryption.is_some(),
+        config: config.node,
+        config_file: config_file.to_owned(),
+        role_file,
+        state: watch::Sender::new((node_id, None)),
+    });
+    tracing::info!(%address, "this spare waits for a role; see `lightcone shard add`");
+    readiness::tell();
+    // A task of its own responds while a restore blocks this one.
+    let mut listening = tokio::task::JoinSet::new();
+    listening.spawn(standby::serve(listener, machine.clone()));
+    let _ = machine.state.subscribe().wait_for(|(id, _)| *id != Spare::NODE_ID).await.map(drop);
+    let mut backoff = RETRY;
+    while let Err(error) = machine.restore().await {
+        tracing::error!(%error, "cannot restore this node; retrying");
+        machine.state.send_modify(|(_, trouble)| *trouble = Some(error.to_string()));
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 2).min(RETRY_MAX);
+    }
+    tokio::time::sleep(LAST_RESPONSE).await;
+    listening.shutdown().await;
+    Ok(config::load(config_file)?)
+}
+
+/// Finds now what would stop the node's first start, which may be months away.
+async fn check_start(config: &mut Config) -> Result<(), Error> {
+    let (node_id, link) = (config.node.node_id, &config.node.link);
+    // After a crash the certificate may be for a role that is not stored yet.
+    config.node.node_id =
+        Identity::load(&link.certificate_file, &link.key_file, &link.authority_file)?.name().node_id();
+    startup::prepare(config)?;
+    config.node.node_id = node_id;
+    if node_id == Spare::NODE_ID {
+        startup::check_machine(config)?;
+    }
+    for address in [config.resp.listen, config.http.listen].into_iter().chain(config.sql.listen) {
+        TcpListener::bind(address).await.map_err(Error::system(format!("listen on {address}")))?;
+    }
+    Ok(())
+}
+
+impl Machine {
+    async fn restore(&self) -> Result<(), Error> {
+        let file = restore_file(&self.role_file);
+        if file.exists() {
+            let order: Value = serde_json::from_str(&read(&file)?).map_err(|error| Error::Usage(error.to_string()))?;
+            crate::commands::restore::on_spare(&self.config_file, &order).await?;
+        }
+        store(&file, None)
+    }
+
+    /// The text of a role file, if the node could start with it.
+    fn checked(&self, mut settings: Value) -> Result<String, Error> {
+        settings.as_object_mut().into_iter().for_each(|settings| settings.retain(|_, value| !value.is_null()));
+        let text = toml::to_string(&settings).map_err(|error| Error::Usage(error.to_string()))?;
+        let missing = config::absent_archive(&config::load_with_role(&self.config_file, &text)?);
+        missing.map_or(Ok(format!("# Written by `lightcone server` when this spare got its role.\n{text}")), |it| {
+            Err(Error::Usage(it))
+        })
+    }
+
+    /// The role file comes last: until it exists, the role can be assigned again.
+    fn store_role(&self, role: &Role) -> Result<(), Error> {
+        let link = &self.config.link;
+        let identity = Identity::from_pem(&role.certificate, &read(&link.key_file)?, &read(&link.authority_file)?)?;
+        identity.check_usable(&NodeName::new(&self.config.region, role.node_id)?)?;
+        identity.check(lc_env::Clock::wall_ms(&lc_env::RealClock::default()))?;
+        let peers = role.peers.iter().map(|it| json!({ "node_id": it.id, "region": it.region, "address": it.address }));
+        let shard = role
+            .shard
+            .as_ref()
+            .map(|it| json!({ "number": it.number, "slots": it.slots, "seeds": role.seeds.join(",") }));
+        let peers: Value = peers.collect();
+        let text =
+            self.checked(json!({ "node_id": role.node_id, "peers": peers, "shard": shard, "archive": role.archive }))?;
+        store(&self.config.data_dir.join(lc_node::BEGINS_CLUSTER), role.peers.is_empty().then(String::new))?;
+        store(&restore_file(&self.role_file), role.restore.as_ref().map(Value::to_string))?;
+        replace(&link.certificate_file, &role.certificate)?;
+        store(&self.role_file, Some(text))
+    }
+}
+
+impl Standby for Machine {
+    fn config(&self) -> &lc_node::Config {
+        &self.config
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.is_encrypted
+    }
+
+    fn state(&self) -> (u16, Option<String>) {
+        self.state.borrow().clone()
+    }
+
+    fn offer(&self, archive: Option<&Value>) -> Result<String, String> {
+        let key = self.checked(json!({ "archive": archive })).and_then(|_| read(&self.config.link.key_file));
+        key.and_then(|key| Ok(SigningRequest::with_key(&key)?.request_pem().to_string())).map_err(|it| it.to_string())
+    }
+
+    fn assign(&self, role: &Role) -> Result<(), String> {
+        let mut outcome = Err("this spare has a role already".to_owned());
+        self.state.send_modify(|(node_id, _)| {
+            if *node_id == Spare::NODE_ID {
+                outcome = self.store_role(role).map(|()| *node_id = role.node_id).map_err(|error| error.to_string());
+            }
+        });
+        outcome
+    }
+}
+
+/// Exists while the node's restore is unfinished.
+fn restore_file(role_file: &Path) -> PathBuf {
+    role_file.with_extension("restore")
+}
+
+/// Writes or removes a file, atomically and durably.
+fn store(file: &Path, text: Option<String>) -> Result<(), Error> {
+    let file = std::path::absolute(file).map_err(Error::system(format!("find {}", file.display())))?;
+    let (directory, name) = (file.parent().unwrap_or(&file), file.file_name().unwrap_or_default().to_string_lossy());
+    let stored = match text {
+        Some(text) => RealDisk::open(directory).and_then(|disk| disk.write_atomic(&name, text.as_bytes())),
+        None if fs::exists(&file).unwrap_or(true) => {
+            RealDisk::open(directory).and_then(|disk| disk.remove(&name).and_then(|()| disk.sync_dir()))
+        }
+        None => Ok(()),
+    };
+    Ok(stored.map_err(lc_node::Error::from)?)
+}
+
+const RETRY: Duration = Duration::from_secs(5);
+/// Each attempt may download a whole snapshot.
+const RETRY_MAX: Duration = Duration::from_secs(600);
+/// Lets the response to the assignment leave. If it does not, the leader asks again.
+const LAST_RESPONSE: Duration = Duration::from_millis(50);

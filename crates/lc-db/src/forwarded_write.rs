@@ -8,6 +8,7 @@ use lc_core::wire::Reader;
 use lc_core::{NodeId, VersionVector};
 use lc_policy::{Ack, NoHome, Primary, Tables};
 
+use crate::across::{Foreign, Role, Step, Watched};
 use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, obstacle};
@@ -39,9 +40,43 @@ pub struct ForwardedWrite {
     pub anchor: Option<Bytes>,
     /// Set if this is a coordinator's request for locks, which has no commands.
     pub lock: Option<Box<LockRequest>>,
+    /// Set if it belongs to a transaction across shards.
+    pub across: Option<Box<Role>>,
 }
 
 impl ForwardedWrite {
+    /// Whether it is a transaction whose keys may be in other shards. Its anchor is none of its keys.
+    pub fn spans_shards(&self) -> bool {
+        matches!(self.across.as_deref(), Some(Role::Transaction(_)))
+    }
+
+    /// The step of such a transaction that it carries.
+    pub fn step(&self) -> Option<&Step> {
+        if let Role::Step(step) = self.across.as_deref()? { Some(step) } else { None }
+    }
+
+    /// The watched keys of either.
+    pub fn watched_across(&self) -> &[Watched] {
+        match self.across.as_deref() {
+            Some(Role::Transaction(watched)) => watched,
+            Some(Role::Step(Step::Lock { watched, .. })) => watched.as_slice(),
+            _ => &[],
+        }
+    }
+
+    /// The watched keys of this shard, each with its state and its vector.
+    pub fn watched_here<'a>(
+        &'a self,
+        tables: Option<&'a Tables>,
+    ) -> impl Iterator<Item = (&'a Bytes, u128, &'a VersionVector)> {
+        let shard = tables.and_then(Tables::shard);
+        let own = self.watched_across().iter().filter(move |it| shard.is_none_or(|shard| shard.owns(&it.key)));
+        let own = own.map(move |Watched { key, state, shard: number, seen }| {
+            (key, if shard.is_some_and(|shard| shard.number == *number) { *state } else { MOVED_STATE }, seen)
+        });
+        self.watched.iter().map(|(key, state)| (key, *state, &self.seen)).chain(own)
+    }
+
     /// All keys that the write touches or has watched.
     pub fn keys(&self) -> Vec<&[u8]> {
         let mut keys = self.commands.keys();
@@ -59,7 +94,10 @@ impl ForwardedWrite {
     /// The keys that are watched or to be locked.
     pub fn other_keys(&self) -> impl Iterator<Item = &[u8]> {
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
-        watched.chain(self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref()))
+        let watched = watched.chain(self.watched_across().iter().map(|it| it.key.as_ref()));
+        watched
+            .chain(self.step().map(Step::key))
+            .chain(self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref()))
     }
 
     /// Keys of each primary that executes the write.
@@ -71,6 +109,10 @@ impl ForwardedWrite {
     pub fn lock_modes(&self) -> BTreeMap<Bytes, LockMode> {
         let watched = self.watched.iter().map(|(key, _)| (key.clone(), LockMode::Shared));
         let mut modes: BTreeMap<Bytes, LockMode> = watched.collect();
+        modes.extend(self.watched_across().iter().map(|it| (it.key.clone(), LockMode::Shared)));
+        if let Some(Step::Await(key)) = self.step() {
+            modes.insert(key.clone(), LockMode::Shared);
+        }
         modes.extend(self.lock.iter().flat_map(|lock| lock.keys.iter().cloned()));
         for words in self.commands.iter() {
             let mode = if only_reads(words) { LockMode::Shared } else { LockMode::Exclusive };
@@ -96,8 +138,8 @@ impl ForwardedWrite {
 
     /// Whether no watched key has changed, as far as these records say.
     pub fn is_unchanged(&self, view: &View<'_>) -> Result<bool, Error> {
-        for (key, state) in &self.watched {
-            if view.key_state(key)? != *state {
+        for (key, state, _) in self.watched_here(view.tables()) {
+            if view.key_state(key)? != state {
                 return Ok(false);
             }
         }
@@ -106,7 +148,7 @@ impl ForwardedWrite {
 
     /// Whether it only reads.
     pub fn is_read(&self) -> bool {
-        self.lock.is_none() && self.commands.iter().all(|words| only_reads(words))
+        self.lock.is_none() && self.step().is_none() && self.commands.iter().all(|words| only_reads(words))
     }
 
     /// How long it waits on the primary, if it is a command that waits and this reply says that there was nothing.
@@ -123,16 +165,32 @@ impl ForwardedWrite {
     /// Whether another node may be asked for it without doing it twice.
     pub fn is_repeatable(&self) -> bool {
         // A second execution would find the watched keys changed by the first one, and report that nothing was written.
-        self.id.is_some() && self.watched.is_empty() || self.lock.is_some() || self.is_read()
+        self.id.is_some() && self.watched.is_empty() && self.watched_across().is_empty()
+            || self.step().is_some()
+            || self.lock.is_some()
+            || self.is_read()
     }
 
     /// Runs the write on the primary, and stores the reply for the next primary. `mark` is the key of the stored reply; `None`: not every node can read it.
     pub fn answer(&self, txn: &mut Txn<'_>, mark: Option<&[u8]>, again: Option<&Again>) -> Result<Reply, Error> {
+        self.answer_with(txn, (mark, again), None)
+    }
+
+    /// Like [`ForwardedWrite::answer`], with the keys that its attempt has locked in other shards.
+    pub fn answer_with(
+        &self,
+        txn: &mut Txn<'_>,
+        (mark, again): (Option<&[u8]>, Option<&Again>),
+        foreign: Option<&Foreign>,
+    ) -> Result<Reply, Error> {
         if let Some(lock) = &self.lock {
             return lock.run(txn);
         }
         let before = txn.op_count();
-        let reply = again_for(txn, again, |txn| self.run(txn))?;
+        let reply = again_for(txn, again, |txn| match self.anchor.as_ref().zip(foreign) {
+            Some(attempt) => txn.run_across(attempt, |txn| self.run(txn)),
+            None => self.run(txn),
+        })?;
         if let Some(anchor) = self.anchor.as_deref().filter(|_| txn.op_count() > before) {
             txn.anchor_at(anchor);
         }
@@ -261,6 +319,8 @@ pub(crate) fn kept(txn: &Txn<'_>, reply: &Reply) -> Vec<u8> {
     bytes
 }
 
+/// Matches no key. The shard that has watched a key cannot tell of changes after the key has moved.
+const MOVED_STATE: u128 = u128::MAX;
 /// How long it is remembered that a write was repeated after the loss of a node, which may return with it: a week.
 const REPEATED_MS: u64 = 7 * 24 * 3_600_000;
 /// The longest reply that is kept beside each write. A popped job is in its reply alone, so this has to hold the usual ones.

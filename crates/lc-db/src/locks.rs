@@ -4,9 +4,9 @@
 //! a key's primary changes that key's field. `docs/formats/locks.md` has the bytes.
 
 use bytes::Bytes;
-use lc_core::NodeId;
 use lc_core::limits::{ENTRY_BYTES_MAX, KEY_BYTES_MAX};
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
+use lc_core::{Hlc, NodeId};
 use lc_crdt::Kind;
 use lc_policy::{Table, Writers};
 
@@ -56,6 +56,17 @@ pub struct LockHolder {
     pub anchor: String,
     /// The coordinator's catalogue version at the start of the attempt.
     pub version: u64,
+    /// Set if the coordinator is in another shard, to which `attempt.node` and `version` then belong.
+    pub foreign: Option<ForeignHolder>,
+}
+
+/// What a lock stores about an attempt of another shard.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ForeignHolder {
+    /// The [stand-in](crate::across::stand_in) whose primary knows the attempt's outcome.
+    pub anchor: Bytes,
+    /// The timestamp of the lock's entry; 0 in a request.
+    pub grant: Hlc,
 }
 
 /// The lock on one key.
@@ -84,7 +95,7 @@ impl LockMode {
         self.max(other) == LockMode::Exclusive
     }
 
-    fn decode(reader: &mut Reader) -> Result<LockMode, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader) -> Result<LockMode, Malformed> {
         match reader.byte("lock mode")? {
             0 => Ok(LockMode::Shared),
             1 => Ok(LockMode::Exclusive),
@@ -94,21 +105,33 @@ impl LockMode {
 }
 
 impl LockHolder {
-    fn encode(&self, out: &mut Vec<u8>) {
-        let LockHolder { attempt, arrival, anchor, version } = self;
+    pub(crate) fn grant(&self) -> Option<Hlc> {
+        self.foreign.as_ref().map(|foreign| foreign.grant)
+    }
+
+    pub(crate) fn encode(&self, is_across: bool, out: &mut Vec<u8>) {
+        let LockHolder { attempt, arrival, anchor, version, foreign } = self;
         put_varint(out, attempt.node.0.into());
         out.extend_from_slice(&attempt.process.to_le_bytes());
         [attempt.number, arrival.ms, arrival.serial, *version].into_iter().for_each(|number| put_varint(out, number));
         put_bytes(out, anchor.as_bytes());
+        if is_across {
+            put_bytes(out, foreign.as_ref().map_or(&[], |foreign| &foreign.anchor));
+            foreign.iter().for_each(|foreign| put_varint(out, foreign.grant.0));
+        }
     }
 
-    fn decode(reader: &mut Reader) -> Result<LockHolder, Malformed> {
+    pub(crate) fn decode(reader: &mut Reader, is_across: bool) -> Result<LockHolder, Malformed> {
         let node = NodeId(reader.bounded(u16::MAX.into(), "coordinator")? as u16);
         let attempt = AttemptId { node, process: reader.fixed_u64("process")?, number: reader.varint("attempt")? };
         let arrival = Arrival { ms: reader.varint("arrival")?, node, serial: reader.varint("arrival")? };
         let version = reader.varint("catalogue version")?;
         let anchor = String::from_utf8_lossy(&reader.bytes(KEY_BYTES_MAX, "anchor table")?).into_owned();
-        Ok(LockHolder { attempt, arrival, anchor, version })
+        let foreign = match is_across.then(|| reader.bytes(KEY_BYTES_MAX, "anchor")).transpose()? {
+            Some(anchor) if !anchor.is_empty() => Some(ForeignHolder { anchor, grant: Hlc(reader.varint("grant")?) }),
+            _ => None,
+        };
+        Ok(LockHolder { attempt, arrival, anchor, version, foreign })
     }
 }
 
@@ -133,19 +156,24 @@ impl Lock {
         !self.mode.conflicts_with(mode) && self.holders.len() < HOLDERS_MAX
     }
 
+    /// Whether an attempt of another shard is a holder.
+    pub fn is_across(&self) -> bool {
+        self.holders.iter().any(|holder| holder.foreign.is_some())
+    }
+
     fn encode(&self) -> Vec<u8> {
-        let mut out = vec![VERSION, self.mode as u8];
+        let is_across = self.is_across();
+        let mut out = vec![version(is_across), self.mode as u8];
         put_varint(&mut out, self.holders.len() as u64);
-        self.holders.iter().for_each(|holder| holder.encode(&mut out));
+        self.holders.iter().for_each(|holder| holder.encode(is_across, &mut out));
         out
     }
 
     fn decode(bytes: Bytes) -> Result<Lock, Malformed> {
-        let mut reader = Reader::new(bytes);
-        reader.version(VERSION, "version of a lock")?;
+        let (mut reader, is_across) = after_version(bytes, "version of a lock")?;
         let mode = LockMode::decode(&mut reader)?;
         let count = reader.bounded(HOLDERS_MAX as u64, "lock holders")?;
-        let holders = (0..count).map(|_| LockHolder::decode(&mut reader)).collect::<Result<_, _>>()?;
+        let holders = (0..count).map(|_| LockHolder::decode(&mut reader, is_across)).collect::<Result<_, _>>()?;
         reader.end("lock")?;
         Ok(Lock { mode, holders })
     }
@@ -154,8 +182,9 @@ impl Lock {
 impl LockRequest {
     /// The bytes of the request in a frame.
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![VERSION, self.is_sole.into()];
-        self.holder.encode(&mut out);
+        let is_across = self.holder.foreign.is_some();
+        let mut out = vec![version(is_across), self.is_sole.into()];
+        self.holder.encode(is_across, &mut out);
         put_varint(&mut out, self.keys.len() as u64);
         for (key, mode) in &self.keys {
             put_bytes(&mut out, key);
@@ -166,10 +195,9 @@ impl LockRequest {
 
     /// Reads the output of [`LockRequest::encode`].
     pub fn decode(bytes: Bytes) -> Result<LockRequest, Malformed> {
-        let mut reader = Reader::new(bytes);
-        reader.version(VERSION, "version of a lock request")?;
+        let (mut reader, is_across) = after_version(bytes, "version of a lock request")?;
         let is_sole = reader.bounded(1, "flags of a lock request")? == 1;
-        let (holder, mut keys) = (LockHolder::decode(&mut reader)?, Vec::new());
+        let (holder, mut keys) = (LockHolder::decode(&mut reader, is_across)?, Vec::new());
         for _ in 0..reader.bounded(ENTRY_BYTES_MAX as u64, "keys to lock")? {
             keys.push((reader.bytes(KEY_BYTES_MAX, "key to lock")?, LockMode::decode(&mut reader)?));
         }
@@ -182,15 +210,7 @@ impl LockRequest {
     pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
         let tables = txn.tables().ok_or_else(|| Error::NoHome("no table has a home any more".to_owned()))?;
         for (key, mode) in &self.keys {
-            let mut lock = match txn.view().lock_on(key)? {
-                Some(lock) if !lock.admits(*mode, self.holder.attempt) => return Err(locked(key)),
-                Some(lock) => lock,
-                None => Lock { mode: *mode, holders: Vec::new() },
-            };
-            if !lock.is_held_by(self.holder.attempt) {
-                lock.holders.push(self.holder.clone());
-                txn.put_element(&tables.of_key(key).locks_key(), Kind::Hash, &field_of(key), &lock.encode())?;
-            }
+            txn.lock(key, *mode, &self.holder)?;
         }
         Ok(Reply::Int(tables.placement_version() as i64))
     }
@@ -214,8 +234,25 @@ impl View<'_> {
     /// Every locked key of a table, with its lock.
     pub fn locks_of(&self, table: &Table) -> Result<Vec<(Bytes, Lock)>, Error> {
         let decoded = |(field, value): (Bytes, Bytes)| Ok((field.slice(field.len().min(1)..), Lock::decode(value)?));
-        let locks: Result<_, Malformed> = self.pairs(&table.locks_key())?.into_iter().map(decoded).collect();
-        locks.map_err(|malformed| Error::Rows(malformed.into()))
+        let fields = self.pairs(&table.locks_key())?.into_iter().filter(|(field, _)| field.first() != Some(&DECISION));
+        fields.map(decoded).collect::<Result<_, Malformed>>().map_err(|malformed| Error::Rows(malformed.into()))
+    }
+
+    /// The position of the first key, from `from` on, that another shard's transaction has locked for writing.
+    pub fn first_locked_across(&self, keys: &[impl AsRef<[u8]>], from: usize) -> Result<Option<usize>, Error> {
+        let Some(tables) = self.tables().filter(|tables| tables.shard().is_some() && self.may_have_locks()) else {
+            return Ok(None);
+        };
+        for (at, key) in keys.iter().map(AsRef::as_ref).enumerate().skip(from) {
+            let table = tables.of_key(key);
+            if table.policy.writers != Writers::Any
+                && let Some(lock) = self.element_text(&table.locks_key(), Kind::Hash, &field_of(key))?
+                && Lock::decode(lock).is_ok_and(|lock| lock.is_across() && lock.mode == LockMode::Exclusive)
+            {
+                return Ok(Some(at));
+            }
+        }
+        Ok(None)
     }
 
     /// Fails if another transaction has locked one of these keys for writing, unless this view ignores locks.
@@ -238,18 +275,49 @@ impl View<'_> {
 }
 
 impl Txn<'_> {
-    /// Removes an attempt from the holders of a key's lock. `locks_key` is that of the table in which it was locked.
-    pub fn unlock(&mut self, locks_key: &[u8], key: &[u8], attempt: AttemptId) -> Result<(), Error> {
-        let Some(mut lock) = self.view().lock_in(locks_key, key)?.filter(|lock| lock.is_held_by(attempt)) else {
-            return Ok(());
+    /// Adds a holder to a key's lock, unless it is one. Returns its grant if it belongs to another shard.
+    pub(crate) fn lock(&mut self, key: &[u8], mode: LockMode, holder: &LockHolder) -> Result<Option<Hlc>, Error> {
+        let mut lock = match self.view().lock_on(key)? {
+            Some(lock) if !lock.admits(mode, holder.attempt) => return Err(locked(key)),
+            Some(lock) => lock,
+            None => Lock { mode, holders: Vec::new() },
         };
-        lock.holders.retain(|holder| holder.attempt != attempt);
+        if let Some(tables) = self.catalogue.filter(|_| !lock.is_held_by(holder.attempt)) {
+            let foreign = holder.foreign.clone().map(|foreign| ForeignHolder { grant: self.stamp().hlc, ..foreign });
+            lock.holders.push(LockHolder { foreign, ..holder.clone() });
+            self.put_element(&tables.of_key(key).locks_key(), Kind::Hash, &field_of(key), &lock.encode())?;
+        }
+        Ok(lock.holders.iter().find(|it| it.attempt == holder.attempt).and_then(LockHolder::grant))
+    }
+
+    /// Removes an attempt from the holders of a key's lock, and returns it. `locks_key` is that of the table in which it
+    /// was locked.
+    pub fn unlock(&mut self, locks_key: &[u8], key: &[u8], attempt: AttemptId) -> Result<Option<LockHolder>, Error> {
+        let Some(mut lock) = self.view().lock_in(locks_key, key)?.filter(|lock| lock.is_held_by(attempt)) else {
+            return Ok(None);
+        };
+        let holder = lock.holders.extract_if(.., |holder| holder.attempt == attempt).last();
         match lock.holders.is_empty() {
             true => self.remove_element(locks_key, Kind::Hash, &field_of(key)),
             false => self.put_element(locks_key, Kind::Hash, &field_of(key), &lock.encode()),
         }
-        .map(drop)
+        .map(|_| holder)
     }
+}
+
+/// Whether a restore keeps this field of a hash of locks. Decision records and the write locks of other shards' attempts
+/// complete their transactions. No attempt is running any more, so all other locks are needless.
+pub fn outlives_restore(field: &[u8], value: &[u8]) -> bool {
+    field.first() == Some(&DECISION) || value.starts_with(&[VERSION_ACROSS, LockMode::Exclusive as u8])
+}
+
+fn version(is_across: bool) -> u8 {
+    if is_across { VERSION_ACROSS } else { VERSION }
+}
+
+fn after_version(bytes: Bytes, what: &'static str) -> Result<(Reader, bool), Malformed> {
+    let (is_across, mut reader) = (bytes.first() == Some(&VERSION_ACROSS), Reader::new(bytes));
+    reader.version(version(is_across), what).map(|()| (reader, is_across))
 }
 
 /// The name of a lock: a scope, and the address in that scope.
@@ -262,8 +330,12 @@ fn locked(key: &[u8]) -> Error {
 }
 
 const VERSION: u8 = 1;
-/// The only scope so far. Other values are reserved for locks on single elements.
+/// From level 14 on, if a holder belongs to another shard.
+const VERSION_ACROSS: u8 = 2;
+/// The scope of a lock. Values above [`DECISION`] are reserved for locks on single elements.
 const WHOLE_KEY: u8 = 0;
+/// In place of a scope: the field is a [`crate::across::Decision`].
+pub(crate) const DECISION: u8 = 1;
 /// Every change of a lock writes all its holders, so further readers wait.
 const HOLDERS_MAX: usize = 64;
 
@@ -278,7 +350,7 @@ mod tests {
     fn holder(number: u64) -> LockHolder {
         let node = NodeId(2);
         let (attempt, arrival) = (AttemptId { node, process: 7, number }, Arrival { ms: 300, node, serial: 4 });
-        LockHolder { attempt, arrival, anchor: "t".to_owned(), version: 9 }
+        LockHolder { attempt, arrival, anchor: "t".to_owned(), version: 9, foreign: None }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The state of one client connection, and the dispatch of its commands: run at once, queued by `MULTI`, or refused.
 
 pub(crate) mod access;
+mod across;
 mod engine;
 mod flushing;
 mod forwarding;
@@ -207,6 +208,7 @@ impl Session {
         });
         let is_later = matches!(reply, Reply::Error(Error::Later));
         self.caller.is_repeated = is_later;
+        self.sharding.across.command.take_if(|_| !is_later);
         if is_later || !self.caller.routing.is_idle() {
             self.caller.routing.end(is_later);
         }
@@ -302,18 +304,17 @@ impl Session {
         if let Some(stored) = crate::stored_keys::translated(command, args).filter(|_| !self.has_raw_keys) {
             return self.run_translated(command, args, stored, engine);
         }
-        self.check_slots(command, args, engine)?;
-        self.tally.begins(command, args, self.queue.is_some());
         if self.tracking.is_some() {
             self.track(command, args, engine);
         }
+        self.check_slots(command, args, engine)?;
+        self.tally.begins(command, args, self.queue.is_some());
         if !matches!(command.run, Run::Read(_) | Run::Write(_)) {
             // Commands of any other kind may change the session and its consistency levels.
             (self.admitted, self.usual, self.changed) = (false, false, true);
         }
         match command.run {
-            // EXEC ends all watches before it runs the queue, so a queued UNWATCH has no effect, and the watched keys
-            // still count.
+            // EXEC checks the watched keys before it runs the queue, so a queued UNWATCH has no effect.
             Run::Transaction(_) if self.queue.is_some() && command.name == "unwatch" => self.enqueue(command, args),
             // An error of these commands, such as a second MULTI, does not abort the transaction.
             Run::Transaction(run) => match run(self, engine, args) {
@@ -327,6 +328,7 @@ impl Session {
             _ if self.queue.is_some() => self.enqueue(command, args),
             Run::Session(_) if command.name == "dbsize" => count_keys(engine),
             Run::Session(run) => run(self, engine.host(), args),
+            _ if self.is_across() => self.run_across(command, args, engine),
             _ if commands::may_block(command, args) => self.run_or_wait(command, args, engine),
             _ if !self.is_plain(engine) => self.run_by_dials(command, args, engine),
             Run::Read(run) if command.looks_at_one_value() => {
@@ -505,13 +507,19 @@ impl Session {
                         &mut |view: &View<'_>| bounded_at(Isolation::Strong, view, bounds, |view| run(view, args));
                     return self.read_latest(engine, (command, args), keys, dials, run);
                 }
-                let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
+                let from = if dials.read == Read::Eventual { keys.len() } else { self.awaited_keys() };
+                let locked = std::cell::Cell::new(None);
+                let run = &mut |view: &View<'_>| {
+                    locked.set(view.first_locked_across(keys, from)?);
+                    bounded(view, bounds, |view| run(view, args))
+                };
                 let pattern = sought(command, args).filter(|it| !engine.tables().spans_partitions(literal_prefix(it)));
                 engine.list_only(pattern);
-                let run = &mut counted(&mut self.lookups, run);
-                let outcome = self.caller.read_by_dials(engine, (keys, dials), &complete, run);
+                let outcome =
+                    self.caller.read_by_dials(engine, (keys, dials), &complete, &mut counted(&mut self.lookups, run));
                 engine.list_only(None);
-                outcome
+                let locked = locked.get().filter(|_| outcome != Err(Error::Later));
+                locked.map_or(outcome, |at| Err(self.await_key(engine, keys, at)))
             }
             Run::Session(_) | Run::Transaction(_) => unreachable!("dispatch sends reads and writes only"),
         }
@@ -628,6 +636,9 @@ pub fn read_command(words: &[&[u8]], view: &View<'_>) -> Result<Reply, Error> {
     let command = commands::offered(name, args)?;
     match command.run {
         _ if !command.arity.allows(args.len()) => Err(Error::Arity(command.name.into())),
+        _ if view.attempt().is_none() && view.first_locked_across(&commands::keys_of(command, args), 0)?.is_some() => {
+            Err(lc_crdt::RowError::Locked.into())
+        }
         Run::Read(run) => bounded(view, FORWARDED, |view| run(view, args)),
         _ => Err(Error::caller(format!("'{}' cannot be forwarded to another region", command.name))),
     }

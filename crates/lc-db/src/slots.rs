@@ -1,8 +1,9 @@
 //! The slot of a command in a cluster with shards, and the commands that have none because they concern every shard.
 
 use lc_core::Slot;
-use lc_policy::slot_of;
+use lc_policy::{Tables, slot_of};
 
+use crate::across::rules::check_command;
 use crate::arguments::{Args, is};
 use crate::command_spec::{Command, Group, KeySpec};
 use crate::{Error, View, commands};
@@ -46,24 +47,28 @@ pub(crate) fn covers_all_keys(command: &Command) -> bool {
         || matches!(name, "db:size" | "db:flush" | "db:randomkey")
 }
 
-/// Refuses a script's command unless its keys are in the slot of the keys that the script has declared.
+/// Refuses a script's command unless its keys are declared, or in the one slot of all declared keys.
 pub(crate) fn check_in_script(
     view: &View<'_>,
     command: &Command,
     args: Args<'_>,
     named: Args<'_>,
 ) -> Result<(), Error> {
-    if view.tables().is_none_or(|tables| tables.shard().is_none()) {
+    let Some(shard) = view.tables().and_then(Tables::shard).filter(|shard| !shard.slots.is_all()) else {
         return Ok(());
-    }
+    };
     if covers_all_keys(command) {
         return Err(cross_slot("A script cannot list, count or flush the keys of all shards"));
     }
-    match common_slot(command, args)? {
-        Some(slot) if named.iter().copied().find_map(slot_of) != Some(slot) => {
-            Err(cross_slot("A script may use only keys in the slot of those that it declares in KEYS"))
-        }
-        _ => Ok(()),
+    let slots = named.iter().copied().filter_map(slot_of);
+    // Only a coordinator gets a script whose keys are in several slots.
+    let is_only =
+        |first: &u16| view.attempt().is_none() || shard.slots.contains(*first) && slots.clone().all(|it| it == *first);
+    let only = slots.clone().next().filter(is_only);
+    match common_slot(command, args) {
+        Ok(slot) if slot.is_none() || slot == only => Ok(()),
+        _ if commands::keys_of(command, args).iter().all(|key| named.contains(key)) => check_command(command, args),
+        _ => Err(cross_slot("A script may use only the keys that it declares in KEYS, and others in their one slot")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Checks the rules for failover, locks, read leases, splits and SQL in every order of events in small clusters.
+//! Checks the rules for failover, locks, read leases, shards and SQL in every order of events in small clusters.
 //! README.md has the rules.
 //!
 //! In:    `check` the rules, or `break` some of them, with the size of the world: `regions=3 ack=2 writes=1 restarts=1 ...`
@@ -17,6 +17,8 @@ mod promises;
 mod protocol;
 mod read_leases;
 mod rules;
+mod shard_transactions;
+mod slot_moves;
 mod split;
 mod sql;
 mod world;
@@ -29,7 +31,7 @@ use protocol::Weakening;
 
 /// Looks at every order of events in small worlds of home tables.
 #[derive(Parser)]
-#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP, split::HELP, sql::HELP].join("\n\n"))]
+#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP, shard_transactions::HELP, slot_moves::HELP, split::HELP, sql::HELP].join("\n\n"))]
 struct Options {
     /// The protocol to check.
     #[arg(long, global = true, value_enum, default_value = "failover")]
@@ -43,6 +45,8 @@ enum Protocol {
     Failover,
     Locks,
     ReadLeases,
+    ShardTransactions,
+    SlotMoves,
     Split,
     Sql,
 }
@@ -68,6 +72,8 @@ fn main() -> ExitCode {
         Protocol::Failover => run::<mistake::Mistake>(&task),
         Protocol::Locks => run::<locks::Mistake>(&task),
         Protocol::ReadLeases => run::<read_leases::Mistake>(&task),
+        Protocol::ShardTransactions => run::<shard_transactions::Mistake>(&task),
+        Protocol::SlotMoves => run::<slot_moves::Mistake>(&task),
         Protocol::Split => run::<split::Mistake>(&task),
         Protocol::Sql => run::<sql::Mistake>(&task),
     };

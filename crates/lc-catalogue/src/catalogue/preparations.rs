@@ -51,7 +51,9 @@ impl Preparation {
     }
 
     pub(super) fn shown(&self, catalogue: &Catalogue) -> Preparing {
-        let policy = Policy { placement: self.placement.clone(), hash_tags: self.hash_tags, ..Policy::default() };
+        let writers = self.writers.clone().unwrap_or_default();
+        let policy =
+            Policy { writers, placement: self.placement.clone(), hash_tags: self.hash_tags, ..Policy::default() };
         let (name, target) = (self.table.clone(), self.target.clone());
         let now = catalogue.history(&name).and_then(crate::TableHistory::placed);
         // Keys that come into the table are placed like `default` until then.

@@ -60,6 +60,10 @@ pub trait Host {
     }
     /// The id and the `CLIENT LIST` line of each connection.
     fn clients(&self) -> Vec<(u64, String)>;
+    /// The line of one connection.
+    fn client_line(&self, id: u64) -> Option<String> {
+        self.clients().into_iter().find(|it| it.0 == id).map(|it| it.1)
+    }
     /// Ends a connection; false if no connection has this id.
     fn kill_client(&self, id: u64) -> bool;
     /// Ends the wait of a client's command, with an error or as if its time were over; false: it does not wait.
@@ -137,6 +141,16 @@ pub trait Host {
     fn ownership(&self) -> crate::Ownership {
         crate::Ownership::Unsharded
     }
+    /// False while some other shard is known to be below format level 14.
+    fn are_shards_upgraded(&self) -> bool {
+        true
+    }
+    /// Whether a cluster without shards has spare nodes, and so wants [`Host::note_cross_slot`].
+    fn expects_shards(&self) -> bool {
+        false
+    }
+    /// Records the error that a command would get if the cluster had a second shard.
+    fn note_cross_slot(&self, _refusal: String) {}
     /// The node's id for the clients of a listener that is always in cluster mode.
     fn id_in_cluster(&self) -> String {
         self.cluster_node_id().unwrap_or_default()

@@ -4,9 +4,11 @@
 use bytes::Bytes;
 use lc_policy::{Shard, SlotSet};
 
+use super::across::{Across, slots_changed};
+use super::transaction::WATCHED_MAX;
 use super::{Engine, Session};
 use crate::arguments::{Args, is};
-use crate::command_spec::{Command, Run};
+use crate::command_spec::{Command, KeySpec, Run};
 use crate::shard_route::{ShardRoute, ToOwner, Watch, Words, combine_of, is_divisible, owned};
 use crate::slots::{common_slot, covers_all_keys, cross_slot, different_slots, slots_of};
 use crate::{Call, Error, Reply, find};
@@ -61,7 +63,8 @@ pub(super) struct Sharding {
     slot: Option<u16>,
     is_watching: bool,
     /// Counts the connection's transactions.
-    transaction: u64,
+    pub transaction: u64,
+    pub across: Across,
     /// A plain client's queued commands as it sent them.
     queued: Vec<Words>,
     /// Whether a command waits for an element in another shard.
@@ -80,12 +83,23 @@ impl Session {
         engine: &mut dyn Engine,
     ) -> Result<Reply, Box<ShardRoute>> {
         let queued = self.queued();
-        let reply = self.execute_found(parsed.map(|call| call.outer), words, engine);
-        let is_simple = queued.is_none() && self.sharding.slot.is_none();
+        let mut reply = self.execute_found(parsed.map(|call| call.outer), words, engine);
+        if !self.caller.is_repeated
+            && std::mem::take(&mut self.sharding.across.is_unchecked)
+            && matches!(reply, Reply::Error(Error::Moved(_)))
+        {
+            reply = if queued.is_some() { Reply::Error(slots_changed()) } else { self.execute(words, engine) };
+        }
+        let is_simple = queued.is_none() && self.sharding.slot.is_none() && !self.sharding.across.spans;
         match reply {
+            Reply::Error(Error::Later) => {
+                match self.sharding.across.command.as_mut().and_then(|it| it.request.take()) {
+                    Some(request) => Err(Box::new(ShardRoute::Divided(request))),
+                    None => Ok(reply),
+                }
+            }
             Reply::Error(Error::Moved(_)) => self.route(words, reply, queued, engine),
             _ if is_simple || self.sharding.ownership == Ownership::Unsharded => Ok(reply),
-            Reply::Error(Error::Later) => Ok(reply),
             _ => self.route(words, reply, queued, engine),
         }
     }
@@ -138,12 +152,14 @@ impl Session {
         if self.queue.is_none() && (queued.is_some() || is_named("unwatch") || is_named("reset")) {
             commands = std::mem::take(&mut state.queued);
             (state.slot, state.is_watching, state.transaction) = (None, false, number + 1);
+            (state.across.spans, state.across.watched) = Default::default();
         } else if self.queue.as_ref().map(Vec::len) > queued && queued.is_some() {
             state.queued.push(owned(words));
         } else if is_named("watch") && matches!(reply, Reply::Word(_) | Reply::Error(Error::Moved(_))) {
             state.is_watching = true;
         }
         let Reply::Error(Error::Moved(slot)) = reply else { return Ok(reply) };
+        state.across.has_forwarded = true;
         let route = match () {
             () if self.client_kind == ClientKind::Node => return Ok(reply),
             () if is_named("acl") => Ok(ShardRoute::First(owned(words))),
@@ -170,7 +186,7 @@ impl Session {
             let is_refused = matches!(command.run, Run::Read(_) | Run::Write(_)) || command.name == "acl";
             return if is_refused { Err(Error::Unavailable(STARTING.to_owned())) } else { Ok(()) };
         };
-        let is_keyed = command.keys.first > 0 && self.tracking.is_none();
+        let is_keyed = command.keys.first > 0;
         if is_keyed || self.client_kind == ClientKind::Node || self.caller.is_repeated {
             return Ok(());
         }
@@ -178,17 +194,17 @@ impl Session {
         let changes_users = command.name == "acl" && (is_sub("setuser") || is_sub("deluser"));
         let is_plain = || !self.is_cluster_client(engine.host());
         let is_spread = combine_of(command, args).is_some() && is_plain();
-        if self.queue.is_some() && (changes_users || is_spread || covers_all_keys(command) && is_plain()) {
+        let concerns_all = changes_users || is_spread || covers_all_keys(command) && is_plain();
+        if self.queue.is_some() && concerns_all && shard.slots.is_all() && is_plain() {
+            // EXEC checks the transaction again if the shard is split meanwhile.
+            self.sharding.across.spans = true;
+            return Ok(());
+        } else if self.queue.is_some() && concerns_all {
             return Err(cross_slot("A transaction cannot contain a command that concerns all shards"));
         }
-        let starts_tracking =
-            command.name == "client" && is_sub("tracking") && args.get(1).is_some_and(|it| is(it, "on"));
-        if !shard.slots.is_all() && (starts_tracking || self.tracking.is_some()) && is_plain() {
-            // The shard was split, so the client's cache may be stale.
-            self.closing |= self.tracking.is_some();
-            return Err(Error::NotOffered(NO_TRACKING.to_owned()));
-        }
-        if changes_users && shard.number != 0 || is_spread && !shard.slots.is_all() {
+        // After a move there may be a shard without slots, and cursors that name slots.
+        let is_alone = || shard.slots.is_all() && engine.tables().slot_moves().is_empty();
+        if changes_users && shard.number != 0 || is_spread && !is_alone() {
             self.tally.leaves_shard();
             return Err(Error::Moved(0));
         }
@@ -203,18 +219,28 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<(), Error> {
+        let may_span = || command.keys != KeySpec::FIRST && args.len() > 1 || command.name == "exec";
+        let is_single = || match &self.sharding.ownership {
+            Ownership::Shard(shard) => shard.slots.is_all(),
+            _ => engine.host().expects_shards(),
+        };
+        if may_span() && is_single() && !self.caller.is_repeated {
+            self.note_single_shard_use(command, args, engine);
+        }
         let shard = match &self.sharding.ownership {
             Ownership::Unsharded => return Ok(()),
             Ownership::Starting => return self.check_scope(command, args, engine),
             Ownership::Shard(shard) => shard.clone(),
         };
+        let awaited = self.finish_await(engine);
         // The client must get the outcome of a write that its primary may have executed.
         if self.caller.routing.may_have_run() || self.fetching.is_pending {
             return Ok(());
         }
-        let error = match self.foreign_slot(command, args, &shard.slots, engine) {
+        let error = match awaited.and_then(|()| self.foreign_slot(command, args, &shard.slots, engine)) {
             Ok(None) => return Ok(()),
             Ok(Some(slot)) => Error::Moved(slot),
+            Err(Error::Later) => return Err(Error::Later),
             Err(error) => error,
         };
         self.tally.leaves_shard();
@@ -242,7 +268,14 @@ impl Session {
     ) -> Result<Option<u16>, Error> {
         let any_foreign = || slots_of(command, args).into_iter().find(|slot| !own.contains(*slot));
         let is_queued = self.queue.is_some();
-        let slot = match common_slot(command, args) {
+        let (slot, Sharding { slot: earlier, across, .. }) = (common_slot(command, args), &self.sharding);
+        let differs = |slot: &Option<u16>| across.spans || slot.zip(*earlier).is_some_and(|(one, other)| one != other);
+        let spans = slot.is_err() || (is_queued || command.name == "watch") && slot.as_ref().is_ok_and(differs);
+        let is_plain = || self.client_kind != ClientKind::Node && !self.is_cluster_client(engine.host());
+        if spans && is_plain() && self.span_slots(command, args, engine)? {
+            return Ok(None);
+        }
+        let slot = match slot {
             Err(_) if self.client_kind == ClientKind::Node => return Ok(any_foreign()),
             Err(_) if is_divisible(command) && !is_queued && !self.is_cluster_client(engine.host()) => {
                 return Ok(any_foreign());
@@ -261,6 +294,9 @@ impl Session {
         }
         if slot.is_some_and(|slot| *self.sharding.slot.get_or_insert(slot) != slot) {
             return Err(different_slots());
+        }
+        if !is_queued && foreign(slot).is_some() && self.sharding.across.watched.len() <= WATCHED_MAX {
+            self.sharding.across.watched.extend(args.iter().map(|key| Bytes::copy_from_slice(key)));
         }
         // A plain client's commands are queued here, and go to their shard with EXEC.
         Ok(foreign(slot).filter(|_| !is_queued))
@@ -288,8 +324,6 @@ fn transaction(slot: u16, mut queued: Vec<Words>, watch: Watch, id: Option<&Byte
 
 pub(crate) const STARTING: &str = "this shard does not have the cluster's newest tables and users yet; `lightcone alarms` or \
      `lightcone shard list` shows why";
-const NO_TRACKING: &str = "CLIENT TRACKING is not supported for plain clients of a cluster with several shards, because \
-    a node sees only the changes of its own shard; use a cluster client";
 
 #[cfg(test)]
 mod tests;

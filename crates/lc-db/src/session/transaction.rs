@@ -161,6 +161,10 @@ impl Session {
         if self.queue.is_some() {
             return Err(Error::caller("WATCH inside MULTI is not allowed"));
         }
+        if !engine.all_plain() {
+            // The client's own last transaction would otherwise count as a change.
+            self.await_transactions(engine, keys)?;
+        }
         for key in keys {
             if !self.watched.iter().any(|(watched, _)| watched == key) {
                 if self.watched.len() == WATCHED_MAX {
@@ -239,6 +243,9 @@ impl Session {
         if self.fetching.is_pending {
             return self.resume_fetch(engine).map(Prepared::Done);
         }
+        if self.is_across() {
+            return self.exec_across(engine).map(Prepared::Done);
+        }
         let queue = self.queue.as_deref().unwrap_or_default();
         let mut keys = Vec::new();
         for queued in queue {
@@ -288,6 +295,9 @@ impl Session {
         }
         if !requirement.is_empty() {
             self.caller.ask(requirement, engine)?;
+        }
+        if isolation == Isolation::Weak && dials.read != lc_policy::Read::Eventual {
+            self.await_transactions(engine, &keys)?;
         }
         let has_id = self.caller.request_id.is_some();
         Ok(Prepared::Here(ack_requirement.map(|ack| AckRequirement { has_id, ..ack }), isolation))

@@ -172,9 +172,9 @@ fn redis_errors() -> Vec<RespError> {
         ),
         row(
             raised("CROSSSLOT"),
-            "Shards are enabled, and the keys of a transaction, a script or an atomic command are in several slots.",
+            "The keys are in several slots, and the client, the command or a table does not support transactions across shards.",
             "no",
-            "Give the keys the same hash tag, or send one command for each key.",
+            "Give the keys the same hash tag, use consensus tables, or send one command for each key.",
         ),
         row(
             raised("CLUSTERDOWN"),

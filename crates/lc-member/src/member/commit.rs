@@ -191,7 +191,7 @@ impl Member {
         let view = View::new(&self.records, 0, 0).under(&self.tables);
         let locks = self.tables.named(table).and_then(|table| view.locks_of(table).ok()).unwrap_or_default();
         for (key, lock) in locks.iter().filter(|(_, lock)| lock.mode == LockMode::Exclusive) {
-            for holder in &lock.holders {
+            for holder in lock.holders.iter().filter(|holder| holder.foreign.is_none()) {
                 let replica = self.tables.homes().replica_of(holder.attempt.node);
                 let last = Dot::new(replica, self.replicator.applied().get(replica));
                 self.commits.uncommitted.changed((table, &holder.anchor.as_str().into()), key_hash(key), last);
@@ -219,7 +219,7 @@ impl Member {
 
     /// Records the keys of guarded tables that an applied entry has changed. `samples` has an op for each key.
     pub(super) fn note_uncommitted(&mut self, entry: &Entry, samples: &[Op]) {
-        if self.commits.guards.is_empty() {
+        if self.commits.guards.is_empty() || entry.is_slot_move() {
             return;
         }
         self.note_unguarded(entry);
@@ -274,6 +274,14 @@ impl Member {
         self.send_commit_reports(now, has_own_leased || has_own && !self.can_count_for_others(), out);
         self.release_waiting(now);
     }
+}
+
+/// The writes behind the locks and decision records of a key's primary, on which no other reply depends. An entry that
+/// this node `has_written` just now follows those of earlier primaries, so it need not wait for the table's other homes.
+pub(super) fn dependency_on_locks(member: &Member, key: &[u8], has_written: bool) -> Dependency {
+    let mut dependency = if has_written { Dependency::default() } else { member.dependency_on_tables(&[key]) };
+    dependency.add(&member.tables.of_key(key).name.as_str().into(), member.last_dot());
+    member.under_present_tables(dependency)
 }
 
 /// The last writes in the rows of a SQL partition that may be uncommitted, each with the table whose rule commits it.

@@ -7,7 +7,7 @@
 //! | no element for a client that is gone | the sender confirms before a blocked command pops (`blocked.rs`) |
 //! | the reply arrives | a reply that no frame can carry aborts the write; large ones are kept until received (`large_replies.rs`) |
 //! | around a partition | a third node relays (`routes.rs`) |
-//! | atomic over several primaries | one of them locks the other keys (`transactions.rs`) |
+//! | atomic over several primaries | one of them locks the other keys (`transactions.rs`), also in other shards (`transactions/across.rs`) |
 //!
 //! Start at [`Member::forward_write`] for the sending side and `Member::on_forwarded` for the primary's.
 
@@ -40,6 +40,7 @@ use routes::{Route, Routes};
 use sender::Sender;
 use terms::Terms;
 pub use transactions::TransactionCounters;
+pub(super) use transactions::across::{allows_table_change, is_drained};
 use transactions::{Outcome, Transactions};
 
 /// Both sides of write forwarding.
@@ -88,7 +89,15 @@ impl Forwarding {
 
     /// Whether a primary may have executed a write whose outcome this node does not know yet.
     pub(super) fn has_writes_in_doubt(&self) -> bool {
-        self.sender.has_writes_in_doubt()
+        self.sender.writes_in_doubt().next().is_some()
+    }
+
+    /// The same, for the writes of slots that a move has frozen.
+    pub(super) fn has_frozen_writes_in_doubt(&self, tables: &Tables) -> bool {
+        self.sender
+            .writes_in_doubt()
+            .flat_map(|write| write.sample_keys(tables).into_iter().chain(write.anchor.as_deref()))
+            .any(|key| tables.slot_moves().is_frozen(key))
     }
 
     /// Wakes a forwarded command that is blocked here. False if the ticket belongs to a local client.

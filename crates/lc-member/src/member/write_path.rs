@@ -61,7 +61,7 @@ impl Member {
         let (_, seq) = self.write_path.fence.filter(|(fenced, _)| *fenced == version)?;
         let leaves = |table: &str| self.tables.preparing().is_some_and(|preparing| preparing.table.name == table);
         let is_final = self.replicator.durable().get(self.me) >= seq && self.may_record_last(seq, leaves);
-        is_final.then_some(Dot::new(self.me, seq))
+        (is_final && super::forwarding::allows_table_change(self)).then_some(Dot::new(self.me, seq))
     }
 
     /// The last write executed here.
@@ -86,6 +86,10 @@ impl Member {
     /// The conditions on the keys that a write has changed. A long write passes only one op for each key. The lease
     /// is checked again, because the write may have taken seconds.
     pub(super) fn check_ops(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
+        if Entry::is_marked_as_slot_move(ops) {
+            return super::slot_moves::check_marked_ops(self, ops);
+        }
+        super::slot_moves::check_ops(self, ops)?;
         self.check_not_erasing(ops)?;
         self.check_slots(ops.iter().filter_map(|op| op.key().map(AsRef::as_ref)))?;
         self.check_residency(ops).and_then(|()| self.check_primary(ops))

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use lc_core::limits;
 use lc_core::wire::{Malformed, Reader, put_bytes};
+use lc_db::across::Role;
 use lc_db::{ForwardedWrite, LockRequest, Reply};
 use prost::Message;
 
@@ -34,6 +35,7 @@ pub(super) fn of(request: &WriteRequest) -> WriteRequestMessage {
         intent: request.intent as u32,
         anchor: write.anchor.clone(),
         lock: write.lock.as_deref().map(LockRequest::encode),
+        across: write.across.as_deref().map(Role::encode),
     }
 }
 
@@ -72,6 +74,7 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
         seen: vector(&message.seen)?,
         anchor: message.anchor,
         lock: message.lock.map(LockRequest::decode).transpose()?.map(Box::new),
+        across: message.across.map(Role::decode).transpose()?.map(Box::new),
     };
     let WriteRequestMessage { asker, settled_below, repeated_to, asked_ms, is_lost, is_noted, attempt, .. } = message;
     let intents = [Intent::Execute, Intent::Confirm, Intent::Cancel];
@@ -173,6 +176,8 @@ pub(super) struct WriteRequestMessage {
     lock: Option<Bytes>,
     #[prost(bool, tag = "30")]
     is_limited: bool,
+    #[prost(bytes = "bytes", optional, tag = "31")]
+    across: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -157,6 +157,10 @@ impl Host for Node {
         self.clients.lines(self.wall_ms())
     }
 
+    fn client_line(&self, id: u64) -> Option<String> {
+        self.clients.line(id, self.wall_ms())
+    }
+
     fn kill_client(&self, id: u64) -> bool {
         self.clients.kill(id)
     }
@@ -202,6 +206,18 @@ impl Host for Node {
 
     fn ownership(&self) -> lc_db::Ownership {
         self.shards.ownership()
+    }
+
+    fn are_shards_upgraded(&self) -> bool {
+        lc_member::shard_messages::is_supported(&self.member.read())
+    }
+
+    fn expects_shards(&self) -> bool {
+        !self.control_plane.catalogue().growth().spares.is_empty()
+    }
+
+    fn note_cross_slot(&self, refusal: String) {
+        crate::shards::cross_slot::note(self, refusal);
     }
 
     fn other_shards(&self) -> Vec<lc_db::SlotOwner> {

@@ -32,7 +32,7 @@ impl Client {
 }
 
 #[test]
-fn slots_restrict_commands_only_once_shards_are_enabled() {
+fn slots_restrict_commands_only_once_there_are_several_shards() {
     for line in [
         "MSET {b} 1 {c} 2",
         "SUNION {b}s {c}s",
@@ -43,9 +43,10 @@ fn slots_restrict_commands_only_once_shards_are_enabled() {
         "EVAL return(redis.call('dbsize')) 0",
     ] {
         assert!(!Client::of(None, ClientKind::Plain).reply(line).contains("CROSSSLOT"), "{line}");
-        assert!(Client::of(Some("0-16383"), ClientKind::Plain).reply(line).contains("CROSSSLOT"), "{line}");
+        assert!(!Client::of(Some("0-16383"), ClientKind::Plain).reply(line).contains("CROSSSLOT"), "{line}");
+        assert!(Client::of(Some("0-16382"), ClientKind::Plain).reply(line).contains("CROSSSLOT"), "{line}");
     }
-    let mut client = Client::of(Some("0-16383"), ClientKind::Plain);
+    let mut client = Client::of(Some("0-16382"), ClientKind::Plain);
     assert_eq!(client.reply("MSET {b}1 1 {b}2 2"), "OK");
     assert_eq!(client.reply("SORT {b}s BY {b}w* GET #"), "[]");
     assert_eq!(client.reply("DEL {b}1 {c}"), "1");

@@ -6,9 +6,11 @@
 //! write.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
+use lc_db::across::{Facts, Foreign, Step};
 use lc_db::{Again, Error, Message, Reply, Txn};
 use lc_journal::Position;
 use lc_repl::{Input, Time};
@@ -17,6 +19,8 @@ use super::blocked::Blocked;
 use super::large_replies::LargeReplies;
 use super::primary_lookup::Executor;
 use super::routes::Route;
+use super::transactions::across::{owns, serving};
+use crate::member::commit::dependency_on_locks;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
 use crate::wire::{self, Answer, ForwardOutcome, Forwarding, Intent, Target, WriteRequest};
@@ -93,6 +97,8 @@ struct Execution {
     /// The key under which the reply is stored, if every node can read that.
     mark: Option<Bytes>,
     attempt: Option<lc_db::AttemptId>,
+    foreign: Option<Arc<Foreign>>,
+    facts: Facts,
     /// The memory reserved for a large reply.
     free_bytes: usize,
     messages: Vec<Message>,
@@ -104,10 +110,14 @@ impl Execution {
     fn run(&mut self, txn: &mut Txn<'_>, request: &WriteRequest, again: Option<&Again>) -> Result<Reply, Error> {
         txn.set_attempt(self.attempt);
         // This reads every element of the watched keys, so it counts towards the write's budget.
-        if needs_watch_check(again) && !request.write.is_unchanged(&txn.view())? {
+        let is_outdated = self.foreign.as_ref().is_some_and(|foreign| foreign.get().is_outdated);
+        if needs_watch_check(again) && (is_outdated || !request.write.is_unchanged(&txn.view())?) {
             return Ok(Reply::NilArray);
         }
-        let reply = request.write.answer(txn, self.mark.as_deref(), again)?;
+        let reply = match request.write.step() {
+            Some(step) => step.run(txn, self.facts)?,
+            None => request.write.answer_with(txn, (self.mark.as_deref(), again), self.foreign.as_deref())?,
+        };
         let bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
         // A sender of an earlier release never reports that a reply has arrived.
         self.large_bytes = (bytes > CACHED_BYTES_MAX && request.target.is_some()).then_some(bytes);
@@ -413,7 +423,11 @@ impl Member {
     /// The key under which the reply is stored. Only an earlier attempt can have chosen another key than a sample.
     fn mark_of_request(&self, request: &WriteRequest, id: u64) -> Bytes {
         let is_first = self.exchange.forwarding.primary.is_first_recipient(request);
-        let keys = if is_first { request.write.sample_keys(&self.tables) } else { request.write.keys() };
+        let keys = match &request.write {
+            write if write.spans_shards() => write.routing_keys(&self.tables),
+            write if is_first => write.sample_keys(&self.tables),
+            write => write.keys(),
+        };
         self.mark_of(&keys, request.asker, id)
     }
 
@@ -451,9 +465,15 @@ impl Member {
         stage: Stage<'_>,
     ) -> Result<Option<Executed>, Error> {
         let write = &request.write;
-        let keys = write.keys();
+        let mut keys = write.keys();
+        if write.spans_shards() {
+            keys.retain(|key| owns(self, key));
+            keys.extend(write.anchor.as_deref());
+        }
         self.note_time(now);
-        if write.is_read() {
+        if let Some(step) = write.step() {
+            serving::begin(self, wall_ms, step)?;
+        } else if write.is_read() {
             self.check_latest(&keys)?;
         } else if write.lock.is_none() {
             // Not for a lock request, which meets its own locks when it is repeated.
@@ -471,19 +491,27 @@ impl Member {
         let before = self.last_dot();
         let (outcome, touched) = self.observe(|member| {
             if needs_watch_check(again) && member.has_written_watched(request) {
-                write.watched.iter().for_each(|(key, _)| member.records.note_touched(|it, tables| it.key(tables, key)));
+                write
+                    .watched_here(Some(&member.tables))
+                    .for_each(|(key, ..)| member.records.note_touched(|it, tables| it.key(tables, key)));
                 return Ok(Some((Reply::NilArray, member.write_path.unsynced.wait_for(&keys))));
             }
             member.run_forwarded((now, wall_ms), origin, (request, again), stage)
         });
         let (Some((reply, wait)), dot) = (outcome?, self.last_dot()) else { return Ok(None) };
-        if write.lock.is_some() {
+        if let Some(step) = write.step() {
+            serving::end(self, now, step, &reply);
+        } else if write.lock.is_some() {
             // The coordinator waits for the commit of this entry itself, which saves a round trip.
             self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
             let entry = [(dot.replica, dot.seq)].into_iter().collect();
             return Ok(Some(Executed { entry, wait, ..Executed::without_write(reply) }));
         }
-        let dependency = self.dependency_of(&touched);
+        let mut dependency = self.dependency_of(&touched);
+        write
+            .step()
+            .into_iter()
+            .for_each(|step| dependency.merge(dependency_on_locks(self, step.key(), dot != before)));
         let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
         self.publish_after(&dependency, messages);
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.
@@ -493,7 +521,11 @@ impl Member {
         let ticket = self.hold_reply(now, (dependency, before), ack_requirement);
         if dot == before {
             // The connection's next read must not be older than the rows behind this reply.
-            let entry = if write.is_read() { VersionVector::new() } else { self.last_writes_of(&touched) };
+            let entry = match write.step() {
+                Some(step) => serving::last_entries(self, step),
+                None if write.is_read() => VersionVector::new(),
+                None => self.last_writes_of(&touched),
+            };
             return Ok(Some(Executed { entry, wait, ticket, ..Executed::without_write(reply) }));
         }
         Ok(Some(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 }))
@@ -501,10 +533,9 @@ impl Member {
 
     /// Whether a watched key has been written since `WATCH`, even if it has its old value again.
     fn has_written_watched(&self, request: &WriteRequest) -> bool {
-        let write = &request.write;
-        let was_written = |(key, _): &(Bytes, u128)| self.exchange.recently.is_changed(key_hash(key), &write.seen);
+        let mut watched = request.write.watched_here(Some(&self.tables));
         // A sender of an earlier release does not report which writes it has seen.
-        !write.seen.is_empty() && write.watched.iter().any(was_written)
+        watched.any(|(key, _, seen)| !seen.is_empty() && self.exchange.recently.is_changed(key_hash(key), seen))
     }
 
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {
@@ -514,6 +545,8 @@ impl Member {
             seed: origin.id ^ primary.process,
             mark: is_noted.then(|| self.mark_of_request(request, origin.id)),
             attempt: self.executing_attempt().copied(),
+            foreign: self.exchange.forwarding.transactions.executing_foreign(),
+            facts: request.write.step().map(|step| serving::facts(self, step)).unwrap_or_default(),
             free_bytes: primary.large_replies.free_bytes(),
             messages: Vec::new(),
             large_bytes: None,
@@ -531,7 +564,13 @@ impl Member {
         let (written, execution) = match stage {
             Stage::Start(attempts) => {
                 let mut execution = self.execution_of(origin, request);
-                let mut write = Write::deferrable(wall_ms, execution.seed, attempts);
+                let mut write = match request.write.step() {
+                    // A long write is checked against the member's rows, in which the key is still locked.
+                    Some(Step::Finish { .. }) => Write::bounded(wall_ms, execution.seed),
+                    // It reads none of its keys, so on a snapshot it would overwrite a lock that is granted meanwhile.
+                    None if request.write.lock.is_some() => Write::bounded(wall_ms, execution.seed),
+                    _ => Write::deferrable(wall_ms, execution.seed, attempts),
+                };
                 write.takes_locks = !request.write.is_read();
                 (self.run_write(write, &mut |txn| execution.run(txn, request, again)), execution)
             }

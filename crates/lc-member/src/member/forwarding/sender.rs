@@ -109,8 +109,8 @@ impl Sender {
         self.writes.len() + self.early.count()
     }
 
-    pub(super) fn has_writes_in_doubt(&self) -> bool {
-        self.writes.values().any(Write::is_in_doubt)
+    pub(super) fn writes_in_doubt(&self) -> impl Iterator<Item = &ForwardedWrite> {
+        self.writes.values().filter(|it| it.is_in_doubt()).map(|it| &it.write)
     }
 
     pub(super) fn forget(&mut self, ticket: Ticket) {
@@ -193,7 +193,9 @@ impl Member {
             return ticket;
         }
         let named = write.keys().len();
-        if named > COORDINATED_KEYS_MAX && needs_coordinator(&self.tables, &write.sample_keys(&self.tables)) {
+        if named > COORDINATED_KEYS_MAX
+            && (write.spans_shards() || needs_coordinator(&self.tables, &write.sample_keys(&self.tables)))
+        {
             let why = format!(
                 "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names \
                  {named}; it was not executed, split it"
@@ -241,7 +243,8 @@ impl Member {
         self.note_time(now);
         let before = &self.exchange.forwarding.sender.writes.get(&previous)?.write;
         let primary = |write: &ForwardedWrite| primary_of(&self.tables, &write.sample_keys(&self.tables)).ok();
-        (primary(before)? == primary(&write)?).then(|| self.forward(now, (write, wait_ms), Some(previous), out))
+        (before.across.is_none() && primary(before)? == primary(&write)?)
+            .then(|| self.forward(now, (write, wait_ms), Some(previous), out))
     }
 
     /// The client of a blocking command has disconnected. The ticket settles with nil, or with an element that the primary had
@@ -314,8 +317,13 @@ impl Member {
 
     fn next_step_of(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
         let keys = write.write.sample_keys(&self.tables);
+        let anchor = write.write.anchor.as_deref();
+        if write.write.spans_shards() && anchor.is_none() {
+            return Step::Settle(Settled::Failed(Error::Unavailable(NO_ANCHOR.to_owned())));
+        }
+        let own = if write.write.spans_shards() { anchor.as_slice() } else { &keys };
         if !write.is_in_doubt()
-            && let Err(error) = self.check_receiver(self.settings.node, &keys)
+            && let Err(error) = self.check_receiver(self.settings.node, own)
         {
             return Step::Settle(Settled::Failed(error));
         }
@@ -537,7 +545,8 @@ pub(super) fn request_bytes(write: &ForwardedWrite) -> usize {
     let words = write.commands.iter().flatten().map(|word| word.len() + FRAMING_BYTES);
     let watched = write.watched.iter().map(|(key, state)| key.len() + size_of_val(state) + 2 * FRAMING_BYTES);
     let locked = write.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.len() + FRAMING_BYTES);
-    words.chain(watched).chain(locked).sum::<usize>() + write.commands.len() * FRAMING_BYTES
+    let across = write.across.iter().map(|role| role.encode().len());
+    words.chain(watched).chain(locked).chain(across).sum::<usize>() + write.commands.len() * FRAMING_BYTES
 }
 
 fn primary_failed() -> Error {
@@ -546,10 +555,12 @@ fn primary_failed() -> Error {
 
 const TOO_LARGE_TO_WAIT: &str = "a transaction has locked one of the keys, or this primary is not ready, and the command \
     is too large to wait; it was not executed, retry";
+const NO_ANCHOR: &str = "this node's shard has no slots, so it cannot coordinate a transaction across shards; the \
+    command was not executed, connect to a node of another shard";
 const NO_BLOCKING: &str = "a command cannot block on tables that differ in placement or ack, because they can fail over \
     separately; use its non-blocking form, or give the tables the same placement and ack";
 /// A primary takes and releases all locks of a transaction at once, in about 7 µs for each key.
-pub(super) const COORDINATED_KEYS_MAX: usize = 4096;
+pub(super) const COORDINATED_KEYS_MAX: usize = lc_db::across::KEYS_MAX;
 /// The tag and the length of a field.
 const FRAMING_BYTES: usize = 5;
 /// An attempt is retried after two round trips plus this margin.

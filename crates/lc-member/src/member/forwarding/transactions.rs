@@ -13,6 +13,7 @@
 //! Transactions and lock requests are forwarded writes, so they are retried, relayed and follow a failover like any
 //! other. A node sends such requests to itself too. `docs/internals/transactions.md` gives the reasons for each rule.
 
+pub(super) mod across;
 mod checks;
 mod conflicts;
 mod coordinator;
@@ -30,6 +31,7 @@ use serde::Serialize;
 use super::routes::Route;
 use crate::Outgoing;
 use crate::member::Member;
+use across::{Across, calls, decisions};
 use coordinator::Coordinator;
 pub(super) use participant::Outcome;
 use participant::Participant;
@@ -41,6 +43,7 @@ pub(super) struct Transactions {
     queue: LockQueue,
     coordinator: Coordinator,
     participant: Participant,
+    across: Across,
     counters: TransactionCounters,
     waits_by_table: BTreeMap<String, TableLocks>,
     /// A monotonic time, and the uncorrected Unix ms at that time.
@@ -60,7 +63,7 @@ pub struct TransactionCounters {
     pub lock_wait_ms: u64,
     /// Requests that were refused because they did not get their locks in time.
     pub lock_timeouts: u64,
-    /// Attempts whose locks this node released because their coordinator had been replaced.
+    /// Attempts whose locks this node released because their coordinator had been replaced, or had forgotten them.
     pub orphans_released: u64,
     /// Keys that are locked at this primary now.
     pub locked_keys: u64,
@@ -83,7 +86,7 @@ pub struct TableLocks {
 
 impl Transactions {
     pub(super) fn is_idle(&self) -> bool {
-        self.queue.is_empty() && self.coordinator.is_idle() && self.participant.is_idle()
+        self.queue.is_empty() && self.coordinator.is_idle() && self.participant.is_idle() && self.across.is_idle()
     }
 
     fn wall_ms(&self, now: Time) -> u64 {
@@ -131,20 +134,28 @@ impl Member {
         transactions.queue.wake_for_tick(now);
         self.find_inherited_locks(now);
         self.query_coordinators(now, out);
+        decisions::tick(self, wall_ms);
+        calls::tick(self, now);
     }
 
     /// Advances transactions, and handles the frames in `out` that this node has sent to itself. Every entry point that
     /// can send a forwarding frame ends with this call.
     pub(in crate::member) fn advance_transactions(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let me = self.settings.node;
-        while !self.exchange.forwarding.transactions.is_idle() || out.iter().any(|frame| frame.to == me) {
+        while !self.exchange.forwarding.transactions.is_idle()
+            || calls::has_news(self)
+            || out.iter().any(|frame| frame.to == me)
+        {
             let moment = (now, self.exchange.forwarding.transactions.wall_ms(now));
+            calls::advance(self, moment, out);
             self.collect_grants(now);
             self.unlock_released(moment);
             self.serve_lock_queue(moment, out);
             self.end_committed(now, out);
+            decisions::advance(self, now);
+            calls::flush(self, now, out);
             let own: Vec<Outgoing> = out.extract_if(.., |frame| frame.to == me).collect();
-            if own.is_empty() && !self.has_uncollected_grants() {
+            if own.is_empty() && !self.has_uncollected_grants() && !calls::has_news(self) {
                 return;
             }
             for Outgoing { frame, .. } in own {

@@ -502,7 +502,9 @@ impl Member {
 
     /// This node's rows of the keys of a quorum read. `None`: they are too large to send and to merge.
     pub(in crate::member) fn quorum_rows(&self, keys: &[Bytes]) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
-        if self.may_omit_rows() && self.has_many_elements(keys) {
+        // Merged rows have no locks, so a read would not wait for another shard's transaction.
+        let locked = lc_db::View::new(&self.records, 0, 0).under(&self.tables).first_locked_across(keys, 0);
+        if self.may_omit_rows() && (self.has_many_elements(keys) || locked != Ok(None)) {
             return Ok(None);
         }
         let (mut rows, mut bytes_left) = (Vec::new(), ROWS_BYTES_MAX);

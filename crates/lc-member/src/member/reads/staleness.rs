@@ -49,7 +49,7 @@ impl Member {
         // The read itself reports rows that cannot be read.
         let locks = keys.iter().filter_map(|key| view.lock_on(key.as_ref()).ok()?);
         let holders = locks.filter(|lock| lock.mode == LockMode::Exclusive).flat_map(|lock| lock.holders);
-        holders.map(|holder| holder.attempt.node).collect()
+        holders.filter(|holder| holder.foreign.is_none()).map(|holder| holder.attempt.node).collect()
     }
 
     /// True if no table has a home or a placement, so that all keys are equally stale.

@@ -12,7 +12,7 @@ use lc_core::NodeId;
 use lc_db::{Again, Error, Reply, Txn};
 use lc_repl::Time;
 
-use super::{Executed, Execution, Origin, Stage};
+use super::{Executed, Execution, Origin, Primary, Stage};
 use crate::Outgoing;
 use crate::member::Member;
 use crate::member::failover::heartbeats::Delays;
@@ -92,6 +92,16 @@ impl LongRequests {
     }
 }
 
+impl Primary {
+    /// Returns a request to the lock queue if it is parked.
+    pub(in crate::member::forwarding) fn unpark(&mut self, origin: &Origin) -> bool {
+        let Some(parked) = self.long.parked.remove(&origin.request_id()) else { return false };
+        self.long.parked_bytes -= parked.bytes;
+        self.set_queued(origin, parked.request.attempt);
+        true
+    }
+}
+
 impl Member {
     /// Whether forwarded writes run on a snapshot, or wait for locked keys.
     pub(in crate::member) fn has_long_requests(&self) -> bool {
@@ -131,8 +141,7 @@ impl Member {
         (request, again): (&WriteRequest, Option<&Again>),
         mut attempts: Attempts,
     ) -> Option<Result<Executed, Error>> {
-        let is_locked = |(key, _): &(bytes::Bytes, u128)| self.records.locked.has_any(Keys::One(key));
-        if request.write.watched.iter().any(is_locked) {
+        if request.write.watched_here(Some(&self.tables)).any(|(key, ..)| self.records.locked.has_any(Keys::One(key))) {
             return self.park_or_refuse(origin, request, attempts);
         }
         match self.execute((now, wall_ms), origin, (request, again), Stage::Start(&mut attempts)) {

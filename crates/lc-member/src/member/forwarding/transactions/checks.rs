@@ -51,7 +51,7 @@ impl Member {
         // A connection gets only one try at a write that a failed primary may have executed, and a transaction could lock
         // one of its keys just before.
         let may_be_locked = |key: &&[u8]| supports_locks(&self.tables, self.tables.of_key(key));
-        is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.sample_keys(&self.tables).iter().any(may_be_locked)
+        write.across.is_some() || is_in_doubt && self.tables.level() >= Level::CONSENSUS && write.sample_keys(&self.tables).iter().any(may_be_locked)
             // A script or `SORT` may have met a lock on a key that it has not declared. Its connection would retry without
             // a pause, also for a lock that another primary has granted.
             || self.records.may_have_locks && self.tables.level() >= Level::CONSENSUS
@@ -62,6 +62,9 @@ impl Member {
 
     /// The anchor, if a write needs a coordinator: a key of the narrowest table, and of the nearest primary.
     pub(in crate::member::forwarding) fn choose_anchor(&self, write: &ForwardedWrite) -> Option<bytes::Bytes> {
+        if write.spans_shards() {
+            return super::across::choose_anchor(self, write);
+        }
         if !write.needs_coordinator(&self.tables) || write.is_blocking() {
             return None;
         }

@@ -29,6 +29,10 @@ impl Member {
             if lock.as_ref().is_some_and(|lock| lock.is_held_by(attempt)) {
                 continue;
             }
+            // If it waited, its attempt's other locks could keep the slots from moving.
+            if super::across::is_draining(self, key) {
+                return Next::Abort;
+            }
             let holders = lock.filter(|lock| !lock.admits(*mode, attempt)).map(|lock| lock.holders).unwrap_or_default();
             let has_older =
                 queue.is_wanted_before(arrival, key, *mode) || holders.iter().any(|holder| holder.arrival < arrival);

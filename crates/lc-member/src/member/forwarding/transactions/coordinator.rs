@@ -2,15 +2,19 @@
 //! participants when they may unlock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Dot, NodeId, VersionVector};
 use lc_crdt::RowError;
+use lc_db::across::Foreign;
 use lc_db::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks};
 use lc_policy::{Primary, Writers};
 use lc_repl::Time;
 
 use super::Transactions;
+use super::across::attempt::ForeignLocks;
+use super::across::{is_draining, owns};
 use super::queue::{Keys, Next, Position, Waiter};
 use crate::member::commit::CommitState;
 use crate::member::{Member, Settled, Ticket};
@@ -30,6 +34,8 @@ pub(super) struct Coordinator {
     uncommitted: BTreeMap<String, VecDeque<(Dot, Release)>>,
     /// The attempt that is being executed, and the keys that it has locked.
     committing: Option<(AttemptId, Keys)>,
+    /// What that attempt has of other shards.
+    foreign: Option<Arc<Foreign>>,
     /// The attempts whose commands run on a snapshot. They keep their locks meanwhile.
     long: BTreeMap<AttemptId, (Waiter, Attempt)>,
 }
@@ -52,6 +58,8 @@ pub(super) struct Attempt {
     is_aborted: bool,
     /// True if an older request waits for one of its locks.
     pub is_wounded: bool,
+    /// Set if it is a transaction across shards.
+    pub foreign: Option<ForeignLocks>,
 }
 
 /// The participants of an attempt, and the entries that they must apply before they unlock.
@@ -66,9 +74,28 @@ impl Coordinator {
         self.running.is_empty()
     }
 
+    pub(super) fn is_running(&self, attempt: AttemptId) -> bool {
+        self.running.contains(&attempt)
+    }
+
     pub(super) fn committing(&self) -> Option<&Keys> {
         self.committing.as_ref().map(|(_, locked)| locked)
     }
+}
+
+impl Transactions {
+    /// What the attempt that is being executed has of other shards.
+    pub(in crate::member::forwarding) fn executing_foreign(&self) -> Option<Arc<Foreign>> {
+        self.coordinator.foreign.clone()
+    }
+}
+
+/// Whether the anchor of a transaction across shards cannot have decision records here any more.
+fn has_lost_anchor(member: &Member, write: &ForwardedWrite) -> bool {
+    let is_lost = |anchor: &[u8]| {
+        !owns(member, anchor) || is_draining(member, anchor) || member.tables.primary(anchor) == Ok(Primary::Anybody)
+    };
+    write.spans_shards() && write.anchor.as_deref().is_none_or(is_lost)
 }
 
 impl Member {
@@ -102,6 +129,9 @@ impl Member {
 
     /// Under wait-die an attempt starts only when its local keys are free, because it would be aborted otherwise.
     fn may_start(&self, now: Time, waiter: &Waiter) -> Next {
+        if has_lost_anchor(self, &waiter.request.write) {
+            return Next::Refuse;
+        }
         let mut next = if now < waiter.not_before { Next::Wait } else { Next::Execute };
         for (key, mode) in &waiter.keys {
             let table = self.tables.of_key(key);
@@ -126,7 +156,8 @@ impl Member {
         let tables = self.tables.clone();
         let anchor = tables.of_key(waiter.request.write.anchor.as_deref().unwrap_or_default());
         let mut groups: BTreeMap<NodeId, Vec<(Bytes, LockMode)>> = BTreeMap::new();
-        for (key, mode) in &waiter.keys {
+        let spans_shards = waiter.request.write.spans_shards();
+        for (key, mode) in waiter.keys.iter().filter(|(key, _)| !spans_shards || owns(self, key)) {
             // Another table of this node can fail over before the anchor's, so its successor needs a lock as well.
             if let Ok(Primary::Node(node, _)) = tables.primary(key)
                 && (node != self.settings.node || tables.of_key(key).name != anchor.name)
@@ -142,6 +173,7 @@ impl Member {
             arrival: waiter.position.0,
             anchor: anchor.name.clone(),
             version: tables.version,
+            foreign: None,
         };
         let mut attempt = Attempt {
             id,
@@ -154,6 +186,7 @@ impl Member {
             granted_at: now,
             is_aborted: false,
             is_wounded: false,
+            foreign: spans_shards.then(|| ForeignLocks::request(self, now, waiter, &holder)),
         };
         for keys in groups.into_values() {
             let names = keys.iter().map(|(key, _)| tables.of_key(key).name.clone()).collect();
@@ -216,11 +249,22 @@ impl Member {
         if attempt.is_aborted || !self.exchange.forwarding.terms.is_current(&self.tables, &anchor, attempt.started_at) {
             return Next::Abort;
         }
+        let mut is_asking = !attempt.unanswered.is_empty();
+        if let Some(foreign) = &attempt.foreign {
+            let has_moved = |key: &Bytes| owns(self, key) == foreign.keys.contains_key(key);
+            if foreign.failure.is_some()
+                || has_lost_anchor(self, &waiter.request.write)
+                || waiter.keys.keys().any(has_moved)
+            {
+                return foreign.failure.clone().flatten().map_or(Next::Abort, Next::Fail);
+            }
+            is_asking |= !foreign.unanswered.is_empty();
+        }
         let has_grant = |state| attempt.grants.iter().any(|(table, dot)| self.commit_state(table, *dot) == state);
-        if has_grant(CommitState::Discarded) || attempt.is_wounded && !attempt.unanswered.is_empty() {
+        if has_grant(CommitState::Discarded) || attempt.is_wounded && is_asking {
             return Next::Abort;
         }
-        if !attempt.unanswered.is_empty() || has_grant(CommitState::Pending) {
+        if is_asking || has_grant(CommitState::Pending) {
             return Next::Wait;
         }
         if !self.has_locked_records(attempt) {
@@ -236,7 +280,7 @@ impl Member {
     fn may_use_own_keys(&self, waiter: &Waiter, attempt: &Attempt) -> Next {
         let (queue, view) = (&self.exchange.forwarding.transactions.queue, self.lock_view());
         let mut next = Next::Execute;
-        for (key, mode) in &waiter.keys {
+        for (key, mode) in waiter.keys.iter().filter(|(key, _)| attempt.foreign.is_none() || owns(self, key)) {
             match self.tables.primary(key) {
                 Ok(Primary::Node(..)) if attempt.locked.contains_key(key) => continue,
                 Ok(Primary::Node(node, _)) if node == self.settings.node => {}
@@ -285,14 +329,16 @@ impl Member {
         if self.is_long_request(&waiter.origin) {
             self.coordinator().long.insert(attempt.id, (waiter, attempt));
         } else {
-            self.finish_attempt(now, (&waiter, &attempt), self.last_dot() != before, out);
+            self.finish_attempt(now, (waiter, attempt), self.last_dot() != before, out);
         }
     }
 
     /// Lets `run` use the keys that an attempt has locked at other primaries.
     fn with_locks_of<T>(&mut self, attempt: &mut Attempt, run: impl FnOnce(&mut Member) -> T) -> T {
         self.coordinator().committing = Some((attempt.id, std::mem::take(&mut attempt.locked)));
+        self.coordinator().foreign = attempt.foreign.as_ref().map(|foreign| foreign.rows.clone());
         let outcome = run(self);
+        self.coordinator().foreign = None;
         attempt.locked = self.coordinator().committing.take().map(|(_, locked)| locked).unwrap_or_default();
         outcome
     }
@@ -324,23 +370,32 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         if let Some((waiter, attempt)) = attempt.and_then(|id| self.coordinator().long.remove(&id)) {
-            self.finish_attempt(now, (&waiter, &attempt), has_written, out);
+            self.finish_attempt(now, (waiter, attempt), has_written, out);
         }
     }
 
-    /// Releases the locks of an attempt that has run: at once, or when its entry is committed.
+    /// Releases the locks of an attempt that has run: at once, or when its entry is committed. One that has lacked rows
+    /// of other shards keeps its locks, and waits for those rows.
     fn finish_attempt(
         &mut self,
         now: Time,
-        (waiter, attempt): (&Waiter, &Attempt),
+        (mut waiter, mut attempt): (Waiter, Attempt),
         has_written: bool,
         out: &mut Vec<Outgoing>,
     ) {
+        if let Some(foreign) = &mut attempt.foreign {
+            if foreign.lacks_rows() && self.exchange.forwarding.primary.unpark(&waiter.origin) {
+                foreign.fetch(self, now, waiter.position);
+                (waiter.attempt, waiter.since, waiter.blocked_since) = (Some(attempt), now, None);
+                return self.exchange.forwarding.transactions.queue.put(waiter, true, false);
+            }
+            foreign.end(self, now, has_written.then_some(&waiter.request.write));
+        }
         match self.is_parked_request(&waiter.origin) {
             true => self.counts().retries += 1,
             false => self.counts().executed += 1,
         }
-        let (last, to) = (self.last_dot(), self.participants_of(attempt));
+        let (last, to) = (self.last_dot(), self.participants_of(&attempt));
         if !has_written || to.is_empty() {
             return self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
         }
@@ -358,6 +413,7 @@ impl Member {
             self.coordinator().requests.remove(ticket);
             self.exchange.forwarding.forget(*ticket);
         }
+        attempt.foreign.iter().for_each(|foreign| foreign.end(self, now, None));
         let to = self.participants_of(&attempt);
         self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
     }

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
+use lc_db::across::Step;
 use lc_db::{AttemptId, LockHolder, LockRequest, Reply};
 use lc_policy::{Table, Writers};
 use lc_repl::Time;
 
+use super::across::calls::{self, Purpose};
+use super::across::{decisions, owns};
 use crate::member::Member;
 use crate::member::commit::CommitState;
 use crate::member::forwarding::primary_lookup::Executor;
@@ -70,6 +73,23 @@ impl Participant {
         true
     }
 
+    pub(super) fn has(&self, attempt: AttemptId) -> bool {
+        self.holders.contains_key(&attempt)
+    }
+
+    /// Another shard has answered a query.
+    pub(super) fn query_again(&mut self, now: Time, attempt: AttemptId) {
+        self.holders.entry(attempt).and_modify(|holder| holder.next_query = now + QUERY_INTERVAL);
+    }
+
+    pub(super) fn untrack(&mut self, attempt: AttemptId, (key, table): (&Bytes, &Table)) {
+        let Some(holder) = self.holders.get_mut(&attempt) else { return };
+        holder.keys.remove(&(key.clone(), table.locks_key().into()));
+        if holder.keys.is_empty() {
+            self.holders.remove(&attempt);
+        }
+    }
+
     fn track(&mut self, holder: &LockHolder, (key, table): (&Bytes, &Table), (since, next_query): (Time, Time)) {
         let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query, since, is_wounded: false };
         self.holders.entry(holder.attempt).or_insert_with(new).keys.insert((key.clone(), table.locks_key().into()));
@@ -83,7 +103,8 @@ impl Member {
 
     /// Remembers the locks that are about to be granted.
     pub(super) fn track_locks(&mut self, now: Time, request: &LockRequest) {
-        let next_query = now + self.rtt_to(request.holder.attempt.node) * 2 + QUERY_INTERVAL;
+        let rtt = if request.holder.foreign.is_some() { FOREIGN_RTT } else { self.rtt_to(request.holder.attempt.node) };
+        let next_query = now + rtt * 2 + QUERY_INTERVAL;
         for (key, _) in &request.keys {
             let participant = &mut self.exchange.forwarding.transactions.participant;
             participant.track(&request.holder, (key, self.tables.of_key(key)), (now, next_query));
@@ -107,9 +128,10 @@ impl Member {
             }
             for (key, lock) in self.lock_view().locks_of(table).unwrap_or_default() {
                 if matches!(self.executor_of(&[&key]), Ok(Executor::Here)) {
-                    lock.holders.iter().for_each(|holder| self.participant().track(holder, (&key, table), (now, now)));
+                    lock.holders.iter().for_each(|holder| inherit(self, now, holder, (&key, table)));
                 }
             }
+            decisions::search(self, table);
         }
         self.records.may_have_locks = has_locks;
     }
@@ -121,6 +143,10 @@ impl Member {
         let old = holders.values().filter(|it| now >= it.next_query && is_open(&it.holder.attempt));
         let old: Vec<(LockHolder, bool)> = old.map(|it| (it.holder.clone(), it.is_wounded)).collect();
         for (holder, is_wounded) in old {
+            if holder.foreign.is_some() {
+                query_shard(self, now, holder.attempt);
+                continue;
+            }
             let AttemptId { node, process, number } = holder.attempt;
             if self.is_coordinator_replaced(&holder) {
                 self.counts().orphans_released += 1;
@@ -183,7 +209,7 @@ impl Member {
             return;
         }
         let unlock = &mut |txn: &mut lc_db::Txn<'_>| {
-            unlocked.iter().try_for_each(|(key, locks_key, attempt)| txn.unlock(locks_key, key, *attempt))?;
+            unlocked.iter().try_for_each(|(key, locks_key, attempt)| txn.unlock(locks_key, key, *attempt).map(drop))?;
             Ok(Reply::OK)
         };
         // After an error the next tick tries again.
@@ -208,6 +234,33 @@ impl Member {
     }
 }
 
+/// Tracks a lock that is in the rows. A split leaves each lock in both halves, and only the key's owner needs it.
+fn inherit(member: &mut Member, now: Time, holder: &LockHolder, (key, table): (&Bytes, &Table)) {
+    if holder.foreign.is_none() || owns(member, key) {
+        return member.participant().track(holder, (key, table), (now, now));
+    }
+    let write = Write::immediate(member.exchange.forwarding.transactions.wall_ms(now), 0);
+    // After an error the next search tries again.
+    let _ = member.run_write(write, &mut |txn| txn.unlock(&table.locks_key(), key, holder.attempt).map(|_| Reply::OK));
+}
+
+/// Asks another shard about an attempt's locks, except those that are no longer this node's.
+fn query_shard(member: &mut Member, now: Time, attempt: AttemptId) {
+    let Some(mut held) = member.participant().holders.remove(&attempt) else { return };
+    held.keys.retain(|(key, _)| {
+        let is_held = matches!(member.lock_view().lock_on(key), Ok(Some(lock)) if lock.is_held_by(attempt));
+        is_held && owns(member, key) && matches!(member.executor_of(&[key]), Ok(Executor::Here))
+    });
+    let keys: Vec<Bytes> = held.keys.iter().map(|(key, _)| key.clone()).collect();
+    if !keys.is_empty() {
+        let step = Step::Query { holder: held.holder.clone(), keys: keys.clone(), is_wounded: held.is_wounded };
+        member.participant().holders.insert(attempt, Holder { next_query: Time::MAX, ..held });
+        calls::start(member, now, step, Purpose::Query(attempt, keys));
+    }
+}
+
+/// Assumed for the coordinators of other shards.
+const FOREIGN_RTT: Time = Time::from_millis(150);
 /// How often a coordinator is queried, starting two round trips after the grant.
 const QUERY_INTERVAL: Time = Time::from_millis(200);
 /// How often the rows are searched for locks, while any table has some.

@@ -72,6 +72,8 @@ pub(super) enum Next {
     Abort,
     /// This node cannot execute it.
     Refuse,
+    /// Another shard refuses it, and would refuse every attempt.
+    Fail(lc_db::Error),
 }
 
 impl Waiter {

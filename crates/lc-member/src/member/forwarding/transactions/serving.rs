@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_db::{Arrival, Error, ForwardedWrite, LockMode, Reply};
+use lc_policy::Shard;
 use lc_repl::Time;
 
 use super::queue::{Keys, Next, Waiter};
@@ -29,7 +30,13 @@ impl Member {
     fn awaited_keys(&self, write: &ForwardedWrite) -> Keys {
         let is_large = write.commands.shared_keys().is_some_and(|keys| keys.len() > COORDINATED_KEYS_MAX);
         if !is_large || write.anchor.is_some() {
-            return write.lock_modes();
+            let mut modes = write.lock_modes();
+            // The reply is stored beside this key, and a retry must not look for it before it has arrived.
+            if write.spans_shards() && write.id.is_some() && !write.is_read() {
+                let key = lc_db::reply_key(&self.tables, &write.commands.keys());
+                modes.extend(key.map(|key| (Bytes::copy_from_slice(key), LockMode::Exclusive)));
+            }
+            return modes;
         }
         let mode = if write.is_read() { LockMode::Shared } else { LockMode::Exclusive };
         let locked = write.keys().into_iter().filter(|key| self.check_unlocked(&[key], mode).is_err());
@@ -39,7 +46,7 @@ impl Member {
     /// The keys that are locked here in the tables of a write that holds no locks. If it waited for only one of them,
     /// transactions on the others could starve it.
     pub(in crate::member::forwarding) fn locked_keys_beside(&self, write: &ForwardedWrite) -> Vec<Bytes> {
-        if write.anchor.is_some() || write.lock.is_some() {
+        if write.anchor.is_some() || write.lock.is_some() || write.across.is_some() {
             return Vec::new();
         }
         let samples = write.sample_keys(&self.tables);
@@ -69,6 +76,9 @@ impl Member {
         let waited = Time::from_millis(if awaited.is_some() { request.asked_ms } else { 0 });
         let deadline = now + self.queue_timeout(&keys).saturating_sub(waited);
         let serial = self.exchange.forwarding.transactions.queue.next_serial();
+        // Node ids repeat between shards, and two requests of the same age could wait for each other.
+        let serial =
+            self.tables.shard().map_or(serial, |it| serial * u64::from(Shard::COUNT_MAX) + u64::from(it.number));
         let here = Arrival { ms: self.clocks.right(wall_ms), node: self.settings.node, serial };
         let position = (request.write.lock.as_ref().map_or(here, |lock| lock.holder.arrival), serial);
         self.exchange.forwarding.primary.set_queued(&origin, request.attempt);
@@ -176,6 +186,9 @@ impl Member {
         let reply = match next {
             Next::Abort => Reply::Nil,
             // An earlier primary may have executed a retried request, so this node cannot say that it was not.
+            Next::Fail(error) if self.exchange.forwarding.primary.is_first_recipient(&waiter.request) => {
+                Reply::Error(error)
+            }
             Next::Wait | Next::Blocked if self.exchange.forwarding.primary.is_first_recipient(&waiter.request) => {
                 self.counts().lock_timeouts += u64::from(waiter.awaited.is_none());
                 Reply::Error(Error::NoHome(match waiter.awaited {

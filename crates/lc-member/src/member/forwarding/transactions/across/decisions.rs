@@ -1,0 +1,135 @@
+//! The anchor's primary delivers each decision record once it is committed, and deletes it once the other shard has
+//! committed its changes. The rows are the truth: after any failure, the next search finds the record again.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use lc_db::across::{Reached, Step};
+use lc_db::{AttemptId, Reply, Txn};
+use lc_journal::Position;
+use lc_policy::Table;
+use lc_repl::Time;
+
+use super::calls::{self, Answer, Purpose};
+use super::{owns, state};
+use crate::member::commit::dependency_on_locks;
+use crate::member::forwarding::primary_lookup::Executor;
+use crate::member::{Member, Ticket};
+use crate::{CommitState, Dependency, Write};
+
+/// An attempt, and a key that it has changed.
+type Id = (AttemptId, Bytes);
+
+#[derive(Default)]
+pub(super) struct Decisions {
+    /// Each record's anchor, and its call once it is sent.
+    open: BTreeMap<Id, (Bytes, Option<Ticket>)>,
+    /// By the hash that stores them, oldest first.
+    uncommitted: BTreeMap<Vec<u8>, VecDeque<(Id, Dependency, Position)>>,
+    /// The records to delete, and the entries that have made them needless.
+    delivered: Vec<Id>,
+    reached: Reached,
+}
+
+impl Decisions {
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+}
+
+/// Takes charge of a record that is in the rows now. It `is_new` if this node's last entry has written it.
+pub(super) fn track(member: &mut Member, id: Id, anchor: &Bytes, is_new: bool) {
+    if state(member).decisions.open.contains_key(&id) {
+        return;
+    }
+    let locks_key = member.tables.of_key(anchor).locks_key();
+    let waiting = (id.clone(), dependency_on_locks(member, anchor, is_new), member.appended());
+    let decisions = &mut state(member).decisions;
+    decisions.open.insert(id, (anchor.clone(), None));
+    decisions.uncommitted.entry(locks_key).or_default().push_back(waiting);
+}
+
+/// Finds the records of earlier primaries and processes.
+pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, table: &Table) {
+    for decision in member.lock_view().decisions(&table.locks_key()).unwrap_or_default() {
+        if is_primary(member, &decision.anchor) {
+            track(member, (decision.attempt, decision.key), &decision.anchor, false);
+        }
+    }
+}
+
+fn is_primary(member: &Member, anchor: &[u8]) -> bool {
+    matches!(member.executor_of(&[anchor]), Ok(Executor::Here))
+}
+
+/// Sends the records that have been committed.
+pub(in crate::member::forwarding::transactions) fn advance(member: &mut Member, now: Time) {
+    let mut uncommitted = std::mem::take(&mut state(member).decisions.uncommitted);
+    uncommitted.retain(|locks_key, waiting| {
+        while let Some((id, dependency, position)) = waiting.front() {
+            let is_sent = match member.state_of(dependency) {
+                CommitState::Committed if *position <= member.durable() => deliver(member, now, (locks_key, id)),
+                CommitState::Committed | CommitState::Pending => return true,
+                CommitState::Discarded => None,
+            };
+            if is_sent.is_none() {
+                state(member).decisions.open.remove(id);
+            }
+            waiting.pop_front();
+        }
+        false
+    });
+    state(member).decisions.uncommitted = uncommitted;
+}
+
+fn deliver(member: &mut Member, now: Time, (locks_key, id): (&[u8], &Id)) -> Option<()> {
+    let (decision, dot) = member.lock_view().decision(locks_key, id.0, &id.1).ok()??;
+    if !owns(member, &decision.anchor) {
+        // A split has left the record in both halves.
+        state(member).decisions.delivered.push(id.clone());
+        return Some(());
+    }
+    let mut reached = Reached::default();
+    reached.add(member.tables.shard()?.number, member.tables.version, &[(dot.replica, dot.seq)].into_iter().collect());
+    let step = Step::Finish { key: decision.key, attempt: id.0, changes: Some(decision.changes), reached };
+    let ticket = calls::start(member, now, step, Purpose::Deliver(id.0));
+    state(member).decisions.open.insert(id.clone(), (decision.anchor, Some(ticket)));
+    Some(())
+}
+
+pub(super) fn on_answer(member: &mut Member, attempt: AttemptId, answer: Answer) {
+    let (decisions, id) = (&mut state(member).decisions, (attempt, answer.key));
+    if answer.reply == Reply::OK {
+        decisions.reached.add(answer.shard, answer.version, &answer.entries);
+        decisions.delivered.push(id);
+    } else {
+        decisions.open.remove(&id);
+    }
+}
+
+/// Deletes delivered records with one entry, and leaves those of another primary to it.
+pub(in crate::member::forwarding::transactions) fn tick(member: &mut Member, wall_ms: u64) {
+    let mut decisions = std::mem::take(&mut state(member).decisions);
+    decisions.open.retain(|_, (anchor, call)| {
+        call.filter(|_| !is_primary(member, anchor)).map(|ticket| calls::cancel(member, ticket)).is_none()
+    });
+    let batch = decisions.delivered.drain(..decisions.delivered.len().min(FORGOTTEN_PER_ENTRY));
+    let batch = batch.filter_map(|id| Some((member.tables.of_key(&decisions.open.remove(&id)?.0).locks_key(), id)));
+    let batch: Vec<(Vec<u8>, Id)> = batch.collect();
+    let forget = &mut |txn: &mut Txn<'_>| {
+        batch.iter().try_for_each(|(locks_key, (attempt, key))| txn.forget_decision(locks_key, *attempt, key))?;
+        txn.rely_on(&decisions.reached);
+        Ok(Reply::OK)
+    };
+    if !batch.is_empty() {
+        // A record that stays is delivered again.
+        let _ = member.run_write(Write::immediate(wall_ms, 0), forget);
+    }
+    if decisions.delivered.is_empty() {
+        decisions.reached = Reached::default();
+    }
+    state(member).decisions = decisions;
+}
+
+/// An entry can hold this many of the longest keys.
+const FORGOTTEN_PER_ENTRY: usize = 512;

@@ -12,7 +12,17 @@ import pytest
 import redis
 from harness import Node, wait_until
 from harness.pipeline import Pipeline
-from nodes import SMALL, check, configure, fill, restart, status, value, wait_equal
+from nodes import (
+    SMALL,
+    check,
+    configure,
+    fill,
+    restart,
+    run_batch,
+    status,
+    value,
+    wait_equal,
+)
 from seaweedfs import SeaweedFs
 
 BLOCKING = "lightcone_bucket_blocking_fetches_total"
@@ -275,3 +285,11 @@ def test_local_records_move_to_a_bucket_and_a_backup_restores_into_one(
 
 def restore(node: Node, backup: Path) -> None:
     subprocess.run([node.program, "restore", "--config", node.config, "--from", backup], timeout=120, check=True)
+
+
+def test_flushall_of_more_than_the_caches_hold_ends(node: Node, s3: SeaweedFs, prefix: str) -> None:
+    configure(node, bucket=s3.settings(prefix), storage={"cache_bytes": 1 << 20})
+    node.start()
+    fill(node, 12_000, 2000)
+    restart(node)
+    assert run_batch(node, [("FLUSHALL",), ("DBSIZE",)])[1] == 0

@@ -154,8 +154,11 @@ impl Records {
             Op::Put { at, .. } | Op::Add { at, .. } | Op::Remove { at, .. } if at.kind != Kind::Stream => {
                 if at.kind != Kind::String {
                     drop(self.table.get(&element_row(&at.key, at.kind, &at.field)));
+                    lc_db::json::read_ahead(&DryRun::of(self), op);
                 }
             }
+            // Measuring a clear fetches its rows. A dry run could read more than the cache holds, and evict those for ever.
+            Op::Clear { .. } => {}
             _ => drop(apply_op(&mut DryRun::of(self), stamp, op)),
         }
     }

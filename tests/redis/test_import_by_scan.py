@@ -106,6 +106,16 @@ def test_a_restarted_source_is_scanned_again_and_its_lost_keys_stay(target: int,
     assert "--delete-extra" in failures(result)["lost"] and client(target).get("lost") == b"1"
 
 
+def test_a_flush_deletes_no_key_whose_notification_is_waiting(start_redis: Start, target: int, stack: ExitStack):
+    source = start_redis(*HOSTED)
+    client(source).mset({"a": 1, "db1:refused": 1})
+    following = Following(stack, source, target)
+    assert following.wait_ready()["failed"] == 1
+    client(source).pipeline().set("a", 2).flushall().set("b", 1).execute()
+    arrives(target, "b", b"1")
+    assert list(failures(following.cut_over(status=1))) == ["a"] and client(target).get("a") == b"1"
+
+
 def test_every_master_of_a_cluster_is_scanned(start_redis: Start, target: int):
     ports = [start_redis(*HOSTED, "--cluster-enabled", "yes") for _ in range(2)]
     for port, slots in zip(ports, [(0, 8191), (8192, 16383)], strict=True):

@@ -92,6 +92,8 @@ impl Write {
         !(self.stores()
             || self.is_any("sort georadius georadiusbymember eval evalsha restore")
             || self.is_any("expireat hexpireat getex hgetex msetex")
+            // A JSON path with a filter or `..` may select other values here.
+            || self.words[0].starts_with(b"json.") && self.words.iter().any(|it| it.windows(2).any(|it| it[0] == b'?' || it == b".."))
             || self.has_relative_expiry()
             || self.has_option("exat"))
     }

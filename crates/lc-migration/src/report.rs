@@ -60,7 +60,7 @@ pub(super) struct Counts {
     #[serde(skip)]
     pub sources: Vec<SourceState>,
     #[serde(skip)]
-    failed_keys: BTreeMap<Key, String>,
+    pub failed_keys: BTreeMap<Key, String>,
     #[serde(skip)]
     pub problems: Vec<String>,
     #[serde(skip)]

@@ -124,17 +124,17 @@ impl Scanner<'_> {
 
     /// Replaces the subscription before a scan, so that the scan or a notification covers each write.
     async fn subscribe(&mut self) -> io::Result<()> {
-        self.signs = self.read_signs().await?;
+        let signs = self.read_signs().await?;
         let new = Notifications::subscribe(&self.source.connection.server);
         let lack = match new.catch_up().await {
             Err(End::Refused(why)) => Some(format!("it refuses PSUBSCRIBE ({why})")),
-            _ => self.signs.lacks_events().then(|| "its notify-keyspace-events lacks EA".to_owned()),
+            _ => signs.lacks_events().then(|| "its notify-keyspace-events lacks EA".to_owned()),
         };
         if let Some(lack) = lack.filter(|_| self.import.options.follow) {
             self.warn(&format!("only scans will find the changes of the source, because {lack}"));
         }
         self.copy_changed().await?;
-        self.notifications = new;
+        (self.notifications, self.signs) = (new, signs);
         Ok(())
     }
 
@@ -144,6 +144,8 @@ impl Scanner<'_> {
         {
             let mut counts = import.report.counts();
             counts.scans += 1;
+            // The scan finds the failures that remain.
+            counts.failed_keys.retain(|key, _| !self.source.serves(key));
             counts.verified -= self.copiers.iter_mut().map(|it| std::mem::take(&mut it.verified)).sum::<u64>();
             (counts.sources[self.number].phase, counts.sources[self.number].lag_bytes) = (phase, None);
         }
@@ -189,7 +191,13 @@ impl Scanner<'_> {
         gone.iter().try_for_each(|key| import.report.record(key, None))?;
         keys.iter().try_for_each(|key| self.imported.add(key)).map_err(spool::failure)?;
         let shares = keys.chunks(keys.len().div_ceil(CONNECTIONS).max(1));
-        try_join_all(self.copiers.iter_mut().zip(shares).map(|(copier, keys)| copier.run(keys, work))).await.map(drop)
+        let runs = self.copiers.iter_mut().zip(shares).map(|(copier, keys)| copier.run(keys, work));
+        let gone = try_join_all(runs).await?.concat();
+        // After a reset, Lightcone may have the last copy of these keys. The next scan settles them.
+        if !gone.is_empty() && self.read_signs().await?.reset_since(&self.signs).is_none() {
+            self.copiers[0].delete(gone).await?;
+        }
+        Ok(())
     }
 
     async fn copy_libraries(&mut self) -> io::Result<()> {

@@ -32,15 +32,22 @@ impl<'a> Copier<'a> {
         Copier { import, source: source.another(), target: Lightcone::at(&import.target), page_length: 1, verified: 0 }
     }
 
-    pub(super) async fn run(&mut self, mut keys: &[Key], work: Work) -> io::Result<()> {
+    /// Deletes nothing, and returns the keys that the source lacks.
+    pub(super) async fn run(&mut self, mut keys: &[Key], work: Work) -> io::Result<Vec<Key>> {
+        let mut gone = Vec::new();
         while !keys.is_empty() {
             let (page, rest) = keys.split_at(self.page_length.min(keys.len()));
-            let originals = self.read(page, work).await?;
+            let mut originals = self.read(page, work).await?;
+            gone.extend(originals.extract_if(.., |(_, content)| content.is_none()).map(|(key, _)| key));
             self.page_length = self.source.connection.fitting(page.len()).min(self.page_length + page.len());
             self.write(originals, work).await?;
             keys = rest;
         }
-        Ok(())
+        Ok(gone)
+    }
+
+    pub(super) async fn delete(&mut self, keys: Vec<Key>) -> io::Result<()> {
+        self.write(keys.into_iter().map(|key| (key, None)).collect(), Work::Update).await
     }
 
     /// The source's state of the keys that must be written.

@@ -37,7 +37,7 @@ def test_ten_times_the_disk_cache_is_restored_after_a_killed_attempt(
     fill(source, keys, 10_000)
     back_up(source, backup)
     run_batch(source, [("EXPIRE", f"key:{n}", 9999) for n in range(600)])
-    assert json.loads(back_up(source, backup, "--incremental", "--json"))["kind"] == "incremental"
+    assert json.loads(back_up(source, backup, "--incremental", "--json"))["kind"] == "increment"
     digest = status(source)["digest"]
     source.stop()
     node, other = new_node(), new_node()

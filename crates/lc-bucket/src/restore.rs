@@ -43,8 +43,14 @@ impl Restore {
 
 async fn purge(store: Arc<dyn Store>) -> Result<(), lc_store::Error> {
     store.purge()?;
+    let mut outage_s = 0;
     while !store.is_purged()? {
-        tokio::time::sleep(Duration::from_millis(250)).await;
+        outage_s = match store.remote_stats().and_then(|stats| stats.outage) {
+            Some(why) if outage_s >= OUTAGE_S_MAX => return Err(lc_store::Error::Passing { doing: "purge rows", why }),
+            Some(_) => outage_s + 1,
+            None => 0,
+        };
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
     Ok(())
 }
@@ -60,3 +66,5 @@ impl Drop for Restore {
         }
     }
 }
+
+const OUTAGE_S_MAX: u32 = 600;

@@ -14,7 +14,17 @@ import pytest
 import redis
 from harness import wait_until
 from restoring import Node, Nodes, utc
-from test_restore_shards import AP, EU, US, add_spares, archiving, covered, destroy, restore, slots
+from test_restore_shards import (
+    AP,
+    EU,
+    US,
+    add_spares,
+    archiving,
+    covered,
+    destroy,
+    restore,
+    slots,
+)
 
 ACCOUNTS, OPENING = range(12), 1000
 BALANCES = [f"bank:{{{account}}}" for account in ACCOUNTS]

@@ -35,5 +35,6 @@ fn written(frame: Frame) -> Option<Bytes> {
         Frame::Commit(report) => wire::encode_commit(&report),
         Frame::Ranges(message) => wire::encode_ranges(&message),
         Frame::Forwarding(message) => wire::encode_forwarding(&message),
+        Frame::Shard(envelope) => envelope.encode(&lc_policy::Tables::default()).0,
     })
 }

@@ -14,6 +14,9 @@ use crate::json::Assembly;
 use crate::json::names::{self, Link};
 use crate::json::text::Json;
 
+/// A callback for a cell and its name.
+type Visit<'a> = dyn FnMut(&[u8], Cell) -> Result<(), Error> + 'a;
+
 /// The document of one key.
 pub(crate) struct Document<'a> {
     pub view: &'a View<'a>,
@@ -103,11 +106,7 @@ impl<'a> Document<'a> {
         Ok(self.view.element_unchecked(self.key, Kind::Json, name)?.unwrap_or_default())
     }
 
-    pub(crate) fn each_cell(
-        &self,
-        range: &Range<Vec<u8>>,
-        visit: &mut dyn FnMut(&[u8], Cell) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+    pub(crate) fn each_cell(&self, range: &Range<Vec<u8>>, visit: &mut Visit<'_>) -> Result<(), Error> {
         let mut outcome = Ok(());
         self.view.each_cell((self.key, Kind::Json), &range.start[..]..&range.end[..], false, &mut |name, cell| {
             outcome = visit(name, cell);

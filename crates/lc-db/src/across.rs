@@ -27,6 +27,7 @@ pub use wire::Message;
 
 /// The part that a forwarded write has in a transaction across shards.
 #[derive(Clone, PartialEq, Debug)]
+#[allow(clippy::large_enum_variant, reason = "it is boxed wherever it is kept")]
 pub enum Role {
     /// It is the transaction, with these watched keys.
     Transaction(Vec<Watched>),

@@ -11,6 +11,7 @@ use crate::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest,
 
 /// A request for the primary of [`Step::key`].
 #[derive(Clone, PartialEq, Debug)]
+#[allow(clippy::large_enum_variant, reason = "it is boxed wherever it is kept")]
 pub enum Step {
     /// Locks a key. The reply is a [`Grant`], nil if the attempt must end, or a nil array if `watched` has changed.
     Lock {

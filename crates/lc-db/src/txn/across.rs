@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use lc_crdt::{Note, Op, RowError};
+use lc_crdt::{Merge, Note, Op, RowError};
 use lc_policy::record_key;
 
 use super::Txn;
@@ -38,6 +38,10 @@ impl Txn<'_> {
             let mut by_key: BTreeMap<&Bytes, Vec<Op>> = BTreeMap::new();
             for op in std::mem::take(&mut txn.ops) {
                 match op.key().and_then(|key| grants.get_key_value(record_key(key))) {
+                    // The values that stay are named by dots.
+                    Some((key, _)) if matches!(op, Op::PutOver { .. }) && *tables.merge_of(key) == Merge::Siblings => {
+                        return Err(Error::caller(HAS_SIBLINGS));
+                    }
                     Some((key, _)) => by_key.entry(key).or_default().push(op),
                     None => self.ops.push(op),
                 }
@@ -69,3 +73,6 @@ impl Txn<'_> {
         }
     }
 }
+
+const HAS_SIBLINGS: &str = "a key of another shard has concurrent values; the transaction was not executed, replace \
+    them with RESOLVE first";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Level, ReplicaId};
 use lc_db::{Error, ForwardedWrite, Reply};
-use lc_member::{Settled, Ticket};
+use lc_member::{Settled, SliceSettings, Ticket};
 use lc_policy::{DiscardedRange, Homes, KeyClass, Policy, Table, Tables};
 
 use crate::cluster::Cluster;
@@ -466,4 +466,17 @@ fn a_pop_that_a_failover_discards_is_not_counted_as_a_second_one() {
     cluster.pass(2000);
     assert!(cluster.members[0].snapshot().applied.get(ReplicaId(3)) > 0);
     assert!(cluster.members.iter().all(|member| member.popped_twice().is_empty()));
+}
+
+/// On a snapshot it would not see a lock that is granted meanwhile, and would overwrite it.
+#[test]
+fn a_lock_request_beyond_the_write_budget_does_not_run_on_a_snapshot() {
+    let slices = SliceSettings { write_budget: 1, ..SliceSettings::default() };
+    let mut cluster = Cluster::with(3, |settings| settings.slices = Some(slices));
+    cluster.adopt(tables(2, "region-1", Homes::default()));
+    cluster.pass(500);
+    let before = cluster.members[1].last_dot();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    assert!(cluster.members[1].take_long_jobs().is_empty());
+    assert_ne!(cluster.members[1].last_dot(), before);
 }

@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 
 use self::from_archive::Plan;
 use self::latest::Latest;
-use self::report::{notes, report};
+use self::report::{notes, report, warn_of_divided};
 use self::shards::Part;
 pub use self::shards::on_spare;
 use self::timeline_choice::Wanted;
@@ -186,12 +186,7 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
         );
     } else if cut.is_none() && !wanted.shard.slots.is_all() {
         let end = (&restored.vector, complete_ms.unwrap_or(0));
-        match shards::divided_transactions(&store, &timelines, &plan.timeline, end).await {
-            Ok(divided) => {
-                divided.iter().for_each(|it| eprintln!("warning: this archive lacks part of the transaction in {it}"))
-            }
-            Err(error) => eprintln!("warning: cannot check the transactions across shards: {error}"),
-        }
+        warn_of_divided(shards::divided_transactions(&store, &timelines, &plan.timeline, end).await);
     }
     Ok(report(&node, &outcome, options, details, &notes))
 }

@@ -136,7 +136,7 @@ pub(super) async fn restore(run: &Run<'_>, plan: &RestorePlan) -> Result<Progres
                 seated.iter().find(|it| is_due && plan.spare(index * plan.regions.len() + at) == Some(&it.address));
             running.push(false);
             let Some(spare) = spare else { continue };
-            match start(node, plan, shard, at, spare).await.unwrap_or_else(|refusal| Some(refusal.text)) {
+            match start(run, plan, shard, at, spare).await.unwrap_or_else(|refusal| Some(refusal.text)) {
                 Some(why) => waits.push(format!("shard {} on {}: {why}", shard.number, spare.address)),
                 None => running[at] = true,
             }
@@ -150,16 +150,17 @@ pub(super) async fn restore(run: &Run<'_>, plan: &RestorePlan) -> Result<Progres
 
 /// Gives a spare the role of a shard's node number `at`. Returns what it is doing, until it runs as that node.
 async fn start(
-    node: &Arc<Node>,
+    run: &Run<'_>,
     plan: &RestorePlan,
     shard: &Shard,
     at: usize,
     spare: &Spare,
 ) -> Result<Option<String>, Refusal> {
-    let probe = probes::probe(node, &spare.address).await?;
+    let (node, probe) = (run.node, probes::probe(run.node, &spare.address).await?);
     if probe.is_idle() {
         let seat = if at == 0 { Seat::Found(shard.clone()) } else { Seat::Join(shard.number) };
         let order = (!plan.regions[..at].contains(&spare.region)).then(|| serde_json::json!(plan));
+        run.announce(format!("assigning {}", spare.address)).await?;
         assign(node, spare, seat, order).await?;
     }
     let is_listed = probes::nodes_of(node, shard.number).iter().any(|it| it.address == spare.address);

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::from_archive::Plan;
 use super::{Outcome, has_founder_in, is_first_node};
+use crate::Error;
 use crate::cli::RestoreOptions;
 use crate::output::utc::utc;
 
@@ -26,6 +27,14 @@ pub(super) fn notes(plan: &Plan, &Outcome { ref restored, complete_ms, .. }: &Ou
         let _ = writeln!(notes, "left out {} writes that a failover discarded", restored.discarded);
     }
     notes
+}
+
+/// Names the other shards' entries that rely on lost ones. The restore has succeeded in any case.
+pub(super) fn warn_of_divided(entries: Result<Vec<String>, Error>) {
+    match entries {
+        Ok(all) => all.iter().for_each(|it| eprintln!("warning: this archive lacks part of the transaction in {it}")),
+        Err(error) => eprintln!("warning: cannot check the transactions across shards: {error}"),
+    }
 }
 
 /// Says what the node will wait for before it accepts all writes. A script that uses `--json` shows this too.

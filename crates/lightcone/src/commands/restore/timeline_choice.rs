@@ -185,8 +185,9 @@ mod tests {
     use super::{Candidate, Slots, Wanted, best};
     use crate::archive::listing::{Restorable, Segment, Snapshot, Timeline};
 
-    const ALL: Wanted<'static> =
-        Wanted { cluster: None, region: "oslo", timeline: None, shard: Shard::whole(), before_ms: None };
+    fn whole() -> Wanted<'static> {
+        Wanted { cluster: None, region: "oslo", timeline: None, shard: Shard::whole(), before_ms: None }
+    }
 
     fn found(cluster: &str, node: u16, from_ms: u64, until_ms: u64) -> Candidate {
         let (cluster, region) = (cluster.to_owned(), "oslo".to_owned());
@@ -205,7 +206,7 @@ mod tests {
     }
 
     fn at(all: &[Candidate], before_ms: Option<u64>) -> Result<(u16, u64), String> {
-        chosen(all, &Wanted { before_ms, ..ALL })
+        chosen(all, &Wanted { before_ms, ..whole() })
     }
 
     fn halves() -> [Shard; 2] {
@@ -232,13 +233,13 @@ mod tests {
     #[test]
     fn a_node_gets_a_timeline_with_its_own_slots_or_none() {
         let half = |node: u16, shard| Candidate { slots: Slots::Recorded(shard), ..found("a.1", node, 30, 90) };
-        let all = [found("a.1", 1, 10, 20), half(1, halves()[0]), half(2, halves()[1])];
-        assert_eq!(halves().map(|shard| chosen(&all, &Wanted { shard, ..ALL })), [Ok((1, 30)), Ok((2, 30))]);
+        let all = [found("a.1", 1, 10, 20), half(1, halves()[0].clone()), half(2, halves()[1].clone())];
+        assert_eq!(halves().map(|shard| chosen(&all, &Wanted { shard, ..whole() })), [Ok((1, 30)), Ok((2, 30))]);
         assert_eq!(at(&all, Some(15)), Ok((1, 10)));
         for time in [Some(50), None] {
             assert!(at(&all, time).is_err_and(|why| why.contains(r#"number = 1, slots = "8192-16383""#)));
         }
-        let too_early = Wanted { shard: halves()[0], before_ms: Some(15), ..ALL };
+        let too_early = Wanted { shard: halves()[0].clone(), before_ms: Some(15), ..whole() };
         assert!(chosen(&all, &too_early).is_err_and(|why| why.contains("all slots")));
     }
 
@@ -246,7 +247,7 @@ mod tests {
     fn the_operator_must_name_a_half_that_its_keys_do_not_identify() {
         let slots = Slots::Sampled { is_split: true, sample: [].into() };
         let all = [1, 2].map(|node| Candidate { slots: slots.clone(), ..found("a.1", node, 30, 90) });
-        let wanted = Wanted { shard: halves()[0], ..ALL };
+        let wanted = Wanted { shard: halves()[0].clone(), ..whole() };
         assert!(chosen(&all, &wanted).is_err_and(|why| why.contains("pass --source-timeline")));
         assert_eq!(chosen(&all, &Wanted { timeline: Some("oslo.1"), ..wanted }), Ok((1, 30)));
     }

@@ -144,7 +144,7 @@ mod tests {
         let shards = [shard(0, "0-8191"), shard(1, "8192-16383"), Shard::whole(), shard(0, "0-4095")];
         let fits = |is_split, sample: Vec<u16>| {
             let slots = Slots::Sampled { is_split, sample: sample.into_iter().collect() };
-            shards.map(|shard| slots.fit(shard))
+            shards.each_ref().map(|shard| slots.fit(shard))
         };
         assert_eq!(fits(false, (0..8192).step_by(100).collect()), [Fit::Yes, Fit::No, Fit::No, Fit::No]);
         assert_eq!(fits(false, vec![7, 5000]), [Fit::Maybe, Fit::No, Fit::Maybe, Fit::No]);

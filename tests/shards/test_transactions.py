@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import count
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -188,6 +189,70 @@ def test_many_keys_and_large_values(cluster: Sharded) -> None:
     _, b, c = keys(cluster, "big")
     assert client.set(b, "x" * 7_000_000) and client.rename(b, c)
     assert (client.strlen(b), client.strlen(c), client.delete(c)) == (0, 7_000_000, 1)
+
+
+@pytest.mark.long
+def test_json_documents_take_part(cluster: Sharded) -> None:
+    send, (a, b, c) = connect(cluster), keys(cluster, "json")
+    assert multi(send, f"JSON.SET {b} $ [1,[2]]", f"JSON.SET {c} $ [5,6]") == ["OK", "OK"]
+    changes = (f"JSON.NUMINCRBY {b} $[0] 4", f"JSON.ARRAPPEND {b} $[1] 3", f"JSON.DEL {c} $[0]")
+    assert multi(send, *changes) == ["[5]", [2], 1]
+    assert send("RENAME", c, a) == "OK"
+    assert [connect(cluster, AWAY)("JSON.GET", key) for key in (a, b, c)] == ["[6]", "[5,[2,3]]", None]
+
+
+@contextmanager
+def increments(cluster: Sharded, counters: list[str]) -> Iterator[None]:
+    """A client of each shard increments all counters in one transaction, again and again, whatever the reply."""
+    stop, script = threading.Event(), "for _, key in ipairs(KEYS) do redis.call('incr', key) end"
+
+    def run(node: str) -> None:
+        client = cluster.redis(node)
+        while not stop.wait(0.002):
+            with suppress(redis.ResponseError):
+                client.eval(script, len(counters), *counters)
+
+    with ThreadPoolExecutor(3) as pool:
+        clients = [pool.submit(run, f"us-east/s{shard}") for shard in range(3)]
+        try:
+            wait_until(lambda: int(cluster.redis(HERE).get(counters[0]) or 0) >= 10, "transactions commit")
+            yield
+        finally:
+            stop.set()
+    for client in clients:
+        client.result()
+    wait_until(lambda: not any(cluster.metric("lightcone_locked_keys", it) for it in cluster.nodes), "no lock stays")
+
+
+@pytest.mark.long
+def test_a_key_is_erased_during_transactions(cluster: Sharded) -> None:
+    client, (a, b, c) = cluster.redis(HERE), keys(cluster, "erased")
+    client.set(b, 10**12)
+    with increments(cluster, [a, b, c]):
+        assert cluster.json("erase", b, "--now")["state"] == "purged"
+    first, erased, last = (int(it or 0) for it in client.mget(a, b, c))
+    assert erased < first == last
+
+
+@pytest.mark.long
+def test_a_table_loses_its_home_during_transactions(cluster: Sharded) -> None:
+    cluster.create_table("former", "--home", "us-east", "--ack", "majority", "--failover", "auto")
+    counters = keys(cluster, "n", "former")
+    with increments(cluster, counters):
+        cluster.cli("table", "alter", "former", "--writers", "any", "--failover", "manual")
+    wait_until(lambda: len(set(cluster.redis(HERE).mget(counters))) == 1, "every transaction is whole")
+
+
+@pytest.mark.long
+def test_every_transfer_counts_once_while_keys_change_their_table(tmp_path: Path) -> None:
+    dials = ("--home", "us-east", "--ack", "majority", "--failover", "auto", "--read", "strong")
+    with sharded(tmp_path, REGIONS, 2) as cluster:
+        cluster.cli("table", "alter", "default", *dials)
+        accounts = [cluster.key(shard, prefix) for shard in (0, 1) for prefix in ("inner:", "outer:")]
+        with bank(cluster, accounts, [HERE, "us-east/s1", AWAY]) as progress:
+            for change in [("create", "inner", *dials), ("drop", "inner")] * 3:
+                cluster.cli("table", *change)
+                progress()
 
 
 @pytest.mark.long

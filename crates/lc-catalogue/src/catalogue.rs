@@ -295,6 +295,7 @@ impl Catalogue {
             // Nodes that know of a failover discard writes that other nodes still have, so their records are not comparable.
             .placed_since(placed.unwrap_or(0).max(self.primaries.taken_at))
             .while_preparing(preparing)
+            .while_draining(self.preparation.as_ref().and_then(|preparation| preparation.drains.clone()))
             .at_level(self.level())
             .with_homes(homes)
             .with_remotes(self.remotes())

@@ -101,6 +101,7 @@ pub struct Tables {
     /// The catalogue's version at which any placement changed last.
     placed: u64,
     preparing: Option<Preparing>,
+    draining: Option<String>,
     level: Level,
     homes: Homes,
     shard: Option<Shard>,
@@ -196,6 +197,7 @@ impl Tables {
             has_caches,
             placed,
             preparing,
+            draining: None,
             level,
             homes,
             shard: None,
@@ -209,6 +211,16 @@ impl Tables {
     pub fn while_preparing(self, preparing: Option<Preparing>) -> Tables {
         let plain = self.plain && !preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
         Tables { preparing, plain, ..self }
+    }
+
+    /// The same tables, while a prepared change waits for this table's transactions across shards.
+    pub fn while_draining(self, draining: Option<String>) -> Tables {
+        Tables { draining, ..self }
+    }
+
+    /// The table that gets no new lock and no decision record, because the change being prepared would lose them.
+    pub fn draining(&self) -> Option<&Arc<Table>> {
+        self.draining.as_deref().map(|name| self.named_or_enclosing(name))
     }
 
     /// The same tables, in a cluster with these remote regions.

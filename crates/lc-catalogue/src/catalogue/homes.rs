@@ -153,14 +153,15 @@ impl Catalogue {
         policy
     }
 
-    /// The table's next `writers` dial, if the change gives it other primaries.
+    /// The table's next `writers` dial, if the change gives it other primaries, or must be prepared as if it did.
     pub(super) fn new_writers(&self, change: &Change) -> Option<Writers> {
         let (name, placed) = self.placed_by(change)?;
         let before = self.history(&name).and_then(|table| table.policy());
         let before = before.map_or_else(|| self.enclosing(&name).1.policy.writers, |policy| policy.writers.clone());
         let moves_tagged_keys = self.tagged_by(change).is_some() && self.default_placed().policy.writers != before;
         let gains_consensus = placed.policy.consensus && !self.is_consensus(&name);
-        (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys || gains_consensus)
+        let drains = self.drained_by(change).is_some();
+        (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys || gains_consensus || drains)
             .then_some(placed.policy.writers)
     }
 

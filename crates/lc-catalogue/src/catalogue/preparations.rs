@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{Dot, NodeId, ReplicaId};
-use lc_policy::{Placement, Policy, Preparing, Table, Writers};
+use lc_core::{Dot, Level, NodeId, ReplicaId};
+use lc_policy::{DEFAULT_TABLE, Home, Placement, Policy, Preparing, Table, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::{Catalogue, Done};
@@ -34,6 +34,12 @@ pub(super) struct Preparation {
     /// Whether the table has hash tags after the change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     hash_tags: bool,
+    /// The table whose transactions across shards must end before the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) drains: Option<String>,
+    /// True until every node has reported that they have ended. They need the primaries, so writes stop only then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_draining: bool,
     /// Nodes that are ready.
     ready: BTreeSet<u16>,
     /// If the primaries change, the last entry of each ready node by its replica, and the last entry of each remote
@@ -62,7 +68,7 @@ impl Preparation {
         Preparing {
             version: self.version,
             placement_changes: (&now.policy.placement, &now.target) != (&self.placement, &self.target),
-            primary_changes: self.writers.is_some(),
+            primary_changes: self.writers.is_some() && !self.is_draining,
             table: Table { name, version: 0, policy, placement_version: 0, target },
         }
     }
@@ -95,7 +101,43 @@ impl Catalogue {
                 let (_, old) = self.declared_table(name).ok()?;
                 Some((name.clone(), self.altered(&old, alteration)))
             }
+            Change::DropTable { name, .. } if self.allows_locks_across() => {
+                Some((name.clone(), self.declared_table(name).ok()?.1))
+            }
             _ => None,
+        }
+    }
+
+    fn allows_locks_across(&self) -> bool {
+        self.sharding().is_some() && self.level() >= Level::LIFECYCLE
+    }
+
+    /// The table whose locks and decision records this change would lose, because keys leave it or lose their home.
+    pub(super) fn drained_by(&self, change: &Change) -> Option<String> {
+        let (name, next) = self.placed_by(change).filter(|_| self.allows_locks_across())?;
+        let keeps_homes = |now: &Placed| match &next.policy.writers {
+            Writers::Any => false,
+            Writers::Home(Home::Segment(_)) => next.policy.writers == now.policy.writers,
+            Writers::Home(_) => true,
+        };
+        let (table, now) = match self.history(&name).and_then(crate::TableHistory::placed) {
+            None => {
+                let (enclosing, now) = self.enclosing(&name);
+                (enclosing.to_owned(), now)
+            }
+            Some(_) if self.tagged_by(change).is_some() => (DEFAULT_TABLE.to_owned(), self.default_placed()),
+            Some(now) if matches!(change, Change::DropTable { .. }) || !keeps_homes(&now) => (name, now),
+            Some(_) => return None,
+        };
+        (now.policy.writers != Writers::Any).then_some(table)
+    }
+
+    /// Refuses changes that never need a preparation.
+    fn check_moves(&self, change: &Change) -> Result<(), Refused> {
+        match change {
+            Change::CreateTable { .. } | Change::AlterTable { .. } => Ok(()),
+            Change::DropTable { .. } if self.allows_locks_across() => Ok(()),
+            _ => Err(Refused::Malformed { why: "a preparation for a change that moves no table".to_owned() }),
         }
     }
 
@@ -104,7 +146,7 @@ impl Catalogue {
     pub fn is_to_prepare(&self, command: &Command) -> bool {
         let mut after = self.clone();
         let regions: Vec<&str> = self.regions.keys().map(String::as_str).collect();
-        let moves = check_moves(&command.change).is_ok() && after.carry_out(command).is_ok();
+        let moves = self.check_moves(&command.change).is_ok() && after.carry_out(command).is_ok();
         moves
             && (self.new_writers(&command.change).is_some()
                 || self.restricts_tagged_keys(&command.change)
@@ -113,13 +155,12 @@ impl Catalogue {
 
     /// Whether this change gives a table another primary, and so must be prepared.
     pub(super) fn changes_primary(&self, change: &Change) -> bool {
-        let declares = matches!(change, Change::CreateTable { .. } | Change::AlterTable { .. });
-        declares && self.cluster.is_some() && self.new_writers(change).is_some()
+        self.cluster.is_some() && self.new_writers(change).is_some()
     }
 
     /// Begins a preparation. Only one can run at a time, until it is carried out, called off or abandoned.
     pub(super) fn prepare(&mut self, command: &Command, change: &Change) -> Result<Done, Refused> {
-        check_moves(change)?;
+        self.check_moves(change)?;
         let (table, placed) = self.placed_by(change).unwrap_or_else(|| (String::new(), self.default_placed()));
         let writers = self.new_writers(change);
         if let Some(other) = &self.preparation {
@@ -138,8 +179,20 @@ impl Catalogue {
         let version = self.version + 1;
         let (placement, target, hash_tags) = (placed.policy.placement, placed.target, placed.policy.hash_tags);
         let (ready, decided, at_ms) = (BTreeSet::new(), BTreeMap::new(), command.at_ms);
-        self.preparation =
-            Some(Preparation { version, table, placement, target, writers, hash_tags, ready, decided, at_ms });
+        let drains = self.drained_by(change);
+        self.preparation = Some(Preparation {
+            version,
+            table,
+            placement,
+            target,
+            writers,
+            hash_tags,
+            is_draining: drains.is_some(),
+            drains,
+            ready,
+            decided,
+            at_ms,
+        });
         Ok(Done::changed(Outcome::Prepared { version }))
     }
 
@@ -149,8 +202,17 @@ impl Catalogue {
         let is_active = self.node(node).is_some_and(crate::Node::is_active);
         let is_remote = |replica| self.node(ReplicaId(replica).node()).is_some_and(|origin| origin.remote.is_some());
         let of_remote = decided.filter(|(replica, _)| is_remote(*replica));
+        let is_last = self.awaited(version).is_some_and(|awaited| awaited == [node]);
         let preparation = self.preparation.as_mut().filter(|preparation| is_active && preparation.version == version);
         let news = preparation.is_some_and(|preparation| {
+            if preparation.is_draining {
+                let is_new = preparation.ready.insert(node.0);
+                if is_last {
+                    preparation.is_draining = false;
+                    preparation.ready.clear();
+                }
+                return is_new;
+            }
             if let Some((replica, seq)) = of_remote {
                 let is_later = seq > preparation.decided.get(&replica).copied().unwrap_or(0);
                 preparation.decided.extend(is_later.then_some((replica, seq)));
@@ -176,7 +238,7 @@ impl Catalogue {
         version: u64,
         change: &Change,
     ) -> Result<Done, Refused> {
-        check_moves(change)?;
+        self.check_moves(change)?;
         let command = Command { change: change.clone(), ..command.clone() };
         let mut after = self.clone();
         let done = after.carry_out(&command)?;
@@ -192,7 +254,8 @@ impl Catalogue {
         let (table, placed) = self.placed_by(change).unwrap_or_else(|| (String::new(), self.default_placed()));
         let writers = self.new_writers(change);
         let same = |preparation: &Preparation| {
-            preparation.table == table && preparation.writers == writers && preparation.is_for(&placed)
+            let is_drained = !preparation.is_draining && preparation.drains == self.drained_by(change);
+            is_drained && preparation.table == table && preparation.writers == writers && preparation.is_for(&placed)
         };
         let ready = self.awaited(version).is_some_and(|awaited| awaited.is_empty());
         if !ready || !self.preparation.as_ref().is_some_and(same) {
@@ -242,21 +305,15 @@ impl Preparation {
 /// The refusal of a change that gives a table another primary without a preparation.
 pub(super) fn not_prepared_for(change: &Change) -> Refused {
     match change {
-        Change::CreateTable { name, .. } | Change::AlterTable { name, .. } => not_prepared(name),
+        Change::CreateTable { name, .. } | Change::AlterTable { name, .. } | Change::DropTable { name, .. } => {
+            not_prepared(name)
+        }
         _ => not_prepared(""),
     }
 }
 
 fn not_prepared(table: &str) -> Refused {
     Refused::NotPrepared { table: names::shown(table) }
-}
-
-/// Refuses changes that cannot move a table: only declaring or altering one can.
-fn check_moves(change: &Change) -> Result<(), Refused> {
-    match change {
-        Change::CreateTable { .. } | Change::AlterTable { .. } => Ok(()),
-        _ => Err(Refused::Malformed { why: "a preparation for a change that moves no table".to_owned() }),
-    }
 }
 
 /// A requester waits for some seconds, and its process may end meanwhile.

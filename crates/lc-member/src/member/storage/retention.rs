@@ -239,7 +239,7 @@ impl Member {
     /// The version of the placement change that is being prepared, once this region is ready for it: the region lacks no entry that any journal has dropped,
     /// and from now on every journal keeps the entries that the region may lack under the old or the new placement.
     pub fn is_ready_for(&self) -> Option<u64> {
-        let preparing = self.tables.preparing()?;
+        let preparing = self.tables.preparing().filter(|_| crate::member::forwarding::allows_table_change(self))?;
         let version = preparing.version;
         if !preparing.placement_changes {
             return Some(version);

@@ -22,7 +22,7 @@ pub(in crate::member::forwarding) mod serving;
 use bytes::Bytes;
 use lc_db::across::stand_in;
 use lc_db::{ForwardedWrite, reply_key};
-use lc_policy::{Home, Primary, Table, Writers, slot_of};
+use lc_policy::{Primary, Table, Writers, slot_of};
 
 use crate::member::Member;
 use calls::Calls;
@@ -49,9 +49,18 @@ pub(in crate::member::forwarding) fn owns(member: &Member, key: &[u8]) -> bool {
     member.tables.shard().is_none_or(|shard| shard.owns(key))
 }
 
-/// Whether a key's slot is about to move, so that it gets no new lock and no decision record.
+/// Whether a key's slot is about to move or its table to change, so that it gets no new lock and no decision record.
 pub(super) fn is_draining(member: &Member, key: &[u8]) -> bool {
     member.tables.slot_moves().draining().is_some_and(|slots| slot_of(key).is_some_and(|slot| slots.contains(slot)))
+        || is_table_draining(member, key)
+}
+
+fn is_table_draining(member: &Member, key: &[u8]) -> bool {
+    member.tables.draining().is_some_and(|table| table.name == member.tables.of_key(key).name)
+}
+
+fn has_home(member: &Member, key: &[u8]) -> bool {
+    member.tables.primary(key).map_or_else(|why| why.awaited.is_some(), |it| it != Primary::Anybody)
 }
 
 /// Whether this node's rows have no lock and no decision record in the slots of these keys.
@@ -61,16 +70,7 @@ pub(crate) fn is_drained(member: &Member, is_moving: &dyn Fn(&[u8]) -> bool) -> 
 
 /// False if the table that is being changed would lose track of a transaction across shards.
 pub(crate) fn allows_table_change(member: &Member) -> bool {
-    let Some(next) = member.tables.preparing().map(|preparing| &preparing.table) else { return true };
-    let table = member.tables.named_or_enclosing(&next.name);
-    let keeps_homes = match &next.policy.writers {
-        Writers::Any => false,
-        Writers::Home(Home::Segment(_)) => next.policy.writers == table.policy.writers,
-        Writers::Home(_) => true,
-    };
-    keeps_homes && table.name == next.name
-        || member.tables.shard().is_none()
-        || has_none(member, table, |_, is_across| is_across)
+    member.tables.draining().is_none_or(|table| has_none(member, table, |_, is_across| is_across))
 }
 
 /// Whether no locked key and no anchor of a decision record matches. The flag is true if another shard is involved.

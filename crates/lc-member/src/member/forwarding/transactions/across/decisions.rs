@@ -11,7 +11,7 @@ use lc_policy::Table;
 use lc_repl::Time;
 
 use super::calls::{self, Answer, Purpose};
-use super::{owns, state};
+use super::{has_home, is_table_draining, owns, state};
 use crate::member::commit::dependency_on_locks;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::member::{Member, Ticket};
@@ -98,8 +98,11 @@ fn deliver(member: &mut Member, now: Time, (locks_key, id): (&[u8], &Id)) -> Opt
 }
 
 pub(super) fn on_answer(member: &mut Member, attempt: AttemptId, answer: Answer) {
+    // The key has lost its home after an earlier delivery, and this shard's catalogue confirms that change.
+    let is_needless = answer.reply == Reply::flag(false)
+        && (is_table_draining(member, &answer.key) || !has_home(member, &answer.key));
     let (decisions, id) = (&mut state(member).decisions, (attempt, answer.key));
-    if answer.reply == Reply::OK {
+    if answer.reply == Reply::OK || is_needless {
         decisions.reached.add(answer.shard, answer.version, &answer.entries);
         decisions.delivered.push(id);
     } else {

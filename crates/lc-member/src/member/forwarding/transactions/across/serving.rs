@@ -4,12 +4,12 @@ use bytes::Bytes;
 use lc_core::VersionVector;
 use lc_db::across::{Facts, Reached, Step};
 use lc_db::{AttemptId, Error, Reply};
-use lc_policy::Primary;
+use lc_policy::{Primary, Shard};
 use lc_repl::Time;
 
 use super::attempt::{follow_clock, release};
 use super::calls::Answer;
-use super::owns;
+use super::{has_home, owns};
 use crate::member::Member;
 
 /// Fails unless the step may be executed now.
@@ -59,13 +59,21 @@ pub(in crate::member::forwarding) fn last_entries(member: &Member, step: &Step) 
     entries
 }
 
-/// Whether a step is a query about an anchor that has lost its home. That change has waited for all decision records.
+/// Whether a step is a query or a delivery for a key that has lost its home. That change has waited for all locks and
+/// decision records.
 pub(super) fn is_about_former_table(member: &Member, step: &Step) -> bool {
-    let has_home =
-        member.tables.primary(step.key()).map_or_else(|why| why.awaited.is_some(), |it| it != Primary::Anybody);
-    matches!(step, Step::Query { holder, .. } if holder.version < member.tables.version)
-        && owns(member, step.key())
-        && !has_home
+    let is_current = match step {
+        Step::Query { holder, .. } => {
+            // The serial names the coordinator's shard. Another owner of the anchor has got it since the attempt began,
+            // and counts its own versions.
+            let shard = holder.arrival.serial % u64::from(Shard::COUNT_MAX);
+            member.tables.shard().is_some_and(|own| u64::from(own.number) != shard)
+                || holder.version < member.tables.version
+        }
+        Step::Finish { changes, .. } => changes.is_some() && member.readable().is_ok(),
+        Step::Lock { .. } | Step::Await(_) => false,
+    };
+    is_current && owns(member, step.key()) && !has_home(member, step.key())
 }
 
 /// Takes the answer to a query.

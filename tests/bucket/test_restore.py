@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from harness import Node, wait_until
 from nodes import check, configure, fill, refusal, region_key, run_batch, status, traces
 from seaweedfs import SeaweedFs
@@ -98,3 +99,41 @@ def test_a_failed_restore_deletes_its_records(new_node: Callable[..., Node], s3:
     configure(node, bucket=s3.settings("another"))
     subprocess.run([node.program, "bucket", "delete", f"s3://records/{prefix}", "--config", node.config, "--yes"], timeout=120, check=True)
     assert s3.objects(prefix) == set()
+
+
+@pytest.mark.long
+def test_a_second_restore_is_refused(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
+    source, node, other, backup = new_node(), new_node(), new_node(), tmp_path / "backup"
+    source.start()
+    fill(source, 10)
+    back_up(source, backup)
+    # A pipe holds the first restore until the test writes to it.
+    [file] = backup.rglob("*.lcb")
+    content = file.read_bytes()
+    file.unlink()
+    os.mkfifo(file)
+    for it in (node, other):
+        configure(it, bucket=s3.settings(prefix))
+    with restore(node, backup) as first:
+        try:
+            wait_until(lambda: s3.objects(f"{prefix}/manifest"), "the restore has opened the prefix")
+            for it in (node, other):
+                command = [it.program, "restore", "--config", it.config, "--from", backup]
+                assert b"another restore" in subprocess.run(command, capture_output=True, timeout=120, check=False).stderr
+            assert first.poll() is None
+            file.write_bytes(content)
+            assert first.wait(120) == 0
+        finally:
+            first.kill()
+
+
+@pytest.mark.long
+def test_a_forbidden_table_is_never_uploaded(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
+    source, node, backup = new_node(), new_node(), tmp_path / "backup"
+    source.start()
+    assert source.run("table", "create", "patients", "--placement", "us-east").returncode == 0
+    run_batch(source, [("SET", "patients:ann", "Dublin")])
+    wait_until(lambda: source.run("backup", "--region", "us-east", "--to", str(backup)).returncode == 0, "a backup")
+    configure(node, bucket=s3.settings(prefix))
+    assert restore(node, backup, "--in-place-of", "eu-west", "--may-leave-out", "patients").wait(120) == 0
+    assert s3.objects(prefix) == set() and traces(node, s3, prefix, "Dublin") == []

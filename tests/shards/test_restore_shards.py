@@ -265,3 +265,37 @@ def test_no_transfer_is_divided(bank: tuple[Path, int, int], nodes: Nodes, tmp_p
     assert -paid == received >= 20
     transfer(first)
     assert first.redis.get(ACCOUNTS[1]) == str(received + 1)
+
+
+@pytest.mark.long
+def test_a_one_time_backup_divides_no_transfer(nodes: Nodes, tmp_path: Path) -> None:
+    [first, *_], _ = two_shards(nodes, tmp_path / "archive", EU, AP)
+    first.cli("table", "create", "bank", "--writers", f"consensus({US})")
+    writer, layout = Writer(lambda _: transfer(first), pause_s=0), slots(first)
+    wait_for_progress([writer], 20)
+    command = ("backup", "--region", US, "--to", tmp_path / "backup", "--json", "--at", first.url)
+    taken = json.loads(wait_until(lambda: lightcone(*command).stdout, "the backup is taken"))["shards"]
+    writer.stop()
+    assert taken[0]["run"] == taken[1]["run"]
+    destroy(nodes)
+    lower = nodes.init(US).as_shard(0, layout[0])
+    upper = nodes.init(US, "--shard-of", str(lower.directory)).as_shard(1, layout[1], lower)
+    for number, node in enumerate((lower, upper)):
+        node.restore("--from", tmp_path / "backup" / f"shard-{number}", "--wait-for", "none")
+        node.start()
+    for node in (lower, upper):
+        for region in (EU, AP):
+            nodes.join(node, region).start()
+    paid, received = map(int, wait_until(lambda: lower.redis.mget(ACCOUNTS), "the locks are released"))
+    assert -paid == received >= 20
+
+
+@pytest.mark.long
+def test_a_missing_archive_uses_no_spare(nodes: Nodes, tmp_path: Path) -> None:
+    [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
+    lost.stop(is_crash=True)
+    for folder in archive.glob("*/shard-1.*"):
+        shutil.rmtree(folder)
+    add_spares(nodes, first, archive, US)
+    assert "finds no archive" in lightcone("shard", "restore", 1, "--nodes-are-gone", "--at", first.url).stderr
+    assert [spare["state"] for spare in first.get("/v1/shards/growth")["spares"]] == ["idle"]

@@ -5,7 +5,7 @@ use object_store::ObjectStoreExt;
 
 use crate::encryption::{KEYS, load_keys};
 use crate::ownership::{OWNER_OBJECT, read_owner};
-use crate::{Bucket, Error, Identity, engine, probe};
+use crate::{Bucket, Error, Identity, engine, lease, probe};
 
 /// A prefix that contains one node's records and nothing else.
 #[derive(Debug)]
@@ -59,16 +59,20 @@ impl Deletion {
         probe::check(self.bucket.client.as_ref(), &self.bucket.prefix).await?;
         let Some(marker) = self.marker else { return engine::delete_prefix(self.bucket).await };
         delete_all_but(&self.bucket, marker).await?;
+        match self.bucket.client.delete(&lease::path(&self.bucket)).await {
+            Err(object_store::Error::NotFound { .. }) => {}
+            deleted => deleted?,
+        }
         Ok(self.bucket.client.delete(&self.bucket.prefix.clone().join(marker)).await?)
     }
 }
 
-/// Deletes the node's objects, except the one with the name `kept`.
+/// Deletes the node's objects, except a restore's lease and the one with the name `kept`.
 pub(crate) async fn delete_all_but(bucket: &Bucket, kept: &str) -> Result<(), Error> {
     for object in bucket.client.list(Some(&bucket.prefix)).try_collect::<Vec<_>>().await? {
         let name = object.location.prefix_match(&bucket.prefix).and_then(|mut parts| parts.next());
         let is_own = name.is_some_and(|name| name.as_ref() != kept && OWN_NAMES.contains(&name.as_ref()));
-        if is_own || probe::is_leftover(&object.location) {
+        if is_own || probe::is_leftover(&object.location) && object.location != lease::path(bucket) {
             bucket.client.delete(&object.location).await?;
         }
     }

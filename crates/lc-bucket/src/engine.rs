@@ -12,7 +12,7 @@ mod snapshot;
 
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -39,6 +39,8 @@ struct Engine {
     /// A commit that has timed out. SlateDB keeps trying to upload it.
     unfinished: Mutex<Option<Upload>>,
     commit_timeout: Duration,
+    /// Set for a restore, whose reads do not wait for ever: whether one has timed out.
+    has_given_up: Option<Arc<AtomicBool>>,
     outage: Outage,
     purger: Arc<Purger>,
     /// The request of the last [`Store::purge`].
@@ -67,6 +69,7 @@ pub(crate) fn open(
         db: purger.db.clone(),
         unfinished: Mutex::default(),
         commit_timeout: if options.is_restore { RESTORE_TIMEOUT } else { COMMIT_TIMEOUT },
+        has_given_up: options.is_restore.then(|| Arc::new(AtomicBool::new(false))),
         outage: Outage::watch(bucket.clone(), &background.handle),
         background,
         purger,
@@ -200,7 +203,13 @@ impl RemoteBackend for Engine {
 
     fn start(&self, mut load: Load) {
         let (db, reader) = (self.db.clone(), self.purger.reader());
+        let has_given_up = self.has_given_up.clone();
         self.background.handle.spawn(async move {
+            if let Some(has_given_up) = has_given_up {
+                let outcome = fill_in_time(&db, &mut load, &has_given_up).await;
+                drop(reader);
+                return load.finish(outcome);
+            }
             let outcome = fill(&db, &mut load).await;
             drop(reader);
             if let Err(error) = &outcome {
@@ -222,6 +231,18 @@ fn from_memory<T>(
     // Without `unconstrained`, the read would yield whenever the calling task has used up its time slice.
     let outcome = block_cache::without_loading(|| tokio::task::coop::unconstrained(read).now_or_never());
     outcome.map(|outcome| outcome.map_err(failed("read a row")))
+}
+
+/// Never returns [`Error::Unreachable`], after which the reader would fetch again.
+async fn fill_in_time(db: &Db, load: &mut Load, has_given_up: &AtomicBool) -> Result<(), Error> {
+    let doing = "read rows";
+    if !has_given_up.load(Ordering::SeqCst)
+        && let Ok(outcome) = tokio::time::timeout(RESTORE_TIMEOUT, fill(db, load)).await
+    {
+        return outcome.map_err(|error| Error::Engine { doing, why: error.to_string() });
+    }
+    has_given_up.store(true, Ordering::SeqCst);
+    Err(Error::Engine { doing, why: format!("the bucket has not responded for {} s", RESTORE_TIMEOUT.as_secs()) })
 }
 
 async fn fill(db: &Db, load: &mut Load) -> Result<(), slatedb::Error> {

@@ -13,6 +13,7 @@ mod deletion;
 mod encryption;
 #[cfg(feature = "slatedb")]
 mod engine;
+mod lease;
 mod ownership;
 mod probe;
 mod restore;

@@ -224,7 +224,7 @@ fn json(value: &impl Serialize) -> String {
 pub const CLAIM_FILE: &str = "bucket";
 pub(crate) const OWNER_OBJECT: &str = "owner";
 const FORMAT: u32 = 2;
-const ATTEMPTS: u32 = 8;
+pub(crate) const ATTEMPTS: u32 = 8;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

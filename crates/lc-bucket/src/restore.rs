@@ -7,6 +7,7 @@ use lc_env::Disk;
 use lc_store::Store;
 
 use crate::background::Background;
+use crate::lease::{Failure, Lease};
 use crate::ownership::{claim_with_retries, clear_incomplete};
 use crate::{Bucket, Error, Options};
 
@@ -16,21 +17,23 @@ pub struct Restore {
     bucket: Bucket,
     options: Options,
     disk: Arc<dyn Disk>,
+    lease: Lease,
 }
 
 impl Restore {
     /// Takes an empty prefix, or that of an interrupted restore of the same node, for the data directory `disk`.
     pub fn begin(bucket: &Bucket, options: Options, disk: Arc<dyn Disk>) -> Result<(Restore, Arc<dyn Store>), Error> {
         let options = Options { is_restore: true, is_new: false, ..options };
+        let lease = Lease::take(bucket)?;
         let store = crate::open(bucket, &options, disk.clone())?;
-        Ok((Restore { bucket: bucket.clone(), options, disk }, store))
+        Ok((Restore { bucket: bucket.clone(), options, disk, lease }, store))
     }
 
     /// Closes the store, and marks the prefix as complete. `needs_purge`: no trace of its deleted rows may stay.
     pub fn finish(mut self, store: Arc<dyn Store>, needs_purge: bool) -> Result<(), Error> {
-        let background = Background::start()?;
+        let (background, failure) = (Background::start()?, self.lease.failure.clone());
         match needs_purge {
-            true => background.wait(purge(store)).map_err(|error| Error::Refused(error.to_string()))?,
+            true => background.wait(purge(store, failure)).map_err(|error| Error::Refused(error.to_string()))?,
             false => drop(store),
         }
         let (bucket, disk) = (self.bucket.clone(), self.disk.clone());
@@ -41,11 +44,12 @@ impl Restore {
     }
 }
 
-async fn purge(store: Arc<dyn Store>) -> Result<(), lc_store::Error> {
+/// The lease's `failure` reveals a bucket that rejects only writes.
+async fn purge(store: Arc<dyn Store>, failure: Failure) -> Result<(), lc_store::Error> {
     store.purge()?;
     let mut outage_s = 0;
     while !store.is_purged()? {
-        outage_s = match store.remote_stats().and_then(|stats| stats.outage) {
+        outage_s = match store.remote_stats().and_then(|stats| stats.outage).or_else(|| failure.lock().clone()) {
             Some(why) if outage_s >= OUTAGE_S_MAX => return Err(lc_store::Error::Passing { doing: "purge rows", why }),
             Some(_) => outage_s + 1,
             None => 0,

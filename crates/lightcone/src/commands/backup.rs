@@ -9,6 +9,7 @@ pub(crate) mod options;
 pub(crate) mod progress;
 mod retire;
 pub(crate) mod shards;
+mod together;
 pub mod users;
 
 use std::fs::{self, File};
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use lc_api::backups::BackupReport;
 use lc_env::{Clock, RealClock};
+use lc_node::archive::Survey;
 use lc_node::backup::{Item, dot_of, items};
 use serde_json::{Value, json};
 
@@ -40,15 +42,11 @@ pub async fn run(options: BackupOptions) -> Result<(), Error> {
     shards::take_all(options).await
 }
 
-/// Takes the backup of a cluster without shards, or of the shard in `options`. Returns the message for the operator.
+/// Takes the backup of a cluster without shards. Returns the message for the operator.
 async fn take_next(options: &BackupOptions) -> Result<String, Error> {
     let endpoint = NodeEndpoint::open(&options.endpoint)?;
-    let parent = if options.incremental { newest(&options.to)? } else { None };
     let key = NewKey::create(&endpoint, options).await?;
-    let why_full = parent.as_ref().map(|parent| chain_keys::why_not_after(parent, key.as_ref())).transpose()?.flatten();
-    let was_split = parent.as_ref().is_some_and(|parent| parent.manifest.shard != options.of_shard);
-    let why_full = why_full.or(was_split.then_some("the shard's slots have changed"));
-    let parent = parent.filter(|_| why_full.is_none());
+    let (parent, why_full) = parent_of(options, key.as_ref())?;
     let done = match one(&endpoint, options, parent.as_ref(), why_full, key.as_ref()).await? {
         None if parent.is_some() => one(&endpoint, options, None, Some(NOT_IN_THE_JOURNAL), key.as_ref()).await?,
         done => done,
@@ -56,6 +54,15 @@ async fn take_next(options: &BackupOptions) -> Result<String, Error> {
     done.ok_or_else(|| {
         Error::Asked("the node's journal has a gap before its current position; retry the backup shortly".to_owned())
     })
+}
+
+/// The backup that an increment can follow, or why the newest one cannot be followed.
+fn parent_of(options: &BackupOptions, key: Option<&NewKey>) -> Result<(Option<Backup>, Option<&'static str>), Error> {
+    let parent = if options.incremental { newest(&options.to)? } else { None };
+    let why_full = parent.as_ref().map(|parent| chain_keys::why_not_after(parent, key)).transpose()?.flatten();
+    let was_split = parent.as_ref().is_some_and(|parent| parent.manifest.shard != options.of_shard);
+    let why_full = why_full.or(was_split.then_some("the shard's slots have changed"));
+    Ok((parent.filter(|_| why_full.is_none()), why_full))
 }
 
 /// Takes a backup: an increment if there is a parent and the node has everything that is needed for it. Returns the message for the operator, or
@@ -72,23 +79,36 @@ async fn one(
     let (begun, base) = begin(endpoint, options, parent).await?;
     let why_full = why_full.or(begun.told["why_full"].as_str());
     let draft = Draft::make(&options.to, &name, &begun.id)?;
-    let taken = take(endpoint, options, &begun, base, &draft, key).await;
+    let taken = take(endpoint, options, &begun, base, &draft, key, None).await;
     // Whatever the outcome, the node can release the backup's snapshot. If this request does not arrive, the node releases it by itself.
     let _ = endpoint.ask("DELETE", &format!("/v1/backups/{}", begun.id), None, NEXT_STEPS).await;
-    let Some((mut manifest, told)) = taken? else { return Ok(None) };
+    let Some(taken) = taken? else { return Ok(None) };
     if begun.told["has_erasures"] == true {
         super::erase::list::update(endpoint, &options.to).await?;
     }
+    complete(endpoint, options, parent, why_full, key, draft, taken).await.map(Some)
+}
+
+/// Turns a draft into a backup. Returns the message for the operator.
+async fn complete(
+    endpoint: &NodeEndpoint,
+    options: &BackupOptions,
+    parent: Option<&Backup>,
+    why_full: Option<&str>,
+    key: Option<&NewKey>,
+    draft: Draft,
+    (mut manifest, told): (Manifest, String),
+) -> Result<String, Error> {
     if let Some(key) = key {
         key.store(parent, &mut manifest)?;
     }
     let dir = draft.finish(&manifest)?;
     report(endpoint, &dir, &manifest).await;
     let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
-    Ok(Some(match options.endpoint.json {
+    Ok(match options.endpoint.json {
         true => told_json(&dir, &manifest, why_full, &elsewhere),
         false => told_text(&dir, &manifest, why_full, &told, &elsewhere),
-    }))
+    })
 }
 
 /// Tells the cluster about a stored backup, so that the console can show its age.
@@ -166,15 +186,15 @@ async fn take(
     parent: Option<Parent>,
     draft: &Draft,
     key: Option<&NewKey>,
+    survey: Option<&mut Survey>,
 ) -> Result<Option<(Manifest, String)>, Error> {
     let told = &begun.told;
     let expected = if begun.is_full() { told["store_bytes"].as_u64().unwrap_or(0) } else { 0 };
     let mut progress = Progress::new(expected, options.limit_mb_per_s, options.endpoint.json);
     let mut writer = Writer::new(&draft.dir, key.map(NewKey::keyring));
     let rows = if begun.is_full() { rows(endpoint, begun, &mut writer, &mut progress).await? } else { 0 };
-    let path = format!("/v1/backups/{}/end", begun.id);
-    let end = endpoint.ask("POST", &path, None, NEXT_STEPS).await?.json()?["end"].take();
-    let (entries, reached) = entries(endpoint, begun, &mut writer, &mut progress).await?;
+    let end = fix_end(endpoint, begun).await?;
+    let (entries, reached) = entries(endpoint, begun, &mut writer, &mut progress, survey).await?;
     if reached != end["vector"] {
         return Ok(None);
     }
@@ -197,12 +217,19 @@ async fn take(
         users: users::write(&draft.dir, &told["access"], key.map(NewKey::keyring).as_ref())?,
         setup: serde_json::from_value(told["setup"].clone()).map_err(|error| broken(&error.to_string()))?,
         key: None,
+        run: None,
         shard: options.of_shard.clone(),
         provenance: serde_json::from_value(told["provenance"].clone()).map_err(|error| broken(&error.to_string()))?,
     };
     let seconds = progress.elapsed().as_secs_f64();
     let megabytes = progress.bytes() as f64 / 1e6;
     Ok(Some((manifest, format!("{megabytes:.1} MB in {seconds:.1} s, {:.1} MB/s", megabytes / seconds.max(0.001)))))
+}
+
+/// The first call fixes the backup's end, and later ones return it again.
+async fn fix_end(endpoint: &NodeEndpoint, begun: &Begun) -> Result<Value, Error> {
+    let path = format!("/v1/backups/{}/end", begun.id);
+    Ok(endpoint.ask("POST", &path, None, NEXT_STEPS).await?.json()?["end"].take())
 }
 
 async fn rows(
@@ -236,6 +263,7 @@ async fn entries(
     begun: &Begun,
     writer: &mut Writer,
     progress: &mut Progress,
+    mut survey: Option<&mut Survey>,
 ) -> Result<(u64, Value), Error> {
     let (mut entries, mut after) = (0, 0);
     let mut vector = begun.told["begin"]["vector"].clone();
@@ -252,6 +280,9 @@ async fn entries(
             let (replica, seq) = dot_of(&entry).map_err(|error| broken(&error.to_string()))?;
             let known = vector[replica.0.to_string()].as_u64().unwrap_or(0);
             vector[replica.0.to_string()] = json!(known.max(seq));
+            if let Some(survey) = &mut survey {
+                survey.entry(entry).map_err(|error| broken(&error.to_string()))?;
+            }
             (entries, after) = (entries + 1, next);
         }
         writer.write(&bytes)?;

@@ -29,7 +29,7 @@ use self::from_archive::Plan;
 use self::latest::Latest;
 use self::report::{notes, report, warn_of_divided};
 use self::shards::Part;
-pub use self::shards::on_spare;
+pub use self::shards::{missing_archive, on_spare};
 use self::timeline_choice::Wanted;
 use super::erase::list;
 use crate::Error;
@@ -70,6 +70,11 @@ struct Outcome {
 
 /// Makes the data directory, completely or not at all. If the future is dropped, the next restore removes its draft.
 pub async fn run(options: RestoreOptions) -> Result<(), Error> {
+    // A second restore would remove the draft of the first. Loading the configuration reports a missing file.
+    let lock = std::fs::File::open(&options.config).ok();
+    if lock.as_ref().is_some_and(|file| matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock))) {
+        return Err(Error::Usage(format!("another restore is running with {}", options.config.display())));
+    }
     let is_archive = |from: &&str| from.contains("://") || Path::new(from).join(MARKER).exists();
     match options.from.as_deref().filter(|from| !is_archive(from)) {
         Some(from) => restore_backups(Path::new(from), &options).await,
@@ -99,9 +104,15 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
     let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
     let latest = latest::of_backups(last, &access, (options.keys.as_deref(), &providers)).await?;
+    if last.manifest.shard.is_some() && last.manifest.run.is_none() {
+        eprintln!("warning: this shard was backed up by itself, so transactions across shards can be divided");
+    }
+    let cut = |backup: &super::backup::manifest::Backup| {
+        backup.manifest.run.filter(|_| backup.dir == last.dir).and_then(|run| run.before_ms)
+    };
     let fill = async |draft: &mut Draft| {
         let mut backups = chain.iter().zip(&keys);
-        backups.try_for_each(|(backup, keys)| from_backups::take(draft, backup, keys.as_ref())).map(|()| None)
+        backups.try_for_each(|(it, keys)| from_backups::take(draft, it, keys.as_ref(), cut(it))).map(|()| None)
     };
     let setup = &last.manifest.setup.clone().unwrap_or_default();
     let placement_version = last.manifest.provenance.is_none().then_some(last.manifest.placement_version);
@@ -248,7 +259,8 @@ async fn restore(
         begins_cluster: begins_cluster(node, options, latest, part.first.is_some())?,
     };
     refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
-    let mut draft = begin_draft(node, provider, source, tables).await?;
+    let local = without_bucket(node, &source, tables, &target);
+    let mut draft = begin_draft(local.as_ref().unwrap_or(node), provider, source, tables).await?;
     let outcome = match fill(&mut draft).await {
         Ok(complete_ms) => {
             // No other archive has more writes from before a time until which this one is complete.
@@ -264,6 +276,31 @@ async fn restore(
     };
     // If this fails as well, the next restore removes the draft.
     outcome.inspect_err(|_| drop(lc_node::discard_draft(&node.data_dir)))
+}
+
+/// The configuration for a restore on the local disk, if the source may have records that must not reach the bucket.
+fn without_bucket(
+    node: &lc_node::Config,
+    source: &Source,
+    tables: &Value,
+    target: &Target<'_>,
+) -> Option<lc_node::Config> {
+    node.bucket.as_ref()?;
+    let mut declared = target.tables.as_array().into_iter().flatten().filter_map(|table| table["name"].as_str());
+    let name = declared.find(|&name| {
+        let [then, now] = [tables, target.tables].map(|all| databases::policy_of(all, name).unwrap_or_default());
+        let was_moving =
+            tables.as_array().into_iter().flatten().any(|it| it["name"] == name && !it["target"].is_null());
+        let was_held = then.placement.holds(&source.region) && then.placement.holds(&source.location);
+        (was_held || was_moving || then.hash_tags != now.hash_tags) && !now.placement.holds(target.in_place_of)
+    })?;
+    eprintln!(
+        "warning: table {name} must not reach this region's bucket, so the records are restored to the local disk; \
+         the node uploads them at its first start"
+    );
+    let mut local = node.clone();
+    local.bucket = None;
+    Some(local)
 }
 
 async fn begin_draft(

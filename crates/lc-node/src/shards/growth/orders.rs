@@ -30,6 +30,11 @@ pub(crate) enum Order {
     },
     /// For a spare.
     Assign(Box<Role>),
+    /// For a spare: returns why it could not restore the plan's shard with these archive settings.
+    FindArchive {
+        archive: Option<Value>,
+        plan: Box<lc_catalogue::RestorePlan>,
+    },
     /// Returns the certificates of the CA whose key the receiver has.
     Authority,
     Sign(signer::Subject),
@@ -91,7 +96,9 @@ pub(crate) fn obey(
     Box::pin(async move {
         match order {
             Order::Probe => Ok(json!(Probe::of_node(node))),
-            Order::Offer { .. } | Order::Assign(_) => Err(Refusal::conflict("this machine is a node already")),
+            Order::Offer { .. } | Order::Assign(_) | Order::FindArchive { .. } => {
+                Err(Refusal::conflict("this machine is a node already"))
+            }
             Order::Authority => signer::certificates(node).map(|it| json!(it)),
             Order::Sign(subject) => signer::sign(node, &subject).map(|it| json!(it)),
             Order::InShard(number, order) if number == node.shard_number() => obey(node, *order).await,

@@ -9,6 +9,7 @@ use lc_core::Level;
 use lc_policy::{Shard, SlotSet};
 
 use super::driver::Run;
+use super::orders::{self, Order};
 use super::planning::check_spare;
 use super::probes::{self, ShardState};
 use super::propose;
@@ -55,6 +56,15 @@ pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> R
     let mut plan = RestorePlan::new(cluster, vec![Shard { number, slots }], sources, regions);
     if let Some(why) = fill_seats(node, &mut plan).await {
         return Err(Refusal::conflict(why));
+    }
+    for (region, address) in plan.regions.iter().zip(&plan.spares).take(plan.sources) {
+        let order = Order::FindArchive { archive: first.archive_in(region), plan: Box::new(plan.clone()) };
+        if let Some(why) = orders::send::<Option<String>>(node, address, order).await? {
+            return Err(Refusal::conflict(format!(
+                "spare {address} finds no archive of shard {number} in {region}; correct its settings, or name other \
+                 regions with --source-regions: {why}"
+            )));
+        }
     }
     Signer::find(node).await?;
     Ok(Plan { kind: "restore".to_owned(), steps: vec![Step::Restore(plan)], warnings: Vec::new() })

@@ -50,6 +50,8 @@ pub trait Standby: Send + Sync + 'static {
     fn state(&self) -> (u16, Option<String>);
     /// Checks that the node could start with this inherited `[archive]`, and returns a certificate request.
     fn offer(&self, archive: Option<&Value>) -> Result<String, String>;
+    /// Why the plan's shard could not be restored with this inherited `[archive]`. May block the thread.
+    fn missing_archive(&self, archive: Option<&Value>, plan: &lc_catalogue::RestorePlan) -> Option<String>;
     /// Stores the role durably, unless the spare has one.
     fn assign(&self, role: &Role) -> Result<(), String>;
 }
@@ -87,6 +89,11 @@ async fn converse(stream: TcpStream, spare: Arc<dyn Standby>) -> io::Result<()> 
             }
             Request::Growth(Order::Offer { archive }) => spare.offer(archive.as_ref()).map(Value::from),
             Request::Growth(Order::Assign(role)) => spare.assign(&role).map(|()| Value::Null),
+            Request::Growth(Order::FindArchive { archive, plan }) => {
+                let spare = spare.clone();
+                let search = tokio::task::spawn_blocking(move || spare.missing_archive(archive.as_ref(), &plan));
+                search.await.map(|why| json!(why)).map_err(|error| error.to_string())
+            }
             _ => Err("this node has not started yet".to_owned()),
         };
         requests::put(&mut link, &response, &[]);

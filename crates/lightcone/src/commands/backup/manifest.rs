@@ -59,6 +59,18 @@ pub struct Manifest {
     /// The node's cluster; absent below format level 14.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provenance: Option<lc_node::archive::Provenance>,
+    /// Set if all shards were backed up together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<Run>,
+}
+
+/// What the backups of all shards from one command share.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Run {
+    /// When it began, Unix ms.
+    pub began_ms: u64,
+    /// A restore leaves out the entries from this time on, because some rely on entries that another backup lacks.
+    pub before_ms: Option<u64>,
 }
 
 /// The backup that an increment follows, in the same directory.

@@ -142,10 +142,13 @@ pub struct RestoreTablesOptions {
     pub dry_run: bool,
 }
 
+/// In megabytes per second.
+pub(super) const RATE_MIN: f64 = 0.1;
+
 fn rate(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         // A piece is about 4 MiB, and a node that hears nothing for two minutes gives the backup up.
-        Ok(number) if number.is_finite() && number >= 0.1 => Ok(number),
+        Ok(number) if number.is_finite() && number >= RATE_MIN => Ok(number),
         _ => Err("must be a number, at least 0.1".to_owned()),
     }
 }

@@ -6,40 +6,50 @@ use lc_api::shards::Shards;
 use lc_node::Shard;
 
 use super::manifest::{Manifest, names};
-use super::take_next;
+use super::{take_next, together};
 use crate::Error;
 use crate::cli::BackupOptions;
 use crate::client::endpoint::NodeEndpoint;
 use crate::output::shown::printable;
 use crate::output::terminal;
 
-/// Backs up the cluster, or its shards one after another.
-pub(super) async fn take_all(mut options: BackupOptions) -> Result<(), Error> {
+/// Backs up the cluster, or the shard that is named.
+pub(super) async fn take_all(options: BackupOptions) -> Result<(), Error> {
     let (node, only) = (NodeEndpoint::open(&options.endpoint)?, options.endpoint.shard);
     let shards = shards_of(&node, only).await?;
     if shards.is_empty() {
         return terminal::print(&take_next(&options).await?);
     }
-    let (to, keys, mut results) = (options.to.clone(), options.keys.clone(), Vec::new());
-    for shard in &shards {
-        let name = format!("{PREFIX}{}", shard.number);
-        (options.to, options.keys) = (to.join(&name), keys.as_ref().map(|keys| keys.join(&name)));
-        (options.endpoint.shard, options.of_shard) = (Some(shard.number), Some(shard.clone()));
-        let result = take_next(&options).await?;
-        if options.endpoint.json {
-            results.push(result.trim_end().to_owned());
-        } else {
-            terminal::print(&format!("shard {}, slots {}: {result}", shard.number, shard.slots))?;
-        }
+    let each: Vec<BackupOptions> = shards.iter().map(|shard| options_of(&options, shard, shards.len())).collect();
+    let results = together::take_all(&node, only, &shards, &each).await?;
+    if options.endpoint.json {
+        let results: Vec<&str> = results.iter().map(|result| result.trim_end()).collect();
+        return terminal::print(&format!("{{\"shards\":[{}]}}\n", results.join(",")));
     }
-    if shards_of(&node, only).await? != shards {
-        return Err(Error::Asked("slots have moved during the backup, so some may be missing; repeat it".to_owned()));
+    for (shard, result) in shards.iter().zip(&results) {
+        terminal::print(&format!("shard {}, slots {}: {result}", shard.number, shard.slots))?;
     }
-    if options.endpoint.json { terminal::print(&format!("{{\"shards\":[{}]}}\n", results.join(","))) } else { Ok(()) }
+    Ok(())
+}
+
+/// The options for one of `count` shards, which share the rate limit.
+fn options_of(options: &BackupOptions, shard: &Shard, count: usize) -> BackupOptions {
+    let (name, mut endpoint) = (format!("{PREFIX}{}", shard.number), options.endpoint.clone());
+    endpoint.shard = Some(shard.number);
+    BackupOptions {
+        action: None,
+        endpoint,
+        region: options.region.clone(),
+        to: options.to.join(&name),
+        keys: options.keys.as_ref().map(|keys| keys.join(&name)),
+        incremental: options.incremental,
+        limit_mb_per_s: options.limit_mb_per_s.map(|limit| (limit / count as f64).max(super::options::RATE_MIN)),
+        of_shard: Some(shard.clone()),
+    }
 }
 
 /// All shards, or the one that is named. Empty unless the cluster has several.
-async fn shards_of(node: &NodeEndpoint, only: Option<u16>) -> Result<Vec<Shard>, Error> {
+pub(super) async fn shards_of(node: &NodeEndpoint, only: Option<u16>) -> Result<Vec<Shard>, Error> {
     let Some(body) = node.ask_if_found("GET", "/v1/shards").await? else { return Ok(Vec::new()) };
     let listed = body.parse::<Shards>()?.shards.into_iter();
     let mut shards: Vec<Shard> =

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use lc_keys::Keyring;
 use lc_node::Draft;
+use lc_node::archive::{Checkpoint, Definitions};
 use lc_node::backup::Item;
 
 use crate::Error;
@@ -26,9 +27,17 @@ pub fn chain(from: &Path) -> Result<Vec<Backup>, Error> {
     }
 }
 
-/// Adds one backup of the chain to the draft.
-pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>) -> Result<(), Error> {
+/// Adds one backup of the chain to the draft, without its entries from `before_ms` on.
+pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>, before_ms: Option<u64>) -> Result<(), Error> {
     let manifest = &backup.manifest;
+    let invalid = |error: serde_json::Error| Error::Usage(format!("{}: {error}", backup.dir.display()));
+    if before_ms.is_some() {
+        let level = serde_json::from_value(manifest.end["level"].clone()).map_err(invalid)?;
+        let legacy_numbering = manifest.end["legacy_numbering"] == true;
+        let (tables, discards, access, setup, provenance, nodes) = Default::default();
+        let definitions = Definitions { tables, discards, level, access, setup, legacy_numbering, provenance, nodes };
+        draft.stop_at(before_ms, &definitions)?;
+    }
     let (mut rows, mut entries) = (0, 0);
     let out_of_order = || Error::Usage(format!("{}: unexpected rows after entries", backup.dir.display()));
     for file in &manifest.files {
@@ -57,6 +66,17 @@ pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>) -> Resul
             manifest.rows,
             manifest.entries
         )));
+    }
+    if before_ms.is_some() {
+        // The draft compares the digest only if no entry was left out.
+        let end = &manifest.end;
+        let checkpoint = serde_json::json!({
+            "vector": end["vector"],
+            "digest": [end["digest"], end["keys"]],
+            "hlc": end["hlc"],
+            "uncommitted": end["uncommitted"].as_object().cloned().unwrap_or_default(),
+        });
+        return Ok(draft.segment_end(&serde_json::from_value::<Checkpoint>(checkpoint).map_err(invalid)?)?);
     }
     Ok(draft.entries_end(&manifest.end)?)
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 use lc_catalogue::RestorePlan;
 use lc_node::archive::{Definitions, Reached, Vector, vector_of};
@@ -12,7 +13,7 @@ use serde_json::Value;
 
 use super::cluster_cut::{ClusterCut, survey};
 use super::from_archive::Plan;
-use super::timeline_choice::{Wanted, of_region};
+use super::timeline_choice::{Wanted, choose, of_region};
 use super::{awaited_regions, databases, is_first_node, restore_archive};
 use crate::Error;
 use crate::archive::listing::{self, Restorable, Timeline};
@@ -68,6 +69,26 @@ pub async fn on_spare(config: &Path, order: &Value) -> Result<(), Error> {
     match restore_archive(&options, Some(Part { cut, plan: Some(plan), first: None })).await {
         Err(Error::Usage(why)) if !is_source => tracing::warn!(why, "this node copies its records from other regions"),
         report => report?.lines().for_each(|line| tracing::info!("{line}")),
+    }
+    Ok(())
+}
+
+/// Why a spare that inherits this `[archive]` could not restore the plan's shard. Blocks the thread.
+pub fn missing_archive(config: &Path, archive: Option<&Value>, plan: &RestorePlan) -> Option<String> {
+    let search = async { tokio::time::timeout(SEARCH_MAX, find_archive(config, archive, plan)).await };
+    tokio::runtime::Handle::current().block_on(search).ok()?.err().map(|error| error.to_string())
+}
+
+async fn find_archive(file: &Path, inherited: Option<&Value>, plan: &RestorePlan) -> Result<(), Error> {
+    let role = inherited.map(|archive| toml::to_string(&serde_json::json!({ "archive": archive }))).transpose();
+    let role = role.map_err(|error| Error::Usage(error.to_string()))?.unwrap_or_default();
+    let config::Config { node, archive, encryption, .. } = config::load_with_role(file, &role)?;
+    let providers = crate::commands::keys::providers(encryption.as_ref(), &[])?;
+    let (store, timelines) = crate::commands::archive::open(None, &archive, providers).await?;
+    for shard in &plan.shards {
+        let (cluster, shard) = (Some(plan.cluster.as_str()), shard.clone());
+        let wanted = Wanted { cluster, region: &node.region, timeline: None, shard, before_ms: None };
+        choose(&store, &timelines, &wanted).await?;
     }
     Ok(())
 }
@@ -257,5 +278,7 @@ pub async fn divided_transactions(
 
 /// Without `--to-time`, a restore gives up at most this much of a shard's archive because another one ends earlier.
 const END_SPREAD_MS_MAX: u64 = 60_000;
+/// An archive that takes longer to search is not refused.
+const SEARCH_MAX: Duration = Duration::from_secs(5);
 /// Three uploads at the default interval.
 const REGION_SPREAD_MS_MAX: u64 = 3000;

@@ -1,5 +1,6 @@
 """`lightcone import` from a server that refuses replication, and the selection of databases."""
 
+import json
 import subprocess
 from contextlib import ExitStack
 from pathlib import Path
@@ -114,6 +115,46 @@ def test_a_flush_deletes_no_key_whose_notification_is_waiting(start_redis: Start
     client(source).pipeline().set("a", 2).flushall().set("b", 1).execute()
     arrives(target, "b", b"1")
     assert list(failures(following.cut_over(status=1))) == ["a"] and client(target).get("a") == b"1"
+
+
+@pytest.mark.parametrize(("events", "rule"), [("Eg$", "-config"), ("Eg$", "+config"), ("EA", "+config")])
+def test_only_a_confirmed_setting_gives_a_lag(start_redis: Start, target: int, stack: ExitStack, events: str, rule: str):
+    source = start_redis("--notify-keyspace-events", events)
+    client(source).execute_command("ACL", "SETUSER", "default", rule)
+    following = Following(stack, source, target, "--scan")
+    line = next(it for it in map(json.loads, following.process.stdout) if it["lag_bytes"] is not None)
+    assert line["lag_ms"] is not None if events == "EA" else (line["lag_ms"], line["ready"]) == (None, False)
+    client(source).pipeline().incr("count").hincrby("hash", "field").execute()
+    if rule == "+config":
+        wait_until(lambda: client(source).incr("count") and client(target).exists("hash"), "the hash arrives")
+    assert ("the lag is unknown" in str(following.cut_over()["warnings"])) == (rule == "-config")
+    assert_same(contents(source), contents(target))
+
+
+@pytest.mark.parametrize("has_state", [False, True])
+def test_a_key_deleted_between_attempts_is_reported(start_redis: Start, target: int, stack: ExitStack, tmp_path: Path, has_state: bool):
+    source, state = start_redis(*HOSTED), ("--state", tmp_path / "state") if has_state else ()
+    client(source).mset({"a": 1, "b": 1})
+    following = Following(stack, source, target, *state)
+    following.wait_ready()
+    following.process.kill()
+    following.process.wait()
+    client(source).delete("b")
+    result = transfer("import", "--from", url(source), "--to", url(target), *state, status=int(has_state))
+    assert "earlier attempt" in (failures(result)["b"] if has_state else str(result["warnings"]))
+
+
+@pytest.mark.parametrize(("change", "stays"), [("FUNCTION DELETE shop", False), ("ACL SETUSER default -function", True)])
+def test_only_a_deleted_library_is_deleted(start_redis: Start, target: int, stack: ExitStack, change: str, stays: bool):
+    source, run = start_redis(*HOSTED), client(target).execute_command
+    client(source).execute_command("FUNCTION", "LOAD", LIBRARY)
+    run("FUNCTION", "LOAD", LIBRARY.replace("shop", "own").replace("answer", "own"))
+    following = Following(stack, source, target)
+    following.wait_ready()
+    assert run("FCALL", "answer", 0) == 42
+    client(source).execute_command(*change.split())
+    following.cut_over()
+    assert ("shop" in str(run("FUNCTION", "LIST"))) == stays and run("FCALL", "own", 0) == 42
 
 
 def test_every_master_of_a_cluster_is_scanned(start_redis: Start, target: int):

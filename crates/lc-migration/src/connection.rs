@@ -301,12 +301,20 @@ impl Connection {
 
     /// The code of each function library; none if the server has no functions.
     pub(super) async fn libraries(&mut self) -> io::Result<Vec<Vec<u8>>> {
+        Ok(self.named_libraries().await?.into_iter().map(|(_, code)| code).collect())
+    }
+
+    /// The name and the code of each function library.
+    pub(super) async fn named_libraries(&mut self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
         let reply = self.ask(&[b"FUNCTION", b"LIST", b"WITHCODE"]).await?;
         if let Some(error) = reply.error().filter(|error| !error.contains("unknown command")) {
             return Err(self.server.failure(&format_args!("FUNCTION LIST: {error}")));
         }
-        let fields = reply.items().iter().flat_map(|library| library.items().as_chunks().0);
-        Ok(fields.filter(|[name, _]| name.text() == b"library_code").map(|[_, code]| code.text().to_vec()).collect())
+        let field = |library: &Reply, name: &str| {
+            let mut pairs = library.items().chunks_exact(2);
+            pairs.find(|pair| pair[0].text() == name.as_bytes()).map(|pair| pair[1].text().to_vec())
+        };
+        Ok(reply.items().iter().filter_map(|it| field(it, "library_name").zip(field(it, "library_code"))).collect())
     }
 }
 

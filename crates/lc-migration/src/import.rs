@@ -158,6 +158,13 @@ impl Import {
         self.report.counts().sources = vec![SourceState::default(); masters.len()];
         let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
         self.as_attempt(async { try_join_all(each).await.map(drop) }).await?;
+        let extra = self.report.counts().extra;
+        if extra > 0 && self.options.state.is_none() {
+            self.report.warn(format!(
+                "{extra} keys exist only in Lightcone; without --state it is unknown whether an earlier attempt \
+                 imported them before the source deleted them. If so, repeat with --delete-extra"
+            ));
+        }
         if masters.len() > 1 && layout(&masters) != layout(&Redis::masters(server).await?) {
             return Err(fatal("the cluster's masters or slots have changed; repeat the import with --delete-extra"));
         }

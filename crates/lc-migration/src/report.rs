@@ -132,6 +132,17 @@ impl Report {
         Ok(())
     }
 
+    /// Deletes a function library, and records a failure unless the server lacks it already.
+    pub(super) async fn delete_library(&self, from: &mut Connection, name: &[u8]) -> io::Result<()> {
+        let reply = from.ask(&[b"FUNCTION", b"DELETE", name]).await?;
+        if let Some(error) = reply.error()
+            && from.named_libraries().await?.iter().any(|it| it.0 == name)
+        {
+            self.counts().problems.push(format!("function library \"{}\": {error}", name.escape_ascii()));
+        }
+        Ok(())
+    }
+
     /// Runs the work with a line of progress each second, and prints the result.
     pub(super) async fn during(
         &self,
@@ -174,6 +185,9 @@ impl Report {
             Phase::Copying if all > 0 => format!("copying: {} keys, {}%", counts.copied, done * 100 / all),
             Phase::Copying => format!("copying: {} keys", counts.copied),
             Phase::Verifying => format!("verifying: {} keys", counts.verified),
+            Phase::Following if counts.scans > 0 && failed == 0 && lag_bytes.is_some() && lag_ms.is_none() => {
+                format!("following, lag unknown, keys may be stale until the cut-over: {changes}")
+            }
             Phase::Following if !is_ready => format!("following, not ready: {changes}"),
             Phase::Following => format!("following, ready for cut-over: {changes}"),
         };

@@ -7,6 +7,7 @@ mod imported;
 mod notifications;
 mod signs;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
@@ -31,7 +32,8 @@ struct Scanner<'a> {
     copiers: Vec<Copier<'a>>,
     notifications: Notifications,
     imported: Imported,
-    libraries: Vec<Vec<u8>>,
+    /// The code of the imported function libraries, by name.
+    libraries: BTreeMap<Vec<u8>, Vec<u8>>,
     /// At the start of the import, and of the latest scan.
     first_signs: Signs,
     signs: Signs,
@@ -52,7 +54,7 @@ pub(super) async fn run(import: &Import, number: usize, source: &mut Redis, is_r
         notifications: Notifications::subscribe(&source.connection.server),
         source,
         imported: Imported::new(&import.options.spool_directory()).map_err(spool::failure)?,
-        libraries: Vec::new(),
+        libraries: BTreeMap::new(),
         first_signs: signs.clone(),
         signs,
         is_repeated,
@@ -85,14 +87,16 @@ impl Scanner<'_> {
         while self.import.is_following() {
             let (asked_at, writes) = (report.elapsed(), self.notifications.writes());
             let signs = if asked_at >= checked_at + CHECK_EVERY { Some(self.read_signs().await?) } else { None };
-            if let Err(End::Lost(why)) = self.notifications.catch_up().await {
+            let subscription = self.notifications.catch_up().await;
+            if let Err(End::Lost(why)) = &subscription {
                 report.counts().sources[self.number].lag_bytes = None;
                 let reset = self.read_signs().await?.reset_since(&earlier).map(str::to_owned);
                 return Ok(reset.or(Some(format!("notifications of the source were lost ({why})"))));
             }
             if let Some(signs) = signs {
-                let is_silent = signs.has_changes_since(&earlier) && self.notifications.writes() == earlier_writes;
-                let silence = is_silent.then_some("the source has changed without a notification");
+                let may_miss_writes = signs.lacks_events() || self.notifications.writes() == earlier_writes;
+                let is_silent = may_miss_writes && signs.has_changes_since(&earlier);
+                let silence = is_silent.then_some("the source may have changed without a notification");
                 let setting = (signs.events != earlier.events).then_some("notify-keyspace-events has changed");
                 if let Some(why) = signs.reset_since(&earlier).or(setting).or(silence) {
                     return Ok(Some(why.to_owned()));
@@ -101,7 +105,9 @@ impl Scanner<'_> {
             }
             self.copy_changed().await?;
             let state = &mut report.counts().sources[self.number];
-            (state.lag_bytes, state.complete_at) = (Some(self.notifications.backlog().1 as u64), Some(asked_at));
+            state.lag_bytes = Some(self.notifications.backlog().1 as u64);
+            // Notifications of some writes say nothing about the others.
+            state.complete_at = (subscription.is_ok() && self.signs.has_all_events()).then_some(asked_at);
         }
         Ok(None)
     }
@@ -132,6 +138,8 @@ impl Scanner<'_> {
         };
         if let Some(lack) = lack.filter(|_| self.import.options.follow) {
             self.warn(&format!("only scans will find the changes of the source, because {lack}"));
+        } else if self.import.options.follow && signs.events.is_none() {
+            self.warn(HIDDEN_SETTING);
         }
         self.copy_changed().await?;
         (self.notifications, self.signs) = (new, signs);
@@ -201,12 +209,29 @@ impl Scanner<'_> {
     }
 
     async fn copy_libraries(&mut self) -> io::Result<()> {
-        let libraries = self.source.connection.libraries().await.unwrap_or_else(|error| {
-            self.import.report.warn(format!("function libraries are not imported ({error})"));
-            Vec::new()
-        });
-        for code in libraries.iter().filter(|code| !self.libraries.contains(code)) {
-            self.import.report.load_library(&mut Connection::to(&self.import.target), code).await?;
+        let Import { report, options, target, .. } = self.import;
+        let libraries: BTreeMap<_, _> = match self.source.connection.named_libraries().await {
+            Ok(libraries) => libraries.into_iter().collect(),
+            Err(error) => {
+                report.warn(format!("function libraries are not imported ({error})"));
+                return Ok(());
+            }
+        };
+        let may_delete = options.delete_extra || !self.read_signs().await?.has_restarted_since(&self.first_signs);
+        let mut node = Connection::to(target);
+        // Deletions come first, because a function may have moved to another library.
+        for name in self.libraries.keys().filter(|name| !libraries.contains_key(*name)) {
+            if may_delete {
+                report.delete_library(&mut node, name).await?;
+            } else {
+                let name = name.escape_ascii();
+                self.warn(&format!("the source has restarted, and lacks the function library {name}, which is kept"));
+            }
+        }
+        for (name, code) in &libraries {
+            if self.libraries.get(name) != Some(code) {
+                report.load_library(&mut node, code).await?;
+            }
         }
         self.libraries = libraries;
         Ok(())
@@ -254,6 +279,8 @@ impl Scanner<'_> {
     }
 }
 
+const HIDDEN_SETTING: &str = "the lag is unknown, because CONFIG GET does not show notify-keyspace-events; \
+    unless that is EA, keys can be stale until the cut-over";
 const ROUND_LENGTH: usize = 4 * CONNECTIONS * BATCH_LENGTH;
 /// Also the shortest pause between two scans of a source without notifications.
 const CHECK_EVERY: Duration = Duration::from_secs(3);

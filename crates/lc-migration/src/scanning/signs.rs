@@ -38,11 +38,20 @@ impl Signs {
     /// An event that may have removed any key, and that makes the cursors of scans invalid.
     pub(super) fn reset_since(&self, earlier: &Signs) -> Option<&'static str> {
         let flush = (self.flushes != earlier.flushes).then_some("the source has executed FLUSHALL, FLUSHDB or SWAPDB");
-        (self.run_id != earlier.run_id).then_some("the source has restarted").or(flush)
+        self.has_restarted_since(earlier).then_some("the source has restarted").or(flush)
+    }
+
+    pub(super) fn has_restarted_since(&self, earlier: &Signs) -> bool {
+        self.run_id != earlier.run_id
     }
 
     pub(super) fn has_changes_since(&self, earlier: &Signs) -> bool {
         self.changes > earlier.changes
+    }
+
+    /// Whether the setting is known to cover all types of keys.
+    pub(super) fn has_all_events(&self) -> bool {
+        self.events.is_some() && !self.lacks_events()
     }
 
     /// Whether the setting is known to leave some writes out.

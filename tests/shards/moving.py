@@ -28,11 +28,10 @@ def move(cluster: Cluster) -> None:
 
 
 def assert_one_copy(cluster: Sharded, region: str) -> None:
-    """The key counts of `/status` include rows that commands do not show."""
+    """Checks that the shard without the slots stores none of their keys. Only `/status` would count them."""
     keys = list(cluster.redis(f"{region}/s0").scan_iter(count=5000))
     assert len(keys) == len(set(keys))
-
-    def stored() -> int:
-        return sum(cluster.http("GET", "/status", node=f"{region}/s{shard}")[1]["keys"] for shard in (0, 1))
-
-    assert stored() == len(keys)
+    # The owner's count also has the stored replies of writes that were retried after a fault.
+    other = f"{region}/s{1 - owner(cluster)}"
+    stored, listed = cluster.http("GET", "/status", node=other)[1]["keys"], cluster.direct(other).keys()
+    assert stored == len(listed) and not any(map(is_moved, listed)), f"{stored} keys are stored, {len(listed)} listed"

@@ -122,6 +122,8 @@ def test_http(server: Node, client: redis.Redis) -> None:
         method, path, *body = request.split()
         answer = server.http(method, f"/v1/tables/default/records/d{path}", {"Content-Type": "application/json"}, *body)
         assert answer[0] == status and reply in (None, answer[1]), (request, answer)
+    for name in ("If-Match", "If-None-Match"):
+        assert server.http("PUT", "/v1/tables/default/records/d/json", {"Content-Type": "application/json", name: "*"}, "1")[0] == 400
 
 
 def test_several_assignments_see_each_other_and_fail_together(client: redis.Redis) -> None:
@@ -154,6 +156,8 @@ def test_a_document_of_several_entries_is_exported_and_imported(server: Node, cl
     assert client.execute_command("JSON.SET", "d", "$", text)
     with pytest.raises(redis.ResponseError, match="TOOLARGE"):
         client.execute_command("JSON.SET", "d", "$.more", json.dumps("x" * (1 << 20)))
+    with pytest.raises(redis.ResponseError, match="atomically"):
+        client.execute_command("JSON.SET", "d", "$", text)
     url, file = f"redis://127.0.0.1:{server.port}", tmp_path / "all.rdb"
     subprocess.run([server.program, "export", "--from", url, "--to", file], check=True, timeout=300)
     # Without the module, Redis can check the items of a value, but not load it.

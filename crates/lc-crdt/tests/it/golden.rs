@@ -168,7 +168,7 @@ fn an_entry_and_a_head_with_lists() {
     let mut written = Vec::new();
     entry.encode(&mut written);
     assert_eq!(Entry::decode(golden("entry_1_lists", &written)), Ok(entry));
-    let head = Head { lengths: [0, 300, 0, 7, 0, 2, 0, 0, 0, 0, 0], ..Head::default() };
+    let head = Head { lengths: [0, 300, 0, 7, 0, 2, 0, 0, 0, 0, 0, 0], ..Head::default() };
     let mut written = Vec::new();
     head.encode(&mut written);
     assert_eq!(Head::decode(golden("head_2", &written)), Ok(head));
@@ -180,7 +180,7 @@ fn heads() -> [(&'static str, Head); 2] {
     let expiry = vec![choice(1, Some(1_800_000_000_777)), choice(2, None)];
     [
         ("head_1_plain", Head { string: plain, ..Head::default() }),
-        ("head_1_general", Head { string: general, expiry, lengths: [1, 300, 0, 0, 0, 0, 0, 0, 0, 0, 0] }),
+        ("head_1_general", Head { string: general, expiry, lengths: [1, 300, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0] }),
     ]
 }
 
@@ -202,7 +202,7 @@ fn the_rows_of_one_key() {
     };
     let [(_, plain), _] = cells();
     let mut head = Vec::new();
-    Head { string: plain.clone(), lengths: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], ..Head::default() }.encode(&mut head);
+    Head { string: plain.clone(), lengths: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], ..Head::default() }.encode(&mut head);
     let rows = KeyRows { head: Some(head.into()), elements: vec![(Kind::Hash, bytes("f"), encoded(&plain))] };
     for (name, rows) in [("key_rows_1", rows), ("key_rows_1_none", KeyRows::default())] {
         let mut written = Vec::new();

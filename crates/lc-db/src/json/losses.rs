@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::Dot;
 use lc_crdt::document::{Role, Shape, Stored, increment_text, winner};
-use lc_crdt::{Address, Cell, Kind, Number, Op, Rows, Sibling};
+use lc_crdt::{Address, Cell, Number, Op, Rows, Sibling};
 
 use super::names::{self, Link};
 use crate::view::json::Document;
@@ -156,8 +156,7 @@ impl Txn<'_> {
         let amount = text.strip_prefix(b"+").and_then(Number::parse_exact);
         let value = self.view().parse_json(text.strip_prefix(b"+").unwrap_or(text))?;
         if step.is_empty() && amount.is_none() {
-            let expires_ms = self.view().head_of_kind(key, Kind::Json)?.and_then(|head| head.expires_ms());
-            return self.put_json(key, &value, expires_ms);
+            return self.set_json(key, &value);
         }
         let restored = self.edit_json(key, &mut |edit, _| {
             let parent = edit.document.current_parent(name)?;

@@ -32,12 +32,11 @@ impl Txn<'_> {
     pub(crate) fn put_json(&mut self, key: &[u8], value: &Json, expires_ms: Option<u64>) -> Result<(), Error> {
         let mut ops = self.plan_creation(key, value)?;
         let Some(Part::From(first)) = self.part() else {
-            if !self.fits_one_entry(key, &ops)? {
-                return self.begin_copy(key);
-            }
-            self.delete(key)?;
-            self.emit_cells(key, ops)?;
-            return expires_ms.map_or(Ok(()), |_| self.expire(key, expires_ms));
+            return if self.fits_one_entry(key, &ops)? {
+                self.replace_by_cells(key, ops, expires_ms)
+            } else {
+                self.begin_copy(key)
+            };
         };
         let (total, mut bytes) = (ops.len(), 0);
         let fitting = ops.iter().skip(first as usize).take_while(|op| {
@@ -52,6 +51,24 @@ impl Txn<'_> {
         }
         self.mark_copy(key, CopyMarker::Unfinished)?;
         self.go_on_with(Part::From(end as u32))
+    }
+
+    /// Like [`Txn::put_json`], but keeps the expiry, and never loses an existing document to a crash between entries.
+    pub(crate) fn set_json(&mut self, key: &[u8], value: &Json) -> Result<(), Error> {
+        let head = if self.part().is_some() { None } else { self.view().head_of_kind(key, Kind::Json)? };
+        let Some(head) = head else { return self.put_json(key, value, None) };
+        let ops = self.plan_creation(key, value)?;
+        if !self.fits_one_entry(key, &ops)? {
+            let why = "TOOLARGE the document is too large to replace another one atomically; change it by paths, or delete the key first";
+            return Err(Error::Raised(why.to_owned()));
+        }
+        self.replace_by_cells(key, ops, head.expires_ms())
+    }
+
+    fn replace_by_cells(&mut self, key: &[u8], ops: Vec<Op>, expires_ms: Option<u64>) -> Result<(), Error> {
+        self.delete(key)?;
+        self.emit_cells(key, ops)?;
+        expires_ms.map_or(Ok(()), |_| self.expire(key, expires_ms))
     }
 
     /// The ops of [`Txn::put_json`], without a change.

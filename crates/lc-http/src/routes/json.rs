@@ -9,6 +9,7 @@ use serde_json::json;
 use super::parameters::{READS, WRITES};
 use super::records::no_such_record;
 use crate::asked::{Asked, said, word};
+use crate::condition::Condition;
 use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
 use crate::record_key::full_key;
@@ -132,6 +133,9 @@ async fn append(asked: &mut Asked) -> Result<Response, Problem> {
 
 /// The key and the path. Legacy paths are refused, because they change the shapes of replies.
 fn target(asked: &Asked) -> Result<Vec<Bytes>, Problem> {
+    if Condition::of(&asked.headers)? != Condition::Any {
+        return Err(Problem::invalid("a document has no ETag; use the parameter 'if', or a filter in the path"));
+    }
     let path = asked.parameter("path").unwrap_or("$");
     if path != "$" && !path.starts_with("$.") && !path.starts_with("$[") {
         return Err(Problem::invalid("the path must be a JSONPath, such as $.name"));

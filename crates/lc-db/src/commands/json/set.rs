@@ -97,7 +97,7 @@ impl<'a> Assignment<'a> {
 
     fn run(&self, txn: &mut Txn<'_>) -> Result<Reply, Error> {
         if txn.part().is_some() {
-            return txn.put_json(self.key, &self.value, None).map(|()| Reply::OK);
+            return txn.set_json(self.key, &self.value).map(|()| Reply::OK);
         }
         let head = txn.view().head_of_kind(self.key, Kind::Json)?;
         let is_written = match (self.path.is_root(), &head, self.mode) {
@@ -105,15 +105,7 @@ impl<'a> Assignment<'a> {
             (false, ..) | (true, Some(_), Mode::Merge) => {
                 txn.edit_json(self.key, &mut |edit, root| self.plan(edit, root))?.ok_or_else(not_at_root)?
             }
-            (true, ..) => {
-                let expires_ms = head.as_ref().and_then(|head| head.expires_ms());
-                // The first of several entries would delete the expiry.
-                if expires_ms.is_some() && !txn.fits_one_entry(self.key, &txn.plan_creation(self.key, &self.value)?)? {
-                    let why = "TOOLARGE the document needs several entries, so it cannot replace a key with an expiry";
-                    return Err(Error::Raised(why.to_owned()));
-                }
-                txn.put_json(self.key, &self.value, expires_ms).map(|()| true)?
-            }
+            (true, ..) => txn.set_json(self.key, &self.value).map(|()| true)?,
         };
         Ok(if is_written { Reply::OK } else { Reply::Nil })
     }

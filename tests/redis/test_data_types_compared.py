@@ -99,7 +99,7 @@ def conditions(dice: random.Random) -> str:
     key, other, value, condition = one("abc"), one("abcl"), one("12"), f"{one(['IFEQ', 'IFNE'])} {one('12')}"
     expiry = one(["", "", "KEEPTTL", "EXAT 4000000000", "PXAT 4000000000500", "PXAT 1", "EX 0", "PERSIST", "EX"])
     return one([
-        f"SET {other} {value} {condition} {one(['', '', 'GET', 'NX'])} {expiry}",
+        f"SET {other} {value} {one(['', '', 'GET', 'NX'])} {condition} {expiry}",
         f"MSETEX {one([2, 2, 2, 2, 0, 1, 9])} {key} {value} {other} 2 {one(['', 'NX', 'XX', 'NX XX'])} {expiry}",
         *(f"DELEX {key} {condition}", f"DELEX {other}", "RPUSH l x", f"INCR {key}", "MGET a b c", f"PEXPIRETIME {key}"),
         "COMMAND GETKEYS MSETEX 2 a 1 b 2 NX",

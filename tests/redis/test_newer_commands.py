@@ -37,7 +37,7 @@ def ann(server: Node, db: int = 0) -> redis.Redis:
 
 def test_refusals_are_logged_for_those_who_may_see_all_keys(server: Node) -> None:
     admin, client = server.redis(), ann(server)
-    admin.execute_command(*"ACL SETUSER ann on >secret +@all -hset ~a*".split())
+    admin.execute_command("ACL SETUSER ann on >secret +@all -hset ~a*")
     for line in ("MGET a b", "HSET a f v", "PUBLISH news x", "GET b", "ACL LOG", "ACL LOG RESET"):
         with pytest.raises(NoPermissionError):
             client.execute_command(*line.split())
@@ -58,7 +58,7 @@ def test_refusals_are_logged_for_those_who_may_see_all_keys(server: Node) -> Non
 
 def test_patterns_apply_in_other_databases_only_on_request(server: Node) -> None:
     admin, client = server.redis(), ann(server, 3)
-    admin.execute_command(*"ACL SETUSER ann on >secret +@all ~a* alldbs".split())
+    admin.execute_command("ACL SETUSER ann on >secret +@all ~a* alldbs")
     admin.set("db3:b", 1)
     for rule in ("alldbs", "noeverydb"):
         admin.execute_command("ACL", "SETUSER", "ann", rule)
@@ -70,3 +70,7 @@ def test_patterns_apply_in_other_databases_only_on_request(server: Node) -> None
         for key in ("b", "db4:a"):
             with pytest.raises(NoPermissionError):
                 client.get(key)
+    admin.execute_command("ACL SETUSER ann ~d*")
+    for database, key in [(3, "b"), (0, "db3:b")]:
+        with pytest.raises(NoPermissionError):
+            ann(server, database).get(key)

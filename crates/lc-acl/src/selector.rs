@@ -15,7 +15,7 @@ pub struct Selector {
     pub commands: Vec<(bool, String)>,
     /// The keys.
     pub keys: Vec<KeyPattern>,
-    /// Whether the patterns also match the keys of databases 1 to 15 without their prefix.
+    /// Whether the patterns see the keys of databases 1 to 15 without their prefix.
     pub in_every_database: bool,
     /// Patterns of channels.
     pub channels: Vec<String>,
@@ -99,7 +99,7 @@ impl Selector {
         let has_channel = |old: &String| self.channels.iter().any(|new| new == "*" || new == old);
         let added = self.commands.strip_prefix(earlier.commands.as_slice());
         (self.has_all_commands() || added.is_some_and(|added| added.iter().all(|(allows, _)| *allows)))
-            && (self.in_every_database || !earlier.in_every_database)
+            && self.in_every_database == earlier.in_every_database
             && earlier.keys.iter().all(has_key)
             && earlier.channels.iter().all(has_channel)
     }

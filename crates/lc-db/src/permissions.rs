@@ -142,7 +142,8 @@ impl Principal {
             return Ok(());
         }
         let allows = |&(grant, key): &(u32, u32)| {
-            glob::matches(self.grants[grant as usize].selector.keys[key as usize].pattern.as_bytes(), args[0])
+            let grant = &self.grants[grant as usize];
+            glob::matches(grant.selector.keys[key as usize].pattern.as_bytes(), grant.matched_part(args[0]))
         };
         let shortcut = self.shortcuts.get_or_init(|| self.find_shortcuts()).get(&address(command));
         if database == 0 && shortcut.is_some_and(|patterns| patterns.iter().any(allows)) {
@@ -249,11 +250,13 @@ impl Grant {
 
     fn allows_key(&self, key: &[u8], need: Need) -> bool {
         let key = lc_policy::client_key(key);
-        let allows = |key: &[u8]| {
-            self.selector.keys.iter().any(|it| need.is_met_by(it) && glob::matches(it.pattern.as_bytes(), key))
-        };
-        allows(&key)
-            || self.selector.in_every_database && allows(&key[databases::prefix(databases::number_of(&key)).len()..])
+        let key = self.matched_part(&key);
+        self.selector.keys.iter().any(|it| need.is_met_by(it) && glob::matches(it.pattern.as_bytes(), key))
+    }
+
+    /// The part of a key that patterns see.
+    fn matched_part<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        if self.selector.in_every_database { &key[databases::prefix(databases::number_of(key)).len()..] } else { key }
     }
 
     fn check_name(&self, command: &Command, args: Args<'_>) -> Result<(), Denial> {

@@ -12,12 +12,13 @@ impl Principal {
     pub fn check_change_feed(&self, table: &str) -> Result<(), Error> {
         self.check_enabled()?;
         let prefix = if table == DEFAULT_TABLE { String::new() } else { format!("{table}:") };
-        let covers = |key: &KeyPattern| {
+        let covers = |grant: &Grant, key: &KeyPattern| {
             let is_open_ended = key.pattern.ends_with('*') && !key.pattern.ends_with("\\*");
-            let matches = key.pattern == "*" || glob::matches(key.pattern.as_bytes(), prefix.as_bytes());
+            let matches =
+                key.pattern == "*" || glob::matches(key.pattern.as_bytes(), grant.matched_part(prefix.as_bytes()));
             key.read && is_open_ended && matches
         };
-        if self.feed_grants().any(|grant| grant.selector.keys.iter().any(covers)) {
+        if self.feed_grants().any(|grant| grant.selector.keys.iter().any(|key| covers(grant, key))) {
             return Ok(());
         }
         Err(Error::NoPerm(format!(

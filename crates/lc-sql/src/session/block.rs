@@ -201,7 +201,9 @@ impl Session {
 
     /// Undoes a statement that has lost another partition's primary, so that it can run again. False if it cannot.
     pub fn restart(&mut self, Checkpoint { status, has_several, settings }: Checkpoint) -> bool {
-        if self.routing.regions.is_none() || self.routing.is_in_script || self.has_resources() {
+        // The statement that sets the first region has partitions before the schema names them.
+        let is_regional = self.routing.regions.is_some() || self.txn.partitions().is_ok_and(|it| it.only().is_none());
+        if !is_regional || self.routing.is_in_script || self.has_resources() {
             return false;
         }
         let savepoints = std::mem::take(&mut self.block.savepoints);

@@ -206,18 +206,20 @@ pub(super) struct Connection {
     socket: Option<Box<dyn Socket>>,
     /// The bytes of replies since the last page of a scan.
     received: usize,
+    /// How often it was opened.
+    pub openings: u64,
 }
 
 impl Connection {
     pub(super) fn to(server: &Server) -> Connection {
-        Connection { server: server.clone(), socket: None, received: 0 }
+        Connection { server: server.clone(), socket: None, received: 0, openings: 0 }
     }
 
     /// Sends a pipeline once.
     pub(super) async fn try_send(&mut self, pipeline: &Pipeline) -> io::Result<Vec<Reply>> {
         let mut socket = match self.socket.take() {
             Some(socket) => socket,
-            None => self.server.open().await?,
+            None => self.server.open().await.inspect(|_| self.openings += 1)?,
         };
         let replies = exchange(&mut socket, pipeline).await?;
         self.socket = Some(socket);

@@ -8,7 +8,8 @@ use crate::replay::number;
 /// A hosted service may hide any of them.
 #[derive(Clone, Default)]
 pub(super) struct Signs {
-    run_id: Option<String>,
+    /// Without one, every new connection counts as a restart.
+    run_id: String,
     /// The numbers of calls of `FLUSHALL`, `FLUSHDB` and `SWAPDB`.
     flushes: [Option<String>; 3],
     /// The setting `notify-keyspace-events`.
@@ -28,7 +29,7 @@ impl Signs {
         };
         let calls = |command| field(command).filter(|calls| calls != "calls=0");
         Ok(Signs {
-            run_id: field("run_id"),
+            run_id: field("run_id").unwrap_or_else(|| source.openings.to_string()),
             flushes: ["cmdstat_flushall", "cmdstat_flushdb", "cmdstat_swapdb"].map(calls),
             events: setting.into_iter().nth(1),
             changes: field("rdb_changes_since_last_save").and_then(|count| number(count.as_bytes())),

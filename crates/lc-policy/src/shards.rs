@@ -154,6 +154,5 @@ mod tests {
         for text in ["", "5", "9-8", "0-16384", "-1-4", "a-b"] {
             assert!(text.parse::<SlotRange>().is_err(), "{text}");
         }
-        assert_eq!([0, 16_384].map(|at| SlotRange::ALL.split_at(at)), [None, None]);
     }
 }

@@ -103,8 +103,8 @@ mod tests {
                         SlotRange::new(first, last).map(|slots| Shard { number: 1, slots: slots.into() })
                     };
                     for shard in [(0, slot), (slot, 16383), (slot, slot)].map(shard).into_iter().chain([None]) {
-                        let listed = tables.clone().in_shard(shard).share_keys(&table);
-                        assert!(listed.iter().all(|key| shard.is_none_or(|shard| shard.owns(key))));
+                        let listed = tables.clone().in_shard(shard.clone()).share_keys(&table);
+                        assert!(listed.iter().all(|key| shard.as_ref().is_none_or(|shard| shard.owns(key))));
                         let same = listed.iter().filter(|other| tables.share_of(other) == tables.share_of(&key));
                         let primaries: Vec<_> = same.map(|other| tables.primary(other)).collect();
                         assert_eq!(primaries, [tables.primary(&key)], "{rule}, {shard:?}: {}", key.escape_ascii());

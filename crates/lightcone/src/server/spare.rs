@@ -119,6 +119,10 @@ impl Machine {
 }
 
 impl Standby for Machine {
+    fn missing_archive(&self, archive: Option<&Value>, plan: &lc_catalogue::RestorePlan) -> Option<String> {
+        crate::commands::restore::missing_archive(&self.config_file, archive, plan)
+    }
+
     fn config(&self) -> &lc_node::Config {
         &self.config
     }

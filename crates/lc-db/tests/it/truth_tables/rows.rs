@@ -304,7 +304,7 @@ pub const TABLES: &[Table] = &[
     },
     Table {
         name: "Two types under one key",
-        about: "Both values are kept. Reads return the type that comes first in this order: string, hash, set, sorted set. The other\nvalue becomes visible when the first is removed. A `DEL` or `SET` that saw both values removes both.",
+        about: "Both values are kept. Reads return the type that comes first in this order: string, hash, set, sorted set, list, stream, JSON. The other\nvalue becomes visible when the first is removed. A `DEL` or `SET` that saw both values removes both.",
         rows: &[
             row(&[], &["SET k v"], &["HSET k f 1"], &["TYPE k", "GET k"]),
             row(&[], &["SADD k m"], &["ZADD k 1 m"], &["TYPE k", "SMEMBERS k"]),

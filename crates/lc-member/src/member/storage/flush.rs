@@ -32,6 +32,7 @@ impl Member {
             || self.passes.retention.wants_flush(self.write_path.journal.appended())
             || self.passes.retention.lacks(self.write_path.journal.current_key_since())
             || self.state_transfer.wants_flush()
+            || self.foreign_rows.wants_flush()
             || self.disk_repair_wants_flush()
             || self.upkeep.flushes.wish == FlushWish::Asked;
         // A restart must not begin from rows with half of an entry applied. The journal has the whole entry.
@@ -55,6 +56,7 @@ impl Member {
             self.upkeep.flushes.wish.begins(self.counters.flushes);
             self.passes.retention.flushing = standing.position;
             self.state_transfer.flush_begins();
+            self.foreign_rows.flush_begins();
             if self.records.is_digest_pending() {
                 self.upkeep.flushes.freed_at = Some(self.last_time());
             } else {
@@ -85,6 +87,7 @@ impl Member {
                 self.counters.flushes += 1;
                 self.passes.retention.flush_succeeded();
                 self.state_transfer.flush_succeeded();
+                self.foreign_rows.flush_succeeded();
                 self.flush_waits(None);
                 self.advance_disk_repair()?;
                 Ok(flushed)

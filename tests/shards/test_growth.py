@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import redis
 from harness import Cluster, Node, wait_until
 from spares import Spare, growth, slot_counts, wait_for_operation, with_spares
 from splitting import Writer, read_all, wait_for_progress
@@ -158,9 +159,12 @@ def test_balance_auto_uses_all_spares_and_a_removed_number_stays_unused(first: N
         assert shard(first, "remove", number)["state"] == "done"
     assert slot_counts(first) == {0: 16384} and first.redis().mset({"{foo}": 1, "{bar}": 2})
     assert [spare.http("GET", "/health")[0] for spare in spares] == [503, 503]
+    for command in ("GET foo", "SET foo 1", "DBSIZE"):
+        with pytest.raises(redis.RedisError, match="was removed"):
+            spares[0].redis().execute_command(*command.split())
     new_spare().stand_by()
     assert shard(first, "add")["steps"][0]["to"] == 3
-    assert shard(first, "move", "--slots", "0-99,9000-9099", "--to", "3")["steps"][0]["slots"] == "0-99"
+    assert shard(first, "move", "--slots", "0-98,99,9000-9099", "--to", "3")["steps"][0]["slots"] == "0-99"
     wait_for_slots(first, {0: 8092, 3: 8292})
     assert read_all(first.redis(), KEYS) == KEYS and first.run("shard", "list").returncode == 0
 

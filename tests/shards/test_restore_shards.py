@@ -23,9 +23,11 @@ def archiving(node: Node, archive: Path) -> Node:
     return node.archive_to(url=archive, location=node.region)
 
 
-def add_spares(nodes: Nodes, first: Node, archive: Path, *regions: str) -> list[Node]:
-    spares = [archiving(nodes.join(first, region, "--spare"), archive) for region in regions]
+def add_spares(nodes: Nodes, first: Node, archive: Path | None, *regions: str) -> list[Node]:
+    spares = [nodes.join(first, region, "--spare") for region in regions]
     for spare in spares:
+        if archive:
+            archiving(spare, archive)
         spare.spawn()
     wait_until(lambda: all("this spare waits" in spare.log.read_text() for spare in spares), "the spares start")
     return spares
@@ -162,7 +164,7 @@ def test_restricted_tables_come_from_their_region_and_a_restored_cluster_is_rest
     for node in nodes.all[-3:]:
         if node.get("/v1/shards")["own"] == 1:
             node.stop(is_crash=True)
-    eu, _ = add_spares(nodes, first, archive, EU, US)
+    eu, _ = add_spares(nodes, first, None, EU, US)
     first.cli("shard", "restore", 1, "--nodes-are-gone")
     assert wait_until(lambda: eu.redis.mget(keys), "the table is readable") == ["diagnosis"] * 2
     destroy(nodes)

@@ -317,9 +317,9 @@ impl Forwarder {
         response.map(|response| (shard, response))
     }
 
-    /// Gives the map time to change; false once the deadline has passed.
+    /// Gives the map time to change; false once the deadline has passed, or this node was removed.
     async fn wait_for_map(&mut self) -> bool {
-        if self.node.now() >= self.deadline {
+        if self.node.now() >= self.deadline || check_not_removed(&self.node).is_err() {
             return false;
         }
         self.node.shards.poll_now.notify_one();
@@ -334,9 +334,18 @@ impl Drop for Forwarder {
     }
 }
 
+/// A removed node's map is no longer updated, and the other shards refuse it.
+fn check_not_removed(node: &Node) -> Result<(), Error> {
+    let why = "this node was removed from its cluster; connect to another node";
+    node.control_plane.removal.why().map_or(Ok(()), |_| Err(Error::Unavailable(why.to_owned())))
+}
+
 impl Node {
     /// The error that sends a cluster client to the owner of a slot.
     fn redirection(&self, slot: u16) -> Error {
+        if let Err(error) = check_not_removed(self) {
+            return error;
+        }
         let (owners, newest) = (self.other_slot_owners(), self.shards.map.read().owner(slot));
         let Some(owner) = newest.and_then(|(_, slots)| owners.iter().find(|it| it.slots == slots)) else {
             self.shards.poll_now.notify_one();
@@ -347,6 +356,9 @@ impl Node {
     }
 
     fn no_owner(&self, slot: u16) -> Error {
+        if let Err(error) = check_not_removed(self) {
+            return error;
+        }
         self.shards.failed.fetch_add(1, Ordering::Relaxed);
         Error::Unavailable(format!(
             "no shard in {} serves slot {slot}; the command was not executed; see `lightcone shard list`",

@@ -8,6 +8,7 @@ use lc_core::wire::Reader;
 use lc_core::{Level, VersionVector};
 use lc_db::{CarriedScripts, Error};
 
+use super::check_not_removed;
 use crate::Node;
 use crate::shards::command_frames::{Call, Opening, Response};
 use crate::shards::invalidations;
@@ -30,6 +31,7 @@ pub(super) struct Upstream {
 impl Upstream {
     /// Connects to a node of the shard in this region.
     pub(super) async fn open(node: &Node, shard: u16) -> Result<Upstream, Error> {
+        check_not_removed(node)?;
         let addresses = node.shards.map.read().addresses(shard, false);
         let (address, link) = node.link_in_region(addresses).await.map_err(|error| {
             node.shards.failed.fetch_add(1, Ordering::Relaxed);
@@ -53,8 +55,9 @@ impl Upstream {
         })
     }
 
-    /// `None` if the link has closed, or its node has left the shard.
+    /// `None` if the link has closed, or either node has left its shard.
     pub(super) fn if_usable(mut self, node: &Node, shard: u16) -> Option<Upstream> {
+        check_not_removed(node).ok()?;
         let map = node.shards.map.read();
         let is_member = map.own == Some(shard) || map.nodes(shard).any(|node| node.address == self.address);
         drop(map);

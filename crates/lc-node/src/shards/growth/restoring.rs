@@ -169,7 +169,7 @@ async fn start(
     let (node, probe) = (run.node, probes::probe(run.node, &spare.address).await?);
     if probe.is_idle() {
         let seat = if at == 0 { Seat::Found(shard.clone()) } else { Seat::Join(shard.number) };
-        let order = (!plan.regions[..at].contains(&spare.region)).then(|| serde_json::json!(plan));
+        let order = (!plan.regions[..at].contains(&spare.region)).then_some(plan);
         run.announce(format!("assigning {}", spare.address)).await?;
         assign(node, spare, seat, order).await?;
     }

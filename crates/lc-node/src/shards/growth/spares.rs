@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use lc_catalogue::RestorePlan;
 use lc_catalogue::growth::Spare;
 use lc_policy::Shard;
-use serde_json::Value;
 
 use super::orders::{self, Order};
 use super::probes;
@@ -27,15 +27,28 @@ pub(crate) async fn assign(
     node: &Arc<Node>,
     spare: &Spare,
     seat: Seat,
-    restore: Option<Value>,
+    restore: Option<&RestorePlan>,
 ) -> Result<u16, Refusal> {
     let probe = probes::probe(node, &spare.address).await?;
     if !probe.is_idle() {
         return Ok(probe.node_id);
     }
-    let model = if let Seat::Join(number) = seat { number } else { 0 };
+    // A spare that restores is its shard's first node in its region.
+    let model = match seat {
+        Seat::Join(number) if restore.is_none() => number,
+        _ => 0,
+    };
     let near = probes::of_shard(node, model).await.into_iter().filter(|(other, _)| other.region == spare.region);
     let archive = near.filter_map(|(_, probe)| probe.ok()).find_map(|probe| probe.archive);
+    // The model may have failed since the restore of a lost shard was planned, and a role cannot be changed.
+    if let Some(plan) = restore.filter(|plan| archive.is_none() && plan.details.is_null())
+        && plan.regions.iter().take(plan.sources).any(|region| *region == spare.region)
+    {
+        let order = Order::FindArchive { archive: None, plan: Box::new(plan.clone()) };
+        if let Some(why) = orders::send::<Option<String>>(node, &spare.address, order).await? {
+            return Err(Refusal::conflict(format!("waiting for the [archive] of shard 0 in {}: {why}", spare.region)));
+        }
+    }
     let csr = orders::send(node, &spare.address, Order::Offer { archive: archive.clone() }).await?;
     let signer = Signer::find(node).await?;
     let (node_id, shard, mut peers): (u16, Option<Shard>, Vec<lc_catalogue::ShardNode>) = match seat {
@@ -49,6 +62,7 @@ pub(crate) async fn assign(
     let shard = shard.filter(|_| peers.is_empty() || restore.is_some());
     let seeds = probes::nodes_of(node, 0).into_iter().map(|seed| seed.address).collect();
     let certificate = certificate + &signer.certificates.authority;
+    let restore = restore.map(|plan| serde_json::json!(plan));
     let role = Role { node_id, certificate, peers, shard, seeds, archive, restore };
     orders::send(node, &spare.address, Order::Assign(Box::new(role))).await.map(|()| node_id)
 }

@@ -125,6 +125,25 @@ def test_a_database_moves_with_its_slot_there_and_back(shards):
     at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE moving WITH (FORCE)")
 
 
+@pytest.mark.long
+def test_a_move_never_denies_the_database_and_expires_its_cursor(shards, tmp_path):
+    slot, nodes, cursor = key_slot(b"sql@fed"), (US, f"{US}/s1"), tmp_path / "cursor"
+    source, target = slot // 8192, 1 - slot // 8192
+    create_shop(at(shards, US, "postgres"), "fed").close()
+    feed = ("changes", "sql@fed", "--snapshot", "--cursor-file", str(cursor))
+    shards.cli(*feed, node=nodes[source])
+    with ThreadPoolExecutor() as pool:
+        move = pool.submit(shards.cli, "shard", "move", "--slots", f"{slot}-{slot}", "--to", str(target))
+        while not move.done():
+            assert "does not exist" not in refusal(at(shards, nodes[source], "fed"))
+        move.result()
+    wait_until(lambda: "link addresses are" in shards.run(*feed, node=nodes[source]).stderr, "the source names the target")
+    assert "cursor_expired" in shards.run(*feed, node=nodes[target]).stderr
+    cursor.unlink()
+    assert '"key":{"id":1}' in shards.cli(*feed, node=nodes[target])
+    at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE fed WITH (FORCE)")
+
+
 def test_a_failed_shard_takes_only_its_own_databases(shards):
     kept, lost = (at(shards, US, name).connect() for name in NAMES)
     shards.fault("kill", f"{US}/s1")

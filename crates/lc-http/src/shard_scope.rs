@@ -61,9 +61,7 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
         }
         _ if asked.relayed.is_some() => (own, false),
         (Scope::Definition | Scope::First, _) => (0, true),
-        (Scope::Direct, Some(shard)) if shard != own => {
-            return Err(Problem::invalid(format!("send this request directly to a node of shard {shard}")));
-        }
+        (Scope::Direct, Some(shard)) if shard != own => return Err(misdirected(node, shard, of_database.is_some())),
         (Scope::Keys | Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
         (Scope::Every(merge), _) if named.is_none() || merge.is_indivisible() => {
             return to_every_shard(route, asked, &node, merge).await;
@@ -83,6 +81,19 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
     let request = request_of(route, asked).await?;
     let response = node.relay_admin(shard, &request, any_region).await?;
     respond(asked, response)
+}
+
+/// Refuses a request that cannot be relayed. A node does not know the HTTP addresses of other shards.
+fn misdirected(node: Arc<Node>, shard: u16, is_database: bool) -> Problem {
+    let links = SqlNode(node).link_addresses(shard).join(", ");
+    let mut text = format!("send this request directly to a node of shard {shard}");
+    if !links.is_empty() {
+        text.push_str(&format!(", at its HTTP port (the nodes' link addresses are {links})"));
+    }
+    if is_database {
+        text.push_str("; if the database has moved there, start its feed again with a snapshot and no cursor");
+    }
+    Problem::invalid(text)
 }
 
 /// Changes a definition in shard 0, and waits until the other shards have copied it.

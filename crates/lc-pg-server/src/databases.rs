@@ -111,7 +111,7 @@ pub(crate) fn is_open(server: &SqlServer, name: &str, oid: u32) -> bool {
 
 /// The database that a client has named.
 pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32> {
-    if name == POSTGRES && find(server, name).is_err() {
+    if name == POSTGRES && find(server, name).is_err_and(|error| error.state == SqlState::INVALID_CATALOG_NAME) {
         match create(server, DEFAULT_USER, name) {
             // Another client was faster, perhaps on another node.
             Err(error) if error.state == SqlState::DUPLICATE_DATABASE => {
@@ -125,7 +125,7 @@ pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32>
 
 fn find(server: &SqlServer, name: &str) -> Result<Database> {
     let found = server.node.catalogue().database(name).filter(|database| database.state == DatabaseState::Open);
-    found.ok_or_else(|| error!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"))
+    found.ok_or_else(|| shards::missing(server, name))
 }
 
 fn create(server: &Arc<SqlServer>, user: &str, name: &str) -> Result<()> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use lc_env::Clock;
 use lc_sql::{Database, Login, Process, Role, Session, Thread};
 use lc_sql_txn::Waiter;
-use lc_sql_types::{Result, bail, error};
+use lc_sql_types::{Result, error};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ use crate::participants::Primaries;
 use crate::socket::Socket;
 use crate::storage::{Reported, SessionStorage};
 use crate::threads::Origin;
-use crate::{SqlServer, driver};
+use crate::{SqlServer, driver, shards};
 
 /// The bits of a session's number below its node's id.
 const PID_BITS: u32 = 20;
@@ -165,7 +165,7 @@ pub(crate) fn open(server: &Arc<SqlServer>, identity: &Arc<Identity>, client: Cl
     // Listed first: either a deletion waits for this session, or the session sees that its database is dropped.
     server.sessions.add(&entry)?;
     if !databases::is_open(server, name, *oid) {
-        bail!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist");
+        return Err(shards::missing(server, name));
     }
     server.deletion.wait_for(name);
     let (database, reported) = server.sessions.shared(identity);

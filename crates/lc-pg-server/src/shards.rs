@@ -185,6 +185,14 @@ fn check_owner(server: &SqlServer, database: &str) -> Result<()> {
     if server.node.owns(database) { Ok(()) } else { Err(moving(database)) }
 }
 
+/// The error for a database that this node's catalogue lacks. Only its owner knows that it does not exist.
+pub(crate) fn missing(server: &SqlServer, database: &str) -> Error {
+    if !server.node.owns(database) {
+        return moving(database);
+    }
+    error!(INVALID_CATALOG_NAME, "database \"{database}\" does not exist")
+}
+
 fn moving(database: &str) -> Error {
     error!(CANNOT_CONNECT_NOW, "the shard of database \"{database}\" is not known yet; retry in a second")
 }

@@ -133,6 +133,10 @@ impl NodeStorage {
                 })?;
                 Ok(())
             });
+            // Once the database has left this shard, a refusal is about the default table's policy.
+            if outcome.is_err() && self.inspect(|node| node.tables().named(&table.name).is_none())? {
+                return Err(unreadable(MapError::NoDatabase));
+            }
             outcome.map_err(|error| refused(&error))?;
             if let Some(result) = result.take() {
                 return result.map_err(unreadable);

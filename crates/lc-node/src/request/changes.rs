@@ -20,7 +20,7 @@ pub use lc_policy::{client_key, slot_of};
 pub use crate::shards::feeds::{MergedFeed, Render, render_with};
 
 use crate::storage::durable::Durable;
-use crate::{Node, OPERATOR};
+use crate::{Node, OPERATOR, SqlNode};
 
 /// The node's open feeds.
 #[derive(Default)]
@@ -136,9 +136,7 @@ impl Node {
             return Err(crate::node::no_session_key().into());
         }
         let Some(content) = known.cursor_keys.iter().find_map(|key| key.open_cursor(text)) else {
-            // Another shard may have another key. The unverified content only chooses the message.
-            let unverified = SessionKey::split_cursor(text).and_then(|(it, _)| Cursor::decode(it.into()).ok());
-            unverified.map_or(Ok(()), |cursor| cursor.check_shard(self.shard_number()))?;
+            unverified(text).map_or(Ok(()), |cursor| cursor.check_shard(self.shard_number()))?;
             return Err(FeedError::BadCursor(UNSIGNED.to_owned()));
         };
         Cursor::decode(content.into()).map_err(|error| FeedError::BadCursor(error.to_string()))
@@ -161,6 +159,11 @@ impl ChangeFeed {
     pub(crate) fn open_as(node: &Arc<Node>, request: FeedRequest, role: Role) -> Result<ChangeFeed, FeedError> {
         let FeedRequest { table, cursor, records, snapshot, user } = request;
         node.feed_reader(user.as_deref(), &table)?;
+        if lc_policy::sql_database(&table).is_some()
+            && cursor.as_deref().and_then(unverified).is_some_and(|it| it.shard().number != node.shard_number())
+        {
+            return Err(database_moved());
+        }
         let start = match cursor.map(|text| node.open_cursor(&text)).transpose()? {
             Some(cursor) if (records || snapshot) && !cursor.has_records() => {
                 return Err(FeedError::BadCursor("its feed was started without records".to_owned()));
@@ -211,7 +214,7 @@ impl ChangeFeed {
                 return self.delivery(Vec::new(), is_news);
             }
             self.durable.mark_unchanged();
-            let step = self.poll()?;
+            let step = self.poll().map_err(|error| if self.has_lost_database() { database_moved() } else { error })?;
             let waits_since = self.waits_since.take().unwrap_or(self.node.now());
             match step {
                 Step::Events(batch) if batch.is_empty() => tokio::task::yield_now().await,
@@ -236,6 +239,13 @@ impl ChangeFeed {
                 }
             }
         }
+    }
+
+    /// Whether this is the feed of a SQL database that a split or a move has given to another shard.
+    fn has_lost_database(&self) -> bool {
+        lc_policy::sql_database(&self.table).is_some_and(|name| {
+            self.cursor().shard().number != self.node.shard_number() || !SqlNode(self.node.clone()).owns(name)
+        })
     }
 
     /// One step, with the user's permissions of this moment.
@@ -280,6 +290,15 @@ pub(crate) fn cursor_keys(catalogue: &Catalogue, session_keys: &[SessionKey]) ->
     } else {
         own.chain(session_keys.iter().cloned()).collect()
     }
+}
+
+/// Another shard may have another key. The unverified content only chooses an error.
+fn unverified(cursor: &str) -> Option<Cursor> {
+    SessionKey::split_cursor(cursor).and_then(|(it, _)| Cursor::decode(it.into()).ok())
+}
+
+fn database_moved() -> FeedError {
+    FeedError::Expired("the database has moved to another shard, and its feed needs a new snapshot there".to_owned())
 }
 
 pub(crate) fn unavailable(why: String) -> FeedError {

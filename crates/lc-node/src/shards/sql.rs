@@ -24,7 +24,11 @@ impl SqlNode {
         match self.0.shards.ownership() {
             Ownership::Unsharded => true,
             Ownership::Starting => false,
-            Ownership::Shard(shard) => shard.slots.contains(slot(database)),
+            // The catalogue loses a database a moment before that is in force.
+            Ownership::Shard(shard) => {
+                let slot = slot(database);
+                shard.slots.contains(slot) && self.catalogue().sharding().is_none_or(|it| it.shard.slots.contains(slot))
+            }
         }
     }
 
@@ -37,6 +41,11 @@ impl SqlNode {
     /// The only shard that has a table, if the table stores a database.
     pub fn shard_of_table(&self, table: &str) -> Option<u16> {
         sql_database(table).map(|database| self.other_owner(database).unwrap_or_else(|| self.0.shard_number()))
+    }
+
+    /// The link addresses of another shard's nodes, the best first.
+    pub fn link_addresses(&self, shard: u16) -> Vec<String> {
+        self.0.shards.map.read().addresses(shard, true)
     }
 
     /// The other shards that respond in this region.

@@ -4,7 +4,7 @@
 //! handler calls [`Requester::reply`].
 
 pub(crate) mod audience;
-mod dispatch;
+pub(crate) mod dispatch;
 pub(crate) mod fetching;
 pub(crate) mod heartbeats;
 pub(crate) mod links;

@@ -95,5 +95,12 @@ fn pass_to_member(node: &Arc<Node>, peer: NodeId, frame: &Bytes) -> Result<(), B
     Ok(())
 }
 
+/// Hands the member a frame that has arrived over a link between shards.
+pub(crate) fn frame_of_other_shard(node: &Node, frame: Bytes) -> std::io::Result<()> {
+    let from = lc_member::shard_messages::NEIGHBOUR;
+    let handled = node.with_member(|member, out| member.frame(node.now(), node.wall_ms(), from, frame, out));
+    handled.map_err(std::io::Error::other)
+}
+
 /// A frame of this size can have a thousand ops, which take milliseconds to apply.
 const LONG_FRAME_BYTES: usize = 16 * 1024;

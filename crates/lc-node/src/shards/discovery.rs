@@ -26,7 +26,9 @@ pub(super) async fn run(node: Arc<Node>) {
             polls.spawn(poll(node.clone(), address, is_searching));
         }
         tokio::time::sleep(PAUSE_MIN).await;
-        super::member_frames::update_hints(&node);
+        if let Some(hints) = super::member_frames::new_hints(&node) {
+            node.with_member(|member, _| lc_member::shard_messages::set_hints(member, hints));
+        }
         super::invalidations::subscribe_to_all(&node);
         let _ = tokio::time::timeout(INTERVAL, node.shards.poll_now.notified()).await;
     }

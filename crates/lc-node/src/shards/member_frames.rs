@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::Level;
-use lc_member::shard_messages::{self, Envelope, Hint, NEIGHBOUR};
+use lc_member::shard_messages::{Envelope, Hint};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -16,6 +16,7 @@ use super::link::{MEMBER, OneWay};
 use super::map::ShardMap;
 use crate::Node;
 use crate::blocking::run_blocking_if;
+use crate::peers::dispatch;
 
 /// One queue and one task for each other shard.
 #[derive(Default)]
@@ -34,7 +35,7 @@ struct Queue {
     returned_by: AtomicU16,
 }
 
-/// Queues a frame for a [`NEIGHBOUR`]. False if it was dropped.
+/// Queues a frame for a [`NEIGHBOUR`](shard_messages::NEIGHBOUR). False if it was dropped.
 pub(crate) fn send(node: &Node, frame: Bytes) -> bool {
     let Some(((runtime, weak), shard)) = node.shards.running.get().zip(Envelope::next_shard(&frame)) else {
         return false;
@@ -90,20 +91,14 @@ pub(super) fn on_frame(node: &Node, from: u16, frame: Bytes) -> io::Result<()> {
     if node.drills.away.is_away() {
         return Ok(());
     }
-    let handled = run_blocking_if(frame.len() >= LONG_FRAME_BYTES, || {
-        node.with_member(|member, out| member.frame(node.now(), node.wall_ms(), NEIGHBOUR, frame, out))
-    });
-    handled.map_err(io::Error::other)
+    run_blocking_if(frame.len() >= LONG_FRAME_BYTES, || dispatch::frame_of_other_shard(node, frame))
 }
 
-/// Passes changes of the map on to the member.
-pub(super) fn update_hints(node: &Node) {
-    let mut known = node.shards.outbox.hints.lock();
+/// The hints for the member, if the map has changed them since the last call.
+pub(super) fn new_hints(node: &Node) -> Option<BTreeMap<u16, Hint>> {
     let hints = hints(&node.shards.map.read());
-    if *known != hints {
-        known.clone_from(&hints);
-        node.with_member(|member, _| shard_messages::set_hints(member, hints));
-    }
+    let known = std::mem::replace(&mut *node.shards.outbox.hints.lock(), hints.clone());
+    (known != hints).then_some(hints)
 }
 
 fn hints(map: &ShardMap) -> BTreeMap<u16, Hint> {

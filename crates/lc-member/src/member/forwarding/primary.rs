@@ -481,8 +481,7 @@ impl Member {
         }
         self.check_receiver(origin.route.node, &keys)?;
         self.health.answers_clients().and_then(|()| self.check_merged()).map_err(Error::NoHome)?;
-        let nodes = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]);
-        let nodes: Vec<NodeId> = nodes.collect();
+        let nodes: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]).collect();
         let (regions, zones) = (self.region_count_of(&nodes), self.zone_count_of(&nodes));
         let ack_requirement = match write.ack_requirement(&self.tables, regions, &self.settings.region, zones) {
             Ok(ack_requirement) => ack_requirement,
@@ -491,9 +490,8 @@ impl Member {
         let before = self.last_dot();
         let (outcome, touched) = self.observe(|member| {
             if needs_watch_check(again) && member.has_written_watched(request) {
-                write
-                    .watched_here(Some(&member.tables))
-                    .for_each(|(key, ..)| member.records.note_touched(|it, tables| it.key(tables, key)));
+                let watched = write.watched_here(Some(&member.tables));
+                watched.for_each(|(key, ..)| member.records.note_touched(|it, tables| it.key(tables, key)));
                 return Ok(Some((Reply::NilArray, member.write_path.unsynced.wait_for(&keys))));
             }
             member.run_forwarded((now, wall_ms), origin, (request, again), stage)
@@ -508,10 +506,9 @@ impl Member {
             return Ok(Some(Executed { entry, wait, ..Executed::without_write(reply) }));
         }
         let mut dependency = self.dependency_of(&touched);
-        write
-            .step()
-            .into_iter()
-            .for_each(|step| dependency.merge(dependency_on_locks(self, step.key(), dot != before)));
+        if let Some(step) = write.step() {
+            dependency.merge(dependency_on_locks(self, step.key(), dot != before));
+        }
         let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
         self.publish_after(&dependency, messages);
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.

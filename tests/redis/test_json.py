@@ -128,7 +128,7 @@ def test_http(server: Node, client: redis.Redis) -> None:
 
 def test_several_assignments_see_each_other_and_fail_together(client: redis.Redis) -> None:
     run(client, "JSON.MSET d $ [1,2,3] d $[1] [4] d $[1][-1] 5", "JSON.MSET d $[0] 0 d $[?@==0||@==3] 6")
-    [refusal] = client.pipeline().execute_command(*"JSON.MSET e $ 1 d $ [] d $[0] 7".split()).execute(raise_on_error=False)
+    [refusal] = client.pipeline().execute_command("JSON.MSET e $ 1 d $ [] d $[0] 7").execute(raise_on_error=False)
     assert "out of range" in str(refusal) and run(client, "JSON.MGET d e .") == ["[6,[5],6]", None]
 
 

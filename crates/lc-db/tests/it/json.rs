@@ -136,8 +136,12 @@ fn documents_are_copied_and_restored_in_one_entry_or_several() {
         let text = format!(r#"{{"z":[{}],"a":1.0}}"#, ["[7]"; 40].join(","));
         let (mut paris, mut tokyo) = (with("{}"), Replica::new(2));
         (paris.bounds.copy_entry_bytes, paris.now_ms) = (entry_bytes, 1 << 40);
-        check(&mut paris, &format!("JSON.SET d $ {text} XX -> OK\nEXPIRE d 100 -> 1"));
-        assert_eq!(paris.journal.len() > 3, entry_bytes == 500);
+        if entry_bytes == 500 {
+            assert!(run(&mut paris, &format!("JSON.SET d $ {text}")).starts_with("TOOLARGE"));
+            check(&mut paris, "JSON.GET d -> {}\nDEL d -> 1");
+        }
+        check(&mut paris, &format!("JSON.SET d $ {text} -> OK\nEXPIRE d 100 -> 1"));
+        assert_eq!(paris.journal.len() > 4, entry_bytes == 500);
         let Reply::Bulk(payload) = paris.reply(&[b"DUMP", b"d"]) else { panic!("no payload") };
         assert_eq!(paris.reply(&[b"RESTORE", b"restored", b"100000", &payload]), Reply::OK);
         check(&mut paris, "COPY d copy -> 1\nRENAME d renamed -> OK\nEXISTS d -> 0");

@@ -13,6 +13,7 @@ fn body(schema: &str) -> Value {
     match schema {
         "NewValue" | "NewField" => json!({ "value": "x" }),
         "NewFields" => json!({ "a": "x" }),
+        "Json" => json!(1),
         "NewScore" => json!({ "score": 1 }),
         "Increment" => json!({ "by": 2 }),
         "Resolution" => json!({ "context": "-", "value": "x" }),
@@ -64,6 +65,7 @@ fn body(schema: &str) -> Value {
 /// A path with its segments filled in, so that it names existing objects if a node of one region can have them.
 fn filled(path: &str, made: &Made) -> String {
     let (key, place) = match path {
+        _ if path.contains("/json") => ("profile", ""),
         _ if path.contains("/fields") => ("plane", "seats"),
         _ if path.contains("/members") => ("tags", "a"),
         _ if path.contains("/scores") => ("busy", "JFK"),
@@ -165,6 +167,9 @@ async fn every_described_route_is_there() {
             let node = if path.contains("}/records") { furnished() } else { Node::operated().await };
             if path.contains("/quota") {
                 assert_eq!(node.run("QUOTA.CREATE users:stock 10"), "1");
+            }
+            if path.contains("/json") {
+                assert_eq!(node.run("JSON.SET users:profile $ [1]"), "OK");
             }
             let made = Made::at(&node, path).await;
             let node = Node { emulation: true, ..node };

@@ -55,6 +55,8 @@ fn every_setting_of_the_example_can_be_uncommented() {
     let example = page::example();
     let setting = |line: &str| line.split_once(" = ").is_some_and(|(name, _)| SETTINGS.iter().any(|s| s.name == name));
     let lines = example.lines().map(|line| match line.strip_prefix("# ") {
+        // A spare has this setting instead of `node_id`.
+        Some(rest) if rest.starts_with("role_file") => line,
         Some(rest) if setting(rest) || rest.starts_with('[') => rest,
         _ => line,
     });

@@ -44,12 +44,12 @@ export async function recordsAreEdited(page, world) {
   const fields = JSON.stringify(await world.read("us-east", "default", "user"));
   hold(fields.includes('[{"base64":"Zv8="},{"base64":"Af8="}]'), `a binary field is replaced: ${fields}`);
 
-  await run(page, `JSON.SET basket $ '{"total":1.50,"items":[]}'`, "us-east");
-  await page.getByLabel("Find a key").fill("basket");
-  await page.getByRole("link", { name: "basket", exact: true }).click();
+  await run(page, `JSON.SET invoice $ '{"total":1.50,"items":[]}'`, "us-east");
+  await page.getByLabel("Find a key").fill("invoice");
+  await page.getByRole("link", { name: "invoice", exact: true }).click();
   await page.locator(".facts").getByText("JSON document").waitFor();
-  const basket = (await page.locator(".record .stored").textContent()) ?? "";
-  hold(/"total": 1\.50,\s+"items"/.test(basket), "a JSON document is shown as it was written");
+  const invoice = (await page.locator(".record .stored").textContent()) ?? "";
+  hold(/"total": 1\.50,\s+"items"/.test(invoice), "a JSON document is shown as it was written");
 
   await run(page, "HGET greeting name", "us-east");
   const refusal = page.locator(".command pre.bad");

@@ -26,8 +26,6 @@ export async function lossIsForetold(page, world) {
 
   await page.goto(`${world.endpoint("us-east")}/#/faults`);
   await page.getByRole("button", { name: "Kill eu-west" }).click();
-  // The cut alone makes the map show the region as lost, so the links could be healed before the kill.
-  await page.getByRole("button", { name: "Start eu-west" }).click({ trial: true });
   await page.getByRole("link", { name: "Map" }).click();
   const lost = page.locator('.region.lost[data-region="eu-west"]');
   await lost.waitFor();

@@ -77,6 +77,16 @@ pub(super) async fn store_hints(node: Arc<Node>) {
     }
 }
 
+/// Why this node's own shard cannot take part in a move of slots.
+pub(super) fn why_incomplete(node: &Node) -> Option<String> {
+    lc_member::slot_moves::why_incomplete(&node.member.read())
+}
+
+/// What this node has to report about a move of slots.
+pub(super) fn next_move_step(node: &Node) -> Option<lc_policy::MoveStep> {
+    lc_member::slot_moves::proposal(&node.member.read())
+}
+
 impl Node {
     /// The addresses to poll, and whether a shard is missing. Other regions and the seeds are polled only then.
     fn addresses_to_poll(&self) -> (BTreeSet<String>, bool) {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use lc_catalogue::{Change, Command};
 use lc_core::Level;
-use lc_member::slot_moves::{proposal, why_incomplete};
 use lc_policy::{MovePhase, MoveStep, SlotMove, SlotSet};
 
+use super::discovery::{next_move_step, why_incomplete};
 use crate::Node;
 use crate::admin::Refusal;
 
@@ -17,7 +17,7 @@ pub(crate) fn check(node: &Node, to: u16, slots: &SlotSet) -> Result<(), Refusal
     let (id, pause_ms_max) = (catalogue.slot_moves().next_id(node.right_ms()), SlotMove::PAUSE_MS_DEFAULT);
     let change = Change::SlotMove(MoveStep::Begin { id, to, slots: slots.clone(), pause_ms_max });
     catalogue.preview(&Command { at_ms: id, actor: node.actor(), change }).map_err(Refusal::of_catalogue)?;
-    let unreachable = why_incomplete(&node.member.read());
+    let unreachable = why_incomplete(node);
     let map = node.shards.map.read();
     // Every shard must be able to read the hints that result.
     let of_shard = |&number: &u16| match map.nodes(number).find_map(|it| map.live(number, it)) {
@@ -61,7 +61,7 @@ pub(super) async fn follow(node: Arc<Node>) {
                 .is_some_and(|it| it.is_committed() && crate::archive::is_archived(&node, it.at_ms)),
             _ => true,
         };
-        let step = proposal(&node.member.read());
+        let step = next_move_step(&node);
         if let Some(step) = step.filter(is_due).filter(|_| node.control_plane.has_place(&catalogue))
             && let Err(refusal) = propose(&node, step).await
         {

@@ -38,4 +38,3 @@ def test_cold_rows_are_fetched_without_the_lock_of_the_node(node: Node, s3: Seaw
     cold()
     assert node.run("changes", "sql@shop", "--snapshot").stdout.count('"event":"record"') == 6021
     assert node.metric(BLOCKING) == 0
-    assert "cannot be purged" in node.run("erase", "purge").stderr

@@ -106,7 +106,7 @@ def test_a_lost_shard_is_restored_and_then_the_whole_cluster(nodes: Nodes, tmp_p
     assert "still runs" in lightcone(*command).stderr
     lost.stop(is_crash=True)
     assert f"more spares: 1 in {US}" in lightcone(*command).stderr
-    add_spares(nodes, first, archive, US)
+    [successor] = add_spares(nodes, first, archive, US)
     first.cli(*command[:-2])
     assert_keys(first, "old")
 
@@ -116,8 +116,14 @@ def test_a_lost_shard_is_restored_and_then_the_whole_cluster(nodes: Nodes, tmp_p
         lost.redis.set("foo", "unseen")
     write(first, "new")
     covered(archive)
+    # The old node's log ends after that of its successor.
+    successor.stop(is_crash=True)
+    late = moment()
+    wait_until(lambda: {it["shard"] for it in first.timelines() if it["until_ms"] > late} == {0, 1}, "both nodes upload")
     destroy(nodes)
     assert_keys(restore(nodes, archive)[0], "new")
+    alone = nodes.init(US).as_shard(1, "8192-16383", first)
+    assert "nothing was restored" in alone.refuses_restore("--from", archive, "--to-time", utc(late))
 
 
 @pytest.mark.long

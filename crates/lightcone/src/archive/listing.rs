@@ -25,6 +25,9 @@ pub struct Timeline {
     pub node: u16,
     /// When the timeline began, Unix ms.
     pub began_ms: u64,
+    /// When its shard was restored on other nodes or split, Unix ms. A node that is unaware of that continues its log,
+    /// but lacks the later writes. Only [`timelines`] sets this.
+    pub replaced_ms: Option<u64>,
 }
 
 /// The folder of a shard's nodes. Node ids repeat between shards.
@@ -75,9 +78,14 @@ impl Restorable {
         self.snapshots[0].from_ms
     }
 
+    /// The latest time to which it can be restored, Unix ms.
+    pub fn end_ms(&self) -> u64 {
+        self.timeline.replaced_ms.map_or(u64::MAX, |ms| ms.saturating_sub(1)).min(self.last.until_ms)
+    }
+
     /// Whether it can be restored to this time.
     pub fn includes(&self, ms: u64) -> bool {
-        (self.start_ms()..=self.last.until_ms).contains(&ms)
+        (self.start_ms()..=self.end_ms()).contains(&ms)
     }
 
     /// The shard as it was at a time, or else at the end. `None` outside a shard's folder.
@@ -88,6 +96,14 @@ impl Restorable {
 }
 
 impl Timeline {
+    /// The time from which this timeline's folder replaces that of `old`, if it does. Shard 0 replaces a whole cluster.
+    pub fn replaces_from(&self, old: &Timeline) -> Option<u64> {
+        let new = self.shard.filter(|_| self.cluster == old.cluster && self.shard > old.shard)?;
+        let is_restored = old.shard.is_some_and(|old| old.generation < new.generation);
+        let from_ms = if is_restored { new.generation } else { self.began_ms };
+        (new.number == old.shard.map_or(0, |old| old.number)).then_some(from_ms)
+    }
+
     /// The folder of the whole timeline, or the key of something in it.
     pub fn key(&self, rest: &str) -> String {
         format!("{}/{:013}/{rest}", self.node_folder(), self.began_ms).trim_end_matches('/').to_owned()
@@ -212,20 +228,21 @@ impl Snapshot {
 
 /// Every timeline in the archive, by cluster, shard, node and age.
 pub async fn timelines(store: &Store) -> Result<Vec<Timeline>, Error> {
-    let mut timelines = Vec::new();
+    let mut timelines: Vec<Timeline> = Vec::new();
     for cluster in store.folders("").await?.into_iter().filter(|name| name.contains('.')) {
         for shard in shard_folders(store, &cluster).await? {
             for name in store.folders(&folder_of(&cluster, shard)).await? {
                 let Some((region, Ok(node))) = name.rsplit_once('.').map(|(region, id)| (region, id.parse())) else {
                     continue;
                 };
-                let of_node =
-                    Timeline { cluster: cluster.clone(), shard, region: region.to_owned(), node, began_ms: 0 };
+                let (cluster, region) = (cluster.clone(), region.to_owned());
+                let of_node = Timeline { cluster, shard, region, node, began_ms: 0, replaced_ms: None };
                 timelines.extend(of_node.siblings(store).await?);
             }
         }
     }
-    Ok(timelines)
+    let replaced_ms = |old: &Timeline| timelines.iter().filter_map(|new| new.replaces_from(old)).min();
+    Ok(timelines.iter().map(|it| Timeline { replaced_ms: replaced_ms(it), ..it.clone() }).collect())
 }
 
 /// The folders of a cluster that can have nodes: its own, followed by those of its shards.

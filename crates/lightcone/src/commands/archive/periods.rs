@@ -27,8 +27,13 @@ pub type Layout<'a> = Vec<(Shard, &'a Restorable)>;
 /// The shards at a time, from timelines of one cluster and region. `None` unless they have every slot once, which
 /// includes that both sides of a move agree on it.
 pub fn layout_at<'a>(timelines: impl IntoIterator<Item = &'a Restorable>, ms: u64) -> Option<Layout<'a>> {
-    let mut present: Vec<_> = timelines.into_iter().filter(|it| it.includes(ms)).collect();
-    // The last one of each shard wins: a node may continue to archive although it is cut off, or was replaced.
+    let mut present: Vec<&Restorable> = timelines.into_iter().collect();
+    // A node that is cut off continues to archive, with the slots from before the moves that it has missed.
+    let moved_ms = |it: &Restorable| it.slots.iter().map(|(from_ms, _)| *from_ms).rfind(|from_ms| *from_ms <= ms);
+    present.sort_by_key(|it| moved_ms(it));
+    let last_moves: BTreeMap<_, _> = present.iter().map(|it| (it.timeline.shard, moved_ms(it))).collect();
+    present.retain(|it| it.includes(ms) && moved_ms(it) == last_moves[&it.timeline.shard]);
+    // The last one of each shard wins.
     present.sort_by_key(|it| (it.timeline.shard, it.slots.last().map(|(from_ms, _)| *from_ms), it.last.until_ms));
     let shards = present.into_iter().filter_map(|it| it.shard_at(Some(ms)).map(|shard| (shard.number, (shard, it))));
     let mut shards: BTreeMap<_, _> = shards.collect();
@@ -46,7 +51,7 @@ pub fn covered_periods(timelines: &[Restorable]) -> Vec<Period> {
     for ((cluster, region), timelines) in places {
         let changes = timelines
             .iter()
-            .flat_map(|it| it.slots.iter().map(|it| it.0).chain([it.start_ms(), it.last.until_ms.saturating_add(1)]));
+            .flat_map(|it| it.slots.iter().map(|it| it.0).chain([it.start_ms(), it.end_ms().saturating_add(1)]));
         let (changes, first) = (Vec::from_iter(changes.collect::<BTreeSet<u64>>()), periods.len());
         let is_whole = |ms| timelines.iter().any(|it| it.timeline.shard.is_none() && it.includes(ms));
         for pair in
@@ -80,12 +85,24 @@ mod tests {
 
     fn found(number: Option<u16>, (from_ms, until_ms): (u64, u64), slots: &[(u64, &str)]) -> Restorable {
         let shard = number.map(|number| ShardFolder { number, generation: 1, split: 1 });
+        let (cluster, region) = ("a.1".to_owned(), "oslo".to_owned());
         Restorable {
-            timeline: Timeline { cluster: "a.1".to_owned(), shard, region: "oslo".to_owned(), node: 1, began_ms: 0 },
+            timeline: Timeline { cluster, shard, region, node: 1, began_ms: from_ms, replaced_ms: None },
             snapshots: vec![Snapshot { from_ms, first_segment: 1 }],
             last: Segment { number: 9, until_ms },
             slots: slots.iter().map(|(ms, slots)| (*ms, slots.parse().unwrap_or_default())).collect(),
         }
+    }
+
+    #[test]
+    fn a_node_that_has_missed_a_split_or_a_move_extends_no_period() {
+        let lower = found(Some(0), (30, 60), &[(0, "0-16383"), (50, "0-8191")]);
+        let upper = found(Some(1), (30, 60), &[(0, ""), (50, "8192-16383")]);
+        let mut whole = found(None, (10, 90), &[]);
+        assert_eq!(upper.timeline.replaces_from(&whole.timeline), None);
+        whole.timeline.replaced_ms = lower.timeline.replaces_from(&whole.timeline);
+        let all = covered_periods(&[whole, lower, upper, found(Some(0), (30, 90), &[(0, "0-16383")])]);
+        assert_eq!(Vec::from_iter(all.iter().map(|it| (it.start_ms, it.end_ms))), [(10, 60)]);
     }
 
     #[test]

@@ -190,7 +190,7 @@ pub async fn of_archive(
 async fn end_of(store: &Store, timelines: &[&Timeline]) -> Result<u64, Error> {
     let mut end_ms = 0;
     for timeline in timelines {
-        end_ms = end_ms.max(timeline.restorable(store).await?.map_or(timeline.began_ms, |it| it.last.until_ms));
+        end_ms = end_ms.max(timeline.restorable(store).await?.map_or(timeline.began_ms, |it| it.end_ms()));
     }
     Ok(end_ms)
 }

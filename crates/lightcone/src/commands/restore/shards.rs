@@ -130,7 +130,7 @@ pub async fn part_of(
     }
     near.retain(|it| it.timeline.cluster == last.cluster);
     let mut before_ms = wanted.before_ms.unwrap_or(last.end_ms);
-    if wanted.before_ms.is_none() && near.iter().any(|it| it.last.until_ms > before_ms + END_SPREAD_MS_MAX) {
+    if wanted.before_ms.is_none() && near.iter().any(|it| it.end_ms() > before_ms + END_SPREAD_MS_MAX) {
         return Err(Error::Usage(format!(
             "nothing was restored: the archives of some shards end long before others; to give up the later \
              writes of all shards, pass --to-time '{}'",

@@ -59,23 +59,42 @@ impl Wanted<'_> {
 pub async fn choose(store: &Store, timelines: &[Timeline], wanted: &Wanted<'_>) -> Result<Choice, Error> {
     let of_region = of_region(store.url(), timelines, wanted)?;
     let mut all = Vec::new();
-    for found in listing::restorable(store, &of_region).await? {
+    for mut found in listing::restorable(store, &of_region).await? {
+        let replaced_ms = found.timeline.replaced_ms.take();
         let slots = if wanted.is_in(&found) {
             Slots::read(store, &found, wanted.before_ms).await?
         } else {
             Slots::listed(&found, wanted.before_ms)
         };
+        // An unnamed shard may be another one than its supposed successor, and the operator may want the old writes.
+        let is_exempt = matches!(slots, Slots::Sampled { .. }) || wanted.names(&found.timeline);
+        found.timeline.replaced_ms = replaced_ms.filter(|_| !is_exempt);
         all.push(Candidate { found, slots });
     }
     let chosen = best(store.url(), &all, wanted)?;
+    if wanted.before_ms.is_none() && chosen.found.timeline.replaced_ms.is_some() {
+        refuse_replaced(store, timelines, &chosen.found.timeline).await?;
+    }
     let of_cluster = || all.iter().filter(|it| it.found.timeline.cluster == chosen.found.timeline.cluster);
     let is_other_half = |it: &Candidate| it.slots.is_unnamed_half() && it.slots.fit(&wanted.shard) == Fit::No;
     Ok(Choice {
         found: chosen.found.clone(),
-        cluster_until_ms: of_cluster().map(|it| it.found.last.until_ms).max().unwrap_or(0),
+        cluster_until_ms: of_cluster().map(|it| it.found.end_ms()).max().unwrap_or(0),
         is_folder_shared: chosen.slots.is_unnamed_half()
             && (wanted.timeline.is_some() || of_cluster().any(is_other_half)),
     })
+}
+
+/// Fails if any region can restore the shard that has replaced this timeline's.
+async fn refuse_replaced(store: &Store, timelines: &[Timeline], old: &Timeline) -> Result<(), Error> {
+    let successors = Vec::from_iter(timelines.iter().filter(|it| it.replaces_from(old).is_some()).cloned());
+    let Some(new) = listing::restorable(store, &successors).await?.pop() else { return Ok(()) };
+    Err(Error::Usage(format!(
+        "nothing was restored, because the shard's later writes are in {}; restore that timeline, or give them up \
+         with --source-timeline {}",
+        new.timeline.key(""),
+        old.key("")
+    )))
 }
 
 /// The timelines of the wanted cluster and region. Another region's may contain tables that must not come here, so it
@@ -153,7 +172,7 @@ fn best<'a>(url: &str, all: &'a [Candidate], wanted: &Wanted<'_>) -> Result<&'a 
 }
 
 fn outside(url: &str, fitting: &[&Candidate], wanted: &Wanted<'_>) -> Error {
-    let range = |it: &&Candidate| format!("{} to {}", utc(it.found.start_ms()), utc(it.found.last.until_ms));
+    let range = |it: &&Candidate| format!("{} to {}", utc(it.found.start_ms()), utc(it.found.end_ms()));
     let (ranges, region) = (listed(fitting.iter().map(range)), wanted.region);
     Error::Usage(match wanted.before_ms.filter(|_| !fitting.is_empty()) {
         Some(ms) => format!("{} UTC is outside the archive of {region}, which covers {ranges}", utc(ms)),
@@ -192,7 +211,7 @@ mod tests {
     fn found(cluster: &str, node: u16, from_ms: u64, until_ms: u64) -> Candidate {
         let (cluster, region) = (cluster.to_owned(), "oslo".to_owned());
         let found = Restorable {
-            timeline: Timeline { cluster, shard: None, region, node, began_ms: from_ms },
+            timeline: Timeline { cluster, shard: None, region, node, began_ms: from_ms, replaced_ms: None },
             snapshots: vec![Snapshot { from_ms, first_segment: 1 }],
             last: Segment { number: 9, until_ms },
             slots: Vec::new(),

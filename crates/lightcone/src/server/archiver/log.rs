@@ -247,7 +247,8 @@ fn timeline_of(node: &Node, state: &State) -> Timeline {
     let cluster = format!("{}.{}", config.cluster, state.cluster_id);
     let (generation, split) = (state.generation(), state.continuity.split.unwrap_or(0));
     let shard = state.continuity.shard.map(|number| ShardFolder { number, generation, split });
-    Timeline { cluster, shard, region: config.region.clone(), node: config.node_id, began_ms: state.at_ms }
+    let region = config.region.clone();
+    Timeline { cluster, shard, region, node: config.node_id, began_ms: state.at_ms, replaced_ms: None }
 }
 
 /// The interval of empty segments.

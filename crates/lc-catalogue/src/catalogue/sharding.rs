@@ -119,7 +119,7 @@ impl Catalogue {
                 if *number != sharding.shard.number && sharding.generations.get(number) < Some(generation) {
                     sharding.generations.insert(*number, *generation);
                     sharding.others.insert(*number, other.clone());
-                    self.settle_move_with(*number, &other.slots);
+                    self.settle_move_with(*number, *generation, &other.slots);
                 }
             }
             (ShardChange::Copied(copied), Some(sharding)) => sharding.copied = copied.clone(),

@@ -101,9 +101,11 @@ impl Catalogue {
 
     /// Ends the wait for a shard that was lost and is being restored. A source that still has its copy takes the slots
     /// back, unless the restored shard has them.
-    pub(super) fn settle_move_with(&mut self, lost: u16, restored: &SlotSet) {
+    pub(super) fn settle_move_with(&mut self, lost: u16, restored_ms: u64, restored: &SlotSet) {
         let waits = |it: &mut SlotMove| it.outcome.is_none() || it.is_source && it.phase < MovePhase::Deleting;
         let Some(ours) = self.slot_moves.running.take_if(|it| it.peer == lost && waits(it)) else { return };
+        // Archives date the change by this time. That of the reports so far may be before the last imports.
+        let ours = SlotMove { at_ms: restored_ms.max(ours.at_ms.saturating_add(1)), ..ours };
         // The restored shard's slots show whether its archive knew of a commit.
         let is_committed = restored.includes(&ours.slots) == ours.is_source;
         let may_be_committed = ours.outcome.is_none() && !ours.may_abort();

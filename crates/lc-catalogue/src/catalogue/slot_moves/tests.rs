@@ -124,6 +124,18 @@ fn a_source_that_has_lost_its_majority_takes_the_outcome_from_the_target() {
 }
 
 #[test]
+fn slots_that_a_restored_shard_lacks_change_their_owner_at_the_time_of_the_restore() {
+    for (survivor, slots) in [(0, "0-16383"), (1, "0-9")] {
+        let mut pair = Pair::new();
+        assert_eq!(pair.begin(0, 1, "0-9"), Ok(true));
+        pair.run_until(Some(MovePhase::Committed));
+        let hint = pair.0[1 - survivor].shard_for_others().expect("enabled");
+        pair.change(survivor, Change::Shard(ShardChange::Restored(1 - survivor as u16, 500, hint)));
+        assert_eq!(pair.0[survivor].slot_history().last(), Some(&(500, slots.parse().expect("slots"))));
+    }
+}
+
+#[test]
 fn a_database_is_in_one_shard_at_a_time_and_leaves_no_table_behind() {
     let mut pair = Pair::new();
     let policy = Box::new(policy(&[("writers", "consensus(oslo)")]));

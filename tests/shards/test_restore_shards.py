@@ -3,6 +3,7 @@
 import hashlib
 import json
 import shutil
+import signal
 from pathlib import Path
 from typing import Any
 
@@ -296,6 +297,27 @@ def test_a_one_time_backup_divides_no_transfer(nodes: Nodes, tmp_path: Path) -> 
             nodes.join(node, region).start()
     paid, received = map(int, wait_until(lambda: lower.redis.mget(ACCOUNTS), "the locks are released"))
     assert -paid == received >= 20
+
+
+@pytest.mark.long
+def test_a_one_time_backup_needs_the_latest_transactions_but_not_every_region(nodes: Nodes, tmp_path: Path) -> None:
+    [first, *_], upper = two_shards(nodes, tmp_path / "archive", EU, AP)
+    first.cli("table", "create", "bank", "--writers", f"consensus({EU})")
+    wait_until(lambda: first.redis.mset(dict.fromkeys(ACCOUNTS, 0)), "the table takes writes")
+    command = ("backup", "--region", US, "--to", backup := tmp_path / "backup", "--at", first.url)
+    upper[2].stop(is_crash=True)
+    wait_until(lambda: lightcone(*command).returncode == 0, "the backup is taken")
+    upper[1].process.send_signal(signal.SIGSTOP)
+    assert "lags behind a primary" in lightcone(*command).stderr
+    assert not list(backup.glob("*/0002"))
+
+    def warnings() -> str:
+        return lightcone("restore", "--config", nodes.init(US).as_shard(0, "0-8191").config, "--from", backup / "shard-0").stderr
+
+    assert "can be divided" not in warnings()
+    # As after a crash between the completions of the two shards.
+    (backup / "shard-1/0001").rename(backup / "shard-1/0001.draft")
+    assert "can be divided" in warnings()
 
 
 @pytest.mark.long

@@ -582,6 +582,7 @@ fn backups() -> Value {
         "NewBackup": object(&[], json!({
             "after": { "type": "object", "description": "The version vector at the end of an earlier backup. Only entries that it does not cover are included." },
             "placement_version": { "type": "integer", "description": "The placement version of that earlier backup. Required with `after`." },
+            "slots": text("This shard's slots, if all shards are backed up together. The end point then waits for all committed transactions, and is refused if the slots differ."),
         })),
         "Backup": object(&["id", "region", "kind", "begin"], json!({
             "id": text("The id to use in further requests for this backup."),

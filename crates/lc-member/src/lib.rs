@@ -40,6 +40,7 @@ pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
 pub use member::forwarding::TransactionCounters;
 pub use member::reads::long_reads::LongRead;
+pub use member::reads::staleness::staleness_of_transactions;
 pub use member::restoring::erasures::Erased;
 pub use member::restoring::references::{Reached, Survey};
 pub use member::shard_messages;

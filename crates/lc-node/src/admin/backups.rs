@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_core::{Numbering, ReplicaId, VersionVector};
 use lc_env::{Random, RealRandom};
 use lc_journal::Position;
-use lc_member::{BackupMoment, backup, frozen_rows};
+use lc_member::{BackupMoment, backup, frozen_rows, staleness_of_transactions};
 use lc_store::Frozen;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -15,8 +15,6 @@ use serde_json::{Value, json};
 use super::Refusal;
 use crate::storage::archive::stored;
 use crate::{Node, control_plane};
-
-const DIGEST_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The one backup that is under way, if any.
 #[derive(Default)]
@@ -36,6 +34,8 @@ struct Running {
     placement_version: u64,
     /// As they were before the rows were flushed.
     unlogged: UnloggedChanges,
+    /// The slots that the client expects here, if it backs up all shards together.
+    slots: Option<String>,
     state: Mutex<State>,
 }
 
@@ -67,13 +67,15 @@ struct State {
 }
 
 impl Node {
-    /// Begins a backup: `{"after": vector?, "placement_version": number?}`. With a vector, the backup has only the entries above it, if the
+    /// Begins a backup: `body` is a `NewBackup`. With `after`, the backup has only the entries above it, if the
     /// journal still has all of them. If the future is dropped half-way, no backup has begun.
     pub async fn begin_backup(&self, body: &Value) -> Result<Value, Refusal> {
         let after = wanted(body)?;
+        let slots =
+            serde_json::from_value(body["slots"].clone()).map_err(|_| Refusal::invalid("slots: must be text"))?;
         self.refuse_another_backup()?;
         let unlogged = self.flush_settled().await?;
-        let (running, why_full) = self.prepare_backup(after, unlogged)?;
+        let (running, why_full) = self.prepare_backup(after, unlogged, slots)?;
         let told = self.told(&running, why_full.as_deref());
         *self.backups.running.lock() = Some(Arc::new(running));
         Ok(told)
@@ -188,6 +190,7 @@ impl Node {
         &self,
         after: Option<(VersionVector, u64)>,
         unlogged: UnloggedChanges,
+        slots: Option<String>,
     ) -> Result<(Running, Option<String>), Refusal> {
         let member = self.member.read();
         refuse_while_filled(&member)?;
@@ -212,16 +215,20 @@ impl Node {
         };
         let state = Mutex::new(State { end: None, asked: self.now() });
         let id = format!("{:016x}", RealRandom.u64());
-        Ok((Running { id, rows, begin, position, placement_version, unlogged, state }, why_full))
+        Ok((Running { id, rows, begin, position, placement_version, unlogged, slots, state }, why_full))
     }
 
     /// A restore checks the digest of the end, so this waits for a moment at which the digest is not pending.
+    /// The other shards' snapshots may rely on any transaction from before this call, so it also waits for those.
     async fn fix_end(&self, running: &Running) -> Result<BackupMoment, Refusal> {
-        let until = self.now() + DIGEST_WAIT_MAX;
-        while self.now() < until {
+        let (asked, mut is_behind) = (self.now(), running.slots.is_some());
+        while self.now() < asked + END_WAIT_MAX {
+            let now = self.now();
+            is_behind =
+                is_behind && staleness_of_transactions(&self.member.read(), now).is_none_or(|age| asked + age > now);
             {
                 let mut state = running.state.lock();
-                if state.end.is_none() {
+                if state.end.is_none() && !is_behind {
                     state.end = self.end_moment(running)?;
                 }
                 if let Some(end) = &state.end {
@@ -230,7 +237,12 @@ impl Node {
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        Err(Refusal::unavailable("the node is still applying large writes or deletions; retry the backup".to_owned()))
+        Err(Refusal::unavailable(match is_behind {
+            true => {
+                "this node lags behind a primary, so the backup could divide transactions; retry, or use another region"
+            }
+            false => "the node is still applying large writes or deletions; retry the backup",
+        }))
     }
 
     fn end_moment(&self, running: &Running) -> Result<Option<BackupMoment>, Refusal> {
@@ -238,6 +250,9 @@ impl Node {
         refuse_while_filled(&member)?;
         if member.placement_settled() != Some(running.placement_version) {
             return Err(moving());
+        }
+        if running.slots.is_some() && running.slots != self.tables().shard().map(|shard| shard.slots.to_string()) {
+            return Err(Refusal::conflict("slots have moved during the backup"));
         }
         if UnloggedChanges::of(&member)? != running.unlogged {
             return Err(repaired());
@@ -371,5 +386,6 @@ const PIECE_BYTES: usize = 4 << 20;
 /// A backup with a request within this time is still being taken.
 const BUSY: Duration = Duration::from_secs(60);
 const IDLE_MAX: Duration = Duration::from_secs(120);
+const END_WAIT_MAX: Duration = Duration::from_secs(20);
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
 const FLUSH_MAX: Duration = Duration::from_secs(50);

@@ -76,7 +76,7 @@ async fn one(
 ) -> Result<Option<String>, Error> {
     let name = next_name(&options.to)?;
     clear_interrupted(endpoint, &options.to).await?;
-    let (begun, base) = begin(endpoint, options, parent).await?;
+    let (begun, base) = begin(endpoint, options, parent, false).await?;
     let why_full = why_full.or(begun.told["why_full"].as_str());
     let draft = Draft::make(&options.to, &name, &begun.id)?;
     let taken = take(endpoint, options, &begun, base, &draft, key, None).await;
@@ -150,18 +150,22 @@ async fn begin(
     endpoint: &NodeEndpoint,
     options: &BackupOptions,
     parent: Option<&Backup>,
+    is_of_all_shards: bool,
 ) -> Result<(Begun, Option<Parent>), Error> {
     let of_region = parent.filter(|parent| parent.manifest.region == options.region);
     if parent.is_some() && of_region.is_none() {
         return Err(Error::Usage(format!("{} contains backups of another region", options.to.display())));
     }
-    let body = match of_region {
+    let mut body = match of_region {
         Some(parent) => json!({
             "after": parent.manifest.end["vector"],
             "placement_version": parent.manifest.placement_version,
         }),
         None => json!({}),
     };
+    if let Some(shard) = options.of_shard.as_ref().filter(|_| is_of_all_shards) {
+        body["slots"] = shard.slots.to_string().into();
+    }
     let told = endpoint.ask("POST", "/v1/backups", Some(&body), NEXT_STEPS).await?.json()?;
     let id = told["id"].as_str().unwrap_or_default().to_owned();
     let begun = Begun { id, told };

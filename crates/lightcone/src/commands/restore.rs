@@ -104,8 +104,8 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
     let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
     let latest = latest::of_backups(last, &access, (options.keys.as_deref(), &providers)).await?;
-    if last.manifest.shard.is_some() && last.manifest.run.is_none() {
-        eprintln!("warning: this shard was backed up by itself, so transactions across shards can be divided");
+    if super::backup::shards::lacks_other_shards(last) {
+        eprintln!("warning: not all shards have a backup of this run, so transactions across shards can be divided");
     }
     let cut = |backup: &super::backup::manifest::Backup| {
         backup.manifest.run.filter(|_| backup.dir == last.dir).and_then(|run| run.before_ms)

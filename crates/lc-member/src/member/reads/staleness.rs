@@ -178,6 +178,14 @@ impl Member {
     }
 }
 
+/// The staleness of the tables that transactions across shards can write; `None`: unknown. Their primaries fail over
+/// automatically, so the loss of another region raises it only briefly.
+pub fn staleness_of_transactions(member: &Member, now: Time) -> Option<Time> {
+    let mut shards = member.shards::<&[u8]>(&[]);
+    shards.retain(|it| it.table.policy.writers != Writers::Any && it.table.policy.failover.is_auto());
+    worst(shards.iter().map(|shard| member.staleness_of_shard(now, shard)))
+}
+
 /// For so few keys, picking samples would take longer than it saves.
 const UNSAMPLED_KEYS_MAX: usize = 16;
 

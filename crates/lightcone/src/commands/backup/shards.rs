@@ -5,7 +5,7 @@ use std::path::Path;
 use lc_api::shards::Shards;
 use lc_node::Shard;
 
-use super::manifest::{Manifest, names};
+use super::manifest::{Backup, Manifest, names, number};
 use super::{take_next, together};
 use crate::Error;
 use crate::cli::BackupOptions;
@@ -93,6 +93,22 @@ pub fn check_is_of_one_shard(from: &Path) -> Result<(), Error> {
         ))),
         _ => Ok(()),
     }
+}
+
+/// Whether the other shards have no backups of the same time: this one was taken by itself, or its run was interrupted.
+/// A run cannot be checked if the other shards' directories are elsewhere.
+pub fn lacks_other_shards(backup: &Backup) -> bool {
+    let Some(run) = backup.manifest.run else { return backup.manifest.shard.is_some() };
+    let root = Path::new(".").join(cluster_directory(backup.dir.parent().unwrap_or(&backup.dir)));
+    let slots_in = |chain: &Path| {
+        let complete = names(chain).ok()?.into_iter().filter(|name| number(name).is_some());
+        let mut all = complete.filter_map(|name| Backup::open(&chain.join(name)).ok());
+        let found = all.find(|it| it.manifest.run.is_some_and(|its| its.began_ms == run.began_ms))?;
+        Some(usize::from(found.manifest.shard?.slots.count()))
+    };
+    let chains = directories(&root.display().to_string()).split_off(1);
+    let slots: usize = chains.iter().filter_map(|chain| slots_in(Path::new(chain))).sum();
+    chains.len() > 1 && slots < usize::from(lc_core::Slot::COUNT)
 }
 
 /// Refuses to restore a shard's backup to a node that would claim other slots than the backup has.

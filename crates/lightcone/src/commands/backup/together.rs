@@ -40,7 +40,7 @@ pub(super) async fn take_all(
 ) -> Result<Vec<String>, Error> {
     for is_retry in [false, true] {
         let (mut parts, mut failure) = (Vec::new(), None);
-        for part in join_all(each.iter().map(|options| Part::begin(options, is_retry))).await {
+        for part in join_all(each.iter().map(|options| Part::begin(options, only, is_retry))).await {
             match part {
                 Ok(part) => parts.push(part),
                 Err(error) => failure = Some(error),
@@ -99,7 +99,7 @@ async fn download_all(
 }
 
 impl<'a> Part<'a> {
-    async fn begin(options: &'a BackupOptions, is_retry: bool) -> Result<Part<'a>, Error> {
+    async fn begin(options: &'a BackupOptions, only: Option<u16>, is_retry: bool) -> Result<Part<'a>, Error> {
         let endpoint = NodeEndpoint::open(&options.endpoint)?;
         let key = NewKey::create(&endpoint, options).await?;
         let (parent, why_full) = match parent_of(options, key.as_ref())? {
@@ -108,7 +108,7 @@ impl<'a> Part<'a> {
         };
         let name = next_name(&options.to)?;
         clear_interrupted(&endpoint, &options.to).await?;
-        let (begun, base) = begin(&endpoint, options, parent.as_ref()).await?;
+        let (begun, base) = begin(&endpoint, options, parent.as_ref(), only.is_none()).await?;
         let draft = Draft::make(&options.to, &name, &begun.id)?;
         Ok(Part { options, endpoint, key, parent, why_full, begun, base, draft })
     }
@@ -131,7 +131,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Lets the entries on which the snapshots rely arrive from other regions.
+/// Puts the common time after all snapshots, even if the clocks of the shards differ.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The common time is at most this long before the snapshots, by the command's clock.
 const CUT_MS_MAX: u64 = 5000;

@@ -1,9 +1,11 @@
 """A rollback or a corrupt block fetches the affected rows of a large table, and leaves exact records."""
 
 import itertools
+import re
 from contextlib import suppress
 
 import pytest
+import redis
 from harness import Cluster, wait_until
 from harness.convergence import wait_converged
 from large_table import FETCHED_BYTES, create_items, discard, read_locally
@@ -46,6 +48,24 @@ def corrupt(cluster: Cluster, node: str) -> None:
     largest.write_bytes(content)
 
 
+def corrupt_head(cluster: Cluster, node: str) -> None:
+    """Stops a node, and flips a bit in the latest head of the table's map."""
+    # These heads keep the node's metadata out of that block.
+    with redis.Redis("127.0.0.1", cluster.resp_port(US)) as client:
+        client.mset({f"key{n}": n for n in range(5000)})
+    at(cluster, US).connect().execute("INSERT INTO items VALUES (0, 0, '')")
+    cluster.wait_converged()
+    cluster.terminate(node)
+    for file in sorted(cluster.directory(node).glob("data/records/keyspaces/*/tables/*"), key=lambda it: -int(it.name)):
+        content = bytearray(file.read_bytes())
+        # In the row of an element, the key is followed by the kind 11.
+        if b"SFA!" in content[-64:] and (head := re.search(rb"sql@shop:\d\d+\0sql\0[^\x0b]", content)):
+            content[head.start()] ^= 0x40
+            file.write_bytes(content)
+            return
+    raise AssertionError("no file has the head")
+
+
 def meet_corruption(cluster: Cluster, node: str) -> None:
     def has_failed() -> float:
         with suppress(OSError):
@@ -80,8 +100,9 @@ def test_a_table_can_be_truncated_before_its_rollback(shop):
     assert fetched_bytes(shop, US) < 300_000
 
 
-def test_corrupt_blocks_are_fetched_while_their_table_changes(shop):
-    corrupt(shop, AP)
+@pytest.mark.parametrize("damage", [corrupt, corrupt_head])
+def test_corrupt_blocks_are_fetched_while_their_table_changes(shop, damage):
+    damage(shop, AP)
     writer = at(shop, US).connect()
     writer.execute("DELETE FROM items WHERE id % 10 = 0")
     shop.fault("start", AP)
@@ -97,8 +118,9 @@ def test_corrupt_blocks_are_fetched_while_their_table_changes(shop):
 
 
 @pytest.mark.parametrize("is_rebuilt", [False, True])
-def test_a_repair_continues_after_a_crash(shop, is_rebuilt):
-    corrupt(shop, AP)
+@pytest.mark.parametrize("damage", [corrupt, corrupt_head])
+def test_a_repair_continues_after_a_crash(shop, damage, is_rebuilt):
+    damage(shop, AP)
     shop.fault("cut", AP)
     shop.fault("start", AP)
     meet_corruption(shop, AP)

@@ -4,7 +4,7 @@ pub(crate) mod dirty_limits;
 pub(crate) mod disk;
 pub(crate) mod disk_repair;
 pub(crate) mod flush;
-mod map_lengths;
+pub(crate) mod map_lengths;
 pub(crate) mod missing;
 mod prefetch;
 pub(crate) mod records;

@@ -22,7 +22,7 @@ use lc_store::FlushJob;
 use lc_store::{Gap, Store};
 use parking_lot::Mutex;
 
-use super::map_lengths::MapLengths;
+use super::map_lengths::{MapLengths, put_placeholders};
 use super::missing::{Missing, element_span, span_lost_with};
 use super::records::{Records, Standing};
 use super::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_opening, rebuild};
@@ -110,9 +110,7 @@ impl DiskRepair {
         let mut repairing =
             DiskRepair { aside: store.aside().files, keys_missing: keys_of_lost(&*store), ..DiskRepair::default() };
         if let Some(lost) = lost_at_opening(&*store)? {
-            if !lost.missing.is_empty() {
-                records.miss(lost.missing.spans().iter().cloned());
-            }
+            lost.mark(records);
             repairing.known.clone_from(&store.aside().gaps);
             (repairing.lost, repairing.stage, repairing.has_failed) = (lost, Stage::Flush, true);
         }
@@ -189,9 +187,12 @@ pub(crate) fn change_readable<T>(
     if outcome.is_ok() || records.table.store().corrupt_reads() == failed_before {
         return outcome.map(Some);
     }
-    // If the element has changed, it is the head that could not be read.
-    let element = element_span(op).filter(|_| records.digest == digest_before);
-    records.miss([element.unwrap_or_else(|| op.key().map_or_else(Span::all, |key| key_span(key)))]);
+    match (op.key(), element_span(op)) {
+        // If the element has changed, it is the head that could not be read.
+        (Some(key), Some(_)) if records.digest != digest_before => put_placeholders(records, &[key.to_vec()]),
+        (_, Some(element)) => records.miss([element]),
+        (key, None) => records.miss([key.map_or_else(Span::all, |key| key_span(key))]),
+    }
     Ok(None)
 }
 
@@ -255,7 +256,7 @@ impl Member {
         self.records.alone = self.settings.peers.is_empty();
         let store = self.records.table.store();
         let (failed, suspicions) = (store.corrupt_reads(), store.suspicions());
-        let met = failed > repair.seen || suspicions > repair.suspected;
+        let met = failed > repair.seen || suspicions > repair.suspected || self.records.has_placeholders;
         if repair.stage != Stage::Healthy || !met || now < repair.again_at || self.health.writable().is_err() {
             return;
         }
@@ -311,7 +312,7 @@ impl Member {
                 let known = repair.known.clone();
                 let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Looked(look(store, &known)));
                 let job = self.records.table.begin_work(0, Box::new(work))?;
-                repair.has_failed |= failed > repair.seen;
+                repair.has_failed |= failed > repair.seen || self.records.has_placeholders;
                 (repair.seen, repair.suspected, repair.stage) = (failed, suspicions, Stage::Looking);
                 Some(job)
             }
@@ -416,9 +417,7 @@ impl Member {
             return;
         }
         self.counters.unreadable_stretches += lost.gaps.len() as u64;
-        if !lost.missing.is_empty() {
-            self.records.miss(lost.missing.spans().iter().cloned());
-        }
+        lost.mark(&mut self.records);
         // The keys with rows in the gaps are listed as missing in the same flush that skips the gaps.
         self.records.table.set_unreadable(lost.gaps.clone());
         self.upkeep.disk_repair.lost = lost;
@@ -462,7 +461,8 @@ impl Member {
 
     /// Starts fetching the missing records from another region; returns whether there are any.
     pub(crate) fn fetch_missing(&mut self, now: Time) -> bool {
-        if self.records.missing.is_empty() || self.is_rebuilding() || self.upkeep.disk_repair.stage == Stage::Look {
+        let awaits_scan = self.upkeep.disk_repair.stage == Stage::Look || self.records.has_placeholders;
+        if self.records.missing.is_empty() || self.is_rebuilding() || awaits_scan {
             return !self.records.missing.is_empty();
         }
         let sources = self.sources_of_missing();
@@ -505,7 +505,7 @@ impl Member {
         self.counters.mended_bytes += bytes;
         let more = self.records.misses != self.upkeep.disk_repair.misses;
         let whole = !more && self.records.missing.spans().iter().all(|span| spans.binary_search(span).is_ok());
-        if !whole || self.upkeep.disk_repair.stage != Stage::Healthy {
+        if !whole || self.records.has_placeholders || self.upkeep.disk_repair.stage != Stage::Healthy {
             return;
         }
         self.records.miss_nothing();

@@ -17,12 +17,12 @@ use lc_core::Span;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_crdt::{
     Head, Kind, Op, PLACE_BYTES_MAX, RowError, element_prefix, expiry_of, expiry_row, hash_span, head_of, key_of_row,
-    key_of_span, key_span, past, place_of, score_prefix,
+    key_of_span, key_span, place_of, score_prefix,
 };
 use lc_policy::SqlKey;
 use lc_store::{Gap, Store};
 
-pub(crate) use maps::element_span;
+pub(crate) use maps::{element_span, headless_maps, marker_span};
 
 /// Ranges of missing keys and elements, in order; no two of them touch. A clone is cheap.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -182,22 +182,22 @@ impl Missing {
     }
 
     /// The keys and elements that may have had a row in one of the gaps, which are in order.
-    pub(crate) fn of(store: &dyn Store, gaps: &[Gap]) -> Result<Missing, lc_store::Error> {
-        let mut spans: Vec<Span> = Vec::new();
-        let of_heads = gaps.iter().filter(|gap| gap.touches(b"h", Some(b"i")));
-        spans.extend(of_heads.map(|gap| heads(&gap.from, gap.to.as_deref().filter(|to| to.first() == Some(&b'h')))));
+    /// The [`headless_maps`] lose only their elements in the gaps.
+    pub(crate) fn of(store: &dyn Store, gaps: &[Gap], headless: &[Vec<u8>]) -> Result<Missing, lc_store::Error> {
+        let mut spans = lost_heads(gaps);
+        for map in headless.iter().map(|key| key_span(key)) {
+            let around: Vec<Span> = spans.extract_if(.., |span| span.contains_all(&map)).collect();
+            spans.extend(around.iter().flat_map(|span| span.without(&map)));
+        }
         // The neighbours of a gap do not show which element rows were in it, but a key's head shows which rows the key has.
         let others: Vec<&Gap> = gaps.iter().filter(|gap| is_of_others(gap)).collect();
+        spans.extend(headless.iter().flat_map(|key| maps::spans_in_gaps(key, &others)));
         if !others.is_empty() {
             for row in heads_between(store, gaps) {
                 let (row, value) = row?;
                 let key = head_of(&row);
                 match Head::decode(value) {
-                    Ok(head) if head.length(Kind::Map) > 0 => {
-                        let prefix = element_prefix(key, Kind::Map);
-                        let within = others.iter().filter(|gap| gap.touches(&prefix, Some(&past(&prefix))));
-                        spans.extend(within.map(|gap| maps::span_of_rows(key, &gap.from, gap.to.as_deref())));
-                    }
+                    Ok(head) if head.length(Kind::Map) > 0 => spans.extend(maps::spans_in_gaps(key, &others)),
                     Ok(head) if !may_have_had(key, &head, &others) => {}
                     _ => spans.push(key_span(key)),
                 }
@@ -209,12 +209,20 @@ impl Missing {
     }
 }
 
-/// The range that is missing if a row in a gap is dropped.
+/// The range that becomes missing if a row in a gap is dropped. A head is never dropped unnoticed: its key is missing
+/// already, or it is a placeholder.
 pub(super) fn span_lost_with(row: &[u8], gap: &Gap) -> Option<Span> {
     match maps::element_of_row(row) {
         Some((key, _)) => Some(maps::span_of_rows(key, &gap.from, gap.to.as_deref())),
+        None if row.starts_with(b"h") => None,
         None => key_of_any(row).map(key_span),
     }
+}
+
+/// The ranges of keys whose heads may have been in the gaps.
+fn lost_heads(gaps: &[Gap]) -> Vec<Span> {
+    let of_heads = gaps.iter().filter(|gap| gap.touches(b"h", Some(b"i")));
+    of_heads.map(|gap| heads(&gap.from, gap.to.as_deref().filter(|to| to.first() == Some(&b'h')))).collect()
 }
 
 fn is_of_others(gap: &Gap) -> bool {
@@ -335,9 +343,9 @@ mod tests {
         let store = MemoryStore::new();
         let gap = |from: Vec<u8>, to: Option<Vec<u8>>| Gap { from: from.into(), to: to.map(Bytes::from) };
         let heads = gap([b"h".as_slice(), &[1, 2, 3, 4, 9]].concat(), Some([b"h".as_slice(), &[1, 2, 3, 7]].concat()));
-        let found = Missing::of(&store, &[heads]).unwrap();
+        let found = Missing::of(&store, &[heads], &[]).unwrap();
         assert_eq!(found.spans(), [hash_span(0x0102_0304, Some(0x0102_0308))]);
-        let all = Missing::of(&store, &[gap(Vec::new(), None)]).unwrap();
+        let all = Missing::of(&store, &[gap(Vec::new(), None)], &[]).unwrap();
         assert_eq!(all.spans(), [Span::all()]);
     }
 }

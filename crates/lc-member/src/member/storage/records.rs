@@ -133,6 +133,8 @@ pub(crate) struct Records {
     pub misses: u64,
     /// Whether keys are missing only because of a rollback.
     pub rolled_back: bool,
+    /// Whether a map has a placeholder for its head, which only a rebuild of the store replaces.
+    pub has_placeholders: bool,
     /// False if no table has locks of transactions, so that commands need not look for them.
     pub may_have_locks: bool,
     /// Whether there is no other region.
@@ -216,6 +218,7 @@ impl Records {
         };
         let rolled_back = !missing.is_empty() && table.get(ROLLED_BACK_ROW)?.is_some();
         let records = Records {
+            has_placeholders: !missing.is_empty() && table.get(PLACEHOLDERS_ROW)?.is_some(),
             is_remote: table.store().remote_stats().is_some(),
             table,
             missing,
@@ -804,6 +807,7 @@ const UNDO_ROWS_KEPT: usize = 1024;
 pub(crate) const STANDING_ROW: &[u8] = b"m\0standing";
 pub(crate) const MISSING_ROW: &[u8] = b"m\0missing";
 pub(crate) const ROLLED_BACK_ROW: &[u8] = b"m\0rolled-back";
+pub(crate) const PLACEHOLDERS_ROW: &[u8] = b"m\0placeholders";
 pub(crate) const ADOPTED_ROW: &[u8] = b"m\0adopted";
 const MISSING_ALONE: &str = "the record was lost to disk corruption, and no other region has it; restore a backup";
 const MISSING: &str = "the record was lost to disk corruption and is being fetched from another region; use another \

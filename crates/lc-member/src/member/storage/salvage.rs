@@ -13,18 +13,37 @@ use lc_env::encryption::Keys;
 use lc_policy::KeyClass;
 use lc_store::{EncryptedStore, Error, FjallOptions, FjallStore, Gap, Row, Store, survey};
 
-use super::map_lengths::MapLengths;
-use super::missing::{Missing, clipped, key_of_any};
-use super::records::{ADOPTED_ROW, MISSING_ROW, ROLLED_BACK_ROW, STANDING_ROW, Standing};
+use super::map_lengths::{MapLengths, put_placeholders};
+use super::missing::{Missing, clipped, headless_maps, key_of_any};
+use super::records::{ADOPTED_ROW, MISSING_ROW, PLACEHOLDERS_ROW, ROLLED_BACK_ROW, Records, STANDING_ROW, Standing};
 
 /// The part of a store that cannot be read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lost {
     pub gaps: Vec<Gap>,
     /// Keys that had rows in the gaps.
-    pub missing: Missing,
+    missing: Missing,
     /// Whether the node's local metadata may have been in the gaps.
     pub own: bool,
+    /// Maps whose heads were in the gaps.
+    headless: Vec<Vec<u8>>,
+}
+
+impl Lost {
+    fn of(store: &dyn Store, gaps: Vec<Gap>) -> Result<Lost, Error> {
+        let headless = headless_maps(store, &gaps)?;
+        let missing = Missing::of(store, &gaps, &headless)?;
+        let own = gaps.iter().any(|gap| gap.touches(OWN, Some(OWN_END)));
+        Ok(Lost { gaps, missing, own, headless })
+    }
+
+    /// Marks the lost keys and elements as missing.
+    pub(crate) fn mark(&self, records: &mut Records) {
+        if !self.missing.is_empty() {
+            records.miss(self.missing.spans().iter().cloned());
+            put_placeholders(records, &self.headless);
+        }
+    }
 }
 
 /// How a store is to be rebuilt.
@@ -149,14 +168,12 @@ pub(crate) fn lost_at_opening(store: &dyn Store) -> Result<Option<Lost>, Error> 
     if gaps.is_empty() {
         return Ok(None);
     }
-    let missing = match Missing::of(store, &gaps) {
-        // The corruption extends beyond these table files.
-        Err(Error::Corrupt { .. }) => return look(store, &gaps).map(Some),
-        outcome => outcome?,
-    };
     // The metadata is intact, or the store would not have opened. The ledger may not be.
-    let own = gaps.iter().any(|gap| gap.touches(OWN, Some(OWN_END)));
-    Ok(Some(Lost { gaps, missing, own }))
+    match Lost::of(store, gaps.clone()) {
+        // The corruption extends beyond these table files.
+        Err(Error::Corrupt { .. }) => look(store, &gaps).map(Some),
+        outcome => outcome.map(Some),
+    }
 }
 
 /// Scans all rows, which takes at most a second for a million rows of 200 bytes. `known` lists gaps whose readable rows
@@ -165,9 +182,7 @@ pub(crate) fn look(store: &dyn Store, known: &[Gap]) -> Result<Lost, Error> {
     let mut gaps = survey(store)?;
     gaps.extend_from_slice(known);
     Gap::join(&mut gaps);
-    let missing = Missing::of(store, &gaps)?;
-    let own = gaps.iter().any(|gap| gap.touches(OWN, Some(OWN_END)));
-    Ok(Lost { gaps, missing, own })
+    Lost::of(store, gaps)
 }
 
 /// Rewrites all readable rows except those of missing keys, which takes twice as long as a scan.
@@ -179,23 +194,39 @@ pub(crate) fn rebuild(store: &dyn Store, plan: &Plan) -> Result<Sums, Error> {
         clipped(gaps, from, to)
             .into_iter()
             .flat_map(|(from, to)| store.look(&from, to.as_deref(), false))
-            .filter(|row| row.as_ref().map_or(true, |(row, _)| !is_missing(row)))
-            .filter_map(|row| row.map(|row| sums.borrow_mut().maps.rewrite(row)).transpose())
-            .inspect(|row| {
-                if let Ok((row, value)) = row {
-                    sums.borrow_mut().add(row, value);
-                }
-            })
+            .filter(|row| row.as_ref().map_or(true, |(row, _)| !is_missing(row) && sums.borrow_mut().maps.keep(row)))
     };
+    let heads = sums.borrow_mut().maps.read_heads(store)?;
+    let records = with_heads(of_keys(b"", Some(OWN)), heads, |row| sums.borrow().maps.counted_head(row));
+    let records = records.inspect(|row| {
+        if let Ok((row, value)) = row {
+            sums.borrow_mut().add(row, value);
+        }
+    });
     let standing = || {
         let Sums { digest, keys, .. } = *sums.borrow();
         Standing { digest, keys, ..plan.standing.clone() }.encode()
     };
     // Heads and elements are written before the metadata, so that their digest is known by then.
     let own = std::iter::once_with(|| own_rows(store, plan, standing())).flatten();
-    let rows = of_keys(b"", Some(OWN)).chain(own).chain(of_keys(OWN_END, None));
+    let rows = records.chain(own).chain(of_keys(OWN_END, None));
     store.rebuild(Box::new(rows))?;
     Ok(sums.into_inner())
+}
+
+/// Merges sorted heads into sorted rows. `make` is called for a head once all rows before it were read.
+fn with_heads(
+    rows: impl Iterator<Item = Result<Row, Error>>,
+    heads: Vec<Bytes>,
+    make: impl Fn(Bytes) -> Option<Row>,
+) -> impl Iterator<Item = Result<Row, Error>> {
+    let (mut rows, mut heads) = (rows.peekable(), heads.into_iter().peekable());
+    std::iter::from_fn(move || {
+        let next = rows.peek();
+        let is_due = |head: &Bytes| next.is_none_or(|next| next.as_ref().is_ok_and(|(row, _)| *head < *row));
+        let head = std::iter::from_fn(|| heads.next_if(is_due)).find_map(&make);
+        head.map(Ok).or_else(|| rows.next())
+    })
 }
 
 /// The node's local rows. They fit in memory: the metadata is small, and the ledger has a size limit.
@@ -206,7 +237,8 @@ fn own_rows(store: &dyn Store, plan: &Plan, standing: Bytes) -> Vec<Result<Row, 
             let value = if row == STANDING_ROW { standing.clone() } else { value };
             Ok((row, value))
         };
-        return store.look(OWN, Some(OWN_END), false).map(with_standing).collect();
+        let is_kept = |row: &Result<Row, Error>| !row.as_ref().is_ok_and(|(row, _)| row == PLACEHOLDERS_ROW);
+        return store.look(OWN, Some(OWN_END), false).filter(is_kept).map(with_standing).collect();
     };
     let adopted = notes.adopted.clone().map(|bytes| (ADOPTED_ROW, bytes));
     let missing = (!notes.missing.is_empty()).then(|| (MISSING_ROW, notes.missing.encode()));

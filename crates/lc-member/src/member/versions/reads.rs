@@ -12,6 +12,7 @@ use super::history::History;
 use super::images::RowImages;
 use crate::member::Member;
 use crate::member::forwarding::primary_lookup::Executor;
+use crate::member::storage::map_lengths::is_placeholder;
 
 impl VersionedMaps for Member {
     fn versions(&self, table: &str) -> Result<Versions<'_>, MapError> {
@@ -98,7 +99,8 @@ impl VersionedMaps for Member {
 
     fn element_count(&self, key: &[u8]) -> Result<u64, MapError> {
         let head = self.records.get_unlocked(&head_row(key))?.map(Head::decode).transpose().map_err(RowError::from)?;
-        Ok(head.map_or(0, |head| head.length(Kind::Map)))
+        let length = head.map_or(0, |head| head.length(Kind::Map));
+        if is_placeholder(length) { Err(self.records.missing_rows().error.into()) } else { Ok(length) }
     }
 }
 

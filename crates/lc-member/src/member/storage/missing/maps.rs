@@ -5,6 +5,9 @@ use std::cmp::Reverse;
 
 use lc_core::Span;
 use lc_crdt::{Kind, Op, RowKind, address_of, element_prefix, key_of_row, key_span, past, place_at, place_of};
+use lc_store::{Error, Gap, Store};
+
+use super::{Missing, clipped, lost_heads};
 
 /// The range that is lost with an op on one element of a map; `None` for any other op. It ends at the next name of the
 /// same length, so that the ranges of consecutive rows touch.
@@ -13,6 +16,38 @@ pub(crate) fn element_span(op: &Op) -> Option<Span> {
     let last = from.iter().rposition(|&byte| byte < u8::MAX)?;
     let to = past(&from[..=last]);
     Some(Span::new(from, to))
+}
+
+/// The smallest range that lists a map as missing in part: that of the empty name.
+pub(crate) fn marker_span(key: &[u8]) -> Span {
+    Span::new(place_of(key, Kind::Map, b""), place_of(key, Kind::Map, &[0]))
+}
+
+/// The maps that have readable elements, and whose heads may have been in the gaps.
+pub(crate) fn headless_maps(store: &dyn Store, gaps: &[Gap]) -> Result<Vec<Vec<u8>>, Error> {
+    let (mut lost, mut keys) = (Missing::default(), Vec::<Vec<u8>>::new());
+    lost.add(lost_heads(gaps));
+    if lost.is_empty() {
+        return Ok(keys);
+    }
+    let ranges = clipped(gaps, b"e", Some(b"f"));
+    for row in ranges.into_iter().flat_map(|(from, to)| store.look(&from, to.as_deref(), false)) {
+        let (row, _) = row?;
+        if let Some((key, _)) = element_of_row(&row)
+            && keys.last().is_none_or(|last| last.as_slice() != key)
+        {
+            keys.push(key.to_vec());
+        }
+    }
+    keys.retain(|key| lost.has_whole(key));
+    Ok(keys)
+}
+
+/// The elements of a map that lie in gaps.
+pub(super) fn spans_in_gaps(key: &[u8], gaps: &[&Gap]) -> Vec<Span> {
+    let prefix = element_prefix(key, Kind::Map);
+    let within = gaps.iter().filter(|gap| gap.touches(&prefix, Some(&past(&prefix))));
+    within.map(|gap| span_of_rows(key, &gap.from, gap.to.as_deref())).collect()
 }
 
 pub(super) fn element_place(op: &Op) -> Option<Vec<u8>> {

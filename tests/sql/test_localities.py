@@ -145,7 +145,8 @@ def test_no_order_of_statements_lets_a_constraint_leave_a_super_region(regional_
         client.execute(undo)
     assert "will not survive" in notices(client, restrict)
     assert_refused(inside, {statement: state for statement, state, _ in conflicts[:-1]})
-    assert failure(client, "ALTER TABLE users SET LOCALITY GLOBAL") == "42501"
+    with pytest.raises(psycopg.errors.InsufficientPrivilege, match="HINT: +Connect to a region of the placement"):
+        client.execute("ALTER TABLE users SET LOCALITY GLOBAL")
     client.execute("CREATE UNIQUE INDEX ON users (crdb_region, name)")
     client.execute("CREATE TABLE late AS SELECT 1 AS n, 'eu-west'::crdb_internal_region AS r; CREATE INDEX ON late (n)")
     client.execute("ALTER TABLE late ALTER r SET NOT NULL; ALTER TABLE late SET LOCALITY REGIONAL BY ROW AS r")

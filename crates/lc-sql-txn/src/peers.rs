@@ -117,7 +117,7 @@ pub(crate) enum Request {
 
 pub(crate) enum Reply {
     Done { position: Bytes, result: Bytes },
-    Failed { is_of_primary: bool, code: String, message: String, constraint: Option<String> },
+    Failed { is_of_primary: bool, code: String, message: String, constraint: Option<String>, hint: Option<String> },
 }
 
 tagged!(Request {
@@ -132,7 +132,7 @@ tagged!(Request {
 });
 tagged!(Reply {
     1 => [Done { position, result }] position result;
-    2 => [Failed { is_of_primary, code, message, constraint }] is_of_primary code message constraint;
+    2 => [Failed { is_of_primary, code, message, constraint, hint }] is_of_primary code message constraint hint;
 });
 tagged!(LockName {
     1 => [Object(oid)] oid;
@@ -147,17 +147,18 @@ tagged!(LockMode {
 impl Reply {
     /// Leaves out the error's detail, which may have values of rows.
     pub(crate) fn failed(error: &Error, is_of_primary: bool) -> Reply {
-        let (message, constraint) = (error.message.clone(), error.constraint.clone());
-        Reply::Failed { is_of_primary, code: error.state.code().to_owned(), message, constraint }
+        let (message, constraint, hint) = (error.message.clone(), error.constraint.clone(), error.hint.clone());
+        Reply::Failed { is_of_primary, code: error.state.code().to_owned(), message, constraint, hint }
     }
 
     /// The position and the result.
     pub(crate) fn into_outcome(self) -> Result<(Bytes, Bytes), Fault> {
         match self {
             Reply::Done { position, result } => Ok((position, result)),
-            Reply::Failed { is_of_primary, code, message, constraint } => {
+            Reply::Failed { is_of_primary, code, message, constraint, hint } => {
                 let mut error = Error::new(SqlState::from_code(&code).unwrap_or(SqlState::INTERNAL_ERROR), message);
                 error.constraint = constraint;
+                error.hint = hint;
                 Err(Fault { primary: is_of_primary.then_some(PrimaryFault::NotPrimary), error })
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lc_sql_syntax::{ast, parse_expr};
 use lc_sql_txn::{LockMode, LockName, Partition, Partitions};
-use lc_sql_types::{Error, Result, SqlState, Type, Value, bail, error};
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::{column, lookup, namespace, placement, save, text};
 use crate::context::Context;
@@ -117,10 +117,7 @@ pub(super) fn relocate(cx: &mut Context, old: &Table, locality: Locality, change
     save(cx, table.clone())?;
     placement::check_definitions(&cx.schema)?;
     cx.session.moved_into |= table.partitions - Partition::MAIN - Partition::GLOBAL;
-    // The error of a task arrives without a hint.
-    let hint = "Connect to a region of the placement, and choose one with ALTER DATABASE ... SET PRIMARY REGION.";
-    rewrite(cx, old, &mut table, changes)
-        .map_err(|error| if error.state == SqlState::INSUFFICIENT_PRIVILEGE { error.with_hint(hint) } else { error })?;
+    rewrite(cx, old, &mut table, changes)?;
     for at in 0..table.indexes.len() {
         cx.txn.drop_storage(std::mem::replace(&mut table.indexes[at].storage, cx.txn.create_storage()?))?;
         build_index(cx, &table, &table.indexes[at])?;

@@ -93,4 +93,5 @@ pub(super) fn immovable(schema: &Schema, table: &Table, partition: Partition) ->
         outside.map_or("the client or the main primary".into(), |it| format!("the primary region \"{}\"", it.primary));
     let rule = format!("restricted rows can be moved only from within their placement, and {who} is outside it");
     error!(INSUFFICIENT_PRIVILEGE, "cannot change the locality of table \"{}\": {rule}", table.name)
+        .with_hint("Connect to a region of the placement, and choose one with ALTER DATABASE ... SET PRIMARY REGION.")
 }

@@ -73,6 +73,8 @@ def test_a_late_peer_is_awaited_and_cannot_be_restored_twice(peers: list[Node], 
     wait_refusing(us, "waits for that of node 2")
     time.sleep(12)  # Longer than the wait for a node that is not awaited.
     wait_refusing(ap, "waits for that of node 2")
+    lost = wait_until(lambda: [name for name in us.alarms() if name.startswith("region-lost")], "the alarm")
+    assert lost == [f"region-lost:{eu.region}"]
     eu.spawn()
     assert [first_read(node) for node in peers] == [None] * 3
     assert wait_until(lambda: us.redis.execute_command(*COUNT), "the retry") == 6

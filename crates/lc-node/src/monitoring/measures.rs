@@ -86,9 +86,11 @@ impl Node {
         self.tables().iter().map(|table| (table.name.clone(), T::default())).collect()
     }
 
-    /// The packets sent to each peer since the node started.
-    pub fn sent_packets(&self) -> BTreeMap<u16, u64> {
-        self.links.stats().iter().map(|link| (link.node_id, link.wire_sent_packets)).collect()
+    /// For each peer, the packets sent to it since the node started, and whether it is linked during this node's restore.
+    /// Replication begins only after that, so [`Status`] shows such a peer as down although it is reachable.
+    pub fn link_measures(&self) -> BTreeMap<u16, (u64, bool)> {
+        let (links, is_restoring) = (self.links.stats(), self.control_plane.restored.is_pending());
+        links.iter().map(|link| (link.node_id, (link.wire_sent_packets, link.up && is_restoring))).collect()
     }
 
     /// The traffic of every table that was written here.

@@ -153,15 +153,15 @@ fn not_taken(file: &FileStatus) -> Option<(String, String)> {
 }
 
 fn peers(node: &Node, status: &Status) -> Vec<Peer> {
-    let sent_packets = node.sent_packets();
+    let links = node.link_measures();
     let peers = status.peers.iter().map(|peer| Peer {
         node: peer.node_id,
         region: peer.region.clone(),
         is_neighbour: peer.region == status.region,
-        is_up: peer.up,
+        is_up: peer.up || links.get(&peer.node_id).is_some_and(|&(_, awaits_restore)| awaits_restore),
         lag_ms: peer.staleness_ms,
         silent_ms: peer.silent_ms,
-        sent_packets: sent_packets.get(&peer.node_id).copied().unwrap_or_default(),
+        sent_packets: links.get(&peer.node_id).map_or(0, |&(sent_packets, _)| sent_packets),
         lost_packets: peer.lost_packets,
     });
     peers.collect()

@@ -18,6 +18,7 @@ from sharded import Sharded, sharded
 
 REGIONS = ("us-east", "eu-west", "us-west")
 HERE, AWAY = "us-east/s0", "eu-west/s0"
+COORDINATED = "lightcone_transactions_coordinated_total"
 TRANSFER = "redis.call('set', KEYS[1], redis.call('get', KEYS[1]) - 1) return redis.call('incr', KEYS[2])"
 
 
@@ -235,11 +236,14 @@ def test_a_key_is_erased_during_transactions(cluster: Sharded) -> None:
 
 
 @pytest.mark.long
-def test_a_table_loses_its_home_during_transactions(cluster: Sharded) -> None:
-    cluster.create_table("former", "--home", "us-east", "--ack", "majority", "--failover", "auto")
-    counters = keys(cluster, "n", "former")
+@pytest.mark.parametrize(
+    ("table", "change"), [("former", "--writers any --failover manual"), ("named", "--home segment(2)")]
+)
+def test_a_table_loses_its_home_during_transactions(cluster: Sharded, table: str, change: str) -> None:
+    cluster.create_table(table, "--home", "us-east", "--ack", "majority", "--failover", "auto")
+    counters = keys(cluster, "us-east:n", table)
     with increments(cluster, counters):
-        cluster.cli("table", "alter", "former", "--writers", "any", "--failover", "manual")
+        cluster.cli("table", "alter", table, *change.split())
     wait_until(lambda: len(set(cluster.redis(HERE).mget(counters))) == 1, "every transaction is whole")
 
 
@@ -253,6 +257,28 @@ def test_every_transfer_counts_once_while_keys_change_their_table(tmp_path: Path
             for change in [("create", "inner", *dials), ("drop", "inner")] * 3:
                 cluster.cli("table", *change)
                 progress()
+
+
+@pytest.mark.long
+def test_a_read_lease_serves_no_old_value_after_a_later_write_in_another_shard(cluster: Sharded) -> None:
+    cluster.create_table("leased", "--preset", "global", "--home", "us-east")
+    read, written = cluster.key(1, "bank:before-lease"), cluster.key(0, "leased:")
+    first, second, holder = connect(cluster), connect(cluster, "us-east/s1"), connect(cluster, AWAY)
+    assert (first("SET", written, "old"), second("SET", read, "old")) == ("OK", "OK")
+    assert {holder("GET", written) for _ in range(20)} == {"old"}
+    executed = cluster.metric(COORDINATED, HERE)
+    with ThreadPoolExecutor(1) as pool:
+        cluster.fault("cut", "eu-west")
+        try:
+            transaction = pool.submit(multi, first, f"GET {read}", f"SET {written} new")
+            wait_until(lambda: cluster.metric(COORDINATED, HERE) != executed, "the transaction is executed")
+            second("SET", read, "new")
+            with suppress(redis.ResponseError):
+                assert holder("GET", written) == "new"
+        finally:
+            cluster.fault("heal")
+    assert transaction.result() == ["old", "OK"]
+    cluster.wait_ready()
 
 
 @pytest.mark.long

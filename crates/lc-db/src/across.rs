@@ -65,6 +65,10 @@ impl Reached {
         self.0.into_iter().map(|(shard, (_, entries))| (shard, entries)).collect()
     }
 
+    pub(crate) fn versions(&self) -> Vec<(u16, u64)> {
+        self.0.iter().map(|(shard, (version, _))| (*shard, *version)).collect()
+    }
+
     pub(crate) fn references(&self) -> impl Iterator<Item = Reference> {
         self.0.iter().flat_map(|(&shard, &(version, ref entries))| {
             let dots = entries.iter().map(|(replica, seq)| Some(Dot::new(replica, seq)));

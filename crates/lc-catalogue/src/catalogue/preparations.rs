@@ -114,22 +114,32 @@ impl Catalogue {
 
     /// The table whose locks and decision records this change would lose, because keys leave it or lose their home.
     pub(super) fn drained_by(&self, change: &Change) -> Option<String> {
+        self.losing_homes(change).or_else(|| self.losing_keys(change))
+    }
+
+    /// The changed table, if some of its keys leave it or have no home afterwards.
+    fn losing_homes(&self, change: &Change) -> Option<String> {
         let (name, next) = self.placed_by(change).filter(|_| self.allows_locks_across())?;
-        let keeps_homes = |now: &Placed| match &next.policy.writers {
+        let now = self.history(&name)?.policy().filter(|now| now.writers != Writers::Any)?;
+        let placement = next.target.as_ref().unwrap_or(&next.policy.placement);
+        let stays = |region: &String| placement.holds(region) || !now.placement.holds(region);
+        let keeps_homes = match &next.policy.writers {
             Writers::Any => false,
-            Writers::Home(Home::Segment(_)) => next.policy.writers == now.policy.writers,
+            Writers::Home(Home::Segment(_)) => next.policy.writers == now.writers && self.regions.keys().all(stays),
             Writers::Home(_) => true,
         };
-        let (table, now) = match self.history(&name).and_then(crate::TableHistory::placed) {
-            None => {
-                let (enclosing, now) = self.enclosing(&name);
-                (enclosing.to_owned(), now)
-            }
-            Some(_) if self.tagged_by(change).is_some() => (DEFAULT_TABLE.to_owned(), self.default_placed()),
-            Some(now) if matches!(change, Change::DropTable { .. }) || !keeps_homes(&now) => (name, now),
-            Some(_) => return None,
+        let loses_keys = matches!(change, Change::DropTable { .. }) || now.hash_tags && !next.policy.hash_tags;
+        (loses_keys || !keeps_homes).then_some(name)
+    }
+
+    /// The table with a home from which the changed table takes keys.
+    fn losing_keys(&self, change: &Change) -> Option<String> {
+        let (name, _) = self.placed_by(change).filter(|_| self.allows_locks_across())?;
+        let (table, now) = match self.history(&name).and_then(crate::TableHistory::policy) {
+            None => self.enclosing(&name),
+            Some(_) => self.tagged_by(change).map(|_| (DEFAULT_TABLE, self.default_placed()))?,
         };
-        (now.policy.writers != Writers::Any).then_some(table)
+        (now.policy.writers != Writers::Any).then(|| table.to_owned())
     }
 
     /// Refuses changes that never need a preparation.
@@ -176,6 +186,9 @@ impl Catalogue {
         // Refuse at once a change that would be refused later.
         let asked = Command { change: change.clone(), ..command.clone() };
         self.clone().carry_out(&asked)?;
+        if self.losing_homes(change).is_some() && self.losing_keys(change).is_some() {
+            return Err(super::sharding::refused("change hash_tags and the table's homes one after the other"));
+        }
         let version = self.version + 1;
         let (placement, target, hash_tags) = (placed.policy.placement, placed.target, placed.policy.hash_tags);
         let (ready, decided, at_ms) = (BTreeSet::new(), BTreeMap::new(), command.at_ms);

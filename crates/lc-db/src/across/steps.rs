@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use lc_core::Hlc;
+use lc_policy::{Primary, Shard, Tables};
 
 use super::foreign_rows::{Page, Wanted, first_pages, read_pages};
 use super::{Reached, Role, Watched, rules, wire};
@@ -59,6 +60,8 @@ pub struct Changes {
     pub grant: Hlc,
     /// The timestamp of the coordinator's entry. The participant's must be later.
     pub hlc: Hlc,
+    /// The shards that have granted the attempt's locks, each with its catalogue version at that time.
+    pub versions: Vec<(u16, u64)>,
     /// The ops.
     pub piece: Piece,
 }
@@ -100,6 +103,32 @@ impl Step {
         ForwardedWrite { across: Some(Box::new(Role::Step(self))), ..write }
     }
 
+    /// The reply if the key has no home, so that no primary can execute the step. A key loses its home only when it has
+    /// no lock and no decision record. `None` also if these tables may be older than the attempt.
+    pub fn reply_without_home(&self, tables: &Tables) -> Option<Reply> {
+        let own = tables.shard().filter(|shard| shard.owns(self.key()))?.number;
+        let may_be_outdated = match tables.primary(self.key()) {
+            // Every node takes part in the preparation that gives a table its homes.
+            Ok(Primary::Anybody) => false,
+            // A node can miss the arrival of the region that a key names.
+            Err(why) if why.awaited.is_none() => true,
+            _ => return None,
+        };
+        // If the key was in another shard, every node of this one has taken part in a move or split since.
+        let is_missed = |&(shard, version): &(u16, u64)| may_be_outdated && shard == own && tables.version < version;
+        match self {
+            Step::Lock { .. } => Some(Reply::Nil),
+            Step::Finish { changes, .. } => {
+                (!changes.iter().flat_map(|it| &it.versions).any(is_missed)).then_some(Reply::OK)
+            }
+            Step::Query { holder, .. } => {
+                let shard = (holder.arrival.serial % u64::from(Shard::COUNT_MAX)) as u16;
+                (!is_missed(&(shard, holder.version))).then_some(Reply::flag(false))
+            }
+            Step::Await(_) => None,
+        }
+    }
+
     /// Executes it. The caller has checked the watched key.
     pub fn run(&self, txn: &mut Txn<'_>, facts: Facts) -> Result<Reply, Error> {
         let tables = txn.catalogue.ok_or(Error::Syntax)?;
@@ -139,3 +168,28 @@ impl Step {
 
 const ERASING: &str = "a key is being erased, and accepts writes again once every node has deleted it; the transaction \
     was not executed, see `lightcone erase status`";
+
+#[cfg(test)]
+mod tests {
+    use lc_core::{Hlc, NodeId};
+    use lc_policy::{Policy, Shard, Table, Tables};
+
+    use super::{AttemptId, Changes, Piece, Reached, Step};
+
+    #[test]
+    fn a_node_that_may_have_missed_a_new_region_confirms_no_delivery() {
+        let is_confirmed = |writers: &str, granted: (u16, u64)| {
+            let policy = Policy::from_words([("writers", writers)]).expect("valid");
+            let table = Table { name: "t".to_owned(), version: 1, policy, placement_version: 0, target: None };
+            let attempt = AttemptId { node: NodeId(1), process: 1, number: 1 };
+            let changes =
+                Some(Changes { grant: Hlc(1), hlc: Hlc(2), versions: vec![granted], piece: Piece::default() });
+            let step = Step::Finish { key: "t:oslo:1".into(), attempt, changes, reached: Reached::default() };
+            step.reply_without_home(&Tables::new(5, vec![table]).in_shard(Some(Shard::whole()))).is_some()
+        };
+        assert!(!is_confirmed("home(segment(2))", (0, 6)));
+        assert!(is_confirmed("home(segment(2))", (0, 4)));
+        assert!(is_confirmed("home(segment(2))", (1, 6)), "each shard counts its own versions");
+        assert!(is_confirmed("any", (0, 6)), "a restored shard counts from the start");
+    }
+}

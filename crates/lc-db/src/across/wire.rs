@@ -138,7 +138,7 @@ by_fields! {
     Wanted { from, to, is_down, rows_max }
     Page { from, to, rows }
     Grant { id, pages }
-    Changes { grant, hlc, piece }
+    Changes { grant, hlc, versions, piece }
     Decision { attempt, key, anchor, changes }
 }
 
@@ -207,9 +207,9 @@ mod tests {
     #[test]
     fn the_bytes_of_a_decision_are_fixed() {
         let attempt = AttemptId { node: NodeId(2), process: 7, number: 5 };
-        let changes = Changes { grant: Hlc(8), hlc: Hlc(9), piece: Piece::default() };
+        let changes = Changes { grant: Hlc(8), hlc: Hlc(9), versions: vec![(3, 4)], piece: Piece::default() };
         let decision = Decision { attempt, key: "k".into(), anchor: "a".into(), changes };
-        let bytes = Bytes::from_static(b"\x01\x02\x07\x05\x01k\x01a\x08\x09\0");
+        let bytes = Bytes::from_static(b"\x01\x02\x07\x05\x01k\x01a\x08\x09\x01\x03\x04\0");
         assert_eq!(encoded(&decision), bytes);
         assert!((0..bytes.len()).all(|length| decoded::<Decision>(bytes.slice(..length)).is_err()));
         assert_eq!(decoded(bytes), Ok(decision));

@@ -58,7 +58,7 @@ impl Txn<'_> {
         let (reply, pieces) = outcome?;
         foreign.get().changed = pieces.iter().map(|(key, _)| Bytes::clone(key)).collect();
         for (key, piece) in pieces {
-            let changes = Changes { grant: grants[key], hlc: self.stamp.hlc, piece };
+            let changes = Changes { grant: grants[key], hlc: self.stamp.hlc, versions: reached.versions(), piece };
             let decision = Decision { attempt, key: key.clone(), anchor: anchor.clone(), changes };
             self.store_decision(&tables.of_key(anchor).locks_key(), &decision)?;
         }

@@ -134,22 +134,26 @@ impl Recipient {
         *shard
     }
 
-    /// The recipient, as a member of its shard knows it.
-    pub(crate) fn node(&self, member: &Member) -> Option<NodeId> {
+    /// The recipient, as a member of its shard knows it. That member stands in for a primary that it cannot name: the
+    /// table may have lost its home, or have another rule than in the sender's shard.
+    pub(crate) fn node(&self, member: &Member) -> NodeId {
         match self {
-            Recipient::Node { node, .. } => Some(*node),
-            Recipient::Nearby { .. } => Some(member.settings.node),
+            Recipient::Node { node, .. } => *node,
+            Recipient::Nearby { .. } => member.settings.node,
             Recipient::Primary { table, home, .. } => {
-                // The first node answers for a table that was dropped, or has lost its home.
-                let Some(Writers::Home(rule)) = member.tables.named(table).map(|it| &it.policy.writers) else {
-                    return Some(member.settings.node);
-                };
-                let (homes, region) = (member.tables.homes(), rule.of_selector(home)?);
-                let heir = homes.heirs.get(table).and_then(|heirs| heirs.get(region));
-                homes.node_in(table, heir.map_or(region, String::as_str)).map(|(_, node)| node)
+                selected_primary(&member.tables, table, home).unwrap_or(member.settings.node)
             }
         }
     }
+}
+
+fn selected_primary(tables: &Tables, name: &str, selector: &str) -> Option<NodeId> {
+    let table = tables.named(name)?;
+    let Writers::Home(rule) = &table.policy.writers else { return None };
+    let (homes, region) = (tables.homes(), rule.of_selector(selector)?);
+    let heir = homes.heirs.get(name).and_then(|heirs| heirs.get(region));
+    let (region, node) = homes.node_in(name, heir.map_or(region, String::as_str))?;
+    table.is_held_in(region).then_some(node)
 }
 
 impl From<Sender> for Recipient {
@@ -218,8 +222,8 @@ fn route(member: &Member, now: Time, mut envelope: Envelope, out: &mut Vec<Outgo
     let (stage, next) = match envelope.stage {
         Stage::Last => return (here == target).then_some(envelope),
         Stage::Direct | Stage::Detour if here == target => match envelope.message.to.node(member) {
-            Some(node) if node == member.settings.node => return Some(envelope),
-            Some(node) if is_live(node) => (Stage::Last, Some(node)),
+            node if node == member.settings.node => return Some(envelope),
+            node if is_live(node) => (Stage::Last, Some(node)),
             _ if envelope.stage == Stage::Detour => return None,
             _ if here == source => (Stage::Detour, None),
             _ => (Stage::Returned, Some(NEIGHBOUR)),

@@ -1,10 +1,11 @@
-use lc_core::NodeId;
-use lc_policy::Placement;
+use lc_core::{Level, NodeId};
+use lc_policy::{Placement, Shard};
 
 use super::FORSAKEN_AFTER_MS;
 use crate::catalogue::testing::{alter, apply, arrived, command, create, three_regions};
 use crate::{
-    Answer, Catalogue, Change, Outcome, Refused, decode_answer, decode_command, encode_answer, encode_command,
+    Answer, Catalogue, Change, Outcome, Refused, ShardChange, decode_answer, decode_command, encode_answer,
+    encode_command,
 };
 
 /// Requests a preparation and returns its version.
@@ -29,6 +30,40 @@ fn not_prepared() -> Refused {
 
 fn lies(catalogue: &Catalogue) -> Option<Placement> {
     catalogue.history("carts")?.policy().map(|policy| policy.placement.clone())
+}
+
+#[test]
+fn a_shard_drains_a_table_before_its_keys_lose_their_homes() {
+    let mut catalogue = three_regions();
+    let level = Change::Level { level: Level::LIFECYCLE.0, nodes: [1, 2, 3].map(NodeId).into() };
+    for change in [level, Change::Shard(ShardChange::Enable(Shard::whole()))] {
+        apply(&mut catalogue, 20, change).expect("valid");
+    }
+    let finish = |catalogue: &mut Catalogue, version, change: &Change| {
+        for node in 1..=3 {
+            assert_eq!(prepared(catalogue, version, change), Err(not_prepared()));
+            apply(catalogue, 50, Change::Ready { node: NodeId(node), version, decided: Some((node, 0)) })
+                .expect("valid");
+        }
+        prepared(catalogue, version, change).expect("all are ready");
+    };
+    let by_name = create("carts", &[("writers", "home(segment(2))")]);
+    let version = prepare(&mut catalogue, 20, &by_name).expect("new");
+    finish(&mut catalogue, version, &by_name);
+
+    let drains = |dials: &[(&str, &str)]| catalogue.drained_by(&alter("carts", dials, None)).is_some();
+    assert!(drains(&[("placement", "oslo")]) && drains(&[("writers", "any"), ("hash_tags", "on")]));
+    assert!(!drains(&[("writers", "home(oslo)")]) && !drains(&[("wait_ms", "7")]));
+
+    let anywhere = alter("carts", &[("writers", "any")], None);
+    let version = prepare(&mut catalogue, 21, &anywhere).expect("valid");
+    for node in 1..=3 {
+        assert!(catalogue.tables().preparing().is_some_and(|it| !it.primary_changes), "transactions can finish");
+        assert!(ready(&mut catalogue, node, version));
+    }
+    assert!(!ready(&mut catalogue, 1, version), "a late report of the first round does not count");
+    finish(&mut catalogue, version, &anywhere);
+    assert!(catalogue.tables().draining().is_none());
 }
 
 #[test]

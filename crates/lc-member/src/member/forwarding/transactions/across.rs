@@ -22,7 +22,7 @@ pub(in crate::member::forwarding) mod serving;
 use bytes::Bytes;
 use lc_db::across::stand_in;
 use lc_db::{ForwardedWrite, reply_key};
-use lc_policy::{Primary, Table, Writers, slot_of};
+use lc_policy::{Home, Primary, Table, Writers, slot_of};
 
 use crate::member::Member;
 use calls::Calls;
@@ -52,15 +52,15 @@ pub(in crate::member::forwarding) fn owns(member: &Member, key: &[u8]) -> bool {
 /// Whether a key's slot is about to move or its table to change, so that it gets no new lock and no decision record.
 pub(super) fn is_draining(member: &Member, key: &[u8]) -> bool {
     member.tables.slot_moves().draining().is_some_and(|slots| slot_of(key).is_some_and(|slot| slots.contains(slot)))
-        || is_table_draining(member, key)
+        || member.tables.draining().is_some_and(|table| table.name == member.tables.of_key(key).name)
+        || member.tables.shard().is_some() && is_home_leaving(member, key)
 }
 
-fn is_table_draining(member: &Member, key: &[u8]) -> bool {
-    member.tables.draining().is_some_and(|table| table.name == member.tables.of_key(key).name)
-}
-
-fn has_home(member: &Member, key: &[u8]) -> bool {
-    member.tables.primary(key).map_or_else(|why| why.awaited.is_some(), |it| it != Primary::Anybody)
+/// Whether a key loses its home as soon as its table has arrived in the regions of a new placement.
+fn is_home_leaving(member: &Member, key: &[u8]) -> bool {
+    let table = member.tables.of_key(key);
+    let target = table.target.as_ref().filter(|_| matches!(table.policy.writers, Writers::Home(Home::Segment(_))));
+    target.is_some_and(|it| matches!(member.tables.primary(key), Ok(Primary::Node(_, region)) if !it.holds(region)))
 }
 
 /// Whether this node's rows have no lock and no decision record in the slots of these keys.

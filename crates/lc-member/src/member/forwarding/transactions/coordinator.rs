@@ -389,7 +389,7 @@ impl Member {
                 (waiter.attempt, waiter.since, waiter.blocked_since) = (Some(attempt), now, None);
                 return self.exchange.forwarding.transactions.queue.put(waiter, true, false);
             }
-            foreign.end(self, now, has_written.then_some(&waiter.request.write));
+            foreign.finish(self, has_written);
         }
         match self.is_parked_request(&waiter.origin) {
             true => self.counts().retries += 1,
@@ -413,7 +413,7 @@ impl Member {
             self.coordinator().requests.remove(ticket);
             self.exchange.forwarding.forget(*ticket);
         }
-        attempt.foreign.iter().for_each(|foreign| foreign.end(self, now, None));
+        attempt.foreign.iter().for_each(|foreign| foreign.abort(self, now));
         let to = self.participants_of(&attempt);
         self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
     }

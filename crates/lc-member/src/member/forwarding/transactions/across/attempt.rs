@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Fault, Hlc};
 use lc_db::across::{Foreign, Grant, Reached, Step};
-use lc_db::{AttemptId, Error, ForeignHolder, ForwardedWrite, LockHolder, Reply};
+use lc_db::{AttemptId, Error, ForeignHolder, LockHolder, Reply};
 use lc_repl::Time;
 
 use super::calls::{self, Answer, Purpose};
@@ -56,17 +56,20 @@ impl ForeignLocks {
         }
     }
 
-    /// Releases the locks, except those of the keys that the entry of a `written` transaction has changed.
-    pub fn end(&self, member: &mut Member, now: Time, written: Option<&ForwardedWrite>) {
+    /// Releases the locks of an attempt that was not executed.
+    pub fn abort(&self, member: &mut Member, now: Time) {
         self.unanswered.iter().for_each(|ticket| calls::cancel(member, *ticket));
-        let (attempt, anchor) = (self.holder.attempt, written.and_then(|write| write.anchor.as_ref()));
-        let changed = anchor.map(|_| std::mem::take(&mut self.rows.get().changed)).unwrap_or_default();
-        for key in self.keys.keys() {
-            match anchor.filter(|_| changed.contains(key)) {
-                Some(anchor) => decisions::track(member, (attempt, key.clone()), anchor, true),
-                None => release(member, now, (attempt, key.clone()), Reached::default()),
-            }
-        }
+        self.keys.keys().for_each(|key| release(member, now, (self.holder.attempt, key.clone()), Reached::default()));
+    }
+
+    /// Delivers the changes of an executed attempt, and releases its other locks.
+    pub fn finish(&self, member: &mut Member, has_written: bool) {
+        let Some(ForeignHolder { anchor, .. }) = &self.holder.foreign else { return };
+        let ids = self.keys.keys().map(|key| (self.holder.attempt, key.clone()));
+        let (changed, unchanged): (Vec<_>, Vec<_>) =
+            ids.partition(|(_, key)| has_written && self.rows.get().changed.contains(key));
+        changed.into_iter().for_each(|id| decisions::track(member, id, anchor, true));
+        decisions::release_unchanged(member, unchanged, anchor, has_written);
     }
 }
 

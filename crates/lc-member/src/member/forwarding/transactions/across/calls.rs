@@ -190,8 +190,8 @@ pub(in crate::member::forwarding::transactions) fn advance(
 }
 
 fn serve(member: &mut Member, now: Time, (served, step): (Served, Step), out: &mut Vec<Outgoing>) {
-    if serving::is_about_former_table(member, &step) {
-        return respond(member, served, Reply::flag(false), VersionVector::new());
+    if let Some(reply) = serving::reply_without_home(member, &step) {
+        return respond(member, served, reply, VersionVector::new());
     }
     // Waiting lock requests must leave space for the steps that unlock.
     let bytes_max = if matches!(step, Step::Lock { .. }) { SERVED_BYTES_MAX / 2 } else { SERVED_BYTES_MAX };

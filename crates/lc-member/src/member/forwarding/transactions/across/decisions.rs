@@ -7,11 +7,12 @@ use bytes::Bytes;
 use lc_db::across::{Reached, Step};
 use lc_db::{AttemptId, Reply, Txn};
 use lc_journal::Position;
-use lc_policy::Table;
+use lc_policy::{Ack, Table};
 use lc_repl::Time;
 
+use super::attempt::release;
 use super::calls::{self, Answer, Purpose};
-use super::{has_home, is_table_draining, owns, state};
+use super::{owns, state};
 use crate::member::commit::dependency_on_locks;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::member::{Member, Ticket};
@@ -26,6 +27,8 @@ pub(super) struct Decisions {
     open: BTreeMap<Id, (Bytes, Option<Ticket>)>,
     /// By the hash that stores them, oldest first.
     uncommitted: BTreeMap<Vec<u8>, VecDeque<(Id, Dependency, Position)>>,
+    /// The keys that executed attempts have not changed, and the writes that their locks wait for.
+    unchanged: Vec<(Vec<Id>, Dependency)>,
     /// The records to delete, and the entries that have made them needless.
     delivered: Vec<Id>,
     reached: Reached,
@@ -33,7 +36,7 @@ pub(super) struct Decisions {
 
 impl Decisions {
     pub(super) fn is_empty(&self) -> bool {
-        self.open.is_empty()
+        self.open.is_empty() && self.unchanged.is_empty()
     }
 }
 
@@ -49,6 +52,16 @@ pub(super) fn track(member: &mut Member, id: Id, anchor: &Bytes, is_new: bool) {
     decisions.uncommitted.entry(locks_key).or_default().push_back(waiting);
 }
 
+/// Unlocks the keys that an executed attempt has not changed. Under read leases this waits for the commit: until then a
+/// holder serves older values of the coordinator's keys, and could do so after the next write of an unlocked key.
+pub(super) fn release_unchanged(member: &mut Member, keys: Vec<Id>, anchor: &[u8], has_written: bool) {
+    let dependency = match member.tables.of_key(anchor).policy.ack {
+        Ack::Leases => dependency_on_locks(member, anchor, has_written),
+        _ => Dependency::default(),
+    };
+    state(member).decisions.unchanged.push((keys, dependency));
+}
+
 /// Finds the records of earlier primaries and processes.
 pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, table: &Table) {
     for decision in member.lock_view().decisions(&table.locks_key()).unwrap_or_default() {
@@ -62,8 +75,14 @@ fn is_primary(member: &Member, anchor: &[u8]) -> bool {
     matches!(member.executor_of(&[anchor]), Ok(Executor::Here))
 }
 
-/// Sends the records that have been committed.
+/// Sends the releases and the records whose writes have been committed.
 pub(in crate::member::forwarding::transactions) fn advance(member: &mut Member, now: Time) {
+    let mut unchanged = std::mem::take(&mut state(member).decisions.unchanged);
+    let due = unchanged.extract_if(.., |(keys, it)| keys.is_empty() || member.state_of(it) != CommitState::Pending);
+    for id in due.flat_map(|(keys, _)| keys).collect::<Vec<_>>() {
+        release(member, now, id, Reached::default());
+    }
+    state(member).decisions.unchanged = unchanged;
     let mut uncommitted = std::mem::take(&mut state(member).decisions.uncommitted);
     uncommitted.retain(|locks_key, waiting| {
         while let Some((id, dependency, position)) = waiting.front() {
@@ -98,11 +117,8 @@ fn deliver(member: &mut Member, now: Time, (locks_key, id): (&[u8], &Id)) -> Opt
 }
 
 pub(super) fn on_answer(member: &mut Member, attempt: AttemptId, answer: Answer) {
-    // The key has lost its home after an earlier delivery, and this shard's catalogue confirms that change.
-    let is_needless = answer.reply == Reply::flag(false)
-        && (is_table_draining(member, &answer.key) || !has_home(member, &answer.key));
     let (decisions, id) = (&mut state(member).decisions, (attempt, answer.key));
-    if answer.reply == Reply::OK || is_needless {
+    if answer.reply == Reply::OK {
         decisions.reached.add(answer.shard, answer.version, &answer.entries);
         decisions.delivered.push(id);
     } else {

@@ -4,12 +4,11 @@ use bytes::Bytes;
 use lc_core::VersionVector;
 use lc_db::across::{Facts, Reached, Step};
 use lc_db::{AttemptId, Error, Reply};
-use lc_policy::{Primary, Shard};
+use lc_policy::Primary;
 use lc_repl::Time;
 
 use super::attempt::{follow_clock, release};
 use super::calls::Answer;
-use super::{has_home, owns};
 use crate::member::Member;
 
 /// Fails unless the step may be executed now.
@@ -59,21 +58,12 @@ pub(in crate::member::forwarding) fn last_entries(member: &Member, step: &Step) 
     entries
 }
 
-/// Whether a step is a query or a delivery for a key that has lost its home. That change has waited for all locks and
-/// decision records.
-pub(super) fn is_about_former_table(member: &Member, step: &Step) -> bool {
-    let is_current = match step {
-        Step::Query { holder, .. } => {
-            // The serial names the coordinator's shard. Another owner of the anchor has got it since the attempt began,
-            // and counts its own versions.
-            let shard = holder.arrival.serial % u64::from(Shard::COUNT_MAX);
-            member.tables.shard().is_some_and(|own| u64::from(own.number) != shard)
-                || holder.version < member.tables.version
-        }
-        Step::Finish { changes, .. } => changes.is_some() && member.readable().is_ok(),
-        Step::Lock { .. } | Step::Await(_) => false,
-    };
-    is_current && owns(member, step.key()) && !has_home(member, step.key())
+/// See [`Step::reply_without_home`]. A node that is new, restored, remote or started from an old data directory may lack
+/// any table.
+pub(super) fn reply_without_home(member: &Member, step: &Step) -> Option<Reply> {
+    step.reply_without_home(&member.tables).filter(|_| {
+        member.health.executes_writes().is_ok() && member.readable().is_ok() && member.as_remote().is_none()
+    })
 }
 
 /// Takes the answer to a query.

@@ -462,7 +462,8 @@ impl FailoverScenario {
         if version <= self.places[index].known {
             return;
         }
-        if !self.reaches_most(index) || self.places[index].block.is_some() {
+        let is_lagging = self.sharded.as_ref().is_some_and(|it| it.lagging.0 == index && self.sim.now < it.lagging.1);
+        if is_lagging || !self.reaches_most(index) || self.places[index].block.is_some() {
             return self.sim.after(self.sim.rng.between(ms(50), ms(400)), Event::Learn { region: index, version });
         }
         self.sim.note(format_args!("{index} learns {version}"));

@@ -137,9 +137,11 @@ impl Control {
     /// The change by which a node says that it is ready for another home, as soon as it is.
     pub(super) fn readiness_of(&self, node: NodeId, member: &Member) -> Option<Change> {
         let version = member.is_ready_for()?;
-        let last = member.executed_before(version)?;
+        let is_draining =
+            self.last().draining().is_some() && self.last().preparing().is_some_and(|it| !it.primary_changes);
+        let last = if is_draining { None } else { Some(member.executed_before(version)?) };
         let is_awaited = self.awaited(version)?.contains(&node);
-        is_awaited.then_some(Change::Ready { node, version, decided: Some((last.replica.0, last.seq)) })
+        is_awaited.then_some(Change::Ready { node, version, decided: last.map(|it| (it.replica.0, it.seq)) })
     }
 
     /// True if the last change has replaced a primary.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use lc_catalogue::Change;
-use lc_policy::{Home, Writers};
 
 use super::{Event, FailoverScenario, control};
 use crate::cluster::ms;
@@ -29,12 +28,13 @@ impl FailoverScenario {
 
     /// An operator asks to move a table to the region of node `to`.
     pub(super) fn begin_move(&mut self, table: &str, to: usize) {
-        // One shard can move a home by itself, but all shards have the same kind of rule.
-        let writers = self.control.last().named(table).map(|table| &table.policy.writers);
-        if self.sharded.is_some() && !matches!(writers, Some(Writers::Home(Home::Region(_)))) {
-            return;
-        }
-        let change = Box::new(control::move_to(table, &self.sim.layout.region_name_of(to)));
+        // This rule leaves the anchors of earlier transactions without a home, so the table must drain first.
+        let is_by_name = self.sharded.is_some()
+            && self.failback.is_none()
+            && self.holders_of(table).len() == self.places.len()
+            && self.sim.rng.chance(50.0);
+        let home = if is_by_name { "segment(2)".to_owned() } else { self.sim.layout.region_name_of(to) };
+        let change = Box::new(control::move_to(table, &home));
         let asked = self.any();
         if self.moving.is_some() || !self.reaches_most(asked) {
             return;
@@ -49,7 +49,11 @@ impl FailoverScenario {
         if self.control.apply(self.sim.now, &prepare) == Ok(true)
             && let Some(version) = self.control.last().preparing().map(|preparing| preparing.version)
         {
-            self.moving = Some(Move { version, change, until: self.sim.now + TIMEOUT });
+            // No node reports for a move that changes nothing, and it would keep slots from moving.
+            let tables = self.control.last();
+            let is_needless = tables.draining().is_none() && tables.preparing().is_some_and(|it| !it.primary_changes);
+            let timeout = if is_needless && self.sharded.is_some() { Duration::ZERO } else { TIMEOUT };
+            self.moving = Some(Move { version, change, until: self.sim.now + timeout });
             self.spread(&prepare);
             self.sim.after(ms(50), Event::MoveOn);
         }

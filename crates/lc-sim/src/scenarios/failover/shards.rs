@@ -30,6 +30,8 @@ pub(super) struct Sharded {
     bug: Option<ShardBug>,
     /// The share of its faults that are injected. Under all of them, few moves would commit.
     pub faults_percent: f64,
+    /// A node that learns no change of the catalogue until this time.
+    pub lagging: (usize, Duration),
     /// Frames for other shards, each with its sender.
     outbox: Vec<(usize, Bytes)>,
 }
@@ -88,7 +90,7 @@ impl Cluster {
                     shrink_budgets(&rng, &mut place.machine.settings);
                 }
             }
-            run.sharded = Some(Sharded { bug, faults_percent, outbox: Vec::new() });
+            run.sharded = Some(Sharded { bug, faults_percent, lagging: (0, Duration::ZERO), outbox: Vec::new() });
             run
         };
         Cluster {

@@ -63,8 +63,24 @@ impl FailoverScenario {
             self.report.slot_moves += u64::from(running.is_committed());
             self.report.aborted_moves += u64::from(!running.is_committed());
         }
+        if phase == Some(MovePhase::Stopping) {
+            self.disturb_pause(running.id);
+        }
         if self.sim.is_busy() && phase >= Some(MovePhase::Copying) && self.sim.rng.chance(6.0) {
             self.strike(self.any(), self.sim.rng.between(ms(50), ms(4000)));
+        }
+    }
+
+    /// Sometimes one node learns late that a move has paused its slots, or an abort races with the commit.
+    fn disturb_pause(&mut self, id: u64) {
+        let (index, rng) = (self.any(), &self.sim.rng);
+        if let Some(sharded) = self.sharded.as_mut().filter(|_| rng.chance(40.0)) {
+            sharded.lagging = (index, self.sim.now + rng.between(ms(500), ms(2000)));
+        }
+        if rng.chance(30.0) {
+            let change = Box::new(Change::SlotMove(MoveStep::Abort { id, why: "cancelled".to_owned() }));
+            let delay = rng.between(ms(1), ms(500));
+            self.sim.after(delay, Event::Propose { region: index, change });
         }
     }
 }

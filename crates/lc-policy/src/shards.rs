@@ -104,8 +104,8 @@ impl FromStr for SlotRange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<SlotRange, String> {
-        let range =
-            text.split_once('-').and_then(|(first, last)| SlotRange::new(first.parse().ok()?, last.parse().ok()?));
+        let (first, last) = text.split_once('-').unwrap_or((text, text));
+        let range = first.parse().ok().zip(last.parse().ok()).and_then(|(first, last)| SlotRange::new(first, last));
         range.ok_or_else(|| "expected a range of slots within 0-16383, such as 8192-16383".to_owned())
     }
 }
@@ -150,8 +150,13 @@ mod tests {
     }
 
     #[test]
+    fn a_single_slot_is_a_range() {
+        assert_eq!("5".parse::<SlotRange>().ok(), SlotRange::new(5, 5));
+    }
+
+    #[test]
     fn an_empty_or_excessive_range_is_refused() {
-        for text in ["", "5", "9-8", "0-16384", "-1-4", "a-b"] {
+        for text in ["", "5-", "16384", "9-8", "0-16384", "-1-4", "a-b"] {
             assert!(text.parse::<SlotRange>().is_err(), "{text}");
         }
     }

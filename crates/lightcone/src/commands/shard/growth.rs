@@ -27,7 +27,7 @@ pub enum GrowthAction {
     /// Move slots to a shard.
     Move {
         /// The slots, such as 0-99,200-299.
-        #[arg(long, value_name = "SLOTS", value_parser = parse_slots)]
+        #[arg(long, value_name = "SLOTS")]
         slots: SlotSet,
         /// The shard that gets them.
         #[arg(long, value_name = "SHARD")]
@@ -104,12 +104,6 @@ pub struct MoveOptions {
     /// Abort and retry a move whose slots would pause for longer. Default: 4s.
     #[arg(long, value_name = "TIME", value_parser = lc_core::duration_ms)]
     max_pause: Option<u64>,
-}
-
-/// Accepts single slots as well as ranges.
-fn parse_slots(text: &str) -> Result<SlotSet, String> {
-    let as_range = |part: &str| part.parse::<u16>().map_or_else(|_| part.to_owned(), |slot| format!("{slot}-{slot}"));
-    text.split(',').map(as_range).collect::<Vec<_>>().join(",").parse()
 }
 
 /// Runs an action. If the future is dropped, its operation continues.

@@ -102,6 +102,7 @@ impl Node {
             is_searching |= !is_here;
         }
         addresses.extend(self.config.shard.seeds.iter().filter(|_| is_searching).map(ToString::to_string));
+        map.contacts.keys().filter(|it| !addresses.contains(*it)).for_each(|it| self.shards.pool.forget(it));
         map.contacts.retain(|address, _| addresses.contains(address));
         (addresses, is_searching)
     }

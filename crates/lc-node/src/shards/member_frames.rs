@@ -62,6 +62,9 @@ async fn drain(node: Arc<Node>, shard: u16, queue: Arc<Queue>) {
         node.next_tick_or(super::IDLE_CHECK, queue.filled.notified()).await;
         let (frames, _) = std::mem::take(&mut *queue.waiting.lock());
         if frames.is_empty() {
+            if !node.shards.map.read().shards.contains_key(&shard) {
+                break;
+            }
             continue;
         }
         let addresses = addresses(&node.shards.map.read(), shard, queue.returned_by.load(Ordering::Relaxed));
@@ -70,6 +73,7 @@ async fn drain(node: Arc<Node>, shard: u16, queue: Arc<Queue>) {
             node.shards.poll_now.notify_one();
         }
     }
+    node.shards.outbox.queues.lock().remove(&shard);
 }
 
 /// A node that has returned a message may be cut off from its shard, so others that respond go first.

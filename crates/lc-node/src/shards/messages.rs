@@ -61,6 +61,9 @@ async fn send(node: Arc<Node>, number: u16, queue: Arc<Queue>) {
         node.next_tick_or(super::IDLE_CHECK, queue.filled.notified()).await;
         let (bytes, count) = std::mem::take(&mut *queue.waiting.lock());
         if count == 0 {
+            if !node.shards.map.read().shards.contains_key(&number) {
+                break;
+            }
             continue;
         }
         let addresses = node.shards.map.read().addresses(number, false);
@@ -68,6 +71,7 @@ async fn send(node: Arc<Node>, number: u16, queue: Arc<Queue>) {
             node.messages.dropped.fetch_add(count, Ordering::Relaxed);
         }
     }
+    node.shards.messages.queues.lock().remove(&number);
 }
 
 pub(super) fn on_frame(node: &Node, body: Bytes) -> Result<(), Malformed> {

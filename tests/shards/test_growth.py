@@ -76,7 +76,7 @@ def test_an_added_shard_survives_a_crash_and_needs_no_manual_step(first: Node, n
     first.redis().mset({"{foo}a": 1, "{bar}a": 2})
     planned = shard(first, "add", "--dry-run")
     assert (planned["state"], planned["steps"][0]["slots"], slot_counts(first)) == ("planned", "8192-16383", {})
-    assert "MSET" in planned["warnings"][0]
+    assert "MSET" in planned["warnings"][0] and "must declare their keys" in planned["warnings"][1]
 
     shard(first, "add", "--no-wait")
     wait_until((spare.directory / "role.toml").exists, "the spare has its role")

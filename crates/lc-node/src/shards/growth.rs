@@ -27,6 +27,10 @@ use self::orders::Order;
 use crate::Node;
 use crate::admin::Refusal;
 
+/// The warning before a cluster gets its second shard. Nodes do not record the scripts that would break this rule.
+pub const SCRIPTS_WARNING: &str = "with several shards, scripts and functions must declare their keys in KEYS; \
+    any other key fails with CROSSSLOT unless it is in the one slot of the declared keys";
+
 /// The spares and the latest operations. Like all requests here, it needs a node of shard 0.
 pub async fn status(node: &Arc<Node>) -> api::Growth {
     let catalogue = node.control_plane.catalogue();

@@ -96,10 +96,10 @@ async fn begin_automatic(node: &Arc<Node>, growth: &Growth) {
     let is_uneven = counts.iter().max().zip(counts.iter().min()).is_some_and(|(max, min)| max - min > 1);
     let rebalance = is_uneven.then_some(NewOperation::Rebalance { max_pause_ms: None });
     for request in [NewOperation::Add {}].into_iter().chain(rebalance) {
-        // Only an operator may accept a warning.
+        // Only an operator may accept a warning. `shard balance auto` has shown the one about scripts.
         if let Ok(plan) = planning::plan(node, growth, &request).await
             && !plan.steps.is_empty()
-            && plan.warnings.is_empty()
+            && plan.warnings.iter().all(|warning| warning == super::SCRIPTS_WARNING)
             && propose(node, GrowthChange::Begin { id: growth.next_id(), plan }).await.is_ok()
         {
             return tracing::info!(?request, "balance=auto has begun an operation on shards");

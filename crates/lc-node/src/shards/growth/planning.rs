@@ -47,9 +47,8 @@ pub(super) async fn plan(node: &Arc<Node>, growth: &Growth, request: &NewOperati
             ("remove", [moves, vec![Step::Retire { shard, discard }]].concat())
         }
     };
-    let broken: BTreeSet<&String> = survey.probes().flat_map(|probe| &probe.cross_slot).collect();
-    let warning = |command| format!("a recent command will fail with several shards: {command}");
-    let warnings = broken.into_iter().filter(|_| !node.has_other_shards()).take(WARNINGS_MAX).map(warning).collect();
+    let is_first_split = matches!(request, NewOperation::Add {}) && !node.has_other_shards();
+    let warnings = if is_first_split { survey.warnings() } else { Vec::new() };
     Ok(Plan { kind: kind.to_owned(), steps, warnings })
 }
 
@@ -113,6 +112,13 @@ impl<'a> Survey<'a> {
 
     fn probes(&self) -> impl Iterator<Item = &Probe> {
         self.shards.values().flat_map(|state| &state.0)
+    }
+
+    /// What a second shard changes for applications.
+    fn warnings(&self) -> Vec<String> {
+        let broken: BTreeSet<&String> = self.probes().flat_map(|probe| &probe.cross_slot).collect();
+        let warning = |command| format!("a recent command will fail with several shards: {command}");
+        broken.into_iter().take(WARNINGS_MAX).map(warning).chain([super::SCRIPTS_WARNING.to_owned()]).collect()
     }
 
     /// Splits the widest shard onto as many spares as it has nodes.

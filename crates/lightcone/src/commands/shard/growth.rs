@@ -139,6 +139,9 @@ pub async fn run(endpoint: &EndpointOptions, action: GrowthAction) -> Result<(),
             return follow(&node, operation.id, "cancelled", json).await;
         }
         GrowthAction::Balance { mode } => {
+            if mode == "auto" && shards(&node).await?.shards.len() < 2 {
+                eprintln!("warning: {}", lc_node::growth::SCRIPTS_WARNING);
+            }
             let settings = to_json(&GrowthSettings { balance: mode });
             return print_status(&node.ask("PATCH", STATUS, Some(&settings), &[]).await?, json);
         }

@@ -119,6 +119,29 @@ def test_spares_must_keep_the_encryption_and_the_zones(first: Node, new_spare: N
 
 
 @pytest.mark.long
+def test_no_operation_takes_records_to_a_node_that_lacks_a_setting(first: Node, new_spare: NewSpare) -> None:
+    section = '[encryption]\nprovider = "file"\nkey_file = "region.key"'
+    first.start()
+    new_spare().stand_by()
+    shard(first, "add")
+    spare = new_spare()
+    for node in (first, spare):
+        node.write_secret("region.key", "ab" * 32)
+        node.configure(section)
+    first.configure(f'[sql]\nlisten = "127.0.0.1:{first.port + 90}"')
+    first.stop()
+    first.start()
+    assert "no section [encryption]" in refusal(first, "move", "--slots", "7", "--to", "1")
+
+    spare.stand_by()
+    assert "no section [sql]" in refusal(first, "add")
+    spare.config.write_text(spare.config.read_text().replace(section, f'[sql]\nlisten = "127.0.0.1:{first.port + 91}"'))
+    assert "no section [encryption]" in refusal(first, "add")
+    spare.configure(section)
+    assert shard(first, "add")["state"] == "done" and (spare.directory / "data" / "keys").exists()
+
+
+@pytest.mark.long
 def test_an_addition_whose_spare_cannot_start_is_cancelled(first: Node, new_spare: NewSpare) -> None:
     first.start()
     broken = new_spare().stand_by()

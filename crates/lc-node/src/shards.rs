@@ -68,8 +68,8 @@ pub(crate) struct Shards {
     subscriptions: invalidations::Subscriptions,
     admin_handler: OnceLock<AdminHandler>,
     sql_acceptor: sql::Acceptor,
-    /// The section `[archive]` of the configuration, which spares inherit.
-    archive_settings: OnceLock<serde_json::Value>,
+    /// The section `[archive]` of the configuration, and whether it has a SQL listener.
+    server_settings: OnceLock<(Option<serde_json::Value>, bool)>,
     /// The address that cluster clients are redirected to.
     cluster_address: OnceLock<String>,
     /// Why other shards cannot connect to this node.

@@ -70,7 +70,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     let read_token = secret("http read token", http.read_token_file.as_deref(), http_listener.read_token());
     let metrics_token = secret("http metrics token", http.metrics_token_file.as_deref(), http_listener.metrics_token());
     let node = Node::start(node).await?;
-    archive_settings.into_iter().for_each(|settings| lc_node::growth::offer_archive(&node, settings));
+    lc_node::growth::set_server_settings(&node, archive_settings, sql.listen.is_some());
     node.set_listeners(resp.listen, http.listen);
     node.set_cluster_listener(resp.cluster_listen.unwrap_or(resp.listen));
     dns.as_ref().zip(dns_listener).map(|(dns, listener)| dns.start(listener, &node)).transpose()?;

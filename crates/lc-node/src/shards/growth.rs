@@ -92,9 +92,9 @@ pub async fn remove_spare(node: &Arc<Node>, address: String) -> Result<api::Grow
     Ok(status(node).await)
 }
 
-/// Lets the spares of this region inherit the node's section `[archive]`.
-pub fn offer_archive(node: &Node, settings: serde_json::Value) {
-    let _ = node.shards.archive_settings.set(settings);
+/// Tells the node of the server's settings that concern the spares of its region.
+pub fn set_server_settings(node: &Node, archive: Option<serde_json::Value>, has_sql_listener: bool) {
+    let _ = node.shards.server_settings.set((archive, has_sql_listener));
 }
 
 /// Reserves the number of the shard that this one is about to split off.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_catalogue::growth::Spare;
 use lc_env::{Disk, RealDisk};
 use lc_net::{Identity, NodeName, SigningRequest};
-use lc_node::growth::standby::{self, Role, Standby};
+use lc_node::growth::standby::{self, Role, Settings, Standby};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -21,7 +21,6 @@ use crate::commands::certificate::files::{read, replace};
 /// The files and the state of a spare.
 struct Machine {
     config: lc_node::Config,
-    is_encrypted: bool,
     config_file: PathBuf,
     role_file: PathBuf,
     /// The node id, and why the restore has failed.
@@ -36,7 +35,6 @@ pub(super) async fn stand_by(config_file: &Path, mut config: Config) -> Result<C
     check_start(&mut config).await?;
     let listener = TcpListener::bind(address).await.map_err(Error::system(format!("listen on TCP {address}")))?;
     let machine = Arc::new(Machine {
-        is_encrypted: config.encryption.is_some(),
         config: config.node,
         config_file: config_file.to_owned(),
         role_file,
@@ -87,14 +85,18 @@ impl Machine {
         store(&file, None)
     }
 
-    /// The text of a role file, if the node could start with it.
-    fn checked(&self, mut settings: Value) -> Result<String, Error> {
-        settings.as_object_mut().into_iter().for_each(|settings| settings.retain(|_, value| !value.is_null()));
-        let text = toml::to_string(&settings).map_err(|error| Error::Usage(error.to_string()))?;
-        let missing = config::absent_archive(&config::load_with_role(&self.config_file, &text)?);
-        missing.map_or(Ok(format!("# Written by `lightcone server` when this spare got its role.\n{text}")), |it| {
-            Err(Error::Usage(it))
-        })
+    /// The text of a role file, if the node could start with it. The node reads its configuration again when it starts,
+    /// so this does too.
+    fn checked(&self, mut role: Value, settings: &Settings) -> Result<String, Error> {
+        role["archive"] = json!(settings.archive);
+        role.as_object_mut().into_iter().for_each(|role| role.retain(|_, value| !value.is_null()));
+        let text = toml::to_string(&role).map_err(|error| Error::Usage(error.to_string()))?;
+        let config = config::load_with_role(&self.config_file, &text)?;
+        if let Some(why) = missing_section(&config, settings).or_else(|| config::absent_archive(&config)) {
+            return Err(Error::Usage(why));
+        }
+        super::encryption::check(&config)?;
+        Ok(format!("# Written by `lightcone server` when this spare got its role.\n{text}"))
     }
 
     /// The role file comes last: until it exists, the role can be assigned again.
@@ -109,8 +111,7 @@ impl Machine {
             .as_ref()
             .map(|it| json!({ "number": it.number, "slots": it.slots, "seeds": role.seeds.join(",") }));
         let peers: Value = peers.collect();
-        let text =
-            self.checked(json!({ "node_id": role.node_id, "peers": peers, "shard": shard, "archive": role.archive }))?;
+        let text = self.checked(json!({ "node_id": role.node_id, "peers": peers, "shard": shard }), &role.settings)?;
         store(&self.config.data_dir.join(lc_node::BEGINS_CLUSTER), role.peers.is_empty().then(String::new))?;
         store(&restore_file(&self.role_file), role.restore.as_ref().map(Value::to_string))?;
         replace(&link.certificate_file, &role.certificate)?;
@@ -127,16 +128,12 @@ impl Standby for Machine {
         &self.config
     }
 
-    fn is_encrypted(&self) -> bool {
-        self.is_encrypted
-    }
-
     fn state(&self) -> (u16, Option<String>) {
         self.state.borrow().clone()
     }
 
-    fn offer(&self, archive: Option<&Value>) -> Result<String, String> {
-        let key = self.checked(json!({ "archive": archive })).and_then(|_| read(&self.config.link.key_file));
+    fn offer(&self, settings: &Settings) -> Result<String, String> {
+        let key = self.checked(json!({}), settings).and_then(|_| read(&self.config.link.key_file));
         key.and_then(|key| Ok(SigningRequest::with_key(&key)?.request_pem().to_string())).map_err(|it| it.to_string())
     }
 
@@ -149,6 +146,19 @@ impl Standby for Machine {
         });
         outcome
     }
+}
+
+fn missing_section(config: &Config, settings: &Settings) -> Option<String> {
+    let section = match () {
+        () if settings.is_encrypted && config.encryption.is_none() => "[encryption]",
+        () if settings.has_bucket && config.node.bucket.is_none() => "[bucket] with a url",
+        () if settings.has_sql_listener && config.sql.listen.is_none() => "[sql] with a listener",
+        () => return None,
+    };
+    Some(format!(
+        "unlike the nodes, the spare in {} has no section {section}; add it to its node.toml",
+        config.node.region
+    ))
 }
 
 /// Exists while the node's restore is unfinished.

@@ -59,6 +59,9 @@ pub(super) async fn transfer(
     if let Some(why) = source.trouble().or(target.trouble()) {
         return Ok(Progress::Working(why));
     }
+    if let Err(refusal) = source.check_encryption_of(&target) {
+        return Ok(Progress::Failed(refusal.text));
+    }
     let bytes = source.0.iter().map(|probe| probe.bytes).max().unwrap_or(0);
     let (slots, pause_ms_max) =
         (balance::next_part(&left, source.slots().count(), bytes), max_pause_ms.unwrap_or(SlotMove::PAUSE_MS_DEFAULT));

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::probes::{self, Probe};
-use super::standby::Role;
+use super::standby::{Role, Settings};
 use super::{propose, signer};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
@@ -24,10 +24,8 @@ use crate::shards::slot_moves;
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Order {
     Probe,
-    /// For a spare: checks that it can use these archive settings, and returns its certificate request.
-    Offer {
-        archive: Option<Value>,
-    },
+    /// For a spare: checks that it can use these settings, and returns its certificate request.
+    Offer(Settings),
     /// For a spare.
     Assign(Box<Role>),
     /// For a spare: returns why it could not restore the plan's shard with these archive settings.
@@ -96,7 +94,7 @@ pub(crate) fn obey(
     Box::pin(async move {
         match order {
             Order::Probe => Ok(json!(Probe::of_node(node))),
-            Order::Offer { .. } | Order::Assign(_) | Order::FindArchive { .. } => {
+            Order::Offer(_) | Order::Assign(_) | Order::FindArchive { .. } => {
                 Err(Refusal::conflict("this machine is a node already"))
             }
             Order::Authority => signer::certificates(node).map(|it| json!(it)),

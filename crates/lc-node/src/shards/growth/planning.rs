@@ -178,6 +178,9 @@ impl<'a> Survey<'a> {
                     "only one of the shards {from} and {to} has a node in {region}"
                 )));
             }
+            if let Some((source, target)) = self.shards.get(&from).zip(self.shards.get(&to)) {
+                source.check_encryption_of(target)?;
+            }
             let checked = orders::to_shard::<()>(self.node, from, Order::CheckMove { to, slots: slots.clone() }).await;
             checked.map_err(|refusal| Refusal::conflict(refusal.text))?;
             steps.push(Step::Move { from, to, slots, max_pause_ms });
@@ -204,13 +207,11 @@ pub(super) async fn check_spare(
     probe: Result<Probe, Refusal>,
 ) -> Result<SpareClaim, Refusal> {
     let spare = probe?;
-    let must_encrypt = source.0.iter().any(|it| it.claim.region == spare.claim.region && it.is_encrypted);
     let why = match () {
         () if !spare.is_idle() => "it has a role already",
         () if spare.level < source.newest().level => "it runs an earlier release",
-        () if must_encrypt && !spare.is_encrypted => "its region is encrypted, and it has no section [encryption]",
         () => {
-            let offer = Order::Offer { archive: source.archive_in(&spare.claim.region) };
+            let offer = Order::Offer(source.settings_in(&spare.claim.region));
             return orders::send::<String>(node, &spare.claim.address, offer).await.map(|_| spare.claim);
         }
     };

@@ -8,9 +8,9 @@ use lc_catalogue::{Coordinates, ShardNode};
 use lc_core::Level;
 use lc_policy::{Shard, SlotMove, SlotSet};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::orders::{self, Order};
+use super::standby::Settings;
 use crate::admin::{Refusal, RefusalKind};
 use crate::{Config, Node};
 
@@ -27,10 +27,8 @@ pub(crate) struct Probe {
     pub trouble: Option<String>,
     /// The format level of a node's shard, or the newest one that a spare reads.
     pub level: u32,
-    pub is_encrypted: bool,
     pub has_authority: bool,
-    /// The node's section `[archive]`. It names the files of secrets, and contains none.
-    pub archive: Option<Value>,
+    pub settings: Settings,
     pub shard: Option<Shard>,
     /// The version of the node's catalogue.
     pub version: u64,
@@ -73,12 +71,13 @@ impl Probe {
         });
         let others = catalogue.sharding().into_iter().flat_map(|sharding| sharding.others.keys().copied());
         let feed_used_ms = node.feeds.used_ms.load(std::sync::atomic::Ordering::Relaxed);
+        let (archive, has_sql_listener) = node.shards.server_settings.get().cloned().unwrap_or_default();
+        let (is_encrypted, has_bucket) = (node.config.keys.is_some(), node.config.bucket.is_some());
         Probe {
             trouble: crate::admin::why_unfit_for_pause(node),
             level: catalogue.level().0,
-            is_encrypted: node.config.keys.is_some(),
             has_authority: node.config.authority_key_file.as_ref().is_some_and(|file| file.exists()),
-            archive: node.shards.archive_settings.get().cloned(),
+            settings: Settings { archive, is_encrypted, has_bucket, has_sql_listener },
             shard: Some(catalogue.shard().unwrap_or_else(Shard::whole)),
             version: catalogue.version(),
             has_started: node.control_plane.has_place(&catalogue) && !node.control_plane.restored.is_pending(),
@@ -121,6 +120,12 @@ impl ShardState {
         if probes.is_empty() { Err(no_shard(number)) } else { Ok(ShardState(probes)) }
     }
 
+    /// Only the nodes that respond, which may be none, in any order.
+    pub(super) async fn responding(node: &Arc<Node>, number: u16) -> ShardState {
+        let probes = of_shard(node, number).await.into_iter().filter_map(|(_, probe)| probe.ok());
+        ShardState(probes.filter(|probe| probe.number() == Some(number)).collect())
+    }
+
     pub(super) fn newest(&self) -> &Probe {
         &self.0[0]
     }
@@ -136,9 +141,31 @@ impl ShardState {
             .find_map(|probe| Some(format!("waiting for shard {}: {}", probe.number()?, probe.trouble.as_ref()?)))
     }
 
-    /// The settings that a spare of this region inherits.
-    pub(super) fn archive_in(&self, region: &str) -> Option<Value> {
-        self.0.iter().filter(|probe| probe.claim.region == region).find_map(|probe| probe.archive.clone())
+    pub(super) fn has_region(&self, region: &str) -> bool {
+        self.0.iter().any(|probe| probe.claim.region == region)
+    }
+
+    /// The settings for a further node in this region. A region without a node counts as encrypted if any other is.
+    pub(super) fn settings_in(&self, region: &str) -> Settings {
+        let near = || self.0.iter().filter(|probe| probe.claim.region == region).map(|probe| &probe.settings);
+        let mut encrypted = self.0.iter().filter(|probe| probe.settings.is_encrypted);
+        Settings {
+            archive: near().find_map(|it| it.archive.clone()),
+            is_encrypted: encrypted.any(|probe| probe.claim.region == region || !self.has_region(region)),
+            has_bucket: near().any(|it| it.has_bucket),
+            has_sql_listener: near().any(|it| it.has_sql_listener),
+        }
+    }
+
+    /// Fails if records that this shard encrypts would be stored unencrypted in `target`.
+    pub(super) fn check_encryption_of(&self, target: &ShardState) -> Result<(), Refusal> {
+        let exposes = |it: &&Probe| !it.settings.is_encrypted && self.settings_in(&it.claim.region).is_encrypted;
+        target.0.iter().find(exposes).map_or(Ok(()), |probe| {
+            let address = &probe.claim.address;
+            Err(Refusal::conflict(format!(
+                "the slots are encrypted, and the node at {address} has no section [encryption]; add it there first"
+            )))
+        })
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> R
     if number == 0 {
         return Err(Refusal::conflict("shard 0 is running; see docs/operate/shard-restore.md if it is ever lost"));
     }
-    if let Some(running) = responding(node, number).await.0.first() {
+    if let Some(running) = ShardState::responding(node, number).await.0.first() {
         let address = &running.claim.address;
         return Err(Refusal::conflict(format!(
             "a node of shard {number} still runs at {address}; stop it for good first"
@@ -47,9 +47,9 @@ pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> R
     if let Some(unknown) = sources.iter().find(|source| !regions.contains(source)) {
         return Err(Refusal::invalid(format!("source regions: the cluster has no region {unknown}")));
     }
-    let first = responding(node, 0).await;
+    let first = ShardState::responding(node, 0).await;
     let is_source =
-        |it: &&String| if sources.is_empty() { first.archive_in(it).is_some() } else { sources.contains(it) };
+        |it: &&String| if sources.is_empty() { first.settings_in(it).archive.is_some() } else { sources.contains(it) };
     let sources = Vec::from_iter(regions.iter().filter(is_source).cloned().collect::<BTreeSet<_>>());
     check_sources(node, &sources)?;
     let cluster = format!("{}.{}", node.config.cluster, node.control_plane.catalogue().common_id().unwrap_or_default());
@@ -58,7 +58,7 @@ pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> R
         return Err(Refusal::conflict(why));
     }
     for (region, address) in plan.regions.iter().zip(&plan.spares).take(plan.sources) {
-        let order = Order::FindArchive { archive: first.archive_in(region), plan: Box::new(plan.clone()) };
+        let order = Order::FindArchive { archive: first.settings_in(region).archive, plan: Box::new(plan.clone()) };
         if let Some(why) = orders::send::<Option<String>>(node, address, order).await? {
             return Err(Refusal::conflict(format!(
                 "spare {address} finds no archive of shard {number} in {region}; correct its settings, or name other \
@@ -81,15 +81,10 @@ fn check_sources(node: &Node, sources: &[String]) -> Result<(), Refusal> {
     })
 }
 
-async fn responding(node: &Arc<Node>, number: u16) -> ShardState {
-    let probes = probes::of_shard(node, number).await.into_iter().filter_map(|(_, probe)| probe.ok());
-    ShardState(probes.filter(|probe| probe.number() == Some(number)).collect())
-}
-
 /// Gives free seats to idle spares, in different zones if it can. Returns what is still missing.
 async fn fill_seats(node: &Arc<Node>, plan: &mut RestorePlan) -> Option<String> {
     plan.free_seats().next()?;
-    let (catalogue, model) = (node.control_plane.catalogue(), responding(node, 0).await);
+    let (catalogue, model) = (node.control_plane.catalogue(), ShardState::responding(node, 0).await);
     let (mut claims, mut remedy) = (Vec::new(), "add them with `lightcone join --spare`".to_owned());
     for (spare, probe) in
         probes::of_spares(node, catalogue.growth().spares.iter().filter(|_| !model.0.is_empty())).await

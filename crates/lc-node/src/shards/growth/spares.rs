@@ -7,11 +7,11 @@ use lc_catalogue::growth::Spare;
 use lc_policy::Shard;
 
 use super::orders::{self, Order};
-use super::probes;
+use super::probes::{self, ShardState};
 use super::signer::{Signer, Subject};
 use super::standby::Role;
 use crate::Node;
-use crate::admin::Refusal;
+use crate::admin::{Refusal, RefusalKind};
 
 /// The place of a spare.
 pub(crate) enum Seat {
@@ -38,10 +38,14 @@ pub(crate) async fn assign(
         Seat::Join(number) if restore.is_none() => number,
         _ => 0,
     };
-    let near = probes::of_shard(node, model).await.into_iter().filter(|(other, _)| other.region == spare.region);
-    let archive = near.filter_map(|(_, probe)| probe.ok()).find_map(|probe| probe.archive);
-    // The model may have failed since the restore of a lost shard was planned, and a role cannot be changed.
-    if let Some(plan) = restore.filter(|plan| archive.is_none() && plan.details.is_null())
+    let nodes = ShardState::responding(node, model).await;
+    let settings = nodes.settings_in(&spare.region);
+    // The model may have failed since the operation was planned, and a role cannot be changed.
+    if restore.is_none() && !nodes.has_region(&spare.region) {
+        let text = format!("no node of shard {model} responds in {}", spare.region);
+        return Err(Refusal::new(RefusalKind::Unreachable, text));
+    }
+    if let Some(plan) = restore.filter(|plan| settings.archive.is_none() && plan.details.is_null())
         && plan.regions.iter().take(plan.sources).any(|region| *region == spare.region)
     {
         let order = Order::FindArchive { archive: None, plan: Box::new(plan.clone()) };
@@ -49,7 +53,7 @@ pub(crate) async fn assign(
             return Err(Refusal::conflict(format!("waiting for the [archive] of shard 0 in {}: {why}", spare.region)));
         }
     }
-    let csr = orders::send(node, &spare.address, Order::Offer { archive: archive.clone() }).await?;
+    let csr = orders::send(node, &spare.address, Order::Offer(settings.clone())).await?;
     let signer = Signer::find(node).await?;
     let (node_id, shard, mut peers): (u16, Option<Shard>, Vec<lc_catalogue::ShardNode>) = match seat {
         Seat::Join(number) => orders::to_shard(node, number, Order::Admit(probe.claim)).await?,
@@ -63,6 +67,6 @@ pub(crate) async fn assign(
     let seeds = probes::nodes_of(node, 0).into_iter().map(|seed| seed.address).collect();
     let certificate = certificate + &signer.certificates.authority;
     let restore = restore.map(|plan| serde_json::json!(plan));
-    let role = Role { node_id, certificate, peers, shard, seeds, archive, restore };
+    let role = Role { node_id, certificate, peers, shard, seeds, settings, restore };
     orders::send(node, &spare.address, Order::Assign(Box::new(role))).await.map(|()| node_id)
 }

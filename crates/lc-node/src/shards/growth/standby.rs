@@ -34,22 +34,34 @@ pub struct Role {
     pub shard: Option<Shard>,
     /// The link addresses of shard 0.
     pub seeds: Vec<String>,
-    /// The section `[archive]`, for a spare without its own.
-    pub archive: Option<Value>,
+    /// The settings of the nodes in its region.
+    pub settings: Settings,
     /// What to restore before the first start.
     pub restore: Option<Value>,
+}
+
+/// The settings that a spare must share with the nodes of its region. It inherits only `archive`, because the others
+/// name its own key files, prefix and address.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Settings {
+    /// The section `[archive]`, for a spare without its own. It names the files of secrets, and contains none.
+    pub archive: Option<Value>,
+    /// Whether files are encrypted.
+    pub is_encrypted: bool,
+    /// Whether the records are in a bucket.
+    pub has_bucket: bool,
+    /// Whether SQL clients can connect.
+    pub has_sql_listener: bool,
 }
 
 /// The program's side of a spare. Errors are for the operator.
 pub trait Standby: Send + Sync + 'static {
     /// The configuration with which the spare has started.
     fn config(&self) -> &Config;
-    /// Whether the node will encrypt its files.
-    fn is_encrypted(&self) -> bool;
     /// The assigned node id, and why the node cannot start yet.
     fn state(&self) -> (u16, Option<String>);
-    /// Checks that the node could start with this inherited `[archive]`, and returns a certificate request.
-    fn offer(&self, archive: Option<&Value>) -> Result<String, String>;
+    /// Checks that the node could start with these settings, and returns a certificate request.
+    fn offer(&self, settings: &Settings) -> Result<String, String>;
     /// Why the plan's shard could not be restored with this inherited `[archive]`. May block the thread.
     fn missing_archive(&self, archive: Option<&Value>, plan: &lc_catalogue::RestorePlan) -> Option<String>;
     /// Stores the role durably, unless the spare has one.
@@ -84,10 +96,10 @@ async fn converse(stream: TcpStream, spare: Arc<dyn Standby>) -> io::Result<()> 
     while let (REQUEST, frame) = timeout(IDLE_MAX, link.read(FRAME_BYTES_MAX)).await?? {
         let response = match requests::parse(frame)?.0 {
             Request::Growth(Order::Probe) => {
-                let ((node_id, trouble), is_encrypted) = (spare.state(), spare.is_encrypted());
-                Ok(json!(Probe { node_id, trouble, is_encrypted, is_spare: true, ..Probe::of_config(spare.config()) }))
+                let (node_id, trouble) = spare.state();
+                Ok(json!(Probe { node_id, trouble, is_spare: true, ..Probe::of_config(spare.config()) }))
             }
-            Request::Growth(Order::Offer { archive }) => spare.offer(archive.as_ref()).map(Value::from),
+            Request::Growth(Order::Offer(settings)) => spare.offer(&settings).map(Value::from),
             Request::Growth(Order::Assign(role)) => spare.assign(&role).map(|()| Value::Null),
             Request::Growth(Order::FindArchive { archive, plan }) => {
                 let spare = spare.clone();

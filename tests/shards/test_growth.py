@@ -160,6 +160,37 @@ def test_an_addition_whose_spare_cannot_start_is_cancelled(first: Node, new_spar
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_reachable", [True, False])
+def test_the_spare_of_a_cancelled_restore_never_starts(first: Node, new_spare: NewSpare, tmp_path: Path, is_reachable: bool) -> None:
+    (archive := tmp_path / "archive").mkdir()
+    first.configure(f'[archive]\nurl = "{archive}"\nlocation = "us-east"\ninterval_ms = 200')
+    first.start()
+    fill(first.redis())
+    lost = new_spare().stand_by()
+    shard(first, "add")
+    wait_until(lambda: len(list(archive.glob("*/shard-1.*/*/*/log/*"))) > 1, "the new shard is archived")
+    lost.stop()
+    spare = new_spare().stand_by()
+    (obstacle := spare.directory / "data" / "obstacle").mkdir(parents=True)
+    shard(first, "restore", "1", "--nodes-are-gone", "--no-wait")
+    wait_until(lambda: "cannot restore" in spare.log.read_text(), "the spare tries to restore")
+    if not is_reachable:
+        spare.stop()
+    assert shard(first, "cancel")["state"] == "cancelled"
+    obstacle.rmdir()
+    if is_reachable:
+        assert spare.process.wait(30) == 2
+        with pytest.raises(AssertionError, match="was cancelled"):
+            spare.stand_by()
+    else:
+        spare.stand_by()
+        wait_until(lambda: "the records are restored" in spare.log.read_text(), "the spare finishes")
+    new_spare().stand_by()
+    assert shard(first, "restore", "1", "--nodes-are-gone")["state"] == "done"
+    assert read_all(first.redis(), KEYS) == KEYS and (spare.directory / "role.restore").exists()
+
+
+@pytest.mark.long
 def test_balance_auto_uses_all_spares_and_a_removed_number_stays_unused(first: Node, new_spare: NewSpare) -> None:
     first.start()
     fill(first.redis())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_catalogue::growth::Spare;
 use lc_env::{Disk, RealDisk};
 use lc_net::{Identity, NodeName, SigningRequest};
-use lc_node::growth::standby::{self, Role, Settings, Standby};
+use lc_node::growth::standby::{self, Phase, Role, Settings, Standby};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -23,8 +23,8 @@ struct Machine {
     config: lc_node::Config,
     config_file: PathBuf,
     role_file: PathBuf,
-    /// The node id, and why the restore has failed.
-    state: watch::Sender<(u16, Option<String>)>,
+    /// The node id, and the phase.
+    state: watch::Sender<(u16, Phase)>,
 }
 
 /// Returns the configuration of a node that can start; at once unless it is a spare. Safe to cancel.
@@ -32,29 +32,33 @@ pub(super) async fn stand_by(config_file: &Path, mut config: Config) -> Result<C
     let (node_id, address) = (config.node.node_id, config.node.link.listen);
     let waits = |role_file: &PathBuf| node_id == Spare::NODE_ID || restore_file(role_file).exists();
     let Some(role_file) = config.role_file.clone().filter(waits) else { return Ok(config) };
+    if read(&restore_file(&role_file)).is_ok_and(|order| order == CANCELLED) {
+        return Err(Error::Usage(CANCELLED.to_owned()));
+    }
+    let phase = if node_id == Spare::NODE_ID { Phase::Idle } else { Phase::Restoring(None) };
     check_start(&mut config).await?;
     let listener = TcpListener::bind(address).await.map_err(Error::system(format!("listen on TCP {address}")))?;
     let machine = Arc::new(Machine {
         config: config.node,
         config_file: config_file.to_owned(),
         role_file,
-        state: watch::Sender::new((node_id, None)),
+        state: watch::Sender::new((node_id, phase)),
     });
     tracing::info!(%address, "this spare waits for a role; see `lightcone shard add`");
     readiness::tell();
     // A task of its own responds while a restore blocks this one.
     let mut listening = tokio::task::JoinSet::new();
     listening.spawn(standby::serve(listener, machine.clone()));
-    let _ = machine.state.subscribe().wait_for(|(id, _)| *id != Spare::NODE_ID).await.map(drop);
-    let mut backoff = RETRY;
-    while let Err(error) = machine.restore().await {
-        tracing::error!(%error, "cannot restore this node; retrying");
-        machine.state.send_modify(|(_, trouble)| *trouble = Some(error.to_string()));
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(RETRY_MAX);
+    let is_final: fn(&Phase) -> bool = |phase| matches!(phase, Phase::Starting | Phase::Cancelled);
+    tokio::select! {
+        () = machine.restore_when_assigned() => machine.wait_for(is_final).await,
+        () = machine.wait_for(is_final) => {}
     }
     tokio::time::sleep(LAST_RESPONSE).await;
     listening.shutdown().await;
+    if machine.state().1 == Phase::Cancelled {
+        return Err(Error::Usage(CANCELLED.to_owned()));
+    }
     Ok(config::load(config_file)?)
 }
 
@@ -76,13 +80,43 @@ async fn check_start(config: &mut Config) -> Result<(), Error> {
 }
 
 impl Machine {
-    async fn restore(&self) -> Result<(), Error> {
-        let file = restore_file(&self.role_file);
-        if file.exists() {
-            let order: Value = serde_json::from_str(&read(&file)?).map_err(|error| Error::Usage(error.to_string()))?;
-            crate::commands::restore::on_spare(&self.config_file, &order).await?;
+    async fn wait_for(&self, is_reached: fn(&Phase) -> bool) {
+        let _ = self.state.subscribe().wait_for(|(_, phase)| is_reached(phase)).await.map(drop);
+    }
+
+    async fn restore_when_assigned(&self) {
+        self.wait_for(|phase| matches!(phase, Phase::Restoring(_))).await;
+        let mut backoff = RETRY;
+        while let Err(error) = self.restore().await {
+            tracing::error!(%error, "cannot restore this node; retrying");
+            let _ = self.advance(Phase::Restoring(Some(error.to_string())));
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(RETRY_MAX);
         }
-        store(&file, None)
+        if self.advance(Phase::Restored).is_ok() {
+            tracing::info!("the records are restored; this node starts if `lightcone shard status` still needs it");
+        }
+    }
+
+    async fn restore(&self) -> Result<(), Error> {
+        let order = read(&restore_file(&self.role_file))?;
+        let order: Value = serde_json::from_str(&order).map_err(|error| Error::Usage(error.to_string()))?;
+        crate::commands::restore::on_spare(&self.config_file, &order).await
+    }
+
+    /// Takes a restore to its next phase. The final phases are stored first.
+    fn advance(&self, next: Phase) -> Result<(), String> {
+        let (file, mut outcome) = (restore_file(&self.role_file), Ok(()));
+        self.state.send_modify(|(_, phase)| {
+            let stored = match (&*phase, &next) {
+                (Phase::Restoring(_), Phase::Restoring(_) | Phase::Restored) => Ok(()),
+                (Phase::Restored, Phase::Starting) => store(&file, None),
+                (Phase::Restoring(_) | Phase::Restored, Phase::Cancelled) => store(&file, Some(CANCELLED.to_owned())),
+                _ => Err(Error::Usage("this spare is in another phase of its restore".to_owned())),
+            };
+            outcome = stored.map(|()| *phase = next).map_err(|error| error.to_string());
+        });
+        outcome
     }
 
     /// The text of a role file, if the node could start with it. The node reads its configuration again when it starts,
@@ -128,7 +162,7 @@ impl Standby for Machine {
         &self.config
     }
 
-    fn state(&self) -> (u16, Option<String>) {
+    fn state(&self) -> (u16, Phase) {
         self.state.borrow().clone()
     }
 
@@ -139,12 +173,21 @@ impl Standby for Machine {
 
     fn assign(&self, role: &Role) -> Result<(), String> {
         let mut outcome = Err("this spare has a role already".to_owned());
-        self.state.send_modify(|(node_id, _)| {
-            if *node_id == Spare::NODE_ID {
-                outcome = self.store_role(role).map(|()| *node_id = role.node_id).map_err(|error| error.to_string());
+        let next = (role.node_id, if role.restore.is_some() { Phase::Restoring(None) } else { Phase::Starting });
+        self.state.send_modify(|state| {
+            if state.1 == Phase::Idle {
+                outcome = self.store_role(role).map(|()| *state = next).map_err(|error| error.to_string());
             }
         });
         outcome
+    }
+
+    fn start(&self) -> Result<(), String> {
+        self.advance(Phase::Starting)
+    }
+
+    fn cancel_restore(&self) -> Result<(), String> {
+        self.advance(Phase::Cancelled)
     }
 }
 
@@ -161,7 +204,7 @@ fn missing_section(config: &Config, settings: &Settings) -> Option<String> {
     ))
 }
 
-/// Exists while the node's restore is unfinished.
+/// Exists until a restored node may start. It has the plan, or [`CANCELLED`].
 fn restore_file(role_file: &Path) -> PathBuf {
     role_file.with_extension("restore")
 }
@@ -180,8 +223,9 @@ fn store(file: &Path, text: Option<String>) -> Result<(), Error> {
     Ok(stored.map_err(lc_node::Error::from)?)
 }
 
+const CANCELLED: &str = "the restore of this spare was cancelled; empty its directory, and join it again";
 const RETRY: Duration = Duration::from_secs(5);
 /// Each attempt may download a whole snapshot.
 const RETRY_MAX: Duration = Duration::from_secs(600);
-/// Lets the response to the assignment leave. If it does not, the leader asks again.
+/// Lets the response to the last order leave. If it does not, the leader asks again.
 const LAST_RESPONSE: Duration = Duration::from_millis(50);

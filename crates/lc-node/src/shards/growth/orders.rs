@@ -33,6 +33,10 @@ pub(crate) enum Order {
         archive: Option<Value>,
         plan: Box<lc_catalogue::RestorePlan>,
     },
+    /// For a spare that has restored its records: lets it start as a node.
+    Start,
+    /// For a spare: ends its restore for good.
+    CancelRestore,
     /// Returns the certificates of the CA whose key the receiver has.
     Authority,
     Sign(signer::Subject),
@@ -94,7 +98,7 @@ pub(crate) fn obey(
     Box::pin(async move {
         match order {
             Order::Probe => Ok(json!(Probe::of_node(node))),
-            Order::Offer(_) | Order::Assign(_) | Order::FindArchive { .. } => {
+            Order::Offer(_) | Order::Assign(_) | Order::FindArchive { .. } | Order::Start | Order::CancelRestore => {
                 Err(Refusal::conflict("this machine is a node already"))
             }
             Order::Authority => signer::certificates(node).map(|it| json!(it)),

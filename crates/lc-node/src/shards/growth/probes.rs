@@ -22,6 +22,8 @@ pub(crate) struct Probe {
     pub node_id: u16,
     /// False once the node runs.
     pub is_spare: bool,
+    /// Whether a spare waits for [`Order::Start`].
+    pub is_restored: bool,
     pub claim: SpareClaim,
     /// Why a spare cannot start, or why a node's shard cannot pause its writes now.
     pub trouble: Option<String>,

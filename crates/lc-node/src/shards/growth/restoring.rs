@@ -116,12 +116,7 @@ pub(super) async fn restore(run: &Run<'_>, plan: &RestorePlan) -> Result<Progres
     let (node, catalogue) = (run.node, run.node.control_plane.catalogue());
     let seated = Vec::from_iter(catalogue.growth().spares.iter().filter(|it| plan.spares.contains(&it.address)));
     if run.is_cancelling() {
-        for (Spare { address, .. }, probe) in probes::of_spares(node, seated.into_iter()).await {
-            if !probe.is_ok_and(|probe| probe.is_idle()) {
-                propose(node, GrowthChange::RemoveSpare { address }).await?;
-            }
-        }
-        return Ok(Progress::Cancelled);
+        return cancel(run, seated).await;
     }
     let mut filled = plan.clone();
     let mut waits = Vec::from_iter(fill_seats(node, &mut filled).await);
@@ -153,6 +148,23 @@ pub(super) async fn restore(run: &Run<'_>, plan: &RestorePlan) -> Result<Progres
     })
 }
 
+/// Stops the spares that are restoring. One that misses this never gets [`Order::Start`].
+async fn cancel(run: &Run<'_>, seated: Vec<&Spare>) -> Result<Progress, Refusal> {
+    run.announce("stopping the spares").await?;
+    for (Spare { address, .. }, probe) in probes::of_spares(run.node, seated.into_iter()).await {
+        if probe.as_ref().is_ok_and(|probe| probe.is_idle()) {
+            continue;
+        }
+        if probe.is_ok()
+            && let Err(refusal) = orders::send::<()>(run.node, &address, Order::CancelRestore).await
+        {
+            tracing::warn!(%address, %refusal, "cannot stop a machine of the cancelled restore");
+        }
+        propose(run.node, GrowthChange::RemoveSpare { address }).await?;
+    }
+    Ok(Progress::Cancelled)
+}
+
 /// Gives a spare the role of a shard's node number `at`. Returns what it is doing, until it runs as that node.
 async fn start(
     run: &Run<'_>,
@@ -167,6 +179,9 @@ async fn start(
         let order = (!plan.regions[..at].contains(&spare.region)).then_some(plan);
         run.announce(format!("assigning {}", spare.address)).await?;
         assign(node, spare, seat, order).await?;
+    } else if probe.is_restored {
+        run.announce(format!("starting {}", spare.address)).await?;
+        orders::send::<()>(node, &spare.address, Order::Start).await?;
     }
     let is_listed = probes::nodes_of(node, shard.number).iter().any(|it| it.address == spare.address);
     Ok(match probe.is_spare {

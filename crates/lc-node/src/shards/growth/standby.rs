@@ -54,18 +54,37 @@ pub struct Settings {
     pub has_sql_listener: bool,
 }
 
+/// How far a spare has come.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Phase {
+    /// It has no role.
+    Idle,
+    /// It restores its records. The text says why the last attempt has failed.
+    Restoring(Option<String>),
+    /// It waits for the leader, because the restore may have been cancelled while it was unreachable.
+    Restored,
+    /// It starts as a node.
+    Starting,
+    /// Its restore was cancelled.
+    Cancelled,
+}
+
 /// The program's side of a spare. Errors are for the operator.
 pub trait Standby: Send + Sync + 'static {
     /// The configuration with which the spare has started.
     fn config(&self) -> &Config;
-    /// The assigned node id, and why the node cannot start yet.
-    fn state(&self) -> (u16, Option<String>);
+    /// The assigned node id, and the phase.
+    fn state(&self) -> (u16, Phase);
     /// Checks that the node could start with these settings, and returns a certificate request.
     fn offer(&self, settings: &Settings) -> Result<String, String>;
     /// Why the plan's shard could not be restored with this inherited `[archive]`. May block the thread.
     fn missing_archive(&self, archive: Option<&Value>, plan: &lc_catalogue::RestorePlan) -> Option<String>;
     /// Stores the role durably, unless the spare has one.
     fn assign(&self, role: &Role) -> Result<(), String>;
+    /// Lets a restored spare start.
+    fn start(&self) -> Result<(), String>;
+    /// Ends the restore, and keeps the machine from starting again.
+    fn cancel_restore(&self) -> Result<(), String>;
 }
 
 /// Responds to orders. Dropping the future closes the listener and all connections.
@@ -96,11 +115,15 @@ async fn converse(stream: TcpStream, spare: Arc<dyn Standby>) -> io::Result<()> 
     while let (REQUEST, frame) = timeout(IDLE_MAX, link.read(FRAME_BYTES_MAX)).await?? {
         let response = match requests::parse(frame)?.0 {
             Request::Growth(Order::Probe) => {
-                let (node_id, trouble) = spare.state();
-                Ok(json!(Probe { node_id, trouble, is_spare: true, ..Probe::of_config(spare.config()) }))
+                let (node_id, phase) = spare.state();
+                let is_restored = phase == Phase::Restored;
+                let trouble = if let Phase::Restoring(trouble) = phase { trouble } else { None };
+                Ok(json!(Probe { node_id, trouble, is_restored, is_spare: true, ..Probe::of_config(spare.config()) }))
             }
             Request::Growth(Order::Offer(settings)) => spare.offer(&settings).map(Value::from),
             Request::Growth(Order::Assign(role)) => spare.assign(&role).map(|()| Value::Null),
+            Request::Growth(Order::Start) => spare.start().map(|()| Value::Null),
+            Request::Growth(Order::CancelRestore) => spare.cancel_restore().map(|()| Value::Null),
             Request::Growth(Order::FindArchive { archive, plan }) => {
                 let spare = spare.clone();
                 let search = tokio::task::spawn_blocking(move || spare.missing_archive(archive.as_ref(), &plan));

@@ -1,6 +1,7 @@
 """Spares become shards, slots are rebalanced and shards are removed, each with one command."""
 
 import json
+import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -188,6 +189,21 @@ def test_the_spare_of_a_cancelled_restore_never_starts(first: Node, new_spare: N
     new_spare().stand_by()
     assert shard(first, "restore", "1", "--nodes-are-gone")["state"] == "done"
     assert read_all(first.redis(), KEYS) == KEYS and (spare.directory / "role.restore").exists()
+
+
+@pytest.mark.long
+def test_a_spare_at_the_address_of_a_lost_node_is_not_taken_for_it(first: Node, new_spare: NewSpare) -> None:
+    first.start()
+    lost = new_spare().stand_by()
+    shard(first, "add")
+    shard(first, "move", "--slots", "8192-16383", "--to", "0")
+    lost.stop()
+    shutil.rmtree(lost.directory)
+    with ExitStack() as stack:
+        stack.callback(Spare(first, lost.port).stand_by().stop)
+        assert "a spare has the address of node 2 of shard 1" in refusal(first, "add")
+        assert shard(first, "remove", "1", "--discard")["state"] == "done"
+        assert shard(first, "add")["state"] == "done"
 
 
 @pytest.mark.long

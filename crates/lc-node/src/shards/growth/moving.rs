@@ -90,9 +90,8 @@ async fn abort(run: &Run<'_>, from: u16) -> Result<Progress, Refusal> {
 
 /// The shard itself learns of its removal first, and shard 0 last, so that a new leader still finds all of them.
 pub(super) async fn retire(run: &Run<'_>, shard: u16, discard: bool) -> Result<Progress, Refusal> {
-    let (node, probed) = (run.node, probes::of_shard(run.node, shard).await);
-    let probes: Vec<_> = probed.iter().filter_map(|(_, probe)| probe.as_ref().ok()).collect();
-    let is_gone = probed.is_empty() || probes.iter().any(|probe| probe.is_removed);
+    let (node, ShardState(probes)) = (run.node, ShardState::responding(run.node, shard).await);
+    let is_gone = probes::nodes_of(node, shard).is_empty() || probes.iter().any(|probe| probe.is_removed);
     if !is_gone {
         if run.is_cancelling() {
             return Ok(Progress::Cancelled);

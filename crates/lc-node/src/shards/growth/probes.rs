@@ -114,6 +114,10 @@ impl ShardState {
     pub(super) async fn of(node: &Arc<Node>, number: u16) -> Result<ShardState, Refusal> {
         let mut probes = Vec::new();
         for (ShardNode { id, region, .. }, probe) in of_shard(node, number).await {
+            if probe.as_ref().is_ok_and(|probe| probe.is_spare) {
+                let text = format!("a spare has the address of node {id} of shard {number}; remove that node first");
+                return Err(Refusal::new(RefusalKind::Unreachable, text));
+            }
             let text = |why| format!("node {id} of shard {number} in {region} does not respond over TCP ({why})");
             probes.push(probe.map_err(|why| Refusal::new(RefusalKind::Unreachable, text(why)))?);
         }

@@ -44,6 +44,14 @@ impl SigningRequest {
         SigningRequest::of_key(key)
     }
 
+    /// Checks that a CA would sign this request, PEM.
+    ///
+    /// # Errors
+    /// `Request` with its defect.
+    pub fn check(request_pem: &str) -> Result<(), Error> {
+        public_key(request_pem).map(drop)
+    }
+
     fn of_key(key: KeyPair) -> Result<SigningRequest, Error> {
         let failed = |e: rcgen::Error| not_made(e.to_string());
         let mut params = CertificateParams::default();

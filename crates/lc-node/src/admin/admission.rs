@@ -14,7 +14,7 @@ use super::invitation::Invitation;
 use super::regions::{Neighbour, Newcomer};
 use super::{Refusal, RefusalKind};
 use crate::Node;
-use crate::growth::signer::{Signer, Subject};
+use crate::growth::signer::{Signer, Subject, check_csr};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -76,7 +76,7 @@ impl Node {
         }))
     }
 
-    /// Admits a newcomer. Its certificate is made before its invitation is used up, so that a failure leaves nothing half-done.
+    /// Admits a newcomer. After a failure it may repeat its request, with the same `instance`.
     pub async fn join(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
         let join: Join = read_body(body)?;
         let signer = Signer::find(self).await?;
@@ -102,14 +102,13 @@ impl Node {
         // A newcomer without a valid invitation is refused by this node alone, without a proposal.
         self.may_join(&newcomer)?;
         // Find every defect of the request before the token is used up.
-        let host = host_alone(&address, &self.nodes());
-        let subject = Subject { csr: join.csr, region: "trial".to_owned(), node_id: 1, host };
-        signer.sign(subject.clone()).await?;
+        check_csr(&join.csr)?;
         let admitted = self.admit(&newcomer).await?;
-        let signed =
-            signer.sign(Subject { region: admitted.region.clone(), node_id: admitted.node_id, ..subject }).await?;
-        let peers = self.nodes().into_iter().filter(|other| other.node_id != admitted.node_id);
-        let peers: Vec<Value> = peers.map(neighbour).collect();
+        let peers = Vec::from_iter(self.nodes().into_iter().filter(|other| other.node_id != admitted.node_id));
+        let host = host_alone(&address, &peers);
+        let subject = Subject { csr: join.csr, region: admitted.region.clone(), node_id: admitted.node_id, host };
+        let signed = signer.sign(self.shard_number(), subject).await?;
+        let peers: Vec<Value> = peers.into_iter().map(neighbour).collect();
         let mut joined = json!({
             "node_id": admitted.node_id,
             "region": admitted.region,
@@ -136,7 +135,8 @@ impl Node {
         let known = nodes.remove(position_of(&nodes, node_id, region.as_deref(), link_address.as_deref())?);
         let place = known.name.as_ref().unwrap_or(&known.address).parse::<Address>().ok();
         let host = place.and_then(|place| host_alone(&place, &nodes));
-        let signed = signer.sign(Subject { csr, region: known.region.clone(), node_id, host }).await?;
+        let signed =
+            signer.sign(self.shard_number(), Subject { csr, region: known.region.clone(), node_id, host }).await?;
         Ok(json!({
             "node_id": node_id,
             "region": known.region,
@@ -174,8 +174,9 @@ async fn join_spare(
         return Err(Refusal::unavailable("unexpected catalogue response to a join"));
     };
     let (csr, host) = (join.csr.clone(), host_of_spare(node, &address));
-    let certificate = signer.sign(Subject { csr, region: region.clone(), node_id: Spare::NODE_ID, host }).await?;
+    check_csr(&csr)?;
     crate::growth::propose(node, change).await?;
+    let certificate = signer.sign(0, Subject { csr, region: region.clone(), node_id: Spare::NODE_ID, host }).await?;
     Ok(json!({
         "node_id": Spare::NODE_ID,
         "region": region,

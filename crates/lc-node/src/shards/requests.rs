@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::admin::AdminRequest;
 use super::definitions::{Definitions, NOT_THE_LEADER};
 use super::growth::orders::{self, Order};
+use super::growth::signer::{self, Subject};
 use super::link::{FRAME_BYTES_MAX, Link, REQUEST};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
@@ -42,6 +43,8 @@ pub(super) enum Request {
     Admin(AdminRequest),
     /// A part of an operation that adds, rebalances or removes shards. Needs level 14.
     Growth(Order),
+    /// Asks a node with the CA key for the certificate of a machine that this shard records. Needs level 14.
+    Sign { shard: u16, subject: Subject },
     /// Asks shard 0 for the change of a SQL statement. Needs level 14.
     ChangeUsers { by: String, change: lc_acl::UserChange, is_admin: bool },
 }
@@ -102,7 +105,10 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
         Request::Growth(order) if is_member || is_peer(node, &link.peer) => {
             orders::obey(node, order).await.map_err(|refusal| refusal.text)
         }
-        Request::Growth(_) => Err(stranger(link)),
+        Request::Sign { shard, subject } if is_member || is_peer(node, &link.peer) => {
+            signer::sign_for(node, &link.peer, shard, subject).await.map(Value::from).map_err(|refusal| refusal.text)
+        }
+        Request::Growth(_) | Request::Sign { .. } => Err(stranger(link)),
         _ if !is_member => Err(stranger(link)),
         Request::Definitions => node.definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
         Request::KeptDefinitions => node.kept_definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),

@@ -39,7 +39,11 @@ pub(crate) enum Order {
     CancelRestore,
     /// Returns the certificates of the CA whose key the receiver has.
     Authority,
-    Sign(signer::Subject),
+    /// Refused unless the receiver's catalogue justifies this certificate.
+    Confirm {
+        subject: signer::Subject,
+        is_sender: bool,
+    },
     /// Refuses the inner order unless the receiver is still in this shard.
     InShard(u16, Box<Order>),
     PlanSplit(Vec<SpareClaim>),
@@ -102,7 +106,7 @@ pub(crate) fn obey(
                 Err(Refusal::conflict("this machine is a node already"))
             }
             Order::Authority => signer::certificates(node).map(|it| json!(it)),
-            Order::Sign(subject) => signer::sign(node, &subject).map(|it| json!(it)),
+            Order::Confirm { subject, is_sender } => signer::confirm(node, &subject, is_sender).map(|()| Value::Null),
             Order::InShard(number, order) if number == node.shard_number() => obey(node, *order).await,
             Order::InShard(number, _) => Err(Refusal::unavailable(format!("this node has left shard {number}"))),
             Order::PlanSplit(spares) => {
@@ -152,4 +156,4 @@ async fn remains(node: &Arc<Node>) -> Result<Option<&'static str>, Refusal> {
 
 const PROBE_MAX: Duration = Duration::from_secs(3);
 /// Longer than a split takes to learn its outcome.
-const ORDER_MAX: Duration = Duration::from_secs(25);
+pub(super) const ORDER_MAX: Duration = Duration::from_secs(25);

@@ -1,15 +1,20 @@
 //! Signs certificates with the CA key of this node, or at a node of any shard that has the key.
+//!
+//! That node signs for another only what a catalogue records; see [`is_recorded`].
 
 use std::path::Path;
 use std::sync::Arc;
 
-use lc_net::{Authority, Fingerprint, NodeName};
+use lc_catalogue::Catalogue;
+use lc_catalogue::growth::Spare;
+use lc_net::{Authority, Fingerprint, NodeName, SigningRequest};
 use serde::{Deserialize, Serialize};
 
 use super::orders::{self, Order};
 use super::probes;
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
+use crate::shards::requests::Request;
 
 /// A node with the CA key.
 pub(crate) struct Signer<'a> {
@@ -58,24 +63,66 @@ impl<'a> Signer<'a> {
         Fingerprint::of_certificate(&self.certificates.authority).map_err(Refusal::unavailable)
     }
 
-    /// Returns the certificate as PEM.
-    pub(crate) async fn sign(&self, subject: Subject) -> Result<String, Refusal> {
-        let signed = match &self.address {
-            Some(address) => orders::send(self.node, address, Order::Sign(subject)).await?,
-            None => sign(self.node, &subject)?,
-        };
-        signed.map_err(|why| Refusal::invalid(format!("csr: {why}")))
+    /// Returns the certificate as PEM. The catalogue of `shard` must have the subject by now.
+    pub(crate) async fn sign(&self, shard: u16, subject: Subject) -> Result<String, Refusal> {
+        check_csr(&subject.csr)?;
+        match &self.address {
+            Some(address) => {
+                self.node.request_shard(address, &Request::Sign { shard, subject }, orders::ORDER_MAX).await
+            }
+            None => sign(self.node, &subject),
+        }
     }
+}
+
+pub(crate) fn check_csr(csr: &str) -> Result<(), Refusal> {
+    SigningRequest::check(csr).map_err(|why| Refusal::invalid(format!("csr: {why}")))
+}
+
+/// Signs at the request of another node, once `shard` has confirmed the subject. Safe to cancel.
+pub(crate) async fn sign_for(
+    node: &Arc<Node>,
+    sender: &NodeName,
+    shard: u16,
+    subject: Subject,
+) -> Result<String, Refusal> {
+    let is_sender = sender.node_id() == subject.node_id && sender.region() == subject.region;
+    orders::to_shard::<()>(node, shard, Order::Confirm { subject: subject.clone(), is_sender }).await?;
+    sign(node, &subject)
+}
+
+pub(super) fn confirm(node: &Node, subject: &Subject, is_sender: bool) -> Result<(), Refusal> {
+    if is_recorded(&node.control_plane.catalogue(), subject, is_sender) {
+        return Ok(());
+    }
+    Err(Refusal::conflict(format!(
+        "node {} in {} is not joining; request its certificate at that node, or at one with the CA key",
+        subject.node_id, subject.region
+    )))
+}
+
+/// Whether the subject is the sender itself, a node that has never started, a spare, or the first node of a shard that
+/// is being restored. Its host must be that of its link address.
+fn is_recorded(catalogue: &Catalogue, subject: &Subject, is_sender: bool) -> bool {
+    let is_at = |region: &str, address: &str| {
+        let host = address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
+        region == subject.region && (subject.host.is_none() || subject.host.as_deref() == host)
+    };
+    let growth = catalogue.growth();
+    let may_found = subject.node_id == 1 && growth.running().is_some_and(|it| it.plan.is_restore());
+    let mut spares = growth.spares.iter().filter(|it| is_at(&it.region, &it.address));
+    let mut nodes = catalogue.active_nodes().filter(|it| is_at(&it.region, &it.address));
+    nodes.any(|it| it.id.0 == subject.node_id && (is_sender || it.instance.is_none()))
+        || spares.any(|it| subject.node_id == Spare::NODE_ID || may_found && growth.is_assigned(&it.address))
 }
 
 pub(super) fn certificates(node: &Node) -> Result<Certificates, Refusal> {
     Ok(Certificates { authority: authority(node)?.certificate_pem(), trusted: read(&node.config.link.authority_file)? })
 }
 
-/// The inner error is a defect of the subject.
-pub(super) fn sign(node: &Node, subject: &Subject) -> Result<Result<String, String>, Refusal> {
+fn sign(node: &Node, subject: &Subject) -> Result<String, Refusal> {
     let (authority, name) = (authority(node)?, NodeName::new(&subject.region, subject.node_id));
-    Ok(name.and_then(|name| authority.sign(&subject.csr, &name, subject.host.as_deref())).map_err(|it| it.to_string()))
+    name.and_then(|name| authority.sign(&subject.csr, &name, subject.host.as_deref())).map_err(Refusal::invalid)
 }
 
 fn authority(node: &Node) -> Result<Authority, Refusal> {

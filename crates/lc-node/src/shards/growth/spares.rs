@@ -55,13 +55,14 @@ pub(crate) async fn assign(
     }
     let csr = orders::send(node, &spare.address, Order::Offer(settings.clone())).await?;
     let signer = Signer::find(node).await?;
+    let recorded_in = if let Seat::Join(number) = seat { number } else { 0 };
     let (node_id, shard, mut peers): (u16, Option<Shard>, Vec<lc_catalogue::ShardNode>) = match seat {
         Seat::Join(number) => orders::to_shard(node, number, Order::Admit(probe.claim)).await?,
         Seat::Found(shard) => (1, Some(shard), Vec::new()),
     };
     peers.retain(|peer| peer.id != node_id);
     let host = crate::admin::host_of_spare(node, &spare.address);
-    let certificate = signer.sign(Subject { csr, region: spare.region.clone(), node_id, host }).await?;
+    let certificate = signer.sign(recorded_in, Subject { csr, region: spare.region.clone(), node_id, host }).await?;
     // A node that copies its records learns its shard from the catalogue.
     let shard = shard.filter(|_| peers.is_empty() || restore.is_some());
     let seeds = probes::nodes_of(node, 0).into_iter().map(|seed| seed.address).collect();

@@ -39,9 +39,9 @@ class Shell:
 
         def refusal() -> str | None:
             attempts.append(done := self.run(program, *arguments, is_noted=is_noted and not attempts))
-            # An attempt that timed out may have been committed.
+            # An attempt that timed out may have been committed. `join` must still write its files.
             is_repeated = "already" in done.stderr and any("may still be committed" in it.stderr for it in attempts)
-            return None if done.returncode == 0 or is_repeated else done.stderr.strip() or done.stdout
+            return None if done.returncode == 0 or (is_repeated and arguments[0] != "join") else done.stderr.strip() or done.stdout
 
         self.until(f"`lightcone {' '.join(map(str, arguments))}` succeeds", refusal)
         return attempts[-1].stdout

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import socket
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -288,3 +289,21 @@ def test_a_shard_with_conflicts_is_removed_only_on_request(tmp_path: Path) -> No
         assert "has conflicts" in refusal(cluster, "remove", "1")
         assert shard(cluster, "remove", "1", "--discard")["state"] == "done"
         assert cluster.redis("us-east").get("foo") == "eu-west" and read_all(cluster.redis("eu-west"), KEYS) == KEYS
+
+
+@pytest.mark.parametrize("options", [(), ("--spare",)])
+def test_a_join_whose_response_was_lost_is_repeated(first: Node, tmp_path: Path, options: tuple[str, ...]) -> None:
+    first.start()
+    join = [first.program, "join", *options, "--token", first.invite("us-east"), "--link-address", f"127.0.0.1:{first.port + 92}"]
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        proxy.settimeout(30)
+        lost = subprocess.Popen([*join, "--data", tmp_path / "new", "--to", f"http://127.0.0.1:{proxy.getsockname()[1]}"])
+        with proxy.accept()[0] as client, socket.create_connection(("127.0.0.1", first.port + 1), 30) as server:
+            while part := client.recv(65536):
+                server.sendall(part)
+                if part.endswith(b"}"):
+                    break
+            assert server.recv(65536).startswith(b"HTTP/1.1 200")
+    assert lost.wait(30) == 1
+    codes = [subprocess.call([*join, "--data", tmp_path / name, "--to", first.url], timeout=60) for name in ("other", "new")]
+    assert codes == [1, 0] and (tmp_path / "new" / "node.toml").exists() and not list(tmp_path.glob(".lightcone-*"))

@@ -1,6 +1,7 @@
 //! `lightcone join`: makes this machine a node of a cluster that invited it. Either completely or not at all.
 
 pub(crate) mod answer;
+mod attempt;
 pub(crate) mod options;
 
 use lc_env::{Clock, RealClock};
@@ -9,6 +10,7 @@ use lc_node::admin::Invitation;
 use serde_json::{Value, json};
 
 use self::answer::Admitted;
+use self::attempt::Attempt;
 use super::new_node;
 use super::new_node::{Credentials, NewDirectory, Settings};
 use crate::Error;
@@ -23,7 +25,7 @@ pub async fn run(options: JoinOptions) -> Result<(), Error> {
 }
 
 /// Joins the cluster. The private key is generated here and never leaves the machine. The node's directory appears only when it is complete and
-/// checked. If the future is dropped half-way, the token may be used up, and nothing else is left.
+/// checked. If the future is dropped half-way, the same command can be run again.
 async fn join(options: &JoinOptions) -> Result<String, Error> {
     let invitation = invitation(&options.token)?;
     let endpoint = endpoint(options, &invitation)?;
@@ -32,10 +34,13 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     settings.can_link()?;
     let request = SigningRequest::generate()?;
     // All checks that this machine can make are done by now: the next request uses up the token.
-    let body = asked(options, &invitation, &request);
-    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await?.json()?;
+    let attempt = Attempt::open(directory.path())?;
+    let body = asked(options, &invitation, &request, &attempt.instance);
+    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await;
+    let answer = answer.inspect_err(|error| attempt.failed(error))?.json()?;
     let admitted = Admitted::read(&answer, &endpoint.shown())
         .and_then(|admitted| admitted.check(&invitation, &request, RealClock::default().wall_ms()).map(|()| admitted))
+        .inspect_err(|_| attempt.end())
         .map_err(after_admission)?;
     let credentials = Credentials {
         certificate: admitted.certificate.clone(),
@@ -47,6 +52,7 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     settings.more_toml =
         admitted.remote.as_ref().map(|remote| answer::remote_toml(remote.delay_ms)).unwrap_or_default();
     let path = new_node::fill(directory, &settings, &admitted.member(&from), &credentials, key.as_slice());
+    attempt.end();
     let path = path.map_err(after_admission)?;
     if let Some(warning) = unnamed(&settings, &admitted.certificate)? {
         eprintln!("{warning}");
@@ -82,12 +88,12 @@ fn unnamed(settings: &Settings, certificate: &str) -> Result<Option<String>, Err
     }))
 }
 
-fn asked(options: &JoinOptions, invitation: &Invitation, request: &SigningRequest) -> Value {
+fn asked(options: &JoinOptions, invitation: &Invitation, request: &SigningRequest, instance: &str) -> Value {
     let mut body = json!({
         "token": invitation.text(),
         "csr": request.request_pem(),
         "link_address": options.node.link_address.to_string(),
-        "instance": instance(request),
+        "instance": instance,
     });
     if let (Some(latitude), Some(longitude)) = (options.node.latitude, options.node.longitude) {
         body["latitude"] = json!(latitude);
@@ -101,11 +107,6 @@ fn asked(options: &JoinOptions, invitation: &Invitation, request: &SigningReques
         body["jurisdictions"] = names.split(',').map(str::trim).collect();
     }
     body
-}
-
-/// An id for this attempt. It is derived from the random key, so that the cluster can distinguish two machines with the same token.
-fn instance(request: &SigningRequest) -> String {
-    lc_net::sha256(request.request_pem().as_bytes())[..16].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Extends an error after the admission: the cluster then has a node that does not exist.
@@ -127,10 +128,7 @@ const NEXT_STEPS: NextSteps<'static> = &[
         "too_many_tries",
         "the node is rate-limiting join attempts; retry shortly, or pass its HTTP token with --token-file",
     ),
-    (
-        "timeout",
-        "the node may have been admitted, in which case the token is used up; check with `lightcone region list`",
-    ),
+    ("timeout", "the node may have been admitted; run the same command again"),
     ("not_offered", "join through a node that has the CA key ([link] authority_key_file)"),
 ];
 

@@ -186,13 +186,14 @@ async fn what_this_machine_can_refuse_does_not_cost_the_token() {
         let error = join(&options).await.expect_err(said).to_string();
         assert!(error.contains(said), "{error}");
     }
+    assert!(endpoint.asked().is_empty() && entries(world.path()) == 1 && entries(&taken) == 1);
     let nobody = options("http://127.0.0.1:1", &token, &data, &[]);
     let error = join(&nobody).await.expect_err("nobody there").to_string();
     assert!(
         error.contains("POST http://127.0.0.1:1/v1/join: ") && error.contains("select another node with --to"),
         "{error}"
     );
-    assert!(endpoint.asked().is_empty() && entries(world.path()) == 1 && entries(&taken) == 1);
+    assert!(!data.exists());
 }
 
 #[tokio::test]

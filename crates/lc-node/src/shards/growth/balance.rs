@@ -11,15 +11,14 @@ pub(super) type Layout = BTreeMap<u16, SlotSet>;
 /// Source, target and slots.
 pub(super) type Transfer = (u16, u16, SlotSet);
 
-/// The fewest slots after whose move the shards differ by at most one slot. Pinned slots stay.
-pub(super) fn equalize(layout: &Layout, pinned: &SlotSet) -> Vec<Transfer> {
+/// The fewest slots after whose move the shards differ by at most one slot.
+pub(super) fn equalize(layout: &Layout) -> Vec<Transfer> {
     let mut shards: Vec<_> = layout.iter().collect();
     shards.sort_by_key(|(_, slots)| Reverse(slots.count()));
     let (count, mut surplus, mut needs) = (shards.len() as u16, Layout::new(), BTreeMap::new());
     for (rank, (number, slots)) in (0..).zip(shards) {
-        let (share, movable) = (Slot::COUNT / count + u16::from(rank < Slot::COUNT % count), slots.without(pinned));
-        let excess = slots.count().saturating_sub(share);
-        surplus.insert(*number, movable.split(movable.count().saturating_sub(excess)).1);
+        let share = Slot::COUNT / count + u16::from(rank < Slot::COUNT % count);
+        surplus.insert(*number, slots.split(slots.count().min(share)).1);
         needs.insert(*number, share.saturating_sub(slots.count()));
     }
     pair(surplus, needs)
@@ -82,14 +81,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rebalance_moves_only_the_surplus_and_no_pinned_slot() {
-        let pinned: SlotSet = [12_287u16, 16_383].into_iter().collect();
+    fn a_rebalance_moves_only_the_surplus() {
         for (before, moved) in [(&[4096, 8192, 4096][..], 2730), (&[1, 0, 8000, 8383], 8191), (&[16_384], 0)] {
-            let transfers = equalize(&layout(before), &pinned);
-            assert_eq!(transfers.iter().map(|(.., slots)| slots.without(&pinned).count()).sum::<u16>(), moved);
+            let transfers = equalize(&layout(before));
+            assert_eq!(transfers.iter().map(|(.., slots)| slots.count()).sum::<u16>(), moved);
             let even = after(layout(before), &transfers);
             assert!(sizes(&even).iter().all(|size| size - 16_384 / before.len() as u16 <= 1));
-            assert_eq!(equalize(&even, &pinned), []);
+            assert_eq!(equalize(&even), []);
         }
     }
 

@@ -38,8 +38,7 @@ pub(super) async fn plan(node: &Arc<Node>, growth: &Growth, request: &NewOperati
             ("move", survey.moves(survey.gather(slots, *to)?, *max_pause_ms).await?)
         }
         NewOperation::Rebalance { max_pause_ms } => {
-            let pinned = survey.probes().flat_map(|probe| probe.pinned.keys().copied()).collect();
-            ("rebalance", survey.moves(balance::equalize(&survey.layout, &pinned), *max_pause_ms).await?)
+            ("rebalance", survey.moves(balance::equalize(&survey.layout), *max_pause_ms).await?)
         }
         &NewOperation::Remove { shard, discard, max_pause_ms } => {
             survey.check_removal(shard, discard).await?;

@@ -44,8 +44,6 @@ pub(crate) struct Probe {
     pub running_move: Option<SlotMove>,
     /// Why the last move with each other shard was aborted, if it was.
     pub aborts: BTreeMap<u16, String>,
-    /// The slots that cannot move, each with its SQL database.
-    pub pinned: BTreeMap<u16, String>,
     /// Recent commands that a second shard would refuse.
     pub cross_slot: Vec<String>,
     /// Whether a change feed still reads this shard here.
@@ -89,7 +87,6 @@ impl Probe {
             bytes: status.store_bytes + status.dirty_bytes as u64,
             running_move: catalogue.slot_moves().running.clone(),
             aborts: aborts.collect(),
-            pinned: catalogue.pinned_slots(),
             cross_slot: crate::shards::cross_slot::recent(node),
             has_feeds: node.right_ms().saturating_sub(feed_used_ms) < FEED_IDLE_MS,
             ..Probe::of_config(&node.config)

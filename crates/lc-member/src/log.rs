@@ -178,12 +178,13 @@ impl Log for JournalLog<'_> {
         // Tables that are everywhere by now may have been withheld from entries that departed nodes had whole.
         let never_placed = self.tables.placement_version() == 0;
         let whole = self.tables.restricted().is_empty() && (self.left.is_empty() || never_placed);
-        if whole { found } else { self.stripped(to, found) }
+        if whole && !self.tables.filters_entries_for(self.region_of(to)) { found } else { self.stripped(to, found) }
     }
 
     fn audience(&self, to: NodeId) -> u32 {
         // A peer that may not have everything is its own audience: regions that leave out the same tables are rare.
-        let restricted = self.tables.withheld_from(self.region_of(to)).next().is_some();
+        let region = self.region_of(to);
+        let restricted = self.tables.withheld_from(region).next().is_some() || self.tables.filters_entries_for(region);
         if restricted { u32::from(to.0) + 1 } else { 0 }
     }
 }

@@ -68,13 +68,13 @@ impl Alone {
 /// were some. The note tells nothing but the table's name.
 pub(crate) fn entry_for<'a>(entry: &'a Entry, tables: &Tables, region: &str) -> Cow<'a, Entry> {
     let kept = |key: &Bytes| tables.may_receive(region, key);
-    let whole = tables.not_received_in(region).next().is_none() || first_withheld(entry, tables, region).is_none();
+    let whole = !tables.filters_entries_for(region) || first_withheld(entry, tables, region).is_none();
     if whole {
         return Cow::Borrowed(entry);
     }
     let (mut ops, mut withheld): (Vec<Op>, Vec<Op>) = (Vec::new(), Vec::new());
     let mut withhold = |key: &Bytes| {
-        let table = tables.of_key(key);
+        let table = tables.placing(key);
         let mut name = table.name.clone();
         if sql_database(&name).is_some() && KeyClass::of(key).survives_failover() {
             name.push(SURVIVES_FAILOVER);
@@ -216,7 +216,8 @@ fn holds(tables: &Tables, region: &str, table: &[u8]) -> bool {
 
 /// The table of this name. Keys of a table that is not declared any more belong to its parent or the default table.
 fn table_named<'a>(tables: &'a Tables, table: &[u8]) -> &'a Arc<Table> {
-    tables.named_or_enclosing(std::str::from_utf8(table).unwrap_or_default().trim_end_matches(SURVIVES_FAILOVER))
+    let name = std::str::from_utf8(table).unwrap_or_default().trim_end_matches(SURVIVES_FAILOVER);
+    tables.departed(name.as_bytes()).unwrap_or_else(|| tables.named_or_enclosing(name))
 }
 
 /// Follows the name of a SQL partition in the note for keys whose writes no failover discards.
@@ -230,7 +231,7 @@ mod tests {
     use bytes::Bytes;
     use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
     use lc_crdt::{Address, ElementReset, Entry, Number, Op, Reset};
-    use lc_policy::{Placement, Policy, Table, Tables};
+    use lc_policy::{Placement, Policy, SlotMoves, Table, Tables};
 
     use super::{Alone, all_there_is, entry_for, is_all_there_is, is_understood, is_without, lacks_for, unite};
 
@@ -268,6 +269,18 @@ mod tests {
         assert_eq!(Entry::decode(bytes.into()), Ok(stripped.clone()));
         // Passed on to a similar region, the entry stays as it is.
         assert_eq!(entry_for(&stripped, &tables(7), "tokyo").into_owned(), stripped);
+    }
+
+    #[test]
+    fn old_entries_of_a_database_keep_their_placement_after_it_has_left_the_shard() {
+        let (mut moves, paris) = (SlotMoves::default(), Placement::Regions(vec!["paris".to_owned()]));
+        moves.departed.entry("shop".to_owned()).or_default().placements.insert(2, paris);
+        let tables = Tables::default().with_slot_moves(moves);
+        let whole = entry(vec![put("sql@shop:2:9\0sql\0"), put("sql@shop:2:of a client")]);
+        assert!(matches!(entry_for(&whole, &tables, "paris"), Cow::Borrowed(_)));
+        let stripped = entry_for(&whole, &tables, "tokyo").into_owned();
+        assert_eq!(stripped.ops, [whole.ops[1].clone(), Op::Withheld { table: "sql@shop:2".into(), version: 0 }]);
+        assert!(is_understood(&stripped, &tables, "tokyo") && lacks_for(&stripped, &tables, "paris"));
     }
 
     #[test]

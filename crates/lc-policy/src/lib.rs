@@ -78,7 +78,9 @@ pub use rehome::trend::{Trend, Verdict, WriteCounts};
 pub use remotes::{RemoteCutoff, RemoteNode, Remotes};
 pub use residency::{Outside, Residency, ResidencyChange};
 pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, SlotSet, slot_of};
-pub use slot_moves::{LastEntries, MoveNews, MoveOutcome, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves};
+pub use slot_moves::{
+    DepartedDatabase, LastEntries, MoveNews, MoveOutcome, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves,
+};
 pub use splits::{SlotChange, SplitPause, Splits};
 pub use sql::{SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 pub use suggestion::suggestion;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{SlotSet, slot_of};
+use crate::{Placement, SlotSet, slot_of};
 
 /// The last entry of each replica.
 pub type LastEntries = BTreeMap<u16, u64>;
@@ -25,6 +25,18 @@ pub struct SlotMoves {
     /// For the version of a split that a move has followed: entries that include all from before that split, and the
     /// slots that count in them.
     pub splits: BTreeMap<u64, (LastEntries, SlotSet)>,
+    /// The SQL databases of other shards whose entries may still be in this shard's journals.
+    pub departed: BTreeMap<String, DepartedDatabase>,
+}
+
+/// Who may see the old entries of a database that a split or a move has taken away.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DepartedDatabase {
+    /// Grants name it by this number.
+    pub oid: u32,
+    /// Its restricted partitions.
+    pub placements: BTreeMap<u8, Placement>,
 }
 
 /// One move, as one of its two shards records it.
@@ -165,7 +177,7 @@ impl SlotMoves {
     /// The length of [`SlotMoves::history`]. An archive that misses more changes begins a new timeline.
     pub const HISTORY_MAX: usize = 16;
 
-    /// Whether the shard has never taken part in a move.
+    /// Whether the shard has never taken part in a move, and has lost no database.
     pub fn is_empty(&self) -> bool {
         *self == SlotMoves::default()
     }

@@ -10,7 +10,10 @@ use lc_crdt::Merge;
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
-use crate::{Ack, Home, Homes, KeyClass, Placement, Policy, Read, Remotes, Shard, SlotMoves, Splits, Writers};
+use crate::{
+    Ack, Home, Homes, KeyClass, Placement, Policy, Read, Remotes, Shard, SlotMoves, Splits, SqlKey, Writers,
+    sql_partition_table, sql_table,
+};
 
 /// The name of the table for keys that belong to no declared table.
 pub const DEFAULT_TABLE: &str = "default";
@@ -107,6 +110,8 @@ pub struct Tables {
     shard: Option<Shard>,
     splits: Splits,
     slot_moves: SlotMoves,
+    /// The restricted partitions of [`SlotMoves::departed`]. They have no rows here, and only filter old entries.
+    departed: ByName,
     remotes: Remotes,
 }
 
@@ -203,6 +208,7 @@ impl Tables {
             shard: None,
             splits: Splits::default(),
             slot_moves: SlotMoves::default(),
+            departed: ByName::default(),
             remotes: Remotes::new(),
         }
     }
@@ -256,7 +262,18 @@ impl Tables {
 
     /// The same tables, in a shard with these moves of slots.
     pub fn with_slot_moves(self, slot_moves: SlotMoves) -> Tables {
-        Tables { plain: self.plain && slot_moves.frozen().is_none(), slot_moves, ..self }
+        // A returning database brings its present placements.
+        let returns = |name: &str| slot_moves.running.as_ref().is_some_and(|it| it.has(sql_table(name).as_bytes()));
+        let mut departed = ByName::default();
+        for (database, former) in slot_moves.departed.iter().filter(|(name, _)| !returns(name)) {
+            for (number, placement) in &former.placements {
+                let name = sql_partition_table(database, *number);
+                let policy = Policy { placement: placement.clone(), ..Policy::default() };
+                let table = Table { name: name.clone(), version: 0, policy, placement_version: 0, target: None };
+                departed.insert(name.into_bytes(), Arc::new(table));
+            }
+        }
+        Tables { plain: self.plain && slot_moves.frozen().is_none(), slot_moves, departed, ..self }
     }
 
     /// The shard's running move of slots, and its earlier ones.
@@ -499,7 +516,25 @@ impl Tables {
 
     /// Whether this key's bytes may go to a region of this name: it holds them or is arriving.
     pub fn may_receive(&self, region: &str, key: &[u8]) -> bool {
-        self.restricted.is_empty() || self.of_key(key).receives(region)
+        self.restricted.is_empty() && self.departed.is_empty() || self.placing(key).receives(region)
+    }
+
+    /// The table whose placement applies to a key in an entry, which may be older than its database's departure.
+    pub fn placing(&self, key: &[u8]) -> &Arc<Table> {
+        // Clients' keys with the same prefix have other slots.
+        let is_internal = || SqlKey::parse(key).is_some() || KeyClass::test(key, KeyClass::is_table_state);
+        let partition = if self.departed.is_empty() || !is_internal() { None } else { second_segment(key) };
+        partition.and_then(|number| self.departed(&key[..number.end])).unwrap_or_else(|| self.of_key(key))
+    }
+
+    /// A restricted partition of a SQL database that has left this shard.
+    pub fn departed(&self, name: &[u8]) -> Option<&Arc<Table>> {
+        self.departed.get(name)
+    }
+
+    /// Whether an entry can have ops that this region must not receive.
+    pub fn filters_entries_for(&self, region: &str) -> bool {
+        self.restricted.iter().chain(self.departed.values()).any(|table| !table.receives(region))
     }
 
     /// Whether `from` holds every table of which `region` gets anything, so that it can send records in place of entries.

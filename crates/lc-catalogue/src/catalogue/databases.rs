@@ -1,5 +1,7 @@
 //! Creates, changes and drops SQL databases, and refuses the changes of tables that would break them.
 
+use std::collections::BTreeMap;
+
 use lc_core::Level;
 use lc_policy::{Placement, Policy, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 
@@ -26,8 +28,26 @@ impl Catalogue {
         self.shard().zip(key).is_some_and(|(shard, key)| !shard.owns(&key))
     }
 
+    /// Call before the tables of other shards' databases are removed.
+    pub(super) fn record_departures(&mut self) {
+        let mut departed = std::mem::take(&mut self.slot_moves.departed);
+        for (name, _) in self.declared().filter_map(|table| sql_partition(table.name())).filter(|it| it.1 == 0) {
+            let former = departed.entry(name.to_owned()).or_default();
+            (former.oid, former.placements) = (self.description(name).oid, self.restricted_partitions(name));
+        }
+        departed.retain(|name, _| self.is_of_other_shard(&sql_table(name)));
+        self.slot_moves.departed = departed;
+    }
+
+    /// The oid of a database that this shard has, or had before a split or a move.
+    pub fn last_database_oid(&self, name: &str) -> Option<u32> {
+        let declared = self.declared_table(&sql_table(name)).is_ok().then(|| self.description(name).oid);
+        declared.or_else(|| Some(self.slot_moves.departed.get(name)?.oid))
+    }
+
     /// After a split, removes the databases of the other half.
     pub(super) fn forget_other_databases(&mut self) {
+        self.record_departures();
         for name in self.tables.keys().filter(|name| self.is_of_other_shard(name)).cloned().collect::<Vec<_>>() {
             self.versions_bytes -= self.tables.remove(&name).map_or(0, |table| table.bytes());
             self.primaries.before_consensus.remove(&name);
@@ -41,11 +61,15 @@ impl Catalogue {
         self.history(&sql_table(name))
             .filter(|it| !name.contains(':') && !self.is_of_other_shard(it.name()))?
             .policy()?;
+        Some(self.description(name))
+    }
+
+    fn description(&self, name: &str) -> Database {
         // A restore can bring a table without its description.
-        Some(self.databases.get(name).cloned().unwrap_or_else(|| {
+        self.databases.get(name).cloned().unwrap_or_else(|| {
             let hash = name.bytes().fold(0, |hash: u32, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
             new_database(hash >> 2 | 1 << 30, lc_acl::DEFAULT_USER)
-        }))
+        })
     }
 
     pub(super) fn change_database(
@@ -119,12 +143,16 @@ impl Catalogue {
         Ok(Done::changed(Outcome::Noted))
     }
 
-    fn as_dropped(&self, name: &str, mut database: Database, command: &Command) -> Database {
+    fn restricted_partitions(&self, name: &str) -> BTreeMap<u8, Placement> {
         let restricted = self.partitions_of_database(name).filter_map(|number| {
             let placement = &self.history(&sql_partition_table(name, number))?.policy()?.placement;
             (*placement != Placement::Everywhere).then(|| (number, placement.clone()))
         });
-        database.relocations.last_placements = restricted.collect();
+        restricted.collect()
+    }
+
+    fn as_dropped(&self, name: &str, mut database: Database, command: &Command) -> Database {
+        database.relocations.last_placements = self.restricted_partitions(name);
         database.relocations.close(command.at_ms);
         Database { state: Dropped, dropped_ms: Some(command.at_ms), ..database }
     }

@@ -46,7 +46,7 @@ impl Member {
 
 /// An entry without the ops that the region `location` must not have.
 pub fn entry_for_archive(entry: Bytes, tables: &Tables, location: &str) -> Result<Bytes, Malformed> {
-    if tables.not_received_in(location).next().is_none() {
+    if !tables.filters_entries_for(location) {
         return Ok(entry);
     }
     let decoded = Entry::decode(entry.clone())?;

@@ -54,6 +54,7 @@ impl Catalogue {
 
     /// Their descriptions stay like those of dropped databases, for a restore to an earlier time.
     pub(super) fn drop_foreign_databases(&mut self, command: &Command) {
+        self.record_departures();
         let foreign = self.declared().map(|table| table.name()).filter(|name| self.is_of_other_shard(name));
         for table in foreign.map(str::to_owned).collect::<Vec<_>>() {
             // A table that cannot be dropped stays hidden, and the end of the next move tries again.

@@ -114,7 +114,7 @@ def test_wrong_cursors_and_options_are_refused(two):
     for query in [*wrong, f"{single}&all_shards", f"{whole}&records"]:
         assert two.http("GET", f"/v1/tables/default/changes?follow=false&cursor={query}")[1]["code"] == "bad_cursor"
     assert "cannot name a shard" in two.run("changes", "default", "--all-shards", "--shard", "0").stderr
-    assert "lies in one shard" in two.run("changes", "sql@postgres", "--all-shards").stderr
+    assert "no_such_table" in two.run("changes", "sql@missing", "--all-shards").stderr
     assert "no_such_table" in two.run("changes", "nothing", "--all-shards").stderr
 
 

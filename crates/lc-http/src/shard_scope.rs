@@ -61,6 +61,7 @@ async fn among_shards(route: &'static Route, asked: &mut Asked, node: Arc<Node>)
         }
         _ if asked.relayed.is_some() => (own, false),
         (Scope::Definition | Scope::First, _) => (0, true),
+        (Scope::Direct, _) if of_database.is_some() && routes::changes::covers_all_shards(asked)? => (own, false),
         (Scope::Direct, Some(shard)) if shard != own => return Err(misdirected(node, shard, of_database.is_some())),
         (Scope::Keys | Scope::Cluster, _) | (Scope::Node | Scope::Direct, None) => (own, false),
         (Scope::Every(merge), _) if named.is_none() || merge.is_indivisible() => {
@@ -91,7 +92,7 @@ fn misdirected(node: Arc<Node>, shard: u16, is_database: bool) -> Problem {
         text.push_str(&format!(", at its HTTP port (the nodes' link addresses are {links})"));
     }
     if is_database {
-        text.push_str("; if the database has moved there, start its feed again with a snapshot and no cursor");
+        text.push_str("; or start a feed with --all-shards or all_shards, which follows the database");
     }
     Problem::invalid(text)
 }

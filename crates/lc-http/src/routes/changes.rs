@@ -76,16 +76,15 @@ pub(super) static ROUTES: &[Route] = &[Route {
 
 async fn open(asked: &mut Asked) -> Result<Response, Problem> {
     let node = asked.exchange.node()?;
-    let last_id = asked.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let request = FeedRequest {
         table: asked.place_text("table")?,
-        cursor: last_id.or_else(|| asked.parameter("cursor").map(str::to_owned)),
+        cursor: cursor_of(asked),
         records: asked.flag("records")?,
         snapshot: asked.flag("snapshot")?,
         user: asked.exchange.user.clone(),
     };
     let follows = asked.parameter("follow").is_none() || asked.flag("follow")?;
-    let mut feed = if asked.flag("all_shards")? || request.cursor.as_deref().is_some_and(MergedFeed::has_issued) {
+    let mut feed = if covers_all_shards(asked)? {
         if asked.parameter("shard").is_some() || asked.headers.contains_key("lightcone-shard") {
             return Err(Problem::invalid("a feed over all shards cannot name a shard"));
         }
@@ -107,6 +106,16 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
         (header::HeaderName::from_static("x-accel-buffering"), "no"),
     ];
     Ok((StatusCode::OK, headers, axum::body::Body::new(Chunks { receiver, _share: None })).into_response())
+}
+
+fn cursor_of(asked: &Asked) -> Option<String> {
+    let last_id = asked.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
+    last_id.or_else(|| asked.parameter("cursor").map(str::to_owned))
+}
+
+/// Whether a request is for a feed over all shards, which every node serves.
+pub(crate) fn covers_all_shards(asked: &Asked) -> Result<bool, Problem> {
+    Ok(asked.flag("all_shards")? || cursor_of(asked).as_deref().is_some_and(MergedFeed::has_issued))
 }
 
 /// Refuses a request that would take the feed of one shard for that of the whole table.

@@ -34,7 +34,7 @@ use erased::Erased;
 use journal::{JournalReader, Slice};
 use progress::{Advance, Source};
 use records::{Part, RecordReader};
-use sql::SqlReader;
+use sql::{Departure, SqlReader};
 
 pub use batch::Batch;
 pub use cursor::Cursor;
@@ -42,6 +42,7 @@ pub use erased::ErasedWrites;
 pub use event::{Change, Element, Event, Record, Value};
 pub(super) use retention::FeedRetention;
 pub use retention::last_use_ms;
+pub(super) use sql::record_departures;
 pub use sql::{DecodeTables, SqlCommit, SqlEvent, SqlRow, SqlTable};
 
 /// Where a feed begins.
@@ -136,9 +137,11 @@ impl Feed {
     }
 
     fn open_as(member: &Member, name: &str, start: Start, is_part: bool) -> Result<Feed, FeedError> {
-        let table = held_table(member, name)?;
-        let now = |mode| Cursor { is_part, ..Cursor::now(member, table, mode) };
+        let now = |mode| Cursor { is_part, ..Cursor::now(member, name, mode) };
         let mode = |records| if records { Mode::Records } else { Mode::Changes };
+        if !is_part || sql_database(name).is_none() {
+            held_table(member, &member.tables, name)?;
+        }
         let is_new = matches!(start, Start::Now { .. } | Start::Snapshot);
         let mut cursor = match start {
             Start::Now { records } => now(mode(records)),
@@ -158,6 +161,9 @@ impl Feed {
         if is_part && !is_new && cursor.shard.slots.is_empty() {
             cursor.skip_to_next_slots(&member.tables)?;
         }
+        if cursor.lacks_database() && cursor.is_in_snapshot() {
+            cursor.mode = Mode::Records;
+        }
         let feed = Feed {
             journal: JournalReader::after(member, &cursor.passed),
             cursor,
@@ -174,9 +180,9 @@ impl Feed {
         }
     }
 
-    /// Opens the feed of a SQL database, given the table of its main partition.
-    pub fn open_database(member: &Member, name: &str, start: Start, decode: DecodeTables) -> Result<Feed, FeedError> {
-        Ok(Feed { decode_tables: Some(decode), ..Feed::open(member, name, start)? })
+    /// Completes the feed of a SQL database, which was opened with the table of its main partition.
+    pub fn with_decoder(self, decode: DecodeTables) -> Feed {
+        Feed { decode_tables: Some(decode), ..self }
     }
 
     /// The cursor after all events so far.
@@ -197,14 +203,22 @@ impl Feed {
     /// Takes the next step, which holds the member for a few milliseconds at most. Keys that fail `may_show` are left
     /// out. After an error the feed must be dropped.
     pub fn poll(&mut self, member: &Member, may_show: &dyn Fn(&[u8]) -> bool) -> Result<Step, FeedError> {
-        let table = held_table(member, &self.cursor.table)?;
         if let Some(why) = self.check(member)? {
             return Ok(Step::Waiting(why));
         }
-        if let Some((event, cursor)) = notices::next(member, table, &self.cursor) {
+        if self.cursor.lacks_database() {
+            return self.follow_database(member);
+        }
+        let tables = self.tables(member)?;
+        let table = held_table(member, tables, &self.cursor.table)?;
+        if let Some((event, cursor)) = notices::next(member, tables, table, &self.cursor) {
             self.cursor = cursor;
             self.rewind(member);
             return Ok(self.deliver(member, event.into_iter().map(Item::Event).collect()));
+        }
+        // The shard no longer tracks the commits of a database that has left it.
+        if self.held.is_some() && self.cursor.next_database_move(&member.tables).is_some() {
+            self.rewind(member);
         }
         if self.held.is_some() {
             return Ok(self.release_records(member));
@@ -213,12 +227,7 @@ impl Feed {
             _ if !self.records.is_empty() => Ok(self.read_records(member, may_show)),
             Mode::SnapshotDue => Ok(self.announce(member, Event::SnapshotBegins, Mode::Snapshot(0))),
             Mode::SnapshotSent => Ok(self.announce(member, Event::SnapshotEnds, Mode::Records)),
-            _ if self.decode_tables.is_some() => {
-                // The check has shown that the database's own slot has not moved.
-                self.cursor.shard = shard_of(&member.tables);
-                self.cursor.slots_version = slots::last_version(&member.tables);
-                self.follow_database(member)
-            }
+            _ if self.decode_tables.is_some() => self.follow_database(member),
             Mode::Snapshot(_) => Ok(self.read_records(member, may_show)),
             Mode::Changes | Mode::Records => self.follow_journal(member, table, may_show),
         }
@@ -232,16 +241,26 @@ impl Feed {
         }
     }
 
+    /// The present tables, or the last ones of a SQL database that has left the shard since the cursor.
+    fn tables<'a>(&self, member: &'a Member) -> Result<&'a Tables, FeedError> {
+        Ok(Departure::after(member, &self.cursor)?.map_or(&*member.tables, |departure| &departure.tables))
+    }
+
     /// Fails if the feed cannot continue here. Returns a reason if it cannot continue yet.
     fn check(&self, member: &Member) -> Result<Option<String>, FeedError> {
         let cursor = &self.cursor;
         if !cursor.check_slots(&member.tables)? {
             return Ok(Some(slots::UNKNOWN.to_owned()));
         }
-        if sql_database(&cursor.table).is_some()
-            && cursor.definition != notices::definition(member, held_table(member, &cursor.table)?)
-        {
-            return Err(FeedError::expired("its feed has other partitions of the database than this region stores"));
+        let tables = self.tables(member)?;
+        if !cursor.lacks_database() {
+            let table = held_table(member, tables, &cursor.table)?;
+            if sql_database(&cursor.table).is_some() && cursor.definition != notices::definition(member, tables, table)
+            {
+                return Err(FeedError::expired(
+                    "its feed has other partitions of the database than this region stores",
+                ));
+            }
         }
         if let Err(error) = member.readable() {
             return Ok(Some(error.to_string()));
@@ -253,8 +272,8 @@ impl Feed {
         if !cursor.passed.covers_all(&begins_after(&member.write_path.journal, &member.state_transfer.adopted)) {
             return Err(FeedError::expired(GAP));
         }
-        let is_behind = notices::discards(&member.tables, &cursor.table)
-            .any(|(number, ranges)| ranges.len() < cursor.discards_of(number));
+        let is_behind =
+            notices::discards(tables, &cursor.table).any(|(number, ranges)| ranges.len() < cursor.discards_of(number));
         Ok(is_behind.then(|| "this node has not learned of the table's last failover yet".to_owned()))
     }
 
@@ -442,8 +461,8 @@ impl Feed {
 }
 
 /// A declared table that this region may show.
-fn held_table<'a>(member: &'a Member, name: &str) -> Result<&'a Table, FeedError> {
-    let table = member.tables.named(name).ok_or_else(|| FeedError::NoSuchTable(name.to_owned()))?;
+fn held_table<'a>(member: &Member, tables: &'a Tables, name: &str) -> Result<&'a Table, FeedError> {
+    let table = tables.named(name).ok_or_else(|| FeedError::NoSuchTable(name.to_owned()))?;
     let region = &member.settings.region;
     if table.is_held_in(region) { Ok(table) } else { Err(lc_db::Error::elsewhere(table, region).into()) }
 }
@@ -469,8 +488,11 @@ fn why_not_yet(member: &Member, table: &Table, slice: &Slice) -> Option<&'static
     if keys.peek().is_some() && member.commit_state(table, slice.entry.dot) == CommitState::Pending {
         return Some(UNCOMMITTED);
     }
-    let import = member.tables.slot_moves().running.as_ref().filter(|it| !it.is_source && it.outcome.is_none())?;
-    keys.any(|key| import.has(key)).then_some(slots::UNKNOWN)
+    keys.any(|key| is_importing(member, key)).then_some(slots::UNKNOWN)
+}
+
+fn is_importing(member: &Member, key: &[u8]) -> bool {
+    member.tables.slot_moves().running.as_ref().is_some_and(|it| !it.is_source && it.outcome.is_none() && it.has(key))
 }
 
 /// A vector without the sequence numbers above each replica's limit.

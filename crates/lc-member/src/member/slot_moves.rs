@@ -12,7 +12,9 @@ mod message;
 use lc_core::{Hlc, ReplicaId};
 use lc_crdt::{Op, RowError};
 use lc_db::Error;
-use lc_policy::{LastEntries, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves, SlotSet, Tables};
+use lc_policy::{
+    LastEntries, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves, SlotSet, Tables, sql_database, sql_table,
+};
 use lc_repl::Time;
 
 use super::shard_messages::{self, Recipient, Sender, Topic};
@@ -152,6 +154,7 @@ pub(super) fn check_marked_ops(member: &Member, ops: &[Op]) -> Result<(), Error>
 
 /// Call after the tables have changed.
 pub(super) fn follow_tables(member: &mut Member, before: &Tables) {
+    super::changes::record_departures(member, before);
     let moves = member.tables.slot_moves();
     if let Some((at_ms, _)) = moves.history.last() {
         member.write_path.clock.recover(Hlc::from_ms(*at_ms));
@@ -254,7 +257,7 @@ fn why_abort(member: &Member, now: Time, running: &SlotMove) -> Option<String> {
         _ => pause,
     };
     if now.saturating_sub(mover.since) < timeout {
-        return why_incomplete(member);
+        return why_incomplete(member).or_else(|| why_stranded(member, running));
     }
     let awaited = running.nodes.keys().find(|node| !running.reported.contains(node) && !running.phase.awaits_peer());
     let detail = match (mover.export.as_ref().and_then(Export::busy_slot), member.why_unfit_for_split(), awaited) {
@@ -264,6 +267,17 @@ fn why_abort(member: &Member, now: Time, running: &SlotMove) -> Option<String> {
         _ => String::new(),
     };
     Some(format!("{} took more than {} ms{detail}", running.phase.words(), timeout.as_millis()))
+}
+
+/// Stranded writes do not move, and would be neither listed nor restricted once their table has left. A later failover
+/// aborts the move anyway.
+fn why_stranded(member: &Member, running: &SlotMove) -> Option<String> {
+    if !running.is_source || running.phase != MovePhase::Opening {
+        return None;
+    }
+    let leaves = |table: &str| sql_database(table).is_some_and(|name| running.has(sql_table(name).as_bytes()));
+    let table = member.tables.iter().find(|it| leaves(&it.name) && member.stranded_count(&it.name) > Some(0))?;
+    Some(format!("table {} has stranded writes; resolve them first with `lightcone stranded`", table.name))
 }
 
 /// Names a node of this shard without a link. A move needs all of them.

@@ -94,6 +94,7 @@ pub struct ChangeFeed {
     feed: Feed,
     table: String,
     user: Option<String>,
+    role: Role,
     durable: watch::Receiver<Durable>,
     /// When a delivery is due even without events.
     checkpoint_at: Duration,
@@ -124,7 +125,7 @@ impl Node {
         let principal = self.access.policy().principal(user);
         let database = lc_policy::sql_database(table);
         database
-            .and_then(|name| Some((name, self.control_plane.catalogue().database(name)?.oid)))
+            .and_then(|name| Some((name, self.control_plane.catalogue().last_database_oid(name)?)))
             .map_or_else(|| principal.check_change_feed(table), |(name, oid)| principal.check_database_feed(name, oid))
             .inspect_err(|error| self.audit_refusal(user, "change feed", error.code()))?;
         Ok(Some(principal))
@@ -158,8 +159,13 @@ impl ChangeFeed {
 
     pub(crate) fn open_as(node: &Arc<Node>, request: FeedRequest, role: Role) -> Result<ChangeFeed, FeedError> {
         let FeedRequest { table, cursor, records, snapshot, user } = request;
-        node.feed_reader(user.as_deref(), &table)?;
-        if lc_policy::sql_database(&table).is_some()
+        let database = lc_policy::sql_database(&table);
+        // Only a shard that has had a database knows its owner. Each step that can show rows checks again.
+        if role == Role::Alone || database.is_none_or(|name| SqlNode(node.clone()).owns(name)) {
+            node.feed_reader(user.as_deref(), &table)?;
+        }
+        if role == Role::Alone
+            && database.is_some()
             && cursor.as_deref().and_then(unverified).is_some_and(|it| it.shard().number != node.shard_number())
         {
             return Err(database_moved());
@@ -173,10 +179,10 @@ impl ChangeFeed {
             None if snapshot => Start::Snapshot,
             None => Start::Now { records },
         };
+        let open_feed = if role == Role::Alone { Feed::open } else { Feed::open_part };
         let feed = match (lc_policy::sql_partition(&table), node.feeds.decode_tables.get()) {
-            (None, _) if role != Role::Alone => Feed::open_part(&node.member.read(), &table, start)?,
-            (None, _) => Feed::open(&node.member.read(), &table, start)?,
-            (Some((_, 0)), Some(&decode)) => Feed::open_database(&node.member.read(), &table, start, decode)?,
+            (None, _) => open_feed(&node.member.read(), &table, start)?,
+            (Some((_, 0)), Some(&decode)) => open_feed(&node.member.read(), &table, start)?.with_decoder(decode),
             (Some((_, 0)), None) => return Err(unavailable("this node does not serve SQL yet".to_owned())),
             (Some((database, _)), _) => {
                 let whole = lc_policy::sql_table(database);
@@ -187,8 +193,17 @@ impl ChangeFeed {
         };
         let open = node.feeds.open.fetch_add(1, Ordering::Relaxed);
         let (node, durable, checkpoint_at) = (node.clone(), node.durable.subscribe(), Duration::ZERO);
-        let feed =
-            ChangeFeed { node, feed, table, user, durable, checkpoint_at, waits_since: None, has_caught_up: false };
+        let feed = ChangeFeed {
+            node,
+            feed,
+            table,
+            user,
+            role,
+            durable,
+            checkpoint_at,
+            waits_since: None,
+            has_caught_up: false,
+        };
         if open >= FEEDS_MAX {
             return Err(unavailable(format!("this node already serves {FEEDS_MAX} change feeds")));
         }
@@ -200,6 +215,11 @@ impl ChangeFeed {
         self.feed.cursor()
     }
 
+    /// A part of a SQL database's feed has to catch up again when the database enters its shard.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.feed.has_caught_up()
+    }
+
     /// The next events, or a delivery without events after two seconds. The first call returns at once. After an error,
     /// or if the future is dropped, the feed must be dropped too.
     pub async fn next(&mut self) -> Result<Delivery, FeedError> {
@@ -208,6 +228,7 @@ impl ChangeFeed {
             if !self.cursor().shard().slots.is_empty() {
                 self.node.announce_feed_use();
             }
+            self.has_caught_up &= self.feed.has_caught_up();
             let is_news = self.feed.has_caught_up() && !self.has_caught_up;
             if is_news || self.node.now() >= self.checkpoint_at {
                 self.has_caught_up |= is_news;
@@ -241,11 +262,12 @@ impl ChangeFeed {
         }
     }
 
-    /// Whether this is the feed of a SQL database that a split or a move has given to another shard.
+    /// Whether this is one shard's feed of a SQL database that a split or a move has given to another shard.
     fn has_lost_database(&self) -> bool {
-        lc_policy::sql_database(&self.table).is_some_and(|name| {
-            self.cursor().shard().number != self.node.shard_number() || !SqlNode(self.node.clone()).owns(name)
-        })
+        self.role == Role::Alone
+            && lc_policy::sql_database(&self.table).is_some_and(|name| {
+                self.cursor().shard().number != self.node.shard_number() || !SqlNode(self.node.clone()).owns(name)
+            })
     }
 
     /// One step, with the user's permissions of this moment.
@@ -254,7 +276,8 @@ impl ChangeFeed {
         if node.is_stopping() {
             return Err(unavailable("the node is stopping".to_owned()));
         }
-        let principal = node.feed_reader(self.user.as_deref(), &self.table)?;
+        let user = self.user.as_deref().filter(|_| !self.cursor().lacks_database());
+        let principal = node.feed_reader(user, &self.table)?;
         let filter = principal.as_deref().map(Principal::change_feed_filter);
         let may_show = |key: &[u8]| filter.as_ref().is_none_or(|filter| filter(key));
         self.feed.set_unpurged_erasures(node.unpurged_erasures(&self.table));
@@ -298,7 +321,7 @@ fn unverified(cursor: &str) -> Option<Cursor> {
 }
 
 fn database_moved() -> FeedError {
-    FeedError::Expired("the database has moved to another shard, and its feed needs a new snapshot there".to_owned())
+    FeedError::Expired("the database has moved to another shard, which only a feed over all shards follows".to_owned())
 }
 
 pub(crate) fn unavailable(why: String) -> FeedError {

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use lc_core::Level;
 use lc_db::Error;
-use lc_policy::sql_database;
 use tokio::sync::mpsc;
 
 pub(super) use self::part::serve;
@@ -70,9 +69,6 @@ impl MergedFeed {
 
     /// Opens the feed of a table in every shard. Safe to cancel.
     pub async fn open(node: &Arc<Node>, request: FeedRequest) -> Result<MergedFeed, FeedError> {
-        if sql_database(&request.table).is_some() {
-            return Err(Error::caller("a SQL database lies in one shard; read the feed of that shard").into());
-        }
         if super::admin::lowest_level(node) < Level::LIFECYCLE {
             let text = "a feed over all shards needs format level 14 in every shard; complete the upgrade";
             return Err(Error::NotOffered(text.to_owned()).into());

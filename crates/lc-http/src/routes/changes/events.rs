@@ -65,7 +65,8 @@ fn put(text: &mut String, name: &str, id: Option<&str>, fields: Vec<(&str, impl 
 fn put_event(text: &mut String, event: &Event, id: Option<&str>, place: Option<&Cursor>) -> Result<(), lc_db::Error> {
     let (name, mut fields) = match event {
         Event::Sql(table, event) => {
-            let (name, fields) = sql_events::fields_of(table, event).map_err(lc_db::Error::Unavailable)?;
+            let shard = place.map(|place| place.shard().number);
+            let (name, fields) = sql_events::fields_of(table, event, shard).map_err(lc_db::Error::Unavailable)?;
             put(text, name, id, fields);
             return Ok(());
         }

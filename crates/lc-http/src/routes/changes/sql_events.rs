@@ -6,24 +6,35 @@ use serde_json::json;
 /// The members of an object as JSON text. Parsing a row would round its numbers.
 type Fields = Vec<(&'static str, String)>;
 
-/// An event's name and fields. Fails if its row cannot be decoded.
-pub(super) fn fields_of(table: &SqlTable, event: &SqlEvent) -> Result<(&'static str, Fields), String> {
+/// An event's name and fields, with its `shard` in a feed over all shards. Fails if its row cannot be decoded.
+pub(super) fn fields_of(
+    table: &SqlTable,
+    event: &SqlEvent,
+    shard: Option<u16>,
+) -> Result<(&'static str, Fields), String> {
     let (name, fields) = match event {
         SqlEvent::Defined => ("table", vec![("columns", one_line(&table.columns))]),
         SqlEvent::Dropped => ("table_dropped", Vec::new()),
         SqlEvent::SnapshotBegins => ("snapshot_begin", Vec::new()),
         SqlEvent::SnapshotEnds => ("snapshot_end", Vec::new()),
         SqlEvent::Record(row) => ("record", of_row(table, row, true)?),
-        SqlEvent::Set(row, commit) => ("change", of_change(table, row, true, commit)?),
-        SqlEvent::Deleted(row, commit) => ("change", of_change(table, row, false, commit)?),
+        SqlEvent::Set(row, commit) => ("change", of_change(table, row, true, commit, shard)?),
+        SqlEvent::Deleted(row, commit) => ("change", of_change(table, row, false, commit, shard)?),
     };
     let names = [("schema", quoted(&table.schema)), ("table", quoted(&table.name)), ("oid", table.oid.to_string())];
-    Ok((name, names.into_iter().chain(fields).collect()))
+    Ok((name, names.into_iter().chain(fields).chain(shard.map(|it| ("shard", it.to_string()))).collect()))
 }
 
-fn of_change(table: &SqlTable, row: &SqlRow, exists: bool, commit: &SqlCommit) -> Result<Fields, String> {
+fn of_change(
+    table: &SqlTable,
+    row: &SqlRow,
+    exists: bool,
+    commit: &SqlCommit,
+    shard: Option<u16>,
+) -> Result<Fields, String> {
+    let shard = shard.map(|number| format!("{number}-")).unwrap_or_default();
     // A position in the entry would differ between regions that store different partitions.
-    let id = format!("{}-{}-{}", commit.dot.replica.0, commit.dot.seq, row.id << 1 | u64::from(exists));
+    let id = format!("{shard}{}-{}-{}", commit.dot.replica.0, commit.dot.seq, row.id << 1 | u64::from(exists));
     let mut fields = vec![("id", quoted(&id)), ("op", quoted(if exists { "set" } else { "delete" }))];
     fields.extend(of_row(table, row, exists)?);
     fields.extend([("region", quoted(&commit.region)), ("time_ms", commit.time_ms.to_string())]);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, VersionVector};
-use lc_policy::{Shard, SlotSet, Table, sql_database};
+use lc_policy::{Shard, SlotSet, sql_database};
 
 use super::progress::Progress;
 use super::{FeedError, notices, shard_of, slots};
@@ -54,16 +54,17 @@ pub(super) enum Mode {
 
 impl Cursor {
     /// The cursor after everything that a member has applied.
-    pub(super) fn now(member: &Member, table: &Table, mode: Mode) -> Cursor {
-        let discards = notices::discards(&member.tables, &table.name).filter(|(_, ranges)| !ranges.is_empty());
+    pub(super) fn now(member: &Member, name: &str, mode: Mode) -> Cursor {
+        let table = member.tables.named(name);
+        let discards = notices::discards(&member.tables, name).filter(|(_, ranges)| !ranges.is_empty());
         Cursor {
-            table: table.name.clone(),
+            table: name.to_owned(),
             shard: shard_of(&member.tables),
             slots_version: slots::last_version(&member.tables),
             is_part: false,
             snapshot_slots: None,
-            definition: notices::definition(member, table),
-            placement: table.placement_version,
+            definition: table.map_or(0, |table| notices::definition(member, &member.tables, table)),
+            placement: table.map_or(0, |table| table.placement_version),
             discards: discards.map(|(number, ranges)| (number, ranges.len())).collect(),
             mode,
             passed: member.replicator.applied().clone(),

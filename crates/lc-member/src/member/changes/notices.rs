@@ -10,10 +10,15 @@ use crate::Member;
 
 /// The next notice that a consumer lacks, if it concerns the consumer, and the cursor after it. `None` if the cursor is
 /// up to date.
-pub(super) fn next(member: &Member, table: &Table, cursor: &Cursor) -> Option<(Option<Event>, Cursor)> {
-    let (applied, definition) = (member.replicator.applied(), definition(member, table));
+pub(super) fn next(
+    member: &Member,
+    tables: &Tables,
+    table: &Table,
+    cursor: &Cursor,
+) -> Option<(Option<Event>, Cursor)> {
+    let (applied, definition) = (member.replicator.applied(), definition(member, tables, table));
     let is_lost = |&(replica, seq): &(ReplicaId, u64)| seq > applied.get(replica) && has_ended(member, replica);
-    let range = discards(&member.tables, &table.name)
+    let range = discards(tables, &table.name)
         .find_map(|(number, ranges)| Some((number, ranges.get(cursor.discards_of(number))?)));
     let (event, mut next) = if let Some((number, &DiscardedRange { replica, after, upto })) = range {
         let event = (cursor.shown.get(replica) > after).then_some(Event::Discarded { replica, after, upto });
@@ -45,13 +50,13 @@ pub(super) fn discards<'a>(tables: &'a Tables, table: &'a str) -> impl Iterator<
 }
 
 /// A checksum of everything that determines which keys a table has, and which values they show.
-pub(super) fn definition(member: &Member, table: &Table) -> u32 {
+pub(super) fn definition(member: &Member, tables: &Tables, table: &Table) -> u32 {
     if sql_database(&table.name).is_some() {
-        return crc32c::crc32c(sql::elsewhere(member, &table.name).join(" ").as_bytes());
+        return crc32c::crc32c(sql::elsewhere(member, tables, &table.name).join(" ").as_bytes());
     }
     let takes_keys = |other: &Table| table.name == DEFAULT_TABLE || parent_of(&other.name) == Some(&table.name);
     let mut text = merge_text::print(&table.policy.merge);
-    for other in member.tables.iter().filter(|other| other.name == table.name || takes_keys(other)) {
+    for other in tables.iter().filter(|other| other.name == table.name || takes_keys(other)) {
         text.extend([" ", &other.name, if other.policy.hash_tags { "{}" } else { "" }]);
     }
     crc32c::crc32c(text.as_bytes())

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use lc_core::Level;
 
+use super::sql::Departures;
 use crate::Member;
 use crate::member::storage::records::Records;
 
@@ -13,6 +14,7 @@ pub(in crate::member) struct FeedRetention {
     used_ms: Option<u64>,
     /// The time in [`USED_ROW`].
     stored_ms: u64,
+    pub(super) departures: Departures,
 }
 
 impl Member {

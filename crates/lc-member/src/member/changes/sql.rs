@@ -8,6 +8,7 @@
 //!
 //! This file has the steps that hold the member. docs/internals/change-feed.md has the reasons.
 
+mod departures;
 mod event;
 mod reader;
 mod rows;
@@ -15,25 +16,39 @@ mod tasks;
 mod writes;
 
 use lc_core::Dot;
-use lc_policy::{SqlKey, Table, Tables, sql_database, sql_partition, sql_partition_table};
+use lc_policy::{SlotChange, SqlKey, Table, Tables, sql_database, sql_partition, sql_partition_table};
 
 use super::batch::Item;
 use super::cursor::Mode;
 use super::journal::{JournalReader, withheld};
 use super::progress::{Advance, Source};
-use super::{Event, Feed, FeedError, GAP, NOT_RECEIVED, REPAIRING, Step, UNCOMMITTED, has_readable_rows, lowered};
+use super::{
+    Event, Feed, FeedError, GAP, NOT_RECEIVED, REPAIRING, Step, UNCOMMITTED, has_readable_rows, held_table,
+    is_importing, lowered, notices, shard_of, slots,
+};
 use crate::{CommitState, Member};
 use tasks::{Place, Task};
 use writes::Writes;
 
+pub(in crate::member) use departures::record_departures;
+pub(super) use departures::{Departure, Departures};
 pub use event::{DecodeTables, SqlCommit, SqlEvent, SqlRow, SqlTable};
 pub(super) use reader::SqlReader;
 
 impl Feed {
     /// The step of [`Feed::poll`] for a database.
     pub(super) fn follow_database(&mut self, member: &Member) -> Result<Step, FeedError> {
-        let Some(mut reader) = self.sql.take() else { return Ok(self.read_schema(member)) };
-        let held = partitions(&member.tables, &self.cursor.table).filter(|(_, table)| is_held(member, table));
+        if !self.cursor.is_part {
+            // The check has shown that the database's own slot has not moved.
+            self.cursor.shard = shard_of(&member.tables);
+            self.cursor.slots_version = slots::last_version(&member.tables);
+        } else if !self.cursor.is_in_snapshot()
+            && let Some(change) = self.cursor.due_slot_change(&member.tables, &self.cursor.passed)
+        {
+            return self.pass_slot_change(member, change);
+        }
+        let Some(mut reader) = self.sql.take() else { return self.read_schema(member) };
+        let held = partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| is_held(member, table));
         reader.partitions = held.map(|(number, _)| number).collect();
         let step = if !reader.queue.is_empty() {
             self.run_tasks(member, &mut reader)
@@ -51,14 +66,31 @@ impl Feed {
         Ok(step)
     }
 
-    fn read_schema(&mut self, member: &Member) -> Step {
-        if !has_readable_rows(member) {
-            return Step::Waiting(REPAIRING.to_owned());
+    fn pass_slot_change(&mut self, member: &Member, change: &SlotChange) -> Result<Step, FeedError> {
+        let notice = self.cursor.pass_slot_change(change);
+        if slots::has_database(&change.slots, &self.cursor.table) {
+            self.rewind(member);
         }
+        if self.cursor.is_in_snapshot() {
+            let tables = self.tables(member)?;
+            self.cursor.definition =
+                notices::definition(member, tables, held_table(member, tables, &self.cursor.table)?);
+            self.backlog_end = Some(member.appended());
+        }
+        Ok(self.deliver(member, notice.into_iter().map(Item::Event).collect()))
+    }
+
+    fn read_schema(&mut self, member: &Member) -> Result<Step, FeedError> {
         let (table, applied) = (self.cursor.table.clone(), member.replicator.applied());
-        let (descriptors, last_ddl) = match rows::schema(member, &table) {
-            Ok(schema) => schema,
-            Err(error) => return Step::Waiting(error.to_string()),
+        let departure = Departure::after(member, &self.cursor)?;
+        let (descriptors, last_ddl) = match departure {
+            Some(departure) => departure.schema.clone().ok_or_else(|| FeedError::expired(departures::FORGOTTEN))?,
+            None if self.cursor.lacks_database() => Default::default(),
+            None if !has_readable_rows(member) => return Ok(Step::Waiting(REPAIRING.to_owned())),
+            None => match rows::schema(member, &table) {
+                Ok(schema) => schema,
+                Err(error) => return Ok(Step::Waiting(error.to_string())),
+            },
         };
         if matches!(self.cursor.mode, Mode::Snapshot(_)) {
             // The rest of the snapshot lacks the entries that this node lacks, so they must follow as changes.
@@ -69,10 +101,29 @@ impl Feed {
         let database = sql_database(&table).unwrap_or_default().to_owned();
         self.journal = JournalReader::after(member, &taken);
         self.sql = Some(Box::new(SqlReader { database, taken, descriptors, undo, ..SqlReader::default() }));
-        let elsewhere = Some(elsewhere(member, &table)).filter(|names| !names.is_empty());
+        let elsewhere = elsewhere(member, self.tables(member)?, &table);
+        let elsewhere = Some(elsewhere).filter(|names| !names.is_empty() && !self.cursor.lacks_database());
         let items = elsewhere.map(|names| Item::Event(Event::Partial(names))).into_iter().collect();
+        if departure.is_some() || self.cursor.lacks_database() {
+            return Ok(self.deliver(member, items));
+        }
         self.held = Some(rows::held(member, table, SqlKey::SCHEMA, items));
-        self.release_records(member)
+        Ok(self.release_records(member))
+    }
+
+    /// The state of an entry that has written a partition of the database.
+    fn commit_state(&self, member: &Member, table: &str, dot: Dot) -> Result<CommitState, FeedError> {
+        if self.cursor.lacks_database() {
+            // Its writer may have learned the outcome of a move before this node.
+            let waits = is_importing(member, self.cursor.table.as_bytes());
+            return Ok(if waits { CommitState::Pending } else { CommitState::Discarded });
+        }
+        Ok(match Departure::after(member, &self.cursor)? {
+            Some(it) if it.tables.is_op_discarded(Some(table), &[], dot) => CommitState::Discarded,
+            // Every node had the cut.
+            Some(_) => CommitState::Committed,
+            None => member.commit_state(&member.tables.named_or_enclosing(table).name, dot),
+        })
     }
 
     /// Reads ahead to the last DDL. The first previous value of each descriptor is the one at the cursor.
@@ -80,7 +131,9 @@ impl Feed {
         while let Some((entry, writes)) = reader.decoded.pop_front()
             && let Some((_, previous)) = &mut reader.undo
         {
-            if member.commit_state(entry.anchor().unwrap_or(&self.cursor.table), entry.dot) == CommitState::Discarded {
+            if self.commit_state(member, entry.anchor().unwrap_or(&self.cursor.table), entry.dot)?
+                == CommitState::Discarded
+            {
                 continue;
             }
             check_exists(&writes)?;
@@ -100,12 +153,15 @@ impl Feed {
 
     /// Passes on the decoded entries up to the first that a failover could still discard.
     fn take_committed(&mut self, member: &Member, reader: &mut SqlReader) -> Result<Step, FeedError> {
-        let excluded = partitions(&member.tables, &self.cursor.table).filter(|(_, table)| !is_held(member, table));
+        let excluded =
+            partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| !is_held(member, table));
         let excluded: Vec<u8> = excluded.map(|(number, _)| number).collect();
-        while let Some((entry, mut writes)) = reader.decoded.pop_front() {
+        while self.cursor.due_slot_change(&member.tables, &reader.taken).is_none()
+            && let Some((entry, mut writes)) = reader.decoded.pop_front()
+        {
             let dot = entry.dot;
             let table = writes.partition.as_deref().map(|partition| entry.anchor().unwrap_or(partition));
-            match table.map(|table| member.commit_state(&member.tables.named_or_enclosing(table).name, dot)) {
+            match table.map(|table| self.commit_state(member, table, dot)).transpose()? {
                 Some(CommitState::Pending) => {
                     reader.decoded.push_front((entry, writes));
                     break;
@@ -118,7 +174,7 @@ impl Feed {
                 return Err(FeedError::expired(GAP));
             }
             let is_ours = |(name, number)| name == reader.database && reader.partitions.contains(&number);
-            if withheld(&entry).filter_map(sql_partition).any(is_ours) {
+            if !self.cursor.lacks_database() && withheld(&entry).filter_map(sql_partition).any(is_ours) {
                 return Err(FeedError::expired(NOT_RECEIVED));
             }
             // The journal may be older than a placement.
@@ -143,6 +199,8 @@ impl Feed {
                     items.extend([Item::Event(Event::Sql(table, event)), Item::Advance(place.advance(*source))]);
                 }
                 Some(scan) if Place::reached(&self.cursor, *source) >= Some(scan.place) => {}
+                // The rows have left the shard, and the next one sends them.
+                Some(_) if self.cursor.next_database_move(&member.tables).is_some() => {}
                 Some(scan) => {
                     // A page depends on the cursor, so the items before it are delivered first.
                     let page = items.is_empty().then(|| self.read_page(member, &reader.database, *source, &scan));
@@ -197,8 +255,8 @@ pub(super) fn partitions<'a>(tables: &'a Tables, name: &'a str) -> impl Iterator
 }
 
 /// The tables of the partitions that this region does not store.
-pub(super) fn elsewhere(member: &Member, name: &str) -> Vec<String> {
-    partitions(&member.tables, name).filter(|(_, it)| !is_held(member, it)).map(|(_, it)| it.name.clone()).collect()
+pub(super) fn elsewhere(member: &Member, tables: &Tables, name: &str) -> Vec<String> {
+    partitions(tables, name).filter(|(_, it)| !is_held(member, it)).map(|(_, it)| it.name.clone()).collect()
 }
 
 fn is_held(member: &Member, table: &Table) -> bool {

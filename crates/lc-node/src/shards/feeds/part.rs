@@ -154,7 +154,6 @@ impl Source {
 struct Local {
     node: Arc<Node>,
     feed: ChangeFeed,
-    has_caught_up: bool,
 }
 
 impl Local {
@@ -162,7 +161,7 @@ impl Local {
         let was_in_shard = is_in_shard(node, shard);
         let feed = ChangeFeed::open_as(node, feed.clone(), role);
         let feed = if was_in_shard && is_in_shard(node, shard) { feed? } else { return Err(GONE) };
-        Ok(Local { node: node.clone(), feed, has_caught_up: false })
+        Ok(Local { node: node.clone(), feed })
     }
 
     async fn next(&mut self) -> Result<Page, FeedError> {
@@ -172,7 +171,6 @@ impl Local {
             let has_left = matches!(error, FeedError::BadCursor(_)) || self.node.is_stopping();
             if has_left { GONE } else { error }
         })?;
-        self.has_caught_up |= delivery.has_caught_up;
         let place = self.feed.cursor();
         let (moved, slots) = match delivery.events.first() {
             Some((Event::Moved { slots, to }, _)) => (Some((slots.clone(), *to)), place.shard().slots.union(slots)),
@@ -180,7 +178,7 @@ impl Local {
         };
         let events = delivery.events.into_iter().map(|(event, cursor)| Ok((render(&event, place)?, cursor)));
         let events = crate::run_blocking(|| events.collect::<Result<_, Error>>())?;
-        let is_complete = self.has_caught_up && !place.is_in_snapshot();
+        let is_complete = self.feed.has_caught_up() && !place.is_in_snapshot();
         Ok(Page { events, cursor: delivery.cursor, slots, moved, is_complete })
     }
 }

@@ -34,13 +34,16 @@ pub(super) struct RowWrite {
 }
 
 impl Writes {
-    /// Decodes an entry, which keeps only the ops that have no key.
+    /// Decodes an entry, which keeps only the ops that have no key. Copying or deleting a moved database changes no row.
     pub(super) fn decode(payload: Bytes, database: &str) -> Result<(Entry, Writes), Malformed> {
         let mut is_unpublished = false;
         let mut entry = Entry::decode_where(payload, |key| {
             is_unpublished |= matches!(SqlKey::parse(key), Some((_, SqlKey::Unpublished)));
             !is_unpublished && map_of(key, database).is_some()
         })?;
+        if entry.is_slot_move() {
+            entry.ops.clear();
+        }
         let (mut writes, mut packed) = (Writes::default(), BTreeMap::<u8, Vec<u8>>::new());
         for op in std::mem::take(&mut entry.ops) {
             let Some((table, partition, map)) = op.key().and_then(|key| map_of(key, database)) else {

@@ -5,7 +5,7 @@ mod past_placements;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId};
-use lc_policy::{GLOBAL_ERASURE_LIST, sql_database};
+use lc_policy::{GLOBAL_ERASURE_LIST, sql_database, sql_table};
 
 use super::{Catalogue, Done};
 use crate::{Command, Erasure, ErasureChange, ErasureStage, Outcome, Refused, TableHistory};
@@ -47,7 +47,10 @@ impl Catalogue {
         let has_existed = |table: &&TableHistory| table.policy().is_some() || table.latest().catalogue_version > purged;
         let existing = self.table_names().filter_map(|name| self.history(name)).filter(has_existed);
         let databases = existing.map(TableHistory::name).filter(|name| sql_database(name).is_some());
-        self.restricted_after(purged).chain(databases).map(str::to_owned).collect()
+        // A split removes the tables of the other half's databases, but not their rows from old files.
+        let has_split = self.splits.completed.keys().any(|version| *version > purged);
+        let departed = self.slot_moves.departed.keys().filter(|_| has_split).map(|name| sql_table(name));
+        self.restricted_after(purged).chain(databases).map(str::to_owned).chain(departed).collect()
     }
 
     fn has_all_reports(&self, erasure: &Erasure) -> bool {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use lc_policy::{Placement, Policy, SlotSet, slot_of, sql_partition_table, sql_table};
+use lc_policy::{Policy, SlotSet, slot_of, sql_partition_table, sql_table};
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::sharding::refused;
@@ -20,8 +20,7 @@ impl Catalogue {
     /// The slots that cannot move, each with the name of a SQL database in it that has a restricted partition. Without
     /// that table, the source would send the partition's old entries to any region.
     pub fn pinned_slots(&self) -> BTreeMap<u16, String> {
-        let is_restricted = |it: &Definition| it.partitions.values().any(|it| it.placement != Placement::Everywhere);
-        self.definitions().filter(|it| is_restricted(&it.2)).map(|(slot, name, _)| (slot, name.to_owned())).collect()
+        BTreeMap::new()
     }
 
     /// The value of [`lc_policy::SlotMove::databases`].

@@ -9,7 +9,7 @@ use lc_core::{Dot, NodeId, VersionVector};
 use lc_crdt::RowError;
 use lc_db::across::Foreign;
 use lc_db::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks};
-use lc_policy::{Primary, Writers};
+use lc_policy::{Ack, Primary, Writers};
 use lc_repl::Time;
 
 use super::Transactions;
@@ -396,13 +396,18 @@ impl Member {
             false => self.counts().executed += 1,
         }
         let (last, to) = (self.last_dot(), self.participants_of(&attempt));
-        if !has_written || to.is_empty() {
+        let anchor = waiter.request.write.anchor.as_deref().unwrap_or_default();
+        // A read may have seen writes that the holders of read leases do not show yet.
+        let awaits_commit = has_written
+            || self.tables.of_key(anchor).policy.ack == Ack::Leases
+                && self.state_of(&self.dependency_on_tables(&[anchor])) == CommitState::Pending;
+        if !awaits_commit || to.is_empty() {
             return self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
         }
         // A participant often knows of the commit first, and need not wait for the final release then.
         let covers = [(last.replica, last.seq)].into_iter().collect();
         self.send_release(now, Release { attempt: attempt.id, to: to.clone(), covers }, true, out);
-        let anchor = self.tables.of_key(waiter.request.write.anchor.as_deref().unwrap_or_default()).name.clone();
+        let anchor = self.tables.of_key(anchor).name.clone();
         self.end_when_committed(attempt.id, &anchor, to);
     }
 

@@ -40,11 +40,17 @@ enum Mode {
 fn run(txn: &mut Txn<'_>, key: &[u8], acknowledger: Option<&GroupNames>, words: Args<'_>) -> Result<Reply, Error> {
     let is_missing = txn.view().head_of_kind(key, Kind::Stream)?.is_none();
     let (mode, ids) = parse(words)?;
+    // As in Redis, the ids are validated only if the stream and the group exist.
+    let group = acknowledger.map(|it| txn.view().of_group(key, &it.group())).transpose()?;
+    if is_missing || group == Some(None) {
+        return Ok(Reply::Array(vec![Reply::Int(NOT_FOUND); ids.len()]));
+    }
+    let ids: Vec<Id> = ids.iter().map(|id| Id::parse(id, 0)).collect::<Result<_, _>>()?;
     let groups = if mode == Mode::KeepReference { Vec::new() } else { names_of_groups(&txn.view(), key)? };
     let groups: Vec<_> = groups.iter().map(|(name, began)| (GroupNames::of(name), Id::of(began))).collect();
     let mut remove = |id: Id| -> Result<i64, Error> {
         let was_pending = acknowledger.map(|it| txn.remove_element(key, Kind::Group, &it.pending(id))).transpose()?;
-        if is_missing || was_pending == Some(false) {
+        if was_pending == Some(false) {
             return Ok(NOT_FOUND);
         }
         for (names, began) in &groups {
@@ -59,7 +65,7 @@ fn run(txn: &mut Txn<'_>, key: &[u8], acknowledger: Option<&GroupNames>, words: 
     ids.into_iter().map(|id| remove(id).map(Reply::Int)).collect::<Result<_, _>>().map(Reply::Array)
 }
 
-fn parse(mut words: Args<'_>) -> Result<(Mode, Vec<Id>), Error> {
+fn parse(mut words: Args<'_>) -> Result<(Mode, Args<'_>), Error> {
     let modes = [("keepref", Mode::KeepReference), ("delref", Mode::DeleteReference), ("acked", Mode::KeepEntry)];
     let (mut mode, mut ids) = (None, &words[..0]);
     while let Some((word, rest)) = words.split_first() {
@@ -71,7 +77,7 @@ fn parse(mut words: Args<'_>) -> Result<(Mode, Vec<Id>), Error> {
             (mode, words) = (Some(named.1), rest);
         }
     }
-    Ok((mode.unwrap_or(Mode::KeepReference), ids.iter().map(|id| Id::parse(id, 0)).collect::<Result<_, _>>()?))
+    Ok((mode.unwrap_or(Mode::KeepReference), ids))
 }
 
 const NOT_FOUND: i64 = -1;

@@ -150,10 +150,12 @@ fn exported(id: Id) -> StreamId {
 
 fn with_groups(view: &View<'_>, key: &[u8], entries: Vec<(StreamId, Vec<Vec<u8>>)>) -> Result<Stream, Error> {
     let mut groups = Vec::new();
-    view.each_named(key, Kind::Group, (b"g", b"h"), false, &mut |name, _| {
-        groups.extend(group_of(name));
-        true
-    })?;
+    if view.length(key, Kind::Group)? > 0 {
+        view.each_named(key, Kind::Group, (b"g", b"h"), false, &mut |name, _| {
+            groups.extend(group_of(name));
+            true
+        })?;
+    }
     Ok(Stream {
         entries,
         last_id: exported(view.last_id(key)?),

@@ -157,6 +157,18 @@ def test_only_a_deleted_library_is_deleted(start_redis: Start, target: int, stac
     assert ("shop" in str(run("FUNCTION", "LIST"))) == stays and run("FCALL", "own", 0) == 42
 
 
+def test_databases_that_info_does_not_list_are_scanned(start_redis: Start, target: int):
+    source = start_redis(*HOSTED, "--rename-command", "INFO", "", "--rename-command", "ECHO", "INFO")
+    for database in (0, 3):
+        client(source, database).set("a", 1)
+    assert transfer("import", "--from", url(source), "--to", url(target))["counts"]["verified"] == 2
+
+
+def test_a_replica_without_its_master_is_refused(start_redis: Start, target: int):
+    replica = start_redis("--replicaof", "127.0.0.1", str(start_redis(*HOSTED, "--rename-command", "SYNC", "")))
+    assert "lost its master" in str(transfer("import", "--from", url(replica), "--to", url(target), "--scan", status=1)["errors"])
+
+
 def test_every_master_of_a_cluster_is_scanned(start_redis: Start, target: int):
     ports = [start_redis(*HOSTED, "--cluster-enabled", "yes") for _ in range(2)]
     for port, slots in zip(ports, [(0, 8191), (8192, 16383)], strict=True):

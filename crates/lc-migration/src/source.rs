@@ -1,5 +1,6 @@
 //! A Redis or Valkey server: its cluster, and reads of its keys at a known offset of its replication stream.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::RangeInclusive;
 
@@ -70,11 +71,13 @@ impl Redis {
         self.slots.iter().any(|range| range.contains(&slot))
     }
 
-    /// A scan of the selected databases that have keys.
+    /// A scan of the selected databases. A proxy may leave some out of `INFO`, so that only adds to them.
     pub(super) async fn begin_scan(&mut self, databases: &Databases) -> io::Result<Scan> {
         let fields = self.connection.info("keyspace").await?;
-        let used = fields.iter().filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok());
-        Ok(Scan::of(used.filter(|database| databases.selects(*database))))
+        let used = fields.iter().filter_map(|(name, _)| name.strip_prefix("db")?.parse::<u64>().ok());
+        let usual = 0..self.database_count().await?.max(1);
+        let all: BTreeSet<u64> = usual.chain(used).chain(databases.named()).collect();
+        Ok(Scan::of(all.into_iter().filter(|database| databases.selects(*database))))
     }
 
     /// How many of Lightcone's databases the server has. A Redis cluster has one.

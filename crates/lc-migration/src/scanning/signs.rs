@@ -23,6 +23,11 @@ impl Signs {
     pub(super) async fn read(source: &mut Connection, reads_setting: bool) -> io::Result<Signs> {
         let fields = source.info("all").await?;
         let field = |name: &str| fields.iter().find(|it| it.0 == name)?.1.split(',').next().map(str::to_owned);
+        if field("master_link_status").is_some_and(|status| status != "up") {
+            return Err(source
+                .server
+                .failure(&"this replica has lost its master and may lack writes; import the master"));
+        }
         let setting = match reads_setting {
             true => source.ask(&[b"CONFIG", b"GET", b"notify-keyspace-events"]).await?.into_texts(),
             false => Vec::new(),

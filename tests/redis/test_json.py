@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import redis
 from harness import Cluster, Node, wait_until
+from migration import failures, transfer, url
 
 REGIONS = ("us-east", "eu-west")
 
@@ -158,14 +159,21 @@ def test_a_document_of_several_entries_is_exported_and_imported(server: Node, cl
         client.execute_command("JSON.SET", "d", "$.more", json.dumps("x" * (1 << 20)))
     with pytest.raises(redis.ResponseError, match="atomically"):
         client.execute_command("JSON.SET", "d", "$", text)
-    url, file = f"redis://127.0.0.1:{server.port}", tmp_path / "all.rdb"
-    subprocess.run([server.program, "export", "--from", url, "--to", file], check=True, timeout=300)
+    address, file = url(server.port), tmp_path / "all.rdb"
+    subprocess.run([server.program, "export", "--from", address, "--to", file], check=True, timeout=300)
     # Without the module, Redis can check the items of a value, but not load it.
     subprocess.run(["redis-check-rdb", file], check=True, timeout=60)
     client.flushall()
-    subprocess.run([server.program, "import", "--from", file, "--to", url], check=True, timeout=300)
+    subprocess.run([server.program, "import", "--from", file, "--to", address], check=True, timeout=300)
     is_equal = run(client, "JSON.GET d") == text
     assert is_equal
+
+
+def test_an_append_only_file_fails_the_documents_whose_state_is_uncertain(server: Node, client: redis.Redis) -> None:
+    lines = [f'JSON.SET {key} $ {{"x":1,"y":2}}' for key in "abc"] + ["JSON.DEL a $.x", "JSON.DEL b $.*", "JSON.SET c $ 1 NX"]
+    file = b"".join(redis.Connection().pack_commands(line.split() for line in lines))
+    result = transfer("import", "--from", "-", "--to", url(server.port), piped=file, status=1)
+    assert list(failures(result)) == ["b", "c"] and run(client, "JSON.MGET a b c .") == ['{"y":2}', None, None]
 
 
 def test_a_read_of_several_documents_reaches_all_shards(start_cluster: Callable[..., Cluster]) -> None:

@@ -28,12 +28,6 @@ impl Write {
                 let option = options.windows(2).rfind(|pair| pair[0].eq_ignore_ascii_case(b"db"));
                 vec![key(database, from), key(option.and_then(|pair| number(pair[1])).unwrap_or(database), to)]
             }
-            [b"msetex", count, ref pairs @ ..] => pairs
-                .iter()
-                .step_by(2)
-                .take(number(count).unwrap_or(0) as usize)
-                .map(|name| key(database, name))
-                .collect(),
             _ => lc_db::Access::of(&texts, 0).keys.iter().map(|name| key(database, name)).collect(),
         };
         Write { words, database, keys, offset }
@@ -92,10 +86,15 @@ impl Write {
         !(self.stores()
             || self.is_any("sort georadius georadiusbymember eval evalsha restore")
             || self.is_any("expireat hexpireat getex hgetex msetex")
-            // A JSON path with a filter or `..` may select other values here.
-            || self.words[0].starts_with(b"json.") && self.words.iter().any(|it| it.windows(2).any(|it| it[0] == b'?' || it == b".."))
+            || self.depends_on_json_module()
             || self.has_relative_expiry()
             || self.has_option("exat"))
+    }
+
+    /// The versions of the JSON module differ in what a filter or `..` selects, and in whether an emptied document stays.
+    fn depends_on_json_module(&self) -> bool {
+        let searches = |word: &Vec<u8>| word.windows(2).any(|it| it[0] == b'?' || it == b"..");
+        self.words[0].starts_with(b"json.") && (self.is_any("json.del json.forget") || self.words.iter().any(searches))
     }
 
     /// Whether it changes only its first key, from the others.
@@ -107,9 +106,8 @@ impl Write {
     pub(super) fn is_confirmed_by(&self, reply: &Reply) -> bool {
         match reply {
             Reply::Error(_) => false,
-            Reply::Nil | Reply::Int(0) => {
-                !self.is_any("pexpireat persist lmove rpoplpush smove move copy renamenx setnx msetnx")
-            }
+            Reply::Nil | Reply::Int(0) => !self
+                .is_any("pexpireat persist lmove rpoplpush smove move copy renamenx setnx msetnx json.set json.merge"),
             Reply::Array(fields) if self.is_any("hpexpireat hpersist") => {
                 fields.iter().all(|field| matches!(field, Reply::Int(1..)))
             }
@@ -201,7 +199,7 @@ impl Diverged {
 
 #[cfg(test)]
 mod tests {
-    use super::{Diverged, Key, Write};
+    use super::{Diverged, Key, Reply, Write};
 
     fn write(line: &str, offset: u64) -> Write {
         Write::new(line.split(' ').map(Vec::from).collect(), 0, offset)
@@ -221,6 +219,13 @@ mod tests {
         assert!(!diverged.admits(&write("incr a", 30), true) && !diverged.admits(&write("move a 3", 40), true));
         assert!(diverged.admits(&write("incr a", 50), true) && !diverged.admits(&write("sunionstore u v w", 60), true));
         assert_eq!(pending(&mut diverged), ["0/u", "3/a"]);
+    }
+
+    #[test]
+    fn a_document_is_copied_if_its_write_may_have_another_effect() {
+        let lines = ["JSON.SET a $.x 1", "JSON.DEL b $.x", "JSON.SET c $..x 1"];
+        assert_eq!(lines.map(|line| write(line, 1).is_repeatable()), [true, false, false]);
+        assert!(!write(lines[0], 1).is_confirmed_by(&Reply::Nil));
     }
 
     #[test]

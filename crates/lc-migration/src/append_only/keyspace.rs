@@ -118,9 +118,21 @@ impl Database {
         let inherited = write.keys.iter().find_map(|key| self.failure(&key.name)).filter(|_| !write.replaces());
         let failure = inherited.or_else(|| {
             let at_ms = self.time_for(write, now_ms);
-            self.scratch.execute(&write.texts(), at_ms).err().map(|error| not_replayed(write, &error.line()))
+            let cause = match self.scratch.execute(&write.texts(), at_ms) {
+                Err(error) => error.line(),
+                Ok(Reply::Nil) if write.is_any("json.set json.merge") => "it has no effect here".to_owned(),
+                Ok(_) if write.is_any("json.del json.forget") && self.is_empty_document(&write.keys[0].name) => {
+                    "only some versions of Redis delete an emptied document".to_owned()
+                }
+                Ok(_) => return None,
+            };
+            Some(not_replayed(write, &cause))
         });
         self.keys.extend(write.changed_keys().map(|key| (key.name.clone(), failure.clone())));
+    }
+
+    fn is_empty_document(&mut self, name: &[u8]) -> bool {
+        ["json.objlen", "json.arrlen"].iter().any(|it| matches!(self.run(&[it.as_bytes(), name]), Ok(Reply::Int(0))))
     }
 
     /// Relative expiries count from now. Consumer groups store times, so they get the latest at which their key exists.

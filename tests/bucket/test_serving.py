@@ -91,6 +91,33 @@ def test_uncached_keys_give_the_same_replies(new_node: Callable[..., Node], s3: 
     assert remote.metric("lightcone_bucket_fetches_total") > 50 and remote.metric(BLOCKING) == 0
 
 
+def test_uncached_documents_are_read_changed_and_merged(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
+    local = new_node()
+    local.start()
+    remote = new_node("eu-west", local)
+    configure(remote, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage=SMALL)
+    remote.start()
+    text = json.dumps({"n": 0, "l": [{"id": n, "text": value(n, 2000)} for n in range(40)]})
+    lines = ["GET K", "SET K l[20].id 7", "SET K l []", "NUMINCRBY K l[30].id 2", "ARRINSERT K l 9 1", "ARRPOP K l 5", "ARRLEN K l"]
+    lines += ["DEL K $.l[?@.id>30]", 'MERGE K $ {"l":null}', "MSET K n 1 K l[-1] 2", "CLEAR K l", "SET K $ 1"]
+    wait_until(lambda: local.redis().execute_command("JSON.SET", "both", "$", text), "the cluster takes documents")
+    run_batch(local, [("JSON.SET", f"{side}{n}", "$", text) for side in "ab" for n in range(len(lines))])
+    wait_equal(local, remote)
+    local.stop()
+    run_batch(remote, [("JSON.SET", "both", "l[20]", text)])
+    remote.stop()
+    local.start()
+    wait_until(lambda: local.redis().execute_command("JSON.SET", "both", "l", "[]"), "the node writes alone")
+    remote.start()
+    wait_equal(local, remote)
+    for n, line in enumerate(lines):
+        ours, theirs = ([f"JSON.{line}".replace("K", key).split(), ("JSON.GET", key)] for key in (f"a{n}", f"b{n}"))
+        assert run_batch(remote, ours) == run_batch(local, theirs), line
+    wait_equal(local, remote)
+    assert [len(node.http("GET", "/v1/conflicts")[1]["conflicts"]) for node in (local, remote)] == [1, 1]
+    assert remote.metric("lightcone_bucket_fetches_total") > len(lines) and remote.metric(BLOCKING) == 0
+
+
 @pytest.mark.short
 def test_a_crash_during_an_outage_loses_no_write(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
     node = new_node()

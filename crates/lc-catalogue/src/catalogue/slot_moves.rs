@@ -59,7 +59,7 @@ impl Catalogue {
     /// The change would miss the second copy of the moving records.
     pub(super) fn move_premises(&self, change: &Change) -> Result<Option<Premises>, Refused> {
         let Some(running) = &self.slot_moves.running else { return Ok(None) };
-        if matches!(change, Change::Erasure(ErasureChange::Begin { .. })) {
+        if matches!(change, Change::Erasure(ErasureChange::Begin { .. } | ErasureChange::PurgeNarrowed { .. })) {
             return Err(refused(format!("slots {} are moving; nothing was erased, retry afterwards", running.slots)));
         }
         Ok(Some(self.premises()))
@@ -138,18 +138,15 @@ impl Catalogue {
         if moves.latest().is_some_and(|it| (it.id, it.peer, &it.slots) == (new.id, new.peer, &new.slots)) {
             return Ok(());
         }
-        let (foreign, pinned) = (new.slots.without(&own.slots), self.pinned_slots());
-        let why = match pinned.iter().find(|(slot, _)| new.slots.contains(**slot)) {
-            _ if new.slots.is_empty() => Some("no slots are named".to_owned()),
-            _ if !foreign.is_empty() => Some(format!("shard {} does not own slots {foreign}", own.number)),
-            _ if new.peer == own.number => Some(format!("shard {} owns these slots already", own.number)),
-            _ if !sharding.others.contains_key(&new.peer) => Some(format!("there is no shard {}", new.peer)),
-            _ if !PAUSE_MS.contains(&new.pause_ms_max) => Some("the pause must be from 1 ms to 10 minutes".to_owned()),
-            Some((slot, name)) => {
-                Some(format!("slot {slot} has the SQL database {name}, whose placement is restricted"))
-            }
-            None if moves.next_id(new.id) != new.id => Some("another move has begun meanwhile".to_owned()),
-            None => self.why_no_move(&own.slots.without(&new.slots)),
+        let foreign = new.slots.without(&own.slots);
+        let why = match () {
+            () if new.slots.is_empty() => Some("no slots are named".to_owned()),
+            () if !foreign.is_empty() => Some(format!("shard {} does not own slots {foreign}", own.number)),
+            () if new.peer == own.number => Some(format!("shard {} owns these slots already", own.number)),
+            () if !sharding.others.contains_key(&new.peer) => Some(format!("there is no shard {}", new.peer)),
+            () if !PAUSE_MS.contains(&new.pause_ms_max) => Some("the pause must be from 1 ms to 10 minutes".to_owned()),
+            () if moves.next_id(new.id) != new.id => Some("another move has begun meanwhile".to_owned()),
+            () => self.why_no_move(&own.slots.without(&new.slots)),
         };
         if let Some(why) = why {
             return Err(refused(format!("{why}; no slot was moved")));

@@ -46,7 +46,7 @@ impl Latest {
     fn advance_databases(&mut self, tables: &Value, setup: &Setup) {
         for (name, database) in &setup.databases {
             if database.state != DatabaseState::Open {
-                // A shard also lists a database as dropped if its slot has moved away, but never a restricted one.
+                // A shard also lists a database as dropped if its slot has moved away, but without placements.
                 if !database.relocations.last_placements.is_empty() {
                     let name = name.split(':').next().unwrap_or(name);
                     self.setup.databases.insert(format!("{name}:{}", database.oid), database.clone());

@@ -94,7 +94,8 @@ def test_an_added_shard_survives_a_crash_and_needs_no_manual_step(first: Node, n
     wait_until(lambda: list(archive.glob("*/shard-1*/*")), "the new shard is archived")
     # Shard 1 has no CA key.
     assert spare.run("certificate", "renew", "--config", str(spare.config)).returncode == 0
-    assert "is not joining" in spare.run("certificate", "renew", "--config", str(first.config)).stderr
+    (keyless := first.directory / "keyless.toml").write_text(first.config.read_text().replace("authority_key_file", "#"))
+    assert "is not joining" in spare.run("certificate", "renew", "--config", str(keyless)).stderr
     Node(first.program, tmp_path / "further", first.port + 90, "us-east", spare)
     with pytest.raises(subprocess.CalledProcessError):
         new_spare(inviter=spare)

@@ -17,12 +17,6 @@ struct Definition {
 }
 
 impl Catalogue {
-    /// The slots that cannot move, each with the name of a SQL database in it that has a restricted partition. Without
-    /// that table, the source would send the partition's old entries to any region.
-    pub fn pinned_slots(&self) -> BTreeMap<u16, String> {
-        BTreeMap::new()
-    }
-
     /// The value of [`lc_policy::SlotMove::databases`].
     pub(super) fn export_databases(&self, slots: &SlotSet) -> Result<String, Refused> {
         let moving = self.definitions().filter(|(slot, ..)| slots.contains(*slot));

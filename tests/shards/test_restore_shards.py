@@ -121,10 +121,18 @@ def test_a_lost_shard_is_restored_and_then_the_whole_cluster(nodes: Nodes, tmp_p
     successor.stop(is_crash=True)
     late = moment()
     wait_until(lambda: {it["shard"] for it in first.timelines() if it["until_ms"] > late} == {0, 1}, "both nodes upload")
+    old, new = sorted(archive.glob("*/shard-1.*/*"))
     destroy(nodes)
     assert_keys(restore(nodes, archive)[0], "new")
     alone = nodes.init(US).as_shard(1, "8192-16383", first)
     assert "nothing was restored" in alone.refuses_restore("--from", archive, "--to-time", utc(late))
+    # Only another region has archived the successor.
+    for folder in new.glob("*/slots"):
+        shutil.rmtree(folder)
+    new.rename(new.with_name(f"{EU}.1"))
+    options = ("--from", archive, "--source-cluster", old.parents[1].name)
+    assert "later writes" in alone.refuses_restore(*options)
+    alone.restore(*options, "--source-timeline", old.parent.name)
 
 
 @pytest.mark.long

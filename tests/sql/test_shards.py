@@ -1,11 +1,12 @@
 """Each database is in one shard, and every node serves it."""
 
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count
 
 import psycopg
 import pytest
+from changes.consumers import Follower, lines
 from harness import wait_until
 from redis.crc import key_slot
 from restoring import lightcone
@@ -23,6 +24,7 @@ from sessions import (
     wait_running,
 )
 from sharded import sharded
+from spares import with_spares
 from splitting import enable_shards
 
 # One database for each half of the slots.
@@ -142,6 +144,111 @@ def test_a_move_never_denies_the_database_and_expires_its_cursor(shards, tmp_pat
     cursor.unlink()
     assert '"key":{"id":1}' in shards.cli(*feed, node=nodes[target])
     at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE fed WITH (FORCE)")
+
+
+@pytest.mark.long
+def test_statements_on_a_moving_database_are_retryable_unless_their_connection_ends(shards):
+    slot, states = key_slot(b"sql@busy"), {"TABLE t": [], INCREMENT: []}
+    create_shop(at(shards, US, "postgres"), "busy").close()
+
+    def repeat(node: str, statement: str, move: Future) -> None:
+        while not move.done():
+            try:
+                with at(shards, node, "busy").connect() as client:
+                    while not move.done():
+                        client.execute(statement)
+                        states[statement].append("done")
+            except psycopg.Error as error:
+                states[statement].append(error.sqlstate)
+
+    for target in (1 - slot // 8192, slot // 8192):
+        with ThreadPoolExecutor(5) as pool:
+            move = pool.submit(shards.cli, "shard", "move", "--slots", f"{slot}-{slot}", "--to", str(target))
+            clients = [pool.submit(repeat, node, it, move) for node in (US, EU) for it in states]
+            for task in (move, *clients):
+                task.result()
+    reads, writes = states.values()
+    expected = {"done", "40001", "57P01", "57P03", None}
+    # The receipt of a forwarded write moves with the database, so the old shard cannot tell its outcome.
+    assert set(reads) <= expected and set(writes) <= expected | {"08007"}
+    unacknowledged = value(at(shards, US, "busy").connect(), "SELECT n FROM t") - writes.count("done")
+    assert 0 <= unacknowledged <= writes.count("08007") + writes.count("57P01")
+    at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE busy WITH (FORCE)")
+
+
+@pytest.mark.long
+def test_one_cursor_follows_a_database_through_a_split_moves_and_a_removal(tmp_path, request):
+    name, table, numbers = NAMES[1], f"sql@{NAMES[1]}", []
+    slots = "{0}-{0}".format(key_slot(table.encode()))
+
+    def write() -> None:
+        wait_until(lambda: not refusal(at(cluster, US, name)), "the database is served")
+        with at(cluster, US, name).connect() as client:
+            numbers.append(value(client, INCREMENT))
+            client.execute(f"ALTER TABLE t ADD c{len(numbers)} int; INSERT INTO kept VALUES ({len(numbers)})")
+
+    def check(events: list[dict]) -> None:
+        rows = [it["row"] for it in events if it["event"] == "change" and it["table"] == "t"]
+        assert [(row["n"], len(row)) for row in rows] == [(number, number + 1) for number in numbers]
+        last = max(at for at, it in enumerate(events) if it["event"] == "snapshot_begin")
+        assert sorted(it["row"]["n"] for it in events[last:] if "row" in it and it["table"] == "kept") == numbers
+
+    with with_spares(tmp_path) as cluster:
+        create_shop(at(cluster, US, "postgres"), name).execute("CREATE TABLE kept (n int)")
+        live = Follower(tmp_path, [cluster.url(EU)], [table, "--all-shards", "--snapshot"])
+        request.addfinalizer(live.stop)
+        live.wait_for(event="caught_up")
+        events = lines(cluster.run("changes", table, "--all-shards"))
+        write()
+        for step in (["add"], *(["move", "--slots", slots, "--to", shard] for shard in "01")):
+            cluster.cli("shard", *step)
+            write()
+        events += lines(cluster.run("changes", table, "--cursor", events[-1]["cursor"]))
+        check(events)
+        assert [it["shard"] for it in events if it["event"] == "snapshot_begin"] == [1, 0, 1]
+        live.wait_for(table="kept", row={"n": numbers[-1]})
+        for end, event in enumerate(events, 1):
+            check(events[:end] + lines(cluster.run("changes", table, "--cursor", event["cursor"], node=EU)))
+        cluster.cli("shard", "remove", "1")
+        write()
+        live.wait_for(table="kept", row={"n": numbers[-1]})
+        check(live.events())
+
+
+@pytest.mark.long
+def test_restricted_rows_change_shard_without_leaving_their_region(tmp_path, monkeypatch):
+    name, secret, frames = NAMES[1], "Cnry7Qz", tmp_path / "frames"
+    frames.mkdir()
+    monkeypatch.setenv("LIGHTCONE_TEST_FRAMES", str(frames))
+    move = ("move", "--slots", "{0}-{0}".format(key_slot(f"sql@{name}".encode())), "--to")
+    with with_spares(tmp_path, spares=2) as cluster:
+        inside, outside = at(cluster, EU, name), at(cluster, US, name)
+        at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE {name} PRIMARY REGION "{US}"')
+        outside.connect().execute(f'CREATE TABLE pay (note text) LOCALITY REGIONAL BY TABLE IN "{EU}"')
+        outside.alter(f'ADD SUPER REGION eu VALUES "{EU}"')
+        # The second `add` makes new nodes read the journal of a shard that has lost the database.
+        for number, step in enumerate([["add"], [*move, "0"], [*move, "1"], ["add"], ["remove", "1"]], 1):
+            inside.connect().execute(f"INSERT INTO pay VALUES ('{secret}')")
+            cluster.cli("shard", *step)
+            wait_until(lambda: not refusal(inside) and not refusal(outside), "the database is served")
+            assert value(inside.connect(), f"SELECT count(*) FROM pay WHERE note = '{secret}'") == number
+            assert failure(outside.connect(), "TABLE pay") == "42501"
+        for region in (US, EU):
+            assert (secret in cluster.cli("changes", f"sql@{name}", "--all-shards", "--snapshot", node=region)) == (region == EU)
+    found = [str(it.relative_to(tmp_path)) for it in tmp_path.rglob("*") if it.is_file() and secret.encode() in it.read_bytes()]
+    assert found and not [path for path in found if US in path]
+
+
+@pytest.mark.long
+def test_a_purge_covers_the_shard_that_has_lost_all_its_databases(tmp_path):
+    with with_spares(tmp_path, [US]) as cluster:
+        with at(cluster, US, "postgres").connect() as client:
+            for statement in ("CREATE TABLE t (note text)", "INSERT INTO t VALUES ('Cnry7Qz')", "DELETE FROM t"):
+                client.execute(statement)
+        cluster.cli("shard", "add")
+        cluster.cli("erase", "purge")
+        nodes = cluster.http("GET", "/v1/erasures")[1]["erasures"][0]["nodes"]
+        assert {node["shard"] for node in nodes} == {0, 1}
 
 
 def test_a_failed_shard_takes_only_its_own_databases(shards):

@@ -70,6 +70,9 @@ def meet_corruption(cluster: Cluster, node: str) -> None:
     def has_failed() -> float:
         with suppress(OSError):
             read_locally(cluster, node, TOTALS)
+        # The query reads no head.
+        with suppress(redis.RedisError), redis.Redis("127.0.0.1", cluster.resp_port(node)) as client:
+            client.keys()
         return cluster.metric("lightcone_disk_corrupt_reads_total", node)
 
     wait_until(has_failed, "a read finds the corruption")

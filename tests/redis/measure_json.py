@@ -31,16 +31,19 @@ def test_one_member(start_cluster: Callable[..., Cluster]) -> None:
         cluster.wait_converged()
         return cluster.metric("lightcone_link_raw_bytes_total", "us-east")
 
-    for as_array in (False, True):
+    for shape in ("object", "array", "shifted array"):
+        as_array = shape != "object"
         documents = {"1kB": document(10, as_array), "1MB": document(10_000, as_array)}
         times, sizes = {key: [] for key in documents}, {key: [] for key in documents}
         client.flushall()
         for key, (text, _) in documents.items():
             print(f"\n{len(text)} bytes: JSON.SET {ms('JSON.SET', key, '$', text):.1f} ms, JSON.GET {ms('JSON.GET', key):.1f} ms")
+            if shape == "shifted array":
+                ms("JSON.ARRPOP", key, "$.users", "0")
         for key, (_, path) in list(documents.items()) * ROUNDS:
             before = sent()
             times[key] += [ms("JSON.SET", key, path, f'"Ann {n}"') for n in range(WRITES)]
             sizes[key].append((sent() - before) / WRITES)
         for key, (_, path) in documents.items():
-            print(f"{key} {path}: median {statistics.median(times[key]):.3f} ms, {min(sizes[key]):.0f} bytes before compression")
+            print(f"{key} {shape} {path}: median {statistics.median(times[key]):.3f} ms, {min(sizes[key]):.0f} bytes before compression")
         assert min(sizes["1MB"]) <= 2 * min(sizes["1kB"])

@@ -140,6 +140,8 @@ def test_every_type_in_every_kind_of_table_moves_there_and_back(cluster: Sharded
         assert_one_copy(cluster, "eu-west")
     for table in TABLES:
         assert client.xreadgroup("g", "bob", {f"{table}:{{b}}stream": ">"})[0][1] == [("2-1", {"f": "b"})]
+        changes = ["JSON.NUMINCRBY K n 1", "JSON.ARRAPPEND K tags 1", "JSON.ARRINSERT K tags 1 2", "JSON.SET K a 0", "JSON.GET K"]
+        assert [run(client, line, f"{table}:{{b}}json") for line in changes][-1] == '{"n":4,"tags":["a",2,1],"a":0}'
     assert not [it for it in cluster.http("GET", "/v1/alarms")[1]["alarms"] if "diverge" in it["id"]]
 
 

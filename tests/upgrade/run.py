@@ -5,6 +5,7 @@
 (c) The new program opens what the previous one left when it was killed, in all regions at once.
 (d) It opens the data directories in golden/, which earlier releases wrote, and restores the previous one's backup.
 (e) It opens a cluster in which one node was reinitialized 512 times.
+(f) It restores the previous one's archive, with and without shards, and adds a shard to the upgraded cluster.
 
 The fixture of a bucket needs the feature `bucket`, and SeaweedFS' program in the variable WEED.
 
@@ -32,6 +33,7 @@ import fixtures
 import golden
 import home_load
 import reinitialized
+import sharding
 from checks import Checks
 from cluster import Cluster, template
 from commands import Lightcone
@@ -186,6 +188,7 @@ def main() -> int:
         (home / str(number)).mkdir()
         figures[called] = {name: play(name, scenario, home / str(number), previous, new, checks) for name, scenario in SCENARIOS.items()}
         show(figures[called])
+        sharding.upgrade(binary, new.binary, home / str(number) / "sharding", checks)
         if not golden.has_handovers(binary):
             reinitialized.upgrade(previous, new, home / str(number) / "reinitialized", checks)
     seconds = round(time.monotonic() - began, 1)

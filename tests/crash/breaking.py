@@ -75,7 +75,7 @@ class Corrupt(Spoiler):
     def spoil(self, node: Node) -> None:
         # Nobody writes any more: what is overwritten or removed afterwards would be equal again.
         self.play.load.rest_for_good()
-        lasting = {key.encode() for writer in self.play.load.writers for key in writer.claims.certain()}
+        lasting = {key.encode() for writer in self.play.load.writers for key in writer.claims.written_once()}
         for record in newest_first(node):
             at = record.payload.find(b"#1;")
             key = record.payload[record.payload.rfind(b"n:", 0, max(at, 0)) : max(at, 0)]

@@ -64,9 +64,10 @@ class Claims:
         elif fate is Fate.UNKNOWN:
             before.add(version)
 
-    def certain(self) -> list[str]:
-        """Keys that surely hold something now, of this round."""
-        return [key for key, versions in list(self.possible.items()) if ABSENT not in versions and key not in self.mortal]
+    def written_once(self) -> list[str]:
+        """Keys of this round that surely still hold their first value."""
+        present = [key for key, versions in list(self.possible.items()) if ABSENT not in versions and key not in self.mortal]
+        return [key for key in present if self.numbers.get(key) == 1]
 
     def settle(self, key: str, version: Version | None) -> None:
         """All regions were seen to hold this: from now on it is certain."""

@@ -125,7 +125,11 @@ class Play:
         self.down(victims)
         if kind == "recovery":
             self.killed_in_recovery(victims[0])
-        self.revive(victims, alone=True if spoil else None)
+        if spoil:
+            # With small segments, the node could delete the damaged one before the examiner reads it.
+            self.revive(victims, alone=True, sizes=Sizes())
+        else:
+            self.revive(victims)
         if kind in ("just started", "twice"):
             self.pause(0, 0.3 if kind == "just started" else 1.0)
             self.kill(victims)
@@ -163,7 +167,7 @@ class Play:
             time.sleep(self.choice.random() * usual_s)
             self.kill([node])
 
-    def revive(self, nodes: list[Node], alone: bool | None = None) -> None:
+    def revive(self, nodes: list[Node], alone: bool | None = None, sizes: Sizes | None = None) -> None:
         """Starts them; half of the times in silence, to see what they have by themselves, else under load from the first
         moment on."""
         drawn = self.choice.random() < 0.5
@@ -172,7 +176,7 @@ class Play:
             for node in nodes:
                 self.load.rest(node.name)
         for node in nodes:
-            self.cluster.start(node, Sizes.drawn(self.choice), alone)
+            self.cluster.start(node, sizes or Sizes.drawn(self.choice), alone)
         up = self.await_ok(nodes)
         if alone:
             for node in up:

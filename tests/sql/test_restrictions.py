@@ -88,6 +88,31 @@ def test_a_query_without_a_primary_has_a_known_outcome(start_cluster):
     assert value(client, "SELECT 1") == 1
 
 
+@pytest.mark.parametrize("is_zone", [True, False], ids=["zone", "super_region"])
+def test_a_table_with_local_acks_does_not_stop_transactions_on_other_tables(start_cluster, is_zone):
+    cluster = start_cluster(regions=[US, EU], nodes_per_region=2, options=NEARBY)
+    admin = create_shop(at(cluster, US, "postgres"))
+    at(cluster, US).alter(f'SET PRIMARY REGION "{EU}"')
+    admin.execute(f'CREATE TABLE pay (n int) LOCALITY REGIONAL BY TABLE IN "{EU}"')
+    zone = f"TABLE pay CONFIGURE ZONE USING constraints = '[+region={EU}]'"
+    at(cluster, EU).connect().execute(f"ALTER {zone}" if is_zone else f"ALTER DATABASE shop {RESTRICT}")
+    at(cluster, US).alter(f'SET PRIMARY REGION "{US}"')
+    cluster.cli("table", "alter", f"sql@shop:{4 if is_zone else 2}", "--ack", "local")
+    cluster.wait_converged()
+    update, insert = "UPDATE t SET n = n + 1", "INSERT INTO pay VALUES (1)"
+    transactions = [["BEGIN", update], [f"BEGIN; {update}"], ["BEGIN", insert]]
+    transactions.append(["BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t", insert])
+    if is_zone:
+        transactions.append(["BEGIN ISOLATION LEVEL SERIALIZABLE", "TABLE t", update, "TABLE pay"])
+    for node in (1, 2):
+        client = at(cluster, f"{EU}/{node}").connect()
+        for statements in transactions:
+            for statement in (*statements, "COMMIT"):
+                client.execute(statement)
+        assert failure(client, f"{insert}; {update}") == "0A000"
+    assert (value(client, "SELECT n FROM t"), value(client, "SELECT count(*) FROM pay")) == (6 if is_zone else 4, 4)
+
+
 def test_restricted_rows_are_not_copied_to_temporary_tables(regional):
     regional[US].connect().execute(f"{TABLES}; CREATE VIEW v AS TABLE pay")
     regional[US].alter(RESTRICT)

@@ -285,7 +285,7 @@ impl<S: Sink> Backend<S> {
         let request = self.forwarded.as_mut().filter(|_| self.session.transaction().has_writes());
         let stored = request.map(|request| {
             (request.commit.number, request.has_committed) = (request.commit.number + 1, true);
-            // Without a receipt, the client's node can tell only that something was committed.
+            // Without a receipt, the client's node can tell only that something may have been committed.
             let is_resumable = is_last && !self.replies.has_flushed && self.session.may_store_receipt();
             (
                 request.commit,

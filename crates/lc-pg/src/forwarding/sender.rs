@@ -368,7 +368,7 @@ impl Connection<'_> {
             }
             _ => Err(error!(
                 TRANSACTION_RESOLUTION_UNKNOWN,
-                "a transaction was committed, but its replies were lost with the primary"
+                "a transaction may have been committed, but its replies were lost with the primary"
             )
             .into()),
         }

@@ -41,7 +41,7 @@ impl Transaction {
             self.fill()?;
         }
         if let Some((id, reply)) = id {
-            self.record_commit(id, reply)?;
+            self.record_commit(id, reply, written)?;
         }
         self.update_markers();
         self.pack_previous();
@@ -150,7 +150,7 @@ impl Transaction {
     }
 
     /// The number and the reply of the last commit of the id's session. The answer is final: from now on, no commit
-    /// of that session up to this id can succeed. Call it between transactions.
+    /// of that session up to this id can succeed. One without a reply may have failed. Call it between transactions.
     pub fn outcome(&self, id: CommitId) -> Result<Option<(u64, Bytes)>> {
         let fence = || {
             let mut record = self.lock_record(&id.key())?;
@@ -164,11 +164,20 @@ impl Transaction {
         outcome
     }
 
-    fn record_commit(&self, id: CommitId, reply: &[u8]) -> Result<()> {
+    fn record_commit(&self, id: CommitId, reply: &[u8], written: Partitions) -> Result<()> {
         let key = id.key();
         let mut record = self.lock_record(&key)?;
         if id.number < record.fence {
             return Err(self.report(Fault::lost()));
+        }
+        // A lossy partition shares no entry with another one. So the record goes first, and only says "perhaps".
+        if let Some(only) = written.only().filter(|&only| only != self.home())
+            && self.place(only)?.is_lossy
+            && !self.place(self.home())?.is_lossy
+        {
+            (record.last, record.written_ms) = (Some((id.number, Bytes::new())), self.storage.borrow().wall_ms());
+            let value = record.encode();
+            return self.write_early(self.home(), Write::Commit(&[state::change(self.home(), &key, Some(&value))]));
         }
         record.last = Some((id.number, Bytes::copy_from_slice(reply)));
         self.write_record(&key, &mut record);

@@ -209,7 +209,7 @@ impl Session {
         if needs.primary || is_held || ties && may_move && self.routing.role != Role::Detached {
             if is_regional && self.can_move() {
                 let is_alone = self.routing.is_last && self.block.status == Status::Implicit && !is_held;
-                self.move_to(self.choose_home(needs, !is_alone || self.residency.may_touch(parsed))?)?;
+                self.move_to(self.choose_home(needs, is_alone, self.residency.may_touch(parsed))?)?;
             }
             return self.pin();
         } else if is_regional && self.can_move() && self.routing.role == Role::Client {
@@ -244,7 +244,8 @@ impl Session {
                 Some(scope) => {
                     let needs = script_needs(&mut scope.context(&self.txn, &mut self.state), statements)?;
                     if needs.primary || self.state.settings.isolation != Isolation::ReadCommitted {
-                        self.move_to(self.choose_home(needs, true)?)?;
+                        let may_touch = statements.iter().any(|it| self.residency.may_touch(it));
+                        self.move_to(self.choose_home(needs, false, may_touch)?)?;
                     }
                 }
             }
@@ -257,13 +258,30 @@ impl Session {
         !self.routing.is_in_script && !self.is_pinned()
     }
 
-    /// With `may_be_restricted`, the transaction may get values that must not leave the client's placement.
-    fn choose_home(&self, needs: Needs, may_be_restricted: bool) -> Result<Partition> {
+    /// `is_alone`: the statement is a whole transaction. `may_touch`: it can reach restricted rows.
+    fn choose_home(&self, needs: Needs, is_alone: bool, may_touch: bool) -> Result<Partition> {
         let Some(regions) = self.routing.regions.as_ref().filter(|_| !needs.main) else { return Ok(Partition::MAIN) };
         if let (Role::Forwarded { home, .. }, true) = (&self.routing.role, self.routing.is_home_given) {
             return Ok(*home);
         }
         let own = regions.partition_of(&self.state.region);
+        let preferred = self.preferred_home(needs, own, !is_alone || may_touch)?;
+        if needs.home == Some(preferred) || !self.txn.place(preferred)?.is_lossy {
+            return Ok(preferred);
+        }
+        // A lossy home cannot record the commit of other partitions' rows.
+        for home in own.into_iter().chain(needs.home.filter(|_| needs.primary)) {
+            let place = self.txn.place(home)?;
+            let is_far = place.primary_region.as_ref().is_some_and(|it| **it != *self.state.region);
+            if place.is_readable && !place.is_lossy && !(may_touch && is_far) {
+                return Ok(home);
+            }
+        }
+        Ok(preferred)
+    }
+
+    /// With `may_be_restricted`, the transaction may get values that must not leave the client's placement.
+    fn preferred_home(&self, needs: Needs, own: Option<Partition>, may_be_restricted: bool) -> Result<Partition> {
         let restricted = self.residency.partitions;
         for home in needs.home.into_iter().chain(own).chain(restricted.iter()) {
             if self.txn.place(home)?.is_readable && (!may_be_restricted || self.residency.is_inside(home)) {

@@ -5,8 +5,8 @@ from contextlib import suppress
 import psycopg
 import pytest
 from harness import Cluster, wait_until
-from restoring import restore_cluster
-from sessions import AP, EU, NEARBY, US, at, failure, refusal, value
+from restoring import holds, restore_cluster, wait_agreeing
+from sessions import AP, EU, NEARBY, US, at, failure, refusal, serve_sql, value
 
 USERS = f"""
     CREATE TABLE users (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), name text, n int) LOCALITY REGIONAL BY ROW;
@@ -298,3 +298,32 @@ def test_a_drop_keeps_stranded_writes_in_their_placement(start_cluster):
     cluster.stop()
     files = [path for path in cluster.log.parent.rglob("*") if path.is_file() and b"Kq7canaryZx9" in path.read_bytes()]
     assert files and not any(US in str(path) for path in files)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("others", [[], [AP]], ids=["alone", "widened"])
+def test_a_region_that_joins_after_a_drop_gets_no_restricted_rows(nodes, others):
+    server = serve_sql(inside := nodes.init(EU))
+    inside.start()
+    outside = [nodes.join(inside, region) for region in others]
+    for node in outside:
+        serve_sql(node)
+        node.start()
+
+    def create(note: str, *changes: str) -> None:
+        shop = server.create("shop")
+        for change in (f'SET PRIMARY REGION "{EU}"', *changes):
+            shop.alter(change)
+        with shop.connect() as client:
+            client.execute("CREATE TABLE t (note text) LOCALITY REGIONAL BY ROW")
+            client.execute(f"INSERT INTO t VALUES ('{note}')")
+
+    create("Kq7canaryZx9", RESTRICT)
+    server.connect().execute("DROP DATABASE shop WITH (FORCE)")
+    wait_until(lambda: "sql@shop" not in str(inside.get("/v1/tables")), "the tables are dropped")
+    create("in a partition with the same number")
+    inside.stop()
+    inside.start()
+    outside.append(nodes.join(inside, US).start())
+    wait_agreeing(inside, *outside)
+    assert [node.region for node in nodes.all if holds(node.directory, "Kq7canaryZx9")] == [EU]

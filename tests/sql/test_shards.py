@@ -240,6 +240,25 @@ def test_restricted_rows_change_shard_without_leaving_their_region(tmp_path, mon
 
 
 @pytest.mark.long
+def test_rows_of_a_database_dropped_in_another_shard_stay_restricted_when_its_slot_returns(tmp_path):
+    name, secret = NAMES[1], b"Cnry7Qz"
+    with with_spares(tmp_path, spares=2) as cluster:
+        admin, inside = at(cluster, US, "postgres"), at(cluster, EU, name)
+        admin.connect().execute(f'CREATE DATABASE {name} PRIMARY REGION "{US}"')
+        inside.alter(f'ADD SUPER REGION eu VALUES "{EU}"')
+        inside.connect().execute(f'CREATE TABLE pay (note text) LOCALITY REGIONAL BY TABLE IN "{EU}"')
+        inside.connect().execute(f"INSERT INTO pay VALUES ('{secret.decode()}')")
+        cluster.cli("shard", "add")
+        wait_until(lambda: not refusal(admin) and not refusal(inside), "the databases are served")
+        admin.connect().execute(f"DROP DATABASE {name} WITH (FORCE)")
+        wait_until(lambda: cluster.run("table", "show", f"sql@{name}").returncode, "the tables are dropped")
+        cluster.cli("shard", "remove", "1")
+        cluster.cli("shard", "add")
+    found = [str(it.relative_to(tmp_path)) for it in tmp_path.rglob("*") if it.is_file() and secret in it.read_bytes()]
+    assert found and not [path for path in found if US in path]
+
+
+@pytest.mark.long
 def test_a_purge_covers_the_shard_that_has_lost_all_its_databases(tmp_path):
     with with_spares(tmp_path, [US]) as cluster:
         with at(cluster, US, "postgres").connect() as client:

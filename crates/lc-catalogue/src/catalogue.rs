@@ -82,6 +82,9 @@ pub struct Catalogue {
     /// The SQL databases, besides their tables.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     databases: BTreeMap<String, crate::Database>,
+    /// See [`Tables::sealed`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    sealed: lc_policy::LastEntries,
     /// Services, weights, drains, canaries and latencies.
     #[serde(default, skip_serializing_if = "Traffic::is_empty")]
     traffic: Traffic,
@@ -302,6 +305,7 @@ impl Catalogue {
             .in_shard(self.shard())
             .with_splits(self.shown_splits())
             .with_slot_moves(self.slot_moves.clone())
+            .with_sealed(&self.sealed)
     }
 
     /// Whether any kept version of any table has a target placement.

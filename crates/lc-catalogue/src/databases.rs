@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_policy::{Placement, Policy};
+use lc_policy::{LastEntries, Placement, Policy};
 use serde::{Deserialize, Serialize};
 
 /// A database, besides its table.
@@ -83,6 +83,8 @@ pub enum DatabaseChange {
         /// The table's dials.
         policy: Box<Policy>,
     },
+    /// Every node has applied these entries, which include all of a restricted partition. They are never sent again.
+    Seal(LastEntries),
     /// Every node has applied the deletion of a partition's rows, so that its table is dropped.
     PartitionDeleted(u8),
     /// A transaction is about to commit the move of a table into these partitions.

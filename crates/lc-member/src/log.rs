@@ -67,6 +67,18 @@ pub(crate) fn begins_after(journal: &Journal, adopted: &VersionVector) -> Versio
     begins_after
 }
 
+/// Like [`begins_after`], for other nodes. They do not get sealed entries either.
+pub(crate) fn sends_after(
+    journal: &Journal,
+    adopted: &VersionVector,
+    tables: &Tables,
+    applied: &VersionVector,
+) -> VersionVector {
+    let mut after = begins_after(journal, adopted);
+    tables.sealed().iter().for_each(|(origin, seq)| after.raise(origin, seq.min(applied.get(origin))));
+    after
+}
+
 /// For each origin: the sequence number up to which entries may lie in the unreadable part of the journal that begins at `from`. That part goes to the
 /// end of its segment; the next segment counts as whole. `applied` covers the whole journal.
 pub(crate) fn unreadable_upto(journal: &Journal, from: Position, applied: &VersionVector) -> VersionVector {
@@ -103,10 +115,11 @@ fn is_damage(error: &lc_journal::Error) -> bool {
 }
 
 impl JournalLog<'_> {
-    /// The sequence number up to which entries of `origin` are not in the journal, or not all of them. A peer that lacks one of them cannot
+    /// The sequence number up to which entries of `origin` are sealed, or not all in the journal. A peer that lacks one of them cannot
     /// get it from here.
     pub(crate) fn missing_before(&self, origin: ReplicaId) -> u64 {
-        self.adopted.get(origin).max(self.journal.truncated().get(&origin.0).copied().unwrap_or(0))
+        let truncated = self.journal.truncated().get(&origin.0).copied().unwrap_or(0);
+        truncated.max(self.adopted.get(origin)).max(self.tables.sealed().get(origin))
     }
 
     fn region_of(&self, node: NodeId) -> &str {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use lc_catalogue::{Catalogue, DatabaseChange, DatabaseState};
 use lc_node::OPERATOR;
-use lc_policy::{Placement, sql_partition_table};
+use lc_policy::{LastEntries, Placement, sql_partition_table};
 use lc_sql_txn::Partition;
 use parking_lot::{Condvar, Mutex};
 
@@ -99,22 +99,27 @@ fn advance(server: &Arc<SqlServer>, target: &Target) -> Option<()> {
     is_deleted.then_some(())?;
     server.deletion.emptied.lock().insert(target.clone());
     can_finish(server, &server.node.catalogue(), target).then_some(())?;
-    let everywhere = have_all_deleted(server, name, number);
+    let entries = await_deletion(server, name, number);
     if number > 0 {
-        return everywhere.then(|| drop_partition(server, target))?;
+        return drop_partition(server, target, entries?);
     }
+    let everywhere = entries.is_some();
     (everywhere || !is_emptied).then_some(())?;
     databases::propose(server, OPERATOR, name, oid, DatabaseChange::Deleted { everywhere }).ok()
 }
 
 /// The keys of a dropped table fall to the main one, so every region must store them first. They have no rows by now.
-fn drop_partition(server: &Arc<SqlServer>, Target { name, oid, number }: &Target) -> Option<()> {
+fn drop_partition(server: &Arc<SqlServer>, Target { name, oid, number }: &Target, entries: LastEntries) -> Option<()> {
     let catalogue = server.node.catalogue();
     catalogue.database(name).filter(|database| database.oid == *oid)?;
     let (table, topology) = (catalogue.history(&sql_partition_table(name, *number))?, catalogue.topology());
     // Stranded writes have rows too. The next attempt waits until every node has applied their deletion.
     if threads::uncontained(|| server.runtime.block_on(server.node.drop_all_stranded(table.name()))).ok()? {
         return None;
+    }
+    // Journals still have the rows, and only the placement keeps those from a node that joins later.
+    if table.policy()?.placement != Placement::Everywhere {
+        databases::propose(server, OPERATOR, name, *oid, DatabaseChange::Seal(entries)).ok()?;
     }
     if table.policy()?.not_held_in(&topology).is_empty() {
         return databases::propose(server, OPERATOR, name, *oid, DatabaseChange::PartitionDeleted(*number)).ok();
@@ -123,14 +128,14 @@ fn drop_partition(server: &Arc<SqlServer>, Target { name, oid, number }: &Target
     partitions::alter(server, OPERATOR, table, partitions::widened_to(all)).ok()
 }
 
-/// Whether every node has the deletion, and also the discarded writes of former primaries. Those would count again if they
-/// arrived after the table is dropped.
-fn have_all_deleted(server: &Arc<SqlServer>, database: &str, partition: u8) -> bool {
+/// Waits until every node has the deletion, and also the discarded writes of former primaries. Those would count again if
+/// they arrived after the table is dropped. Returns the entries that all nodes then have.
+fn await_deletion(server: &Arc<SqlServer>, database: &str, partition: u8) -> Option<LastEntries> {
     let applied = peers::ask_all(server, &Request::Applied { version: server.node.catalogue().version() });
-    let Some(applied) = applied.into_iter().collect::<Option<Vec<Vec<(u16, u64)>>>>() else { return false };
-    let mut entries = applied.concat();
+    let mut entries = applied.into_iter().collect::<Option<Vec<Vec<(u16, u64)>>>>()?.concat();
     entries.sort_unstable_by(|one, other| other.cmp(one));
     entries.dedup_by_key(|(replica, _)| *replica);
+    let last: LastEntries = entries.iter().copied().collect();
     let answers = peers::ask_all(server, &Request::AwaitEntries { database: database.to_owned(), partition, entries });
-    answers.iter().all(|answer| *answer == Some(true))
+    answers.iter().all(|answer| *answer == Some(true)).then_some(last)
 }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
-use lc_core::{Dot, Level, NodeId, VersionVector};
+use lc_core::{Dot, Level, NodeId, ReplicaId, VersionVector};
 use lc_crdt::Merge;
 
 use crate::global_copies::{GLOBAL_COPIES_TABLE, is_global_copy, owner_key};
 use crate::hash_tags::tagged_name;
 use crate::partitions::{names_table, parent_of, second_segment};
 use crate::{
-    Ack, Home, Homes, KeyClass, Placement, Policy, Read, Remotes, Shard, SlotMoves, Splits, SqlKey, Writers,
-    sql_partition_table, sql_table,
+    Ack, Home, Homes, KeyClass, LastEntries, Placement, Policy, Read, Remotes, Shard, SlotMoves, Splits, SqlKey,
+    Writers, sql_partition_table,
 };
 
 /// The name of the table for keys that belong to no declared table.
@@ -112,6 +112,7 @@ pub struct Tables {
     slot_moves: SlotMoves,
     /// The restricted partitions of [`SlotMoves::departed`]. They have no rows here, and only filter old entries.
     departed: ByName,
+    sealed: VersionVector,
     remotes: Remotes,
 }
 
@@ -209,6 +210,7 @@ impl Tables {
             splits: Splits::default(),
             slot_moves: SlotMoves::default(),
             departed: ByName::default(),
+            sealed: VersionVector::new(),
             remotes: Remotes::new(),
         }
     }
@@ -262,10 +264,8 @@ impl Tables {
 
     /// The same tables, in a shard with these moves of slots.
     pub fn with_slot_moves(self, slot_moves: SlotMoves) -> Tables {
-        // A returning database brings its present placements.
-        let returns = |name: &str| slot_moves.running.as_ref().is_some_and(|it| it.has(sql_table(name).as_bytes()));
         let mut departed = ByName::default();
-        for (database, former) in slot_moves.departed.iter().filter(|(name, _)| !returns(name)) {
+        for (database, former) in &slot_moves.departed {
             for (number, placement) in &former.placements {
                 let name = sql_partition_table(database, *number);
                 let policy = Policy { placement: placement.clone(), ..Policy::default() };
@@ -274,6 +274,16 @@ impl Tables {
             }
         }
         Tables { plain: self.plain && slot_moves.frozen().is_none(), slot_moves, departed, ..self }
+    }
+
+    /// The same tables, with these entries sealed.
+    pub fn with_sealed(self, entries: &LastEntries) -> Tables {
+        Tables { sealed: entries.iter().map(|(&replica, &seq)| (ReplicaId(replica), seq)).collect(), ..self }
+    }
+
+    /// The entries that no journal may send, because some have restricted rows whose placement no longer exists.
+    pub fn sealed(&self) -> &VersionVector {
+        &self.sealed
     }
 
     /// The shard's running move of slots, and its earlier ones.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use lc_core::Level;
-use lc_policy::{Placement, Policy, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
+use lc_policy::{
+    LastEntries, Placement, Policy, SlotMove, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table,
+};
 
 use super::{Catalogue, Done};
 use crate::DatabaseState::{Dropped, Emptied, Open};
@@ -33,10 +35,34 @@ impl Catalogue {
         let mut departed = std::mem::take(&mut self.slot_moves.departed);
         for (name, _) in self.declared().filter_map(|table| sql_partition(table.name())).filter(|it| it.1 == 0) {
             let former = departed.entry(name.to_owned()).or_default();
-            (former.oid, former.placements) = (self.description(name).oid, self.restricted_partitions(name));
+            // A return that was aborted early has not sealed the old entries.
+            let mut placements = self.restricted_partitions(name);
+            placements.append(&mut former.placements);
+            (former.oid, former.placements) = (self.description(name).oid, placements);
         }
         departed.retain(|name, _| self.is_of_other_shard(&sql_table(name)));
         self.slot_moves.departed = departed;
+    }
+
+    /// Lifts the old placements in returning slots, whose databases may have been dropped or replaced meanwhile.
+    pub(super) fn seal_departures(&mut self, import: &SlotMove) {
+        let mut lifted = BTreeMap::new();
+        for (name, former) in &mut self.slot_moves.departed {
+            if import.has(sql_table(name).as_bytes()) {
+                lifted.append(&mut former.placements);
+            }
+        }
+        if !lifted.is_empty() {
+            self.seal(&import.cut);
+        }
+    }
+
+    /// Returns whether any of the entries was not sealed yet.
+    fn seal(&mut self, entries: &LastEntries) -> bool {
+        let mut new = entries.clone();
+        new.retain(|replica, seq| *seq > self.sealed.get(replica).copied().unwrap_or(0));
+        self.sealed.extend(&new);
+        !new.is_empty()
     }
 
     /// The oid of a database that this shard has, or had before a split or a move.
@@ -99,6 +125,9 @@ impl Catalogue {
                 if known.state != Open && self.partitions_of_database(name).any(|it| it == *number) =>
             {
                 return self.drop_sql_table(command, &sql_partition_table(name, *number));
+            }
+            (DatabaseChange::Seal(entries), Some(_)) => {
+                return Ok(Done { changed: self.seal(entries), outcome: Outcome::Noted });
             }
             (DatabaseChange::MoveBegins(numbers), Some(mut known)) if known.state == Open => {
                 known.relocations.open.extend(self.partitions_of_database(name).filter(|it| numbers.contains(it)));

@@ -60,6 +60,7 @@ impl Catalogue {
             erasures: _,
             // Unfinished operations and bookkeeping end with the cluster.
             slot_moves: _,
+            sealed: _,
             growth: _,
             invitations: _,
             preparation: _,
@@ -95,6 +96,7 @@ impl Catalogue {
             sharding: _,
             // No backup has these.
             slot_moves: _,
+            sealed: _,
             growth: _,
             erasures: _,
             invitations: _,
@@ -125,6 +127,7 @@ impl Catalogue {
             reports: _,
             // Each shard is a cluster with its own nodes, primaries and operations.
             slot_moves: _,
+            sealed: _,
             growth: _,
             version: _,
             level: _,

@@ -288,6 +288,9 @@ impl Catalogue {
 
     fn enter(&mut self, phase: MovePhase, ours: SlotMove) {
         let mut ours = SlotMove { phase, reported: BTreeSet::new(), ..ours };
+        if phase == MovePhase::Importing {
+            self.seal_departures(&ours);
+        }
         if phase >= MovePhase::Committed {
             ours.cut.clear();
         }

@@ -25,7 +25,7 @@ use super::slices::batches::Received;
 use super::storage::disk_repair::is_fetching_missing;
 use super::storage::records::{ADOPTED_ROW, Records};
 use super::{Member, Outgoing};
-use crate::log::begins_after;
+use crate::log::sends_after;
 use crate::placement::Alone;
 use crate::settings::{Peer, Settings};
 use crate::wire;
@@ -321,7 +321,8 @@ impl Member {
 
     /// Reports to peers where this journal's entries begin, and whether they should send any.
     pub(crate) fn report_journal(&mut self, now: Time) {
-        let begins_after = begins_after(&self.write_path.journal, &self.state_transfer.adopted);
+        let (journal, applied) = (&self.write_path.journal, self.replicator.applied());
+        let begins_after = sends_after(journal, &self.state_transfer.adopted, &self.tables, applied);
         let (paused, is_read_only) = (self.state_transfer.paused, self.is_read_only());
         self.replicator.set_journal(now, JournalState { begins_after, paused, is_read_only });
     }
@@ -748,7 +749,8 @@ impl Member {
         // The adopted vector counts while its flush is still in progress, because the rows already include it.
         let standing = state_transfer.adopting().map(|_| state_transfer.standing(replicator.applied()));
         let applied = standing.as_ref().unwrap_or(replicator.applied());
-        let strands = |theirs: &VersionVector| !theirs.covers_all(&begins_after(&write_path.journal, adopted));
+        let strands =
+            |theirs: &VersionVector| !theirs.covers_all(&sends_after(&write_path.journal, adopted, tables, applied));
         let shares = |peer: NodeId, table: &[u8], key: &[u8]| {
             crate::shares::is_of_shard(tables, key) && may_share(tables, settings, peer, table, key)
         };

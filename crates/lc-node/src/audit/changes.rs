@@ -61,6 +61,7 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
                 format!("create table {table}: {}", dials(&table))
             }
             DatabaseChange::Deleted { .. }
+            | DatabaseChange::Seal(_)
             | DatabaseChange::PartitionDeleted(_)
             | DatabaseChange::MoveBegins(_)
             | DatabaseChange::MovesEnded(_) => {

@@ -11,7 +11,7 @@ use lc_policy::{KeyClass, Quotes};
 use lc_repl::Message;
 
 use super::{BundleError, ENTRIES, Manifest, RECORDS};
-use crate::log::begins_after;
+use crate::log::{begins_after, sends_after};
 use crate::member::Member;
 use crate::{Label, Outgoing, placement, wire};
 
@@ -68,7 +68,8 @@ impl Member {
     /// Begins a bundle for a node: a remote one, or on a remote node any other.
     pub fn begin_export(&self, recipient: NodeId, start: Start) -> Result<Export, BundleError> {
         let (region, journal) = (self.region_of(recipient).to_owned(), &self.write_path.journal);
-        let (applied, dropped) = (self.replicator.applied(), begins_after(journal, &self.state_transfer.adopted));
+        let applied = self.replicator.applied();
+        let dropped = sends_after(journal, &self.state_transfer.adopted, &self.tables, applied);
         let is_remote = self.as_remote().is_some();
         let mut manifest = Manifest { placement: self.tables.placement_version(), ..Manifest::default() };
         let covered = match start {

@@ -333,3 +333,29 @@ def test_regions_that_are_restored_from_different_moments_converge(nodes: Nodes,
         keys = ["us-east", "eu-west", f"only-{node.region}:1"]
         wait_until(lambda node=node, keys=keys: node.redis.mget(keys) == ["1"] * 3, f"{node.region} has every write")
     wait_agreeing(new_us, new_eu)
+
+
+@pytest.mark.long
+def test_the_longer_log_of_a_node_that_was_cut_off_is_not_preferred(nodes: Nodes, archive: Path) -> None:
+    first = archiving(nodes, archive)
+    cut_off = nodes.join(first, "us-east").archive_to(url=archive, location="us-east").start()
+    wait_until(lambda: {it["node"] for it in first.timelines()} == {1, 2}, "both nodes archive")
+    cut_off.redis.set("shared", 1)
+    wait_agreeing(first, cut_off)
+    cut_off.stop()
+    for _ in range(20):
+        first.redis.incr("later")
+    during = moment()
+    first.stop()
+    cut_off.start().redis.set("alone", 1)
+    cut_off.wait_archived(after := moment())
+    cut_off.stop()
+    for at in (during, after):
+        assert restored(nodes, archive, "--to-time", utc(at)).redis.get("later") == "20"
+    new = nodes.init("us-east")
+    assert "--source-timeline" in lightcone("restore", "--config", new.config, "--from", archive).stderr
+    assert new.start().redis.get("later") == "20"
+    further = nodes.join(new, "us-east")
+    further.restore("--from", archive, "--source-timeline", "us-east.2")
+    further.start()
+    wait_until(lambda: new.redis.mget("later", "alone") == ["20", "1"], "the logs are merged")

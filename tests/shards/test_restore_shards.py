@@ -337,3 +337,19 @@ def test_a_missing_archive_uses_no_spare(nodes: Nodes, tmp_path: Path) -> None:
     add_spares(nodes, first, archive, US)
     assert "finds no archive" in lightcone("shard", "restore", 1, "--nodes-are-gone", "--at", first.url).stderr
     assert [spare["state"] for spare in first.get("/v1/shards/growth")["spares"]] == ["idle"]
+
+
+@pytest.mark.long
+def test_no_shard_is_restored_from_a_node_that_was_cut_off(nodes: Nodes, tmp_path: Path) -> None:
+    lower, upper = two_shards(nodes, archive := tmp_path / "archive", US)
+    wait_until(lambda: len({it["node"] for it in lower[0].timelines() if it["shard"] is not None}) == 4, "all archive")
+    for node in (lower[1], upper[1]):
+        node.stop()
+    wait_until(lambda: write(lower[0], "later") or True, "both shards take writes")
+    for node in (lower[0], upper[0]):
+        node.stop()
+    for node in (lower[1], upper[1]):
+        node.spawn()
+    covered(archive)
+    destroy(nodes)
+    assert_keys(restore(nodes, archive)[0], "later")

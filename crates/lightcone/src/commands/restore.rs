@@ -4,6 +4,7 @@ mod cluster_cut;
 mod databases;
 mod from_archive;
 mod from_backups;
+mod fullest;
 mod latest;
 mod report;
 mod shards;
@@ -142,12 +143,13 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
     let region = options.source_region.as_ref().or(options.in_place_of.as_ref()).unwrap_or(&node.region);
     let (cluster, timeline) = (options.source_cluster.as_deref(), options.source_timeline.as_deref());
     let shard = node.shard.founds.clone().unwrap_or_else(Shard::whole);
-    let mut wanted = Wanted { cluster, region, timeline, shard, before_ms: options.to_time };
+    let mut wanted = Wanted { cluster, region, timeline, is_planned: false, shard, before_ms: options.to_time };
     let part = match part {
         Some(part) => part,
         None => shards::part_of(&node, options, (&store, &timelines), &wanted).await?,
     };
     let cut = part.cut.as_ref();
+    wanted.is_planned = part.plan.is_some();
     wanted.before_ms = cut.map(|cut| cut.before_ms).or(options.to_time);
     if let Some((shard, timeline)) = &part.first {
         (wanted.shard, wanted.timeline) = (shard.clone(), Some(timeline.as_str()));

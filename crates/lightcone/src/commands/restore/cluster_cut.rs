@@ -11,6 +11,7 @@ use lc_node::backup::{Item, items};
 use serde::{Deserialize, Serialize};
 
 use super::from_archive::{CLOCK_SKEW_MS, download};
+use super::fullest::fullest;
 use crate::Error;
 use crate::archive::listing::Restorable;
 use crate::archive::objects::SegmentHeader;
@@ -37,7 +38,7 @@ impl ClusterCut {
         mut before_ms: u64,
     ) -> Result<(ClusterCut, Layout<'a>), Error> {
         loop {
-            let layout = layout_at(timelines, before_ms).ok_or_else(|| {
+            let mut layout = layout_at(timelines, before_ms).ok_or_else(|| {
                 Error::Usage(format!(
                     "the archive has only part of a transaction of {} UTC, and does not cover that time; pass \
                      --source-region with another region, or an earlier --to-time",
@@ -45,7 +46,8 @@ impl ClusterCut {
                 ))
             })?;
             let mut complete_ms = before_ms;
-            for (_, found) in &layout {
+            for (_, found) in &mut layout {
+                *found = fullest(store, found, timelines.iter().collect(), Some(before_ms)).await?;
                 complete_ms = complete_ms.min(complete_until(store, found, before_ms).await?);
             }
             let (mut cut, mut referring) = (ClusterCut { before_ms, complete_ms, shards: BTreeMap::new() }, Vec::new());

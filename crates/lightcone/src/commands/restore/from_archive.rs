@@ -53,7 +53,7 @@ impl Plan {
         let discards = of_shard.as_ref().map(|latest| latest.discards.clone()).unwrap_or_default();
         let snapshot = snapshot_for(&store, found, time_ms, &discards, cut).await?;
         let segments = found.timeline.segments(&store, snapshot.0.first_segment).await?;
-        let at_time = match wanted.before_ms {
+        let at_time = match wanted.before_ms.filter(|ms| *ms <= found.last.until_ms) {
             Some(_) => segments.iter().position(|segment| segment.until_ms >= time_ms),
             None => segments.iter().rposition(|segment| *segment == found.last),
         };

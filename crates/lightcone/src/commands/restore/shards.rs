@@ -87,7 +87,8 @@ async fn find_archive(file: &Path, inherited: Option<&Value>, plan: &RestorePlan
     let (store, timelines) = crate::commands::archive::open(None, &archive, providers).await?;
     for shard in &plan.shards {
         let (cluster, shard) = (Some(plan.cluster.as_str()), shard.clone());
-        let wanted = Wanted { cluster, region: &node.region, timeline: None, shard, before_ms: None };
+        let wanted =
+            Wanted { cluster, region: &node.region, timeline: None, is_planned: false, shard, before_ms: None };
         choose(&store, &timelines, &wanted).await?;
     }
     Ok(())
@@ -185,6 +186,7 @@ impl Planner<'_> {
                 cluster: Some(&first.cluster),
                 region: &first.region,
                 timeline: Some(&key),
+                is_planned: true,
                 shard: shard.clone(),
                 before_ms,
             };

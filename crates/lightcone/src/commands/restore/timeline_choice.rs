@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use lc_node::Shard;
 
+use super::fullest::fullest;
 use super::timeline_slots::{Fit, Slots};
 use crate::Error;
 use crate::archive::listing::{self, Restorable, Timeline};
@@ -18,6 +19,8 @@ pub struct Wanted<'a> {
     pub region: &'a str,
     /// A part of the timeline's folder, such as `us-east.2`.
     pub timeline: Option<&'a str>,
+    /// Whether a plan for all shards has named the timeline, whose log may then end before the time.
+    pub is_planned: bool,
     /// The node's shard.
     pub shard: Shard,
     /// Writes from this time on are left out, Unix ms; `None` restores everything.
@@ -42,6 +45,7 @@ struct Candidate {
 impl Wanted<'_> {
     fn is_in(&self, found: &Restorable) -> bool {
         self.before_ms.is_none_or(|ms| found.includes(ms))
+            || self.is_planned && self.timeline == Some(found.timeline.key("").as_str())
     }
 
     /// A lost shard's archive may end before or after a move that the other shards know otherwise.
@@ -75,10 +79,19 @@ pub async fn choose(store: &Store, timelines: &[Timeline], wanted: &Wanted<'_>) 
     if wanted.before_ms.is_none() && chosen.found.timeline.replaced_ms.is_some() {
         refuse_replaced(store, timelines, &chosen.found.timeline).await?;
     }
+    let is_allowed = |it: &&Candidate| {
+        let fits = it.found.timeline.shard.is_some() || it.slots.fit(&wanted.shard) != Fit::No;
+        fits && (wanted.timeline.is_none() || wanted.names(&it.found.timeline))
+    };
+    // Release 7458f05 puts all shards into one folder, and slots are sampled only if a timeline includes the time.
+    let is_comparable = chosen.found.timeline.shard.is_some() || wanted.shard.slots.is_all();
+    let others = all.iter().filter(is_allowed).filter(|it| is_comparable || wanted.is_in(&it.found));
+    let others = Vec::from_iter(others.map(|it| &it.found));
+    let found = fullest(store, &chosen.found, others, wanted.before_ms).await?.clone();
     let of_cluster = || all.iter().filter(|it| it.found.timeline.cluster == chosen.found.timeline.cluster);
     let is_other_half = |it: &Candidate| it.slots.is_unnamed_half() && it.slots.fit(&wanted.shard) == Fit::No;
     Ok(Choice {
-        found: chosen.found.clone(),
+        found,
         cluster_until_ms: of_cluster().map(|it| it.found.end_ms()).max().unwrap_or(0),
         is_folder_shared: chosen.slots.is_unnamed_half()
             && (wanted.timeline.is_some() || of_cluster().any(is_other_half)),
@@ -205,7 +218,14 @@ mod tests {
     use crate::archive::listing::{Restorable, Segment, Snapshot, Timeline};
 
     fn whole() -> Wanted<'static> {
-        Wanted { cluster: None, region: "oslo", timeline: None, shard: Shard::whole(), before_ms: None }
+        Wanted {
+            cluster: None,
+            region: "oslo",
+            timeline: None,
+            is_planned: false,
+            shard: Shard::whole(),
+            before_ms: None,
+        }
     }
 
     fn found(cluster: &str, node: u16, from_ms: u64, until_ms: u64) -> Candidate {

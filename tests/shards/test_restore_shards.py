@@ -353,3 +353,25 @@ def test_no_shard_is_restored_from_a_node_that_was_cut_off(nodes: Nodes, tmp_pat
     covered(archive)
     destroy(nodes)
     assert_keys(restore(nodes, archive)[0], "later")
+
+
+@pytest.mark.long
+def test_the_timelines_of_replaced_and_removed_shards_expire(nodes: Nodes, tmp_path: Path) -> None:
+    [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
+    first.stop()
+    first.config.write_text(first.config.read_text() + "snapshot_interval_s = 1\nretain_s = 2\n")
+    first.start()
+    wait_until(lambda: write(first, "old") or True, "both shards take writes")
+    covered(archive)
+    lost.stop(is_crash=True)
+    lost_ms, [folder] = moment(), archive.glob("*/shard-1.*")
+    wait_until(lambda: any(it["from_ms"] > lost_ms + 2000 for it in first.timelines()), "the retention has passed")
+    [successor] = add_spares(nodes, first, archive, US)
+    first.cli("shard", "restore", 1, "--nodes-are-gone")
+    wait_until(lambda: not list(folder.glob("*/*")), "the replaced shard is pruned")
+    first.cli("shard", "remove", 1)
+    successor.stop()
+    wait_until(lambda: not list(archive.glob("*/shard-1.*/*/*")), "the removed shard is pruned")
+    assert not list(archive.glob(f"*/{US}.*/*")), "the timelines from before the split are pruned"
+    destroy(nodes)
+    assert_keys(restore(nodes, archive)[0], "old")

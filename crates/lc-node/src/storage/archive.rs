@@ -278,6 +278,11 @@ impl State {
         self.catalogue.generation()
     }
 
+    /// Whether this shard was removed from the cluster.
+    pub fn is_removed_shard(&self, number: u16) -> bool {
+        self.catalogue.growth().removed.contains(&number)
+    }
+
     /// The shard's latest slots, each with the time from which it has them, oldest first.
     pub fn slot_history(&self) -> Vec<(u64, SlotSet)> {
         match self.tables.shard().filter(|_| self.continuity.shard.is_some()) {

@@ -26,7 +26,7 @@ pub struct Timeline {
     /// When the timeline began, Unix ms.
     pub began_ms: u64,
     /// When its shard was restored on other nodes or split, Unix ms. A node that is unaware of that continues its log,
-    /// but lacks the later writes. Only [`timelines`] sets this.
+    /// but lacks the later writes. Only [`timelines_of`] sets this.
     pub replaced_ms: Option<u64>,
 }
 
@@ -207,6 +207,12 @@ impl Timeline {
         Ok((!snapshots.is_empty()).then(|| Restorable { timeline: self.clone(), snapshots, last, slots }))
     }
 
+    /// Manifests go first, so that an interrupted deletion leaves nothing that looks restorable.
+    pub async fn delete(&self, store: &Store) -> Result<(), Error> {
+        store.delete_folder(&self.key("snapshots")).await?;
+        store.delete_folder(&self.key("")).await
+    }
+
     fn node_folder(&self) -> String {
         format!("{}/{}.{}", self.shard_folder(), self.region, self.node)
     }
@@ -230,15 +236,22 @@ impl Snapshot {
 pub async fn timelines(store: &Store) -> Result<Vec<Timeline>, Error> {
     let mut timelines: Vec<Timeline> = Vec::new();
     for cluster in store.folders("").await?.into_iter().filter(|name| name.contains('.')) {
-        for shard in shard_folders(store, &cluster).await? {
-            for name in store.folders(&folder_of(&cluster, shard)).await? {
-                let Some((region, Ok(node))) = name.rsplit_once('.').map(|(region, id)| (region, id.parse())) else {
-                    continue;
-                };
-                let (cluster, region) = (cluster.clone(), region.to_owned());
-                let of_node = Timeline { cluster, shard, region, node, began_ms: 0, replaced_ms: None };
-                timelines.extend(of_node.siblings(store).await?);
-            }
+        timelines.extend(timelines_of(store, &cluster).await?);
+    }
+    Ok(timelines)
+}
+
+/// The timelines in one cluster's folder.
+pub async fn timelines_of(store: &Store, cluster: &str) -> Result<Vec<Timeline>, Error> {
+    let mut timelines: Vec<Timeline> = Vec::new();
+    for shard in shard_folders(store, cluster).await? {
+        for name in store.folders(&folder_of(cluster, shard)).await? {
+            let Some((region, Ok(node))) = name.rsplit_once('.').map(|(region, id)| (region, id.parse())) else {
+                continue;
+            };
+            let (cluster, region) = (cluster.to_owned(), region.to_owned());
+            let of_node = Timeline { cluster, shard, region, node, began_ms: 0, replaced_ms: None };
+            timelines.extend(of_node.siblings(store).await?);
         }
     }
     let replaced_ms = |old: &Timeline| timelines.iter().filter_map(|new| new.replaces_from(old)).min();

@@ -1,6 +1,6 @@
 //! `lightcone restore-points`: lists the times to which an archive can restore.
 
-pub(super) mod periods;
+pub(crate) mod periods;
 
 use std::path::PathBuf;
 

@@ -133,7 +133,7 @@ impl Archiver {
                 "the journal no longer has all entries that the archive lacks; a new timeline begins".to_owned(),
             ));
         }
-        let outcome = log.tend_snapshots(&self.node, &self.target, state.at_ms).await;
+        let outcome = log.tend_snapshots(&self.node, &self.target, &state).await;
         let outcome = outcome.and(log.upload_erasures(&self.node, &self.target).await);
         let mut progress = self.progress.lock();
         (progress.snapshot_ms, progress.left_out) = (log.snapshot_ms(), state.continuity.left_out);

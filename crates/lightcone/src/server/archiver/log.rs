@@ -144,8 +144,13 @@ impl Log {
     }
 
     /// Takes the result of a finished snapshot, and starts the next one if it is due.
-    pub async fn tend_snapshots(&mut self, node: &Arc<Node>, target: &ArchiveTarget, now_ms: u64) -> Result<(), Error> {
-        self.snapshots.tend(node, target, (&self.timeline, &self.continuity, self.next), now_ms).await
+    pub async fn tend_snapshots(
+        &mut self,
+        node: &Arc<Node>,
+        target: &ArchiveTarget,
+        state: &State,
+    ) -> Result<(), Error> {
+        self.snapshots.tend(node, target, (&self.timeline, self.next), state).await
     }
 
     /// Uploads the list of erased keys if it has changed.

@@ -1,12 +1,13 @@
 //! Deletes the parts of an archive that are older than its retention period.
 
-use lc_node::archive::Continuity;
+use lc_node::archive::{Continuity, State};
 use tokio::task::JoinHandle;
 
 use crate::Error;
-use crate::archive::listing::{Snapshot, Timeline};
+use crate::archive::listing::{self, Snapshot, Timeline};
 use crate::archive::objects::SegmentHeader;
 use crate::archive::store::Store;
+use crate::commands::archive::periods::covered_periods;
 
 /// Prunes once for each snapshot, and again after a failure. Dropping it cancels the pruning.
 #[derive(Default)]
@@ -30,13 +31,8 @@ impl Retention {
     }
 
     /// Takes the result of a finished attempt, and starts one if it is due. Never waits.
-    pub async fn tend(
-        &mut self,
-        store: &Store,
-        (timeline, continuity): (&Timeline, &Continuity),
-        horizon_ms: u64,
-        now_ms: u64,
-    ) {
+    pub async fn tend(&mut self, store: &Store, timeline: &Timeline, state: &State, horizon_ms: u64) {
+        let now_ms = state.at_ms;
         if let Some(task) = self.task.take_if(|task| task.is_finished()) {
             let outcome = task.await.unwrap_or_else(|error| Err(Error::Asked(error.to_string())));
             if let (Err(error), None) = (&outcome, &self.failure) {
@@ -46,9 +42,12 @@ impl Retention {
         }
         let is_retry_due = self.failure.as_ref().is_some_and(|(at_ms, _)| at_ms + RETRY_MS <= now_ms);
         if self.task.is_none() && (is_retry_due || self.horizon_ms != Some(horizon_ms)) {
-            let (store, timeline, continuity) = (store.clone(), timeline.clone(), continuity.clone());
+            let (store, timeline, state) = (store.clone(), timeline.clone(), state.clone());
             self.horizon_ms = Some(horizon_ms);
-            self.task = Some(tokio::spawn(async move { prune(&store, (&timeline, &continuity), horizon_ms).await }));
+            self.task = Some(tokio::spawn(async move {
+                prune(&store, (&timeline, &state.continuity), horizon_ms).await?;
+                prune_former_shards(&store, &timeline, &state, horizon_ms).await
+            }));
         }
     }
 }
@@ -72,8 +71,7 @@ async fn prune(store: &Store, (current, continuity): (&Timeline, &Continuity), h
         let snapshots = timeline.snapshots(store).await?;
         let base = snapshots.iter().rposition(|snapshot| snapshot.from_ms <= horizon_ms);
         if has_base || snapshots.is_empty() {
-            store.delete_folder(&timeline.key("snapshots")).await?;
-            store.delete_folder(&timeline.key("")).await?;
+            timeline.delete(store).await?;
         } else if let Some(base) = base {
             has_base = true;
             let older: Vec<String> = snapshots[..base].iter().map(|snapshot| snapshot.name()).collect();
@@ -83,6 +81,30 @@ async fn prune(store: &Store, (current, continuity): (&Timeline, &Continuity), h
             let segments = timeline.segments(store, 0).await?.into_iter();
             let older = segments.filter(|segment| segment.number + 1 < snapshots[base].first_segment);
             store.delete(&timeline.key("log"), &older.map(|segment| segment.name()).collect::<Vec<_>>()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Deletes this region's timelines of replaced and removed shards that end before `horizon_ms`. Their nodes are gone.
+async fn prune_former_shards(store: &Store, current: &Timeline, state: &State, horizon_ms: u64) -> Result<(), Error> {
+    if current.shard.is_none() {
+        return Ok(());
+    }
+    let (mut expired, mut present) = (Vec::new(), Vec::new());
+    let mut timelines = listing::timelines_of(store, &current.cluster).await?;
+    timelines.retain(|it| it.region == current.region);
+    for timeline in timelines {
+        if timeline.replaced_ms.is_none() && !timeline.shard.is_some_and(|it| state.is_removed_shard(it.number)) {
+            present.extend(Some(timeline).filter(|it| it.shard.is_some()));
+        } else if timeline.segments(store, 0).await?.last().map_or(timeline.began_ms, |it| it.until_ms) < horizon_ms {
+            expired.push(timeline);
+        }
+    }
+    // Until the present shards are all archived, the old timelines may be the only copy of some slots.
+    if !expired.is_empty() && !covered_periods(&listing::restorable(store, &present).await?).is_empty() {
+        for timeline in expired {
+            timeline.delete(store).await?;
         }
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lc_core::Hlc;
 use lc_node::Node;
-use lc_node::archive::Continuity;
+use lc_node::archive::{Continuity, State};
 use tokio::task::JoinHandle;
 
 use super::refused;
@@ -52,9 +52,10 @@ impl Snapshots {
         &mut self,
         node: &Arc<Node>,
         target: &ArchiveTarget,
-        (timeline, continuity, first_segment): (&Timeline, &Continuity, u64),
-        now_ms: u64,
+        (timeline, first_segment): (&Timeline, u64),
+        state: &State,
     ) -> Result<(), Error> {
+        let (continuity, now_ms) = (&state.continuity, state.at_ms);
         if let Some(upload) = self.upload.take_if(|upload| upload.is_finished()) {
             match upload.await.unwrap_or_else(|error| Err(Error::Asked(error.to_string()))) {
                 Ok(from_ms) => {
@@ -66,7 +67,7 @@ impl Snapshots {
         // Pruning and uploading take turns, because the rows of an unfinished snapshot look orphaned.
         if let Some(newest_ms) = self.newest_ms().filter(|_| self.upload.is_none()) {
             let horizon_ms = newest_ms.saturating_sub(target.retain_ms);
-            self.retention.tend(&target.store, (timeline, continuity), horizon_ms, now_ms).await;
+            self.retention.tend(&target.store, timeline, state, horizon_ms).await;
         }
         let is_due = self.newest_ms().is_none_or(|newest_ms| newest_ms + target.snapshot_interval_ms <= now_ms);
         let has_rested = self.failure.as_ref().is_none_or(|(at_ms, _)| at_ms + RETRY_MS <= now_ms);

@@ -137,3 +137,29 @@ def test_a_forbidden_table_is_never_uploaded(new_node: Callable[..., Node], s3: 
     configure(node, bucket=s3.settings(prefix))
     assert restore(node, backup, "--in-place-of", "eu-west", "--may-leave-out", "patients").wait(120) == 0
     assert s3.objects(prefix) == set() and traces(node, s3, prefix, "Dublin") == []
+
+
+@pytest.mark.long
+def test_a_restore_that_fails_at_its_last_step_warns_and_can_be_repeated(
+    new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path
+) -> None:
+    source, node, backup = new_node(), new_node(), tmp_path / "backup"
+    source.start()
+    fill(source, 300)
+    run_batch(source, [("SET", "ann", "Dublin")])
+    back_up(source, backup)
+    configure(node, bucket=s3.settings(prefix))
+    # A directory cannot be renamed onto a link.
+    data = node.directory / "data"
+    data.symlink_to(linked := data.rename(tmp_path / "linked"))
+    command = [node.program, "restore", "--config", node.config, "--from", backup]
+    assert b"may keep the records" in subprocess.run(command, capture_output=True, timeout=120, check=False).stderr
+    data.unlink()
+    linked.rename(data)
+    assert restore(node, backup).wait(120) == 0 and traces(node, s3, prefix, "Dublin")
+    # As after a crash just before the rename.
+    data.rename(data.with_suffix(".draft"))
+    assert source.run("erase", "ann", "--backups", str(backup)).returncode == 0
+    assert restore(node, backup).wait(300) == 0 and traces(node, s3, prefix, "Dublin") == []
+    node.start()
+    check(node, range(300))

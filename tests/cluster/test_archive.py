@@ -359,3 +359,19 @@ def test_the_longer_log_of_a_node_that_was_cut_off_is_not_preferred(nodes: Nodes
     further.restore("--from", archive, "--source-timeline", "us-east.2")
     further.start()
     wait_until(lambda: new.redis.mget("later", "alone") == ["20", "1"], "the logs are merged")
+
+
+def test_a_restore_is_repeated_after_a_crash_at_its_start_or_end(nodes: Nodes, archive: Path) -> None:
+    old, new = archiving(nodes, archive), nodes.init("us-east")
+    # Otherwise the restored node would begin a cluster even without the marker from `cluster init`.
+    nodes.join(old, "us-east").start()
+    old.redis.set("key", 1)
+    old.stop()
+    (draft := new.data.with_suffix(".draft")).mkdir()
+    (draft / "photo").touch()
+    assert "was not created by a restore" in new.refuses_restore("--from", archive)
+    (draft / "photo").unlink()
+    new.restore("--from", archive)
+    new.data.rename(draft)
+    new.restore("--from", archive)
+    assert new.start().redis.incr("key") == 2 and not draft.exists()

@@ -93,7 +93,7 @@ async fn claim(bucket: &Bucket, options: &Options, disk: &dyn Disk) -> Result<()
     let (claim, owner) = (Claim::read(disk)?, read_owner(bucket, &bucket.prefix).await?);
     match &owner {
         Some((owner, _)) => check_owner(owner, claim.as_ref(), options)?,
-        None => check_unused(bucket, claim.as_ref()).await?,
+        None => check_unused(bucket, claim.as_ref().filter(|_| !options.is_restore)).await?,
     }
     if let Some(source) = bucket.clone_from.as_ref().filter(|_| options.is_new) {
         check_source(bucket, source, &options.identity).await?;
@@ -119,11 +119,12 @@ async fn claim(bucket: &Bucket, options: &Options, disk: &dyn Disk) -> Result<()
     }
 }
 
-/// Deletes the records of a failed restore, unless another attempt has taken the prefix.
+/// Deletes the records of a failed restore and then its claim, unless another attempt has taken the prefix.
 pub(crate) async fn clear_incomplete(bucket: &Bucket, disk: &dyn Disk) -> Result<(), Error> {
     match Claim::read(disk)?.zip(read_owner(bucket, &bucket.prefix).await?) {
         Some((claim, (owner, _))) if owner.incomplete && claim.token == Some(owner.token) => {
-            delete_all_but(bucket, OWNER_OBJECT).await
+            delete_all_but(bucket, OWNER_OBJECT).await?;
+            Ok(disk.remove(CLAIM_FILE)?)
         }
         _ => Ok(()),
     }
@@ -149,7 +150,7 @@ fn check_owner(owner: &Owner, claim: Option<&Claim>, options: &Options) -> Resul
     if owner.incomplete && options.is_restore && is_same_node && theirs.region == ours.region {
         return Ok(());
     }
-    if owner.incomplete && claim.is_none() {
+    if owner.incomplete && (claim.is_none() || options.is_restore) {
         return Err(Error::Refused(format!(
             "a restore of node {} of cluster {:?} into this prefix has not finished. Repeat it, or delete the prefix \
              with `lightcone bucket delete`",

@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::erasures::ErasureList;
+use lc_bucket::CLAIM_FILE;
 use lc_catalogue::{Access, Edition, Origin, Provenance, Restore, RestorePlan, RestoredWrites, Setup};
 use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
-use lc_env::RealDisk;
 use lc_env::encryption::Keys;
+use lc_env::{Disk, RealDisk};
 use lc_member::{BackupMoment, Reached, Restoring};
 use lc_policy::{Placement, Shard, Table, Tables, Writers};
 use lc_store::Store;
@@ -177,10 +178,13 @@ impl Draft {
         refuse_taken(place)?;
         let draft = draft_of(place)?;
         let tables = Arc::new(tables_of(tables)?);
-        clear(&draft)?;
+        clear(&draft, place).map_err(on(&draft))?;
+        if node.bucket.is_none() && draft.exists() {
+            return Err(Error::Restore(format!("{REMAINS}, and then remove {}", draft.display())));
+        }
         fs::create_dir_all(&draft).and_then(|()| fs::write(draft.join(MARK), MARK_TEXT)).map_err(on(&draft))?;
         let begun = node.bucket.as_ref().map(|bucket| begin_restore(node, bucket, &draft, keys.as_ref()));
-        let (prefix, store) = match begun.transpose().inspect_err(|_| drop(clear(&draft)))? {
+        let (prefix, store) = match begun.transpose().inspect_err(|_| drop(clear(&draft, place)))? {
             Some((prefix, store)) => (Some(prefix), store),
             None => (None, create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?),
         };
@@ -425,15 +429,19 @@ pub(crate) fn access_to_json(access: &Access) -> Value {
     if access.is_empty() { Value::Null } else { serde_json::json!(access) }
 }
 
-/// Removes the remains of an interrupted restore to `place`.
+/// Removes the remains of a failed restore to `place`. Fails if its records may still be in a bucket.
 pub fn discard_draft(place: &Path) -> Result<(), Error> {
-    clear(&draft_of(place)?)
+    let draft = draft_of(place)?;
+    clear(&draft, place).map_err(on(&draft))?;
+    if draft.exists() { Err(Error::Restore(REMAINS.to_owned())) } else { Ok(()) }
 }
 
 fn put_in_place(draft: &Path, place: &Path, begins_cluster: bool) -> io::Result<()> {
     let has_marker = place.join(BEGINS_CLUSTER).try_exists()?;
     if begins_cluster || has_marker {
-        File::create(draft.join(BEGINS_CLUSTER))?.sync_all()?;
+        let text = if has_marker { b"".as_slice() } else { NEW_CLUSTER_TEXT };
+        let written = RealDisk::open(draft).and_then(|disk| disk.write_atomic(BEGINS_CLUSTER, text));
+        written.map_err(io::Error::other)?;
     }
     fs::remove_file(draft.join(MARK))?;
     File::open(draft)?.sync_all()?;
@@ -473,18 +481,31 @@ fn parent_of(place: &Path) -> &Path {
     place.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Removes a draft of an interrupted restore, and nothing else.
-fn clear(draft: &Path) -> Result<(), Error> {
+/// Removes the draft of an interrupted restore to `place`, and nothing else. Its claim to a prefix stays, so that the
+/// next attempt may clear that. Can be repeated after a crash.
+fn clear(draft: &Path, place: &Path) -> io::Result<()> {
     if !draft.exists() {
         return Ok(());
     }
-    if !draft.join(MARK).exists() {
-        return Err(Error::Restore(format!(
-            "{} already exists and was not created by a restore; move it away first",
-            draft.display()
-        )));
+    let entries = fs::read_dir(draft)?.collect::<io::Result<Vec<_>>>()?;
+    if !entries.is_empty() && !draft.join(MARK).exists() {
+        // The mark is removed just before the final rename.
+        if !Draft::is_finished(draft) {
+            return Err(io::Error::other("it already exists and was not created by a restore; move it away first"));
+        }
+        fs::write(draft.join(MARK), MARK_TEXT)?;
     }
-    fs::remove_dir_all(draft).map_err(on(draft))
+    if fs::read(draft.join(BEGINS_CLUSTER)).is_ok_and(|text| text != NEW_CLUSTER_TEXT) {
+        fs::create_dir_all(place)?;
+        File::create(place.join(BEGINS_CLUSTER))?.sync_all()?;
+    }
+    for entry in entries.iter().filter(|it| it.file_name() != MARK && it.file_name() != CLAIM_FILE) {
+        match entry.file_type()?.is_dir() {
+            true => fs::remove_dir_all(entry.path())?,
+            false => fs::remove_file(entry.path())?,
+        }
+    }
+    if draft.join(CLAIM_FILE).exists() { Ok(()) } else { fs::remove_dir_all(draft) }
 }
 
 fn on(path: &Path) -> impl Fn(io::Error) -> Error {
@@ -520,3 +541,7 @@ const WAITING_ENTRY_BYTES_MAX: usize = 64 << 10;
 /// File that marks a draft directory, which a later restore may remove.
 const MARK: &str = "restore-draft";
 const MARK_TEXT: &str = "Made by `lightcone restore`, which was interrupted if this is still here.\n";
+/// The content of [`BEGINS_CLUSTER`] unless the data directory had that file, which a failed restore must give back.
+const NEW_CLUSTER_TEXT: &[u8] = b"Made by `lightcone restore`.\n";
+const REMAINS: &str = "the bucket may keep the records of an unfinished restore, including erased ones. Repeat that \
+    restore, or delete its prefix with `lightcone bucket delete`";

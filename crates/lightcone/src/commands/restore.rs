@@ -276,8 +276,7 @@ async fn restore(
             Err(error)
         }
     };
-    // If this fails as well, the next restore removes the draft.
-    outcome.inspect_err(|_| drop(lc_node::discard_draft(&node.data_dir)))
+    outcome.inspect_err(|_| lc_node::discard_draft(&node.data_dir).unwrap_or_else(|why| eprintln!("warning: {why}")))
 }
 
 /// The configuration for a restore on the local disk, if the source may have records that must not reach the bucket.

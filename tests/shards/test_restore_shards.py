@@ -375,3 +375,22 @@ def test_the_timelines_of_replaced_and_removed_shards_expire(nodes: Nodes, tmp_p
     assert not list(archive.glob(f"*/{US}.*/*")), "the timelines from before the split are pruned"
     destroy(nodes)
     assert_keys(restore(nodes, archive)[0], "old")
+
+
+@pytest.mark.long
+def test_a_cancelled_restore_names_the_spares_that_run_as_nodes(nodes: Nodes, tmp_path: Path) -> None:
+    [first, _], upper = two_shards(nodes, archive := tmp_path / "archive", EU)
+    write(first, "old")
+    covered(archive, EU)
+    for node in upper:
+        node.stop(is_crash=True)
+    founder, blocked = add_spares(nodes, first, archive, EU, US)
+    (blocked.data / "obstacle").mkdir(parents=True)
+    first.cli("shard", "restore", 1, "--nodes-are-gone", "--no-wait")
+    wait_until(lambda: "cannot restore" in blocked.log.read_text(), "the second spare tries to restore")
+    done = lightcone("shard", "cancel", "--at", first.url)
+    assert done.returncode != 0 and f"directories: 127.0.0.1:{founder.port + 2}\n" in done.stderr
+    founder.stop()
+    add_spares(nodes, first, archive, EU, US)
+    first.cli("shard", "restore", 1, "--nodes-are-gone")
+    assert_keys(first, "old")

@@ -148,9 +148,11 @@ pub(super) async fn restore(run: &Run<'_>, plan: &RestorePlan) -> Result<Progres
     })
 }
 
-/// Stops the spares that are restoring. One that misses this never gets [`Order::Start`].
+/// Stops the spares that are restoring. One that misses this never gets [`Order::Start`]. Those that run as nodes may
+/// have accepted writes, so only the operator may stop them.
 async fn cancel(run: &Run<'_>, seated: Vec<&Spare>) -> Result<Progress, Refusal> {
     run.announce("stopping the spares").await?;
+    let (mut used, mut running) = (Vec::new(), Vec::new());
     for (Spare { address, .. }, probe) in probes::of_spares(run.node, seated.into_iter()).await {
         if probe.as_ref().is_ok_and(|probe| probe.is_idle()) {
             continue;
@@ -159,10 +161,21 @@ async fn cancel(run: &Run<'_>, seated: Vec<&Spare>) -> Result<Progress, Refusal>
             && let Err(refusal) = orders::send::<()>(run.node, &address, Order::CancelRestore).await
         {
             tracing::warn!(%address, %refusal, "cannot stop a machine of the cancelled restore");
+            running.push(address.clone());
         }
+        used.push(address);
+    }
+    for address in used {
         propose(run.node, GrowthChange::RemoveSpare { address }).await?;
     }
-    Ok(Progress::Cancelled)
+    if running.is_empty() {
+        return Ok(Progress::Cancelled);
+    }
+    Ok(Progress::Failed(format!(
+        "it was cancelled after some spares had started as nodes; before another restore, stop them and empty their \
+         directories: {}",
+        running.join(", ")
+    )))
 }
 
 /// Gives a spare the role of a shard's node number `at`. Returns what it is doing, until it runs as that node.

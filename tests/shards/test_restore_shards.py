@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import secrets
 import shutil
 import signal
 from pathlib import Path
@@ -26,9 +27,11 @@ def archiving(node: Node, archive: Path) -> Node:
 
 def add_spares(nodes: Nodes, first: Node, archive: Path | None, *regions: str) -> list[Node]:
     spares = [nodes.join(first, region, "--spare") for region in regions]
+    return start_spares([archiving(spare, archive) if archive else spare for spare in spares])
+
+
+def start_spares(spares: list[Node]) -> list[Node]:
     for spare in spares:
-        if archive:
-            archiving(spare, archive)
         spare.spawn()
     wait_until(lambda: all("this spare waits" in spare.log.read_text() for spare in spares), "the spares start")
     return spares
@@ -394,3 +397,50 @@ def test_a_cancelled_restore_names_the_spares_that_run_as_nodes(nodes: Nodes, tm
     add_spares(nodes, first, archive, EU, US)
     first.cli("shard", "restore", 1, "--nodes-are-gone")
     assert_keys(first, "old")
+
+
+@pytest.mark.long
+def test_encrypted_shards_are_restored_from_an_encrypted_archive(nodes: Nodes, tmp_path: Path) -> None:
+    archive, secret = tmp_path / "archive", secrets.token_hex(8)
+
+    def encrypted(node: Node) -> Node:
+        """Each region has its own key."""
+        if not (key := tmp_path / f"{node.region}.key").exists():
+            key.touch(mode=0o600)
+            key.write_text(secrets.token_hex(32))
+        node.config.write_text(f'{node.config.read_text()}\n[encryption]\nprovider = "file"\nkey_file = "{key}"\n')
+        return archiving(node, archive)
+
+    def spares(*regions: str) -> list[Node]:
+        return start_spares([encrypted(nodes.join(first, region, "--spare")) for region in regions])
+
+    def write_and_archive(value: str) -> None:
+        write(first, value)
+        now = moment()
+        for node in (first, eu):
+            wait_until(lambda node=node: {0, 1} <= {it["shard"] for it in node.timelines() if it["until_ms"] > now}, "archived")
+
+    first = encrypted(nodes.init(US)).start()
+    eu = encrypted(nodes.join(first, EU)).start()
+    upper = spares(US, EU)
+    first.cli("shard", "add")
+    write_and_archive(secret)
+    for node in upper:
+        node.stop(is_crash=True)
+    spares(US, EU)
+    first.cli("shard", "restore", 1, "--nodes-are-gone")
+    assert_keys(first, secret)
+
+    write_and_archive(secret * 2)
+    destroy(nodes)
+    assert "key" in nodes.init(US).refuses_restore("--from", archive)
+    first = encrypted(nodes.init(US))
+    plan = first.restore()
+    first.start()
+    others = spares(*plan["spares"])
+    wait_restored(first)
+    for node in others:
+        assert_keys(node, secret * 2)
+        assert "copies its records" not in node.log.read_text()
+    destroy(nodes)
+    assert not holds(tmp_path, secret) and not holds(archive, "LCARCH")

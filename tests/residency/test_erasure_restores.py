@@ -8,7 +8,7 @@ import pytest
 import redis
 from canaries import files_with_canaries
 from harness import wait_until
-from restoring import Node, Nodes, moment, utc, wait_agreeing
+from restoring import Node, Nodes, holds, lightcone, moment, utc, wait_agreeing
 
 COUNT_AND_READ = "redis.call('incr', KEYS[1]) return redis.call('get', KEYS[2] or ARGV[1])"
 TRANSFER = "redis.call('append', KEYS[1], '') return redis.call('incr', KEYS[2])"
@@ -141,3 +141,21 @@ def test_backups_of_one_moment_agree_although_only_one_region_knows_an_erasure(n
     us, eu = restore_both(nodes, tmp_path, us, eu)
     erased.assert_erased(eu)
     assert kept.replies(eu) == kept.replies(us) == [kept.secret, kept.secret, 3, 4]
+
+
+@pytest.mark.long
+def test_a_purge_waits_for_a_node_that_joined_after_the_deletion(nodes: Nodes) -> None:
+    first, secret = nodes.init("us-east").start(), secrets.token_hex(8)
+    first.redis.set("ann", secret)
+    first.cli("erase", "ann")
+    others = [nodes.join(first, region).start() for region in ("eu-west", "ap-south")]
+    wait_agreeing(first, *others)
+    wait_until(lambda: len(first.get("/status")["control_plane"]["voters"]) == 3, "three nodes vote")
+    others[0].stop()
+    assert holds(others[0].data, secret)
+    pending = lightcone("erase", "purge", "--at", first.url)
+    assert pending.returncode == 1 and "unreachable" in pending.stderr
+    others[0].start().cli("erase", "purge")
+    for node in nodes.all:
+        node.stop()
+        assert not holds(node.data, secret)

@@ -1,7 +1,7 @@
 """No reply depends on a write that a failover could discard, and tables of the preset `global` are read locally."""
 
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Any
 
 import pytest
@@ -252,3 +252,31 @@ def test_a_global_table_stays_linearizable_through_a_move_a_policy_change_and_a_
         finally:
             running[0] = False
         assert all(call.result() > 0 for call in calls)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("node", "keys", "is_multi"),
+    [("eu-west", ["g:k", "e:k"], False), ("eu-west", ["e:k", "g:k"], True), ("us-east", ["g:k", "e:k"], False)],
+)
+def test_a_read_of_a_global_and_another_table_is_ordered_with_the_reads_of_a_lease_holder(
+    start_cluster: Any, node: str, keys: list[str], is_multi: bool
+) -> None:
+    cluster = start_cluster(options=("--rtt-scale", "0.1"))
+    create(cluster, "g", "--preset", "global")
+    create(cluster, "e", "--preset", "external")
+    primary, reader = cluster.redis("eu-west"), cluster.redis(node)
+    holder = cluster.redis("ap-northeast", single_connection_client=True)
+    primary.mset(dict.fromkeys(keys, "old"))
+    assert reader.mget(keys) == ["old", "old"]
+    wait_until(lambda: is_read_locally(holder, "g:k"), "the holder has its lease")
+    with ThreadPoolExecutor() as pool:
+        cluster.fault("cut", "ap-northeast")
+        # The next four commands must begin in this order, within the second that the lease lasts.
+        wait([pool.submit(primary.set, "g:k", "new")], timeout=0.1)
+        read = pool.submit(lambda: transaction(reader, *(("GET", it) for it in keys)) if is_multi else reader.mget(keys))
+        wait([read], timeout=0.1)
+        primary.set("e:k", "new")
+        last = reply(holder, "GET", "g:k")
+    seen = dict(zip(keys, read.result(), strict=True))
+    assert (seen["g:k"], seen["e:k"], last) != ("new", "old", "old")

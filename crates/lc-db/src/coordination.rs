@@ -4,7 +4,7 @@
 //! writes one entry. A failover of the anchor's table keeps or discards that entry as a whole.
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Placement, Primary, Read, Table, Tables, Writers};
+use lc_policy::{Ack, Placement, Primary, Read, Table, Tables, Writers};
 
 use crate::forwarded_write::shown;
 use crate::{Error, View, primary_of};
@@ -48,6 +48,15 @@ pub fn fail_over_separately(tables: &Tables, keys: &[&[u8]]) -> bool {
     let mut with_home = keys.iter().map(|key| tables.of_key(key)).filter(|table| table.policy.writers != Writers::Any);
     let Some(first) = with_home.next().filter(|table| supports_locks(tables, table)) else { return false };
     with_home.any(|table| !table.policy.fails_over_with(&first.policy)) && obstacle(tables, keys).is_none()
+}
+
+/// Whether a strong read of these keys needs a coordinator even if they have one primary. It may see a write that the
+/// holder of a read lease lacks. Unless its other keys stay locked, a later write of one could be committed first.
+pub fn needs_read_locks(tables: &Tables, keys: &[&[u8]]) -> bool {
+    // An earlier release forwards such a read without an anchor.
+    tables.level() >= Level::LIFECYCLE
+        && fail_over_separately(tables, keys)
+        && keys.iter().any(|key| tables.of_key(key).policy.ack == Ack::Leases)
 }
 
 /// The keys whose primaries store the tables of all keys.
@@ -151,7 +160,7 @@ mod tests {
     use lc_core::{Level, NodeId};
     use lc_policy::{Homes, Policy, Preparing, Primary, Table, Tables};
 
-    use super::{anchors, fail_over_separately, needs_coordinator, obstacle};
+    use super::{anchors, fail_over_separately, needs_coordinator, needs_read_locks, obstacle};
 
     fn tables(level: Level) -> Tables {
         let table = |name: &str, dials: &[(&str, &str)]| {
@@ -194,6 +203,13 @@ mod tests {
         ] {
             assert_eq!(fail_over_separately(&tables(Level::NEWEST), &keys(text)), expected, "{text}");
             assert!(!fail_over_separately(&tables(Level::HANDOVER), &keys(text)));
+        }
+    }
+
+    #[test]
+    fn a_read_of_one_primary_locks_only_if_it_mixes_read_leases_with_another_commit_rule() {
+        for (text, expected) in [("stock:1 prices:1", true), ("prices:1 prices:2", false), ("stock:1 west:1", false)] {
+            assert_eq!(needs_read_locks(&tables(Level::NEWEST), &keys(text)), expected, "{text}");
         }
     }
 

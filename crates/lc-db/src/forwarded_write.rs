@@ -11,7 +11,7 @@ use lc_policy::{Ack, NoHome, Primary, Tables};
 use crate::across::{Foreign, Role, Step, Watched};
 use crate::command_spec::{Group, Run};
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
-use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, obstacle};
+use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, needs_read_locks, obstacle};
 use crate::reply_scope::{reply_key, unlisted};
 use crate::request_id::{RequestId, earlier_reply, run_once, run_queue_once};
 use crate::session::{FORWARDED, Queued};
@@ -128,7 +128,8 @@ impl ForwardedWrite {
     pub fn needs_coordinator(&self, tables: &Tables) -> bool {
         let keys = self.sample_keys(tables);
         self.lock.is_none()
-            && (needs_coordinator(tables, &keys) || fail_over_separately(tables, &keys) && !self.is_read())
+            && (needs_coordinator(tables, &keys)
+                || fail_over_separately(tables, &keys) && (!self.is_read() || needs_read_locks(tables, &keys)))
     }
 
     /// Whether it is a command that waits if it finds nothing.

@@ -82,7 +82,7 @@ pub use commands::{COMMANDS, find};
 pub use compatibility::compatibility_page;
 pub use consistency::{AckRequirement, Among, ConsistencyOverride, ReadRequirement, Work, held_here, is_among};
 pub use context::Context;
-pub use coordination::{Anchor, anchors, fail_over_separately, needs_coordinator, supports_locks};
+pub use coordination::{Anchor, anchors, fail_over_separately, needs_coordinator, needs_read_locks, supports_locks};
 pub use credential::Credential;
 pub use crossing::{Crossing, RemoteFetch};
 pub use error::Error;

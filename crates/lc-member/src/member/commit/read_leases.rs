@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use lc_core::{NodeId, VersionVector};
-use lc_db::{LockMode, is_among, primary_of};
+use lc_db::{LockMode, is_among, needs_read_locks, primary_of};
 use lc_policy::{Ack, Primary};
 use lc_repl::Time;
 
@@ -131,6 +131,7 @@ impl Member {
         let Ok(Primary::Node(primary, _)) = primary_of(&self.tables, keys) else { return false };
         keys.iter().all(|key| self.tables.of_key(key).policy.ack == Ack::Leases && self.is_ready(key))
             && self.commits.leases.holds(self.last_time(), primary, self.tables.version, self.replicator.applied())
+            && !needs_read_locks(&self.tables, keys)
             && self.readable().is_ok()
             && self.beyond(keys).is_none()
             && self.check_unlocked(keys, LockMode::Shared).is_ok()

@@ -2,7 +2,7 @@
 
 use lc_core::NodeId;
 use lc_crdt::Op;
-use lc_db::{LockMode, check_clears, fail_over_separately, needs_coordinator, primary_of};
+use lc_db::{LockMode, check_clears, fail_over_separately, needs_coordinator, needs_read_locks, primary_of};
 use lc_policy::{Primary, SqlKey, sql_database, table_of};
 use lc_repl::Time;
 
@@ -76,7 +76,7 @@ impl Member {
     pub fn check_is_primary(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.note_time(now);
         if !self.is_committing() && fail_over_separately(&self.tables, keys) {
-            return Err(lc_db::Error::NoHome("the tables have changed; the command was not executed, retry".into()));
+            return Err(lc_db::Error::NoHome(LACKS_ANCHOR.into()));
         }
         self.check_keys(keys, LockMode::Shared)
     }
@@ -128,9 +128,13 @@ impl Member {
         !self.tables.of_key(key).policy.failover.is_auto() || self.holds_lease()
     }
 
-    /// Fails unless this node has every write of these keys that any client has seen.
+    /// Fails unless this node has every write of these keys that any client has seen. A read that needs locks
+    /// fails outside its transaction.
     pub(crate) fn check_latest(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.check_keys(keys, LockMode::Shared)?;
+        if !self.is_committing() && needs_read_locks(&self.tables, keys) {
+            return Err(lc_db::Error::NoHome(LACKS_ANCHOR.into()));
+        }
         if self.holds_lease() { Ok(()) } else { Err(self.no_home(keys)) }
     }
 
@@ -179,3 +183,5 @@ impl Member {
         })
     }
 }
+
+const LACKS_ANCHOR: &str = "the tables have changed; the command was not executed, retry";

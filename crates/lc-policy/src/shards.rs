@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub use slot_set::SlotSet;
 
-use crate::{KeyClass, SqlKey, client_key, record_key};
+use crate::{KeyClass, client_key, record_key, sql_database, table_of};
 
 /// The hidden key of the function libraries. Every shard has its own copy.
 pub const FUNCTIONS_KEY: &[u8] = b"lightcone:functions";
@@ -48,14 +48,21 @@ impl Shard {
     }
 }
 
-/// The slot of a stored key; `None` if every shard has [its own](KeyClass::has_slot).
+/// The slot of a stored key; `None` if every shard has [its own](KeyClass::has_slot). Only one shard has a SQL
+/// database's tables, so their stranded writes have its slot.
 #[inline]
 pub fn slot_of(key: &[u8]) -> Option<u16> {
     if !key.contains(&0) {
         return KeyClass::of_text(key).has_slot().then(|| Slot::of(key).number());
     }
-    let record = SqlKey::parse(key).map_or_else(|| record_key(key), |_| crate::table_of(key));
-    (KeyClass::of(key).has_slot() && record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
+    let is_of_database = || str::from_utf8(table_of(key)).ok().and_then(sql_database).is_some();
+    let record = match KeyClass::of(key) {
+        KeyClass::Sql => table_of(key),
+        KeyClass::StrandedWrites if is_of_database() => table_of(key),
+        class if class.has_slot() => record_key(key),
+        _ => return None,
+    };
+    (record != FUNCTIONS_KEY).then(|| Slot::of(&client_key(record)).number())
 }
 
 impl SlotRange {
@@ -133,6 +140,9 @@ mod tests {
     fn hidden_keys_follow_their_record_or_exist_in_every_shard() {
         for key in [b"foo".to_vec(), mark_of(b"foo", b"{id}"), global_copy_key(b"foo")] {
             assert_eq!(slot_of(&key), Some(12_182), "{key:?}");
+        }
+        for table in ["sql@shop", "sql@shop:2"] {
+            assert_eq!(slot_of(&stranded_key(table)), slot_of(b"sql@shop"), "{table}");
         }
         let lists = ["users", GLOBAL_ERASURE_LIST].map(erasure_list_key);
         for key in lists.into_iter().chain([stranded_key("users"), FUNCTIONS_KEY.to_vec()]) {

@@ -70,6 +70,7 @@ impl Member {
         match () {
             () if self.health.is_unconfirmed() || self.readable().is_err() || is_copying => Some("is catching up"),
             () if !self.records.missing.is_empty() || !self.has_rolled_back() => Some("is repairing records"),
+            () if self.upkeep.rollback.is_noting() => Some("is listing stranded writes"),
             () if self.has_foreign_rows() || self.records.shares.walk_from().is_some() => {
                 Some("is still removing records that belong elsewhere")
             }

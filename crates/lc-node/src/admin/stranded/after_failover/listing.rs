@@ -59,6 +59,10 @@ impl Node {
 
     /// Offers every stranded write of a table to the page. Reads in batches, so that the node is never locked for long.
     async fn scan_stranded(self: &Arc<Node>, tables: &Tables, table: &str, page: &mut Page) -> Result<(), Refusal> {
+        // During a move, both shards have the tables of a SQL database.
+        if tables.shard().is_some_and(|shard| !shard.owns(&stranded_key(table))) {
+            return Ok(());
+        }
         let (mut cursor, mut count) = (b"0".to_vec(), 1);
         loop {
             let words = [b"HSCAN".into(), stranded_key(table), cursor, b"COUNT".into(), count.to_string().into()];

@@ -49,6 +49,8 @@ pub struct Homes {
     pub hides_waiting: bool,
     /// Restored writes that some node lacks, each with the reason for which such a node refuses its clients.
     pub unmerged: Vec<(VersionVector, String)>,
+    /// When this shard was restored, Unix ms; 0 for never. Its catalogue has counted versions from the start since.
+    pub restored_ms: u64,
 }
 
 /// Writes that are discarded, because the primary that committed them had been replaced.

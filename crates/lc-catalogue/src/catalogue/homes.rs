@@ -139,6 +139,7 @@ impl Catalogue {
             floors: floors.collect(),
             before_consensus: before.collect(),
             remote_cutoffs: self.primaries.remote_cutoffs.clone(),
+            restored_ms: if self.restored.is_some() { self.generation() } else { 0 },
             ..Homes::default()
         }
     }

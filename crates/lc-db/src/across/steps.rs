@@ -8,7 +8,7 @@ use lc_policy::{Primary, Shard, Tables};
 use super::foreign_rows::{Page, Wanted, first_pages, read_pages};
 use super::{Reached, Role, Watched, rules, wire};
 use crate::portable::Piece;
-use crate::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, Txn};
+use crate::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, Txn, View};
 
 /// A request for the primary of [`Step::key`].
 #[derive(Clone, PartialEq, Debug)]
@@ -104,8 +104,9 @@ impl Step {
     }
 
     /// The reply if the key has no home, so that no primary can execute the step. A key loses its home only when it has
-    /// no lock and no decision record. `None` also if these tables may be older than the attempt.
-    pub fn reply_without_home(&self, tables: &Tables) -> Option<Reply> {
+    /// no lock and no decision record, except in a restore. `rows` are this node's, if it stores the key's table.
+    /// `None` also if these tables may be older than the attempt.
+    pub fn reply_without_home(&self, tables: &Tables, rows: Option<&View<'_>>) -> Option<Reply> {
         let own = tables.shard().filter(|shard| shard.owns(self.key()))?.number;
         let may_be_outdated = match tables.primary(self.key()) {
             // Every node takes part in the preparation that gives a table its homes.
@@ -116,8 +117,16 @@ impl Step {
         };
         // If the key was in another shard, every node of this one has taken part in a move or split since.
         let is_missed = |&(shard, version): &(u16, u64)| may_be_outdated && shard == own && tables.version < version;
+        // The restore may have left out the key's region, and versions from before it mean nothing.
+        let is_restored = |at_ms: u64| may_be_outdated && at_ms < tables.homes().restored_ms;
         match self {
             Step::Lock { .. } => Some(Reply::Nil),
+            Step::Finish { key, attempt, changes: Some(changes), .. } if is_restored(changes.grant.ms()) => {
+                rows?.lock_on(key).ok()?.is_none_or(|lock| !lock.is_held_by(*attempt)).then_some(Reply::OK)
+            }
+            Step::Query { holder, keys, .. } if is_restored(holder.arrival.ms) => {
+                has_decision(rows?, &tables.of_key(self.key()).locks_key(), holder.attempt, keys).ok().map(Reply::flag)
+            }
             Step::Finish { changes, .. } => {
                 (!changes.iter().flat_map(|it| &it.versions).any(is_missed)).then_some(Reply::OK)
             }
@@ -154,16 +163,21 @@ impl Step {
                 txn.rely_on(reached);
                 Ok(Reply::OK)
             }
-            Step::Query { holder, keys, .. } => {
-                let mut is_open = facts.is_running;
-                for key in keys {
-                    is_open = is_open || txn.view().decision(&table.locks_key(), holder.attempt, key)?.is_some();
-                }
-                Ok(Reply::flag(is_open))
-            }
+            Step::Query { holder, keys, .. } => Ok(Reply::flag(
+                facts.is_running || has_decision(&txn.view(), &table.locks_key(), holder.attempt, keys)?,
+            )),
             Step::Await(key) => txn.view().exists(key).map(|_| Reply::OK),
         }
     }
+}
+
+fn has_decision(view: &View<'_>, locks_key: &[u8], attempt: AttemptId, keys: &[Bytes]) -> Result<bool, Error> {
+    for key in keys {
+        if view.decision(locks_key, attempt, key)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 const ERASING: &str = "a key is being erased, and accepts writes again once every node has deleted it; the transaction \
@@ -185,7 +199,7 @@ mod tests {
             let changes =
                 Some(Changes { grant: Hlc(1), hlc: Hlc(2), versions: vec![granted], piece: Piece::default() });
             let step = Step::Finish { key: "t:oslo:1".into(), attempt, changes, reached: Reached::default() };
-            step.reply_without_home(&Tables::new(5, vec![table]).in_shard(Some(Shard::whole()))).is_some()
+            step.reply_without_home(&Tables::new(5, vec![table]).in_shard(Some(Shard::whole())), None).is_some()
         };
         assert!(!is_confirmed("home(segment(2))", (0, 6)));
         assert!(is_confirmed("home(segment(2))", (0, 4)));

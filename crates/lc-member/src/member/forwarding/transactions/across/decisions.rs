@@ -62,10 +62,12 @@ pub(super) fn release_unchanged(member: &mut Member, keys: Vec<Id>, anchor: &[u8
     state(member).decisions.unchanged.push((keys, dependency));
 }
 
-/// Finds the records of earlier primaries and processes.
+/// Finds the records of earlier primaries and processes. If a restore has left an anchor without a home, all primaries
+/// of its table deliver the record.
 pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, table: &Table) {
     for decision in member.lock_view().decisions(&table.locks_key()).unwrap_or_default() {
-        if is_primary(member, &decision.anchor) {
+        let is_restored = decision.changes.hlc.ms() < member.tables.homes().restored_ms;
+        if is_primary(member, &decision.anchor) || is_restored && lacks_home(member, &decision.anchor) {
             track(member, (decision.attempt, decision.key), &decision.anchor, false);
         }
     }
@@ -73,6 +75,10 @@ pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, t
 
 fn is_primary(member: &Member, anchor: &[u8]) -> bool {
     matches!(member.executor_of(&[anchor]), Ok(Executor::Here))
+}
+
+fn lacks_home(member: &Member, anchor: &[u8]) -> bool {
+    member.tables.primary(anchor).is_err_and(|why| why.awaited.is_none())
 }
 
 /// Sends the releases and the records whose writes have been committed.
@@ -130,7 +136,9 @@ pub(super) fn on_answer(member: &mut Member, attempt: AttemptId, answer: Answer)
 pub(in crate::member::forwarding::transactions) fn tick(member: &mut Member, wall_ms: u64) {
     let mut decisions = std::mem::take(&mut state(member).decisions);
     decisions.open.retain(|_, (anchor, call)| {
-        call.filter(|_| !is_primary(member, anchor)).map(|ticket| calls::cancel(member, ticket)).is_none()
+        call.filter(|_| !is_primary(member, anchor) && !lacks_home(member, anchor))
+            .map(|ticket| calls::cancel(member, ticket))
+            .is_none()
     });
     let batch = decisions.delivered.drain(..decisions.delivered.len().min(FORGOTTEN_PER_ENTRY));
     let batch = batch.filter_map(|id| Some((member.tables.of_key(&decisions.open.remove(&id)?.0).locks_key(), id)));

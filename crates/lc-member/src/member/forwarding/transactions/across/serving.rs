@@ -61,7 +61,8 @@ pub(in crate::member::forwarding) fn last_entries(member: &Member, step: &Step) 
 /// See [`Step::reply_without_home`]. A node that is new, restored, remote or started from an old data directory may lack
 /// any table.
 pub(super) fn reply_without_home(member: &Member, step: &Step) -> Option<Reply> {
-    step.reply_without_home(&member.tables).filter(|_| {
+    let rows = member.tables.of_key(step.key()).is_held_in(&member.settings.region).then(|| member.lock_view());
+    step.reply_without_home(&member.tables, rows.as_ref()).filter(|_| {
         member.health.executes_writes().is_ok() && member.readable().is_ok() && member.as_remote().is_none()
     })
 }

@@ -206,7 +206,10 @@ impl Feed {
         if let Some(why) = self.check(member)? {
             return Ok(Step::Waiting(why));
         }
-        if self.cursor.lacks_database() {
+        if self.lacks_schema(member) {
+            if self.held.is_some() {
+                self.rewind(member);
+            }
             return self.follow_database(member);
         }
         let tables = self.tables(member)?;
@@ -253,7 +256,7 @@ impl Feed {
             return Ok(Some(slots::UNKNOWN.to_owned()));
         }
         let tables = self.tables(member)?;
-        if !cursor.lacks_database() {
+        if !self.lacks_schema(member) {
             let table = held_table(member, tables, &cursor.table)?;
             if sql_database(&cursor.table).is_some() && cursor.definition != notices::definition(member, tables, table)
             {

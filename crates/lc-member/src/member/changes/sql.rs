@@ -66,6 +66,11 @@ impl Feed {
         Ok(step)
     }
 
+    /// Whether the feed only passes entries until the next change of slots.
+    pub(super) fn lacks_schema(&self, member: &Member) -> bool {
+        self.cursor.lacks_database() || Departure::is_forgotten(member, &self.cursor)
+    }
+
     fn pass_slot_change(&mut self, member: &Member, change: &SlotChange) -> Result<Step, FeedError> {
         let notice = self.cursor.pass_slot_change(change);
         if slots::has_database(&change.slots, &self.cursor.table) {
@@ -84,8 +89,8 @@ impl Feed {
         let (table, applied) = (self.cursor.table.clone(), member.replicator.applied());
         let departure = Departure::after(member, &self.cursor)?;
         let (descriptors, last_ddl) = match departure {
-            Some(departure) => departure.schema.clone().ok_or_else(|| FeedError::expired(departures::FORGOTTEN))?,
-            None if self.cursor.lacks_database() => Default::default(),
+            Some(departure) => departure.schema.clone(),
+            None if self.lacks_schema(member) => Default::default(),
             None if !has_readable_rows(member) => return Ok(Step::Waiting(REPAIRING.to_owned())),
             None => match rows::schema(member, &table) {
                 Ok(schema) => schema,
@@ -102,9 +107,9 @@ impl Feed {
         self.journal = JournalReader::after(member, &taken);
         self.sql = Some(Box::new(SqlReader { database, taken, descriptors, undo, ..SqlReader::default() }));
         let elsewhere = elsewhere(member, self.tables(member)?, &table);
-        let elsewhere = Some(elsewhere).filter(|names| !names.is_empty() && !self.cursor.lacks_database());
+        let elsewhere = Some(elsewhere).filter(|names| !names.is_empty() && !self.lacks_schema(member));
         let items = elsewhere.map(|names| Item::Event(Event::Partial(names))).into_iter().collect();
-        if departure.is_some() || self.cursor.lacks_database() {
+        if departure.is_some() || self.lacks_schema(member) {
             return Ok(self.deliver(member, items));
         }
         self.held = Some(rows::held(member, table, SqlKey::SCHEMA, items));
@@ -122,6 +127,7 @@ impl Feed {
             Some(it) if it.tables.is_op_discarded(Some(table), &[], dot) => CommitState::Discarded,
             // Every node had the cut.
             Some(_) => CommitState::Committed,
+            None if self.lacks_schema(member) => return Err(FeedError::expired(departures::FORGOTTEN)),
             None => member.commit_state(&member.tables.named_or_enclosing(table).name, dot),
         })
     }
@@ -173,7 +179,9 @@ impl Feed {
             if entry.prev_seq > reader.taken.get(dot.replica) {
                 return Err(FeedError::expired(GAP));
             }
-            let is_ours = |(name, number)| name == reader.database && reader.partitions.contains(&number);
+            let is_ours = |(name, number)| {
+                name == reader.database && (reader.partitions.contains(&number) || self.lacks_schema(member))
+            };
             if !self.cursor.lacks_database() && withheld(&entry).filter_map(sql_partition).any(is_ours) {
                 return Err(FeedError::expired(NOT_RECEIVED));
             }

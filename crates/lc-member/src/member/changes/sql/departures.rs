@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use lc_core::Dot;
-use lc_policy::{Homes, SlotChange, Tables, sql_partition};
+use lc_policy::{Homes, SlotChange, Tables, sql_database, sql_partition};
 
 use super::super::{Cursor, FeedError, has_readable_rows, slots};
 use super::{partitions, rows};
@@ -21,8 +21,8 @@ pub(in super::super) struct Departure {
     version: u64,
     /// Its partitions, and their discarded writes.
     pub tables: Tables,
-    /// The result of [`rows::schema`]; `None` if the node could not read it.
-    pub schema: Option<(BTreeMap<Bytes, Bytes>, Option<Dot>)>,
+    /// The result of [`rows::schema`].
+    pub schema: (BTreeMap<Bytes, Bytes>, Option<Dot>),
     bytes: usize,
 }
 
@@ -35,7 +35,7 @@ pub(in crate::member) fn record_departures(member: &mut Member, before: &Tables)
         for table in databases.filter(|table| slots::has_database(&change.slots, &table.name)) {
             let departure = Departure::of(member, before, &table.name, change);
             let kept = &mut member.passes.retention.feeds.departures.0;
-            kept.push_back(departure);
+            kept.extend(departure);
             while kept.iter().map(|it| it.bytes).sum::<usize>() > BYTES_MAX {
                 kept.pop_front();
             }
@@ -44,32 +44,61 @@ pub(in crate::member) fn record_departures(member: &mut Member, before: &Tables)
 }
 
 impl Departure {
-    fn of(member: &Member, before: &Tables, name: &str, change: &SlotChange) -> Departure {
+    /// `None` if the node cannot read the schema.
+    fn of(member: &Member, before: &Tables, name: &str, change: &SlotChange) -> Option<Departure> {
         let tables = Tables::new(before.version, partitions(before, name).map(|(_, table)| table.clone()).collect());
         let discards = before.homes().discards.iter().filter(|(table, _)| tables.named(table).is_some());
         let discards = discards.map(|(table, ranges)| (table.clone(), ranges.clone())).collect();
         let tables = tables.with_homes(Homes { discards, ..Homes::default() });
         let has_cut = slots::cut(change).all(|dot| member.replicator.applied().covers(dot));
         let (schema, fetches) = lc_store::without_waiting(|| rows::schema(member, name));
-        let mut schema = schema.ok().filter(|_| fetches.is_empty() && has_cut && has_readable_rows(member));
+        let mut schema = schema.ok().filter(|_| fetches.is_empty() && has_cut && has_readable_rows(member))?;
         let mut bytes = tables.iter().count() * TABLE_BYTES;
-        for descriptor in schema.iter_mut().flat_map(|(descriptors, _)| descriptors.values_mut()) {
+        for descriptor in schema.0.values_mut() {
             // A slice would keep its whole block in memory.
             *descriptor = Bytes::copy_from_slice(descriptor);
             bytes += descriptor.len();
         }
-        Departure { version: change.version, tables, schema, bytes }
+        Some(Departure { version: change.version, tables, schema, bytes })
     }
 
-    /// `Some` if the shard had the feed's database at the cursor, and has lost it since.
+    /// `Some` if the shard had the feed's database at the cursor and has lost it since, unless that
+    /// [is forgotten](Departure::is_forgotten).
     pub(in super::super) fn after<'a>(member: &'a Member, cursor: &Cursor) -> Result<Option<&'a Departure>, FeedError> {
-        let Some(change) = cursor.next_database_move(&member.tables).filter(|_| !cursor.lacks_database()) else {
-            return Ok(None);
-        };
-        let mut kept = member.passes.retention.feeds.departures.0.iter();
-        let found = kept.find(|it| it.version == change.version && it.tables.named(&cursor.table).is_some());
-        found.map(Some).ok_or_else(|| FeedError::expired(FORGOTTEN))
+        let Some(change) = next_loss(member, cursor) else { return Ok(None) };
+        match find(member, cursor, change) {
+            None if cursor.is_in_snapshot() || has_shown_lost_writes(member, cursor) => {
+                Err(FeedError::expired(FORGOTTEN))
+            }
+            found => Ok(found),
+        }
     }
+
+    /// Whether the database has left since the cursor, and this node lacks its schema. The feed can then pass only
+    /// entries that have not changed it.
+    pub(in super::super) fn is_forgotten(member: &Member, cursor: &Cursor) -> bool {
+        next_loss(member, cursor).is_some_and(|change| find(member, cursor, change).is_none())
+    }
+}
+
+fn next_loss<'a>(member: &'a Member, cursor: &Cursor) -> Option<&'a SlotChange> {
+    cursor.next_database_move(&member.tables).filter(|_| !cursor.lacks_database())
+}
+
+fn find<'a>(member: &'a Member, cursor: &Cursor, change: &SlotChange) -> Option<&'a Departure> {
+    let mut kept = member.passes.retention.feeds.departures.0.iter();
+    kept.find(|it| it.version == change.version && it.tables.named(&cursor.table).is_some())
+}
+
+/// Whether the consumer may be owed a notice of discarded writes. The catalogue keeps the ranges of departed tables.
+fn has_shown_lost_writes(member: &Member, cursor: &Cursor) -> bool {
+    !member.replicator.applied().covers_all(&cursor.shown)
+        || member.tables.homes().discards.iter().any(|(table, ranges)| {
+            sql_partition(table).is_some_and(|(database, number)| {
+                let mut later = ranges.iter().skip(cursor.discards_of(number));
+                sql_database(&cursor.table) == Some(database) && later.any(|it| cursor.shown.get(it.replica) > it.after)
+            })
+        })
 }
 
 pub(super) const FORGOTTEN: &str = "the database has left the shard, and this node no longer has its schema";

@@ -99,7 +99,8 @@ pub struct ChangeFeed {
     /// When a delivery is due even without events.
     checkpoint_at: Duration,
     waits_since: Option<Duration>,
-    has_caught_up: bool,
+    /// Whether a delivery has told the consumer that the feed has caught up.
+    is_catch_up_reported: bool,
 }
 
 impl Node {
@@ -202,7 +203,7 @@ impl ChangeFeed {
             durable,
             checkpoint_at,
             waits_since: None,
-            has_caught_up: false,
+            is_catch_up_reported: false,
         };
         if open >= FEEDS_MAX {
             return Err(unavailable(format!("this node already serves {FEEDS_MAX} change feeds")));
@@ -228,10 +229,10 @@ impl ChangeFeed {
             if !self.cursor().shard().slots.is_empty() {
                 self.node.announce_feed_use();
             }
-            self.has_caught_up &= self.feed.has_caught_up();
-            let is_news = self.feed.has_caught_up() && !self.has_caught_up;
+            self.is_catch_up_reported &= self.feed.has_caught_up();
+            let is_news = self.feed.has_caught_up() && !self.is_catch_up_reported;
             if is_news || self.node.now() >= self.checkpoint_at {
-                self.has_caught_up |= is_news;
+                self.is_catch_up_reported |= is_news;
                 return self.delivery(Vec::new(), is_news);
             }
             self.durable.mark_unchanged();
@@ -244,7 +245,7 @@ impl ChangeFeed {
                     return crate::run_blocking(|| self.delivery(batch.into_events()?, false));
                 }
                 Step::Read => crate::run_blocking(|| self.feed.read())?,
-                Step::Idle if self.feed.has_caught_up() && !self.has_caught_up => {}
+                Step::Idle if self.feed.has_caught_up() && !self.is_catch_up_reported => {}
                 Step::Idle => {
                     // On a busy node this pause gathers the entries of many syncs into one read.
                     tokio::time::sleep(PAUSE).await;

@@ -37,7 +37,7 @@ pub use error::Error;
 pub use lc_audit::Event as AuditEvent;
 pub use lc_journal::Position;
 pub use lc_member::backup;
-pub use monitoring::measures::{CommandCounts, Commands, TableTraffic};
+pub use monitoring::measures::{CommandCounts, Commands, TableTraffic, linked_during_restore};
 pub use monitoring::memory::MemoryStatus;
 pub use monitoring::metrics::{Alert, Metric, Sample, SampleKind, Section, Severity, all as metrics};
 pub use monitoring::status::{PeerStatus, RepairStatus, Status};

@@ -86,11 +86,9 @@ impl Node {
         self.tables().iter().map(|table| (table.name.clone(), T::default())).collect()
     }
 
-    /// For each peer, the packets sent to it since the node started, and whether it is linked during this node's restore.
-    /// Replication begins only after that, so [`Status`] shows such a peer as down although it is reachable.
-    pub fn link_measures(&self) -> BTreeMap<u16, (u64, bool)> {
-        let (links, is_restoring) = (self.links.stats(), self.control_plane.restored.is_pending());
-        links.iter().map(|link| (link.node_id, (link.wire_sent_packets, link.up && is_restoring))).collect()
+    /// For each peer, the packets sent to it since the node started.
+    pub fn sent_packets(&self) -> BTreeMap<u16, u64> {
+        self.links.stats().iter().map(|link| (link.node_id, link.wire_sent_packets)).collect()
     }
 
     /// The traffic of every table that was written here.
@@ -133,6 +131,13 @@ impl Node {
         });
         short.collect()
     }
+}
+
+/// The peers that are linked while this node's restore is pending. Replication begins only after that, so [`Status`]
+/// shows them as down although they are reachable.
+pub fn linked_during_restore(node: &Node) -> BTreeSet<u16> {
+    let is_restoring = node.control_plane.restored.is_pending();
+    node.links.stats().iter().filter(|link| link.up && is_restoring).map(|link| link.node_id).collect()
 }
 
 /// Why a table with so many regions cannot keep its promise with those in reach.

@@ -153,15 +153,15 @@ fn not_taken(file: &FileStatus) -> Option<(String, String)> {
 }
 
 fn peers(node: &Node, status: &Status) -> Vec<Peer> {
-    let links = node.link_measures();
+    let (sent_packets, linked) = (node.sent_packets(), lc_node::linked_during_restore(node));
     let peers = status.peers.iter().map(|peer| Peer {
         node: peer.node_id,
         region: peer.region.clone(),
         is_neighbour: peer.region == status.region,
-        is_up: peer.up || links.get(&peer.node_id).is_some_and(|&(_, awaits_restore)| awaits_restore),
+        is_up: peer.up || linked.contains(&peer.node_id),
         lag_ms: peer.staleness_ms,
         silent_ms: peer.silent_ms,
-        sent_packets: links.get(&peer.node_id).map_or(0, |&(sent_packets, _)| sent_packets),
+        sent_packets: sent_packets.get(&peer.node_id).copied().unwrap_or(0),
         lost_packets: peer.lost_packets,
     });
     peers.collect()

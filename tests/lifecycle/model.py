@@ -128,7 +128,8 @@ class Model:
         self.private_tables = {name for name in self.private_tables if self.tables[name].placement is not None}
         for region in regions:
             for canary in self.canaries.values():
-                if self.tables[canary.table].allows(region) and not canary.is_erased:
+                # Until the purge, a new node can get an erased value with the journal of another one.
+                if self.tables[canary.table].allows(region) and (canary.unpurged or not canary.is_erased):
                     canary.holders.add(region)
                     canary.unpurged.add(region)
 

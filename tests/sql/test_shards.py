@@ -240,7 +240,9 @@ def test_restricted_rows_change_shard_without_leaving_their_region(tmp_path, mon
 
 
 @pytest.mark.long
-def test_rows_of_a_database_dropped_in_another_shard_stay_restricted_when_its_slot_returns(tmp_path):
+def test_rows_of_a_database_dropped_in_another_shard_stay_restricted_when_its_slot_returns(tmp_path, monkeypatch):
+    (frames := tmp_path / "frames").mkdir()
+    monkeypatch.setenv("LIGHTCONE_TEST_FRAMES", str(frames))
     name, secret = NAMES[1], b"Cnry7Qz"
     with with_spares(tmp_path, spares=2) as cluster:
         admin, inside = at(cluster, US, "postgres"), at(cluster, EU, name)

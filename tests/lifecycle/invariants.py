@@ -9,6 +9,7 @@ import workload
 from canary_files import canaries_in
 from context import Run
 from data import KINDS
+from model import ANCHOR, SQL_CANARY
 from restoring import moment
 from server import Server
 
@@ -83,6 +84,8 @@ def no_file_leaks(run: Run) -> None:
     for node in run.cluster.with_remote:
         storage = run.cluster.storage(node.region)
         for path, text in canaries_in(node.directory, node.log, storage):
+            if text == SQL_CANARY:
+                assert node.region == ANCHOR and not run.cluster.is_encrypted, f"{path} contains the restricted SQL row"
             # In a compressed block, the start of a canary can be followed by any byte.
             if text not in run.model.canaries:
                 continue

@@ -16,6 +16,8 @@ REMOTE_REGION = "mars"
 TAGS = ("{bar}", "{foo}")
 # The main tables of the SQL databases. `postgres` stays empty, and has the same home.
 SQL_TABLES = ("sql@bank", "sql@postgres")
+# The value of a SQL row that only the anchor region may store.
+SQL_CANARY = "Cnry5d41402abc4b"
 
 
 @dataclass
@@ -180,6 +182,8 @@ class Model:
 
     def reply_problem(self, text: str, region: str, user: str | None) -> str | None:
         """The reason why a reply must not contain a canary."""
+        if text == SQL_CANARY:
+            return None if region == ANCHOR else f"its SQL table is restricted to {ANCHOR}"
         canary = self.canaries[text]
         if canary.is_erased:
             return "it was erased"

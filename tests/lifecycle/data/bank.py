@@ -1,6 +1,7 @@
 """A SQL database of accounts and transfers, with an index, foreign keys and a sequence.
 
-Most seeds with several regions spread the accounts over them, so that most transfers have several primaries.
+Most seeds with several regions spread the accounts over them, so that most transfers have several primaries. They also
+have a table with a canary, which is restricted to the anchor region.
 """
 
 import random
@@ -10,7 +11,7 @@ from uuid import uuid4
 
 import psycopg
 from context import Run, password_of
-from model import ANCHOR, SQL_TABLES, Database, Table
+from model import ANCHOR, SQL_CANARY, SQL_TABLES, Database, Table
 from server import Server
 
 from .kind import Kind
@@ -32,6 +33,11 @@ ALTER TABLE currencies SET LOCALITY GLOBAL;
 ALTER TABLE accounts SET LOCALITY REGIONAL BY ROW;
 ALTER TABLE transfers SET LOCALITY REGIONAL BY ROW
 """
+SECRETS = (
+    "CREATE TABLE secrets (secret text PRIMARY KEY)",
+    f"ALTER TABLE secrets CONFIGURE ZONE USING constraints = '[+region={ANCHOR}]'",
+    f"INSERT INTO secrets VALUES ('{SQL_CANARY}') ON CONFLICT DO NOTHING",
+)
 INSERT = "INSERT INTO transfers (name, source, target, amount) VALUES (%s, %s, %s, %s)"
 TRANSFERS = "SELECT concat_ws(' ', name, source, target, amount) FROM transfers"
 
@@ -61,6 +67,8 @@ class Bank(Kind):
             run.until(f"{node} answers a strong SQL read", lambda it=node: check_primary(run.model.bank, it))
             run.until(f"the SQL rows of {node} match the model", lambda it=node: problem(run.model.bank, it, "session"))
             run.until(f"exactly the enabled users can use SQL at {node}", lambda it=node: misjudged_users(run, it))
+            if run.model.bank.regions and run.cluster.is_healthy:
+                run.until(f"{node} answers a read of the restricted SQL row", lambda it=node: check_secret(it))
 
 
 def serving_nodes(run: Run) -> list[Server]:
@@ -98,6 +106,8 @@ def create_database(run: Run, node: Server) -> None:
         administer(run, node, "bank", f'ALTER DATABASE bank SET PRIMARY REGION "{node.region}"')
         administer(run, node, "bank", LOCALITIES)
         spread_accounts(run, run.cluster.regions)
+        for statement in SECRETS:
+            administer(run, run.cluster.anchor(), "bank", statement)
 
 
 def spread_accounts(run: Run, regions: list[str]) -> None:
@@ -156,6 +166,13 @@ def check_primary(bank: Database, node: Server) -> None:
     with session(node) as connection, suppress(psycopg.errors.ForeignKeyViolation):
         connection.execute(INSERT, ("orphan", 0, len(ACCOUNTS), 1))
         raise AssertionError(f"{node} accepts a transfer to an unknown account")
+
+
+def check_secret(node: Server) -> None:
+    rows = None
+    with session(node) as connection, suppress(psycopg.errors.InsufficientPrivilege):
+        rows = connection.execute("SELECT secret FROM secrets").fetchall()
+    assert rows == ([(SQL_CANARY,)] if node.region == ANCHOR else None), f"{node} reads the restricted rows {rows}"
 
 
 def problem(bank: Database, node: Server, read: str) -> str | None:

@@ -260,6 +260,29 @@ def test_every_transfer_counts_once_while_keys_change_their_table(tmp_path: Path
 
 
 @pytest.mark.long
+def test_every_transfer_counts_once_while_hash_tags_take_keys_from_the_default_table(tmp_path: Path) -> None:
+    dials, tables = ("--home", "us-east", "--ack", "majority", "--failover", "auto", "--read", "strong"), "abcd"
+    with sharded(tmp_path, REGIONS, 2) as cluster:
+        cluster.cli("table", "alter", "default", *dials)
+        for table in tables:
+            cluster.create_table(table, *dials, "--hash-tags", "off")
+        # Each shard has two of these tags.
+        with bank(cluster, [f"{{{table}}}:1" for table in tables], [HERE, "us-east/s1", AWAY]) as progress:
+            for table in tables:
+                cluster.cli("table", "alter", table, "--hash-tags", "on")
+                progress()
+
+
+@pytest.mark.long
+def test_a_placement_excludes_the_home_of_keys_during_transactions(cluster: Sharded) -> None:
+    cluster.create_table("narrowed", "--home", "segment(2)", "--ack", "regions(2)", "--failover", "auto")
+    counters = [cluster.key(shard, f"narrowed:{home}:") for shard, home in enumerate(["us-east", "eu-west", "eu-west"])]
+    with increments(cluster, counters):
+        cluster.cli("table", "alter", "narrowed", "--placement", "us-east,us-west")
+    wait_until(lambda: len(set(cluster.redis(HERE).mget(counters))) == 1, "every transaction is whole")
+
+
+@pytest.mark.long
 def test_a_read_lease_serves_no_old_value_after_a_later_write_in_another_shard(cluster: Sharded) -> None:
     cluster.create_table("leased", "--preset", "global", "--home", "us-east")
     read, written = cluster.key(1, "bank:before-lease"), cluster.key(0, "leased:")

@@ -78,15 +78,21 @@ impl Catalogue {
     fn check_premises(&mut self, before: Premises) {
         let after = self.premises();
         let Some(ours) = self.slot_moves.running.take_if(|_| before != after) else { return };
-        match () {
-            () if !ours.may_abort() && before.incarnations == after.incarnations => {
-                self.slot_moves.running = Some(ours)
+        let has_other_nodes = before.incarnations != after.incarnations;
+        if !ours.may_abort() {
+            if has_other_nodes {
+                return self.enter(ours.phase, ours);
             }
-            () if !ours.may_abort() => self.enter(ours.phase, ours),
-            () if before.incarnations != after.incarnations => self.abort(ours, "a node was added or removed"),
-            () if before.failover_version != after.failover_version => self.abort(ours, "a primary has failed"),
-            () => self.abort(ours, "a table was changed"),
+            self.slot_moves.running = Some(ours);
+            return;
         }
+        if has_other_nodes {
+            return self.abort(ours, "a node was added or removed");
+        }
+        if before.failover_version != after.failover_version {
+            return self.abort(ours, "a primary has failed");
+        }
+        self.abort(ours, "a table was changed");
     }
 
     /// After the loss of a majority, the lost nodes may have ended the phase that this copy shows.
@@ -138,18 +144,28 @@ impl Catalogue {
         if moves.latest().is_some_and(|it| (it.id, it.peer, &it.slots) == (new.id, new.peer, &new.slots)) {
             return Ok(());
         }
+        let refuse = |why: &str| Err(refused(format!("{why}; no slot was moved")));
+        if new.slots.is_empty() {
+            return refuse("no slots are named");
+        }
         let foreign = new.slots.without(&own.slots);
-        let why = match () {
-            () if new.slots.is_empty() => Some("no slots are named".to_owned()),
-            () if !foreign.is_empty() => Some(format!("shard {} does not own slots {foreign}", own.number)),
-            () if new.peer == own.number => Some(format!("shard {} owns these slots already", own.number)),
-            () if !sharding.others.contains_key(&new.peer) => Some(format!("there is no shard {}", new.peer)),
-            () if !PAUSE_MS.contains(&new.pause_ms_max) => Some("the pause must be from 1 ms to 10 minutes".to_owned()),
-            () if moves.next_id(new.id) != new.id => Some("another move has begun meanwhile".to_owned()),
-            () => self.why_no_move(&own.slots.without(&new.slots)),
-        };
-        if let Some(why) = why {
-            return Err(refused(format!("{why}; no slot was moved")));
+        if !foreign.is_empty() {
+            return refuse(&format!("shard {} does not own slots {foreign}", own.number));
+        }
+        if new.peer == own.number {
+            return refuse(&format!("shard {} owns these slots already", own.number));
+        }
+        if !sharding.others.contains_key(&new.peer) {
+            return refuse(&format!("there is no shard {}", new.peer));
+        }
+        if !PAUSE_MS.contains(&new.pause_ms_max) {
+            return refuse("the pause must be from 1 ms to 10 minutes");
+        }
+        if moves.next_id(new.id) != new.id {
+            return refuse("another move has begun meanwhile");
+        }
+        if let Some(why) = self.why_no_move(&own.slots.without(&new.slots)) {
+            return refuse(&why);
         }
         let (nodes, databases) = (self.regions_by_node(), self.export_databases(&new.slots)?);
         self.enter(MovePhase::Preparing, SlotMove { nodes, databases, epoch: moves.epoch + 1, ..new });
@@ -158,15 +174,19 @@ impl Catalogue {
 
     /// Why this shard cannot take part in a move after which it has these slots.
     fn why_no_move(&self, slots: &SlotSet) -> Option<String> {
-        match () {
-            () if self.level() < Level::LIFECYCLE => Some("not every node has been upgraded".to_owned()),
-            () if self.split().is_some() => Some("the shard is being split".to_owned()),
-            () if self.awaits_definitions() => Some("the shard is being restored".to_owned()),
-            () if slots.ranges().len() > RANGES_MAX => {
-                Some(format!("a shard can have at most {RANGES_MAX} ranges of slots"))
-            }
-            () => self.unfinished_change(),
+        if self.level() < Level::LIFECYCLE {
+            return Some("not every node has been upgraded".to_owned());
         }
+        if self.split().is_some() {
+            return Some("the shard is being split".to_owned());
+        }
+        if self.awaits_definitions() {
+            return Some("the shard is being restored".to_owned());
+        }
+        if slots.ranges().len() > RANGES_MAX {
+            return Some(format!("a shard can have at most {RANGES_MAX} ranges of slots"));
+        }
+        self.unfinished_change()
     }
 
     fn regions_by_node(&self) -> BTreeMap<u16, String> {

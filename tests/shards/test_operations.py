@@ -214,7 +214,7 @@ def test_a_shard_that_was_down_raises_an_alarm_and_catches_up(cluster: Sharded) 
     wait_until(lambda: cluster.redis(SECOND, username="bob", password="a-long-password-2").ping(), "shard 1 copies")
 
 
-def test_nothing_is_restricted_until_shards_are_enabled(tmp_path: Path) -> None:
+def test_a_single_shard_refuses_nothing(tmp_path: Path) -> None:
     with port_block() as port, ExitStack() as stack:
         node = Node(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path / "node", port, "us-east")
         stack.callback(node.stop)
@@ -229,10 +229,9 @@ def test_nothing_is_restricted_until_shards_are_enabled(tmp_path: Path) -> None:
         node.config.write_text(settings)
         node.start()
         assert json.loads(node.run("shard", "enable", "--json").stdout)["shards"][0]["slots"] == "0-16383"
-        for _ in range(2):
-            with pytest.raises(redis.ResponseError, match="same slot"):
-                node.redis().mset({"k1": 1, "k2": 2})
-            assert node.redis().mget("k1", "k2") == ["1", "2"] and node.redis().dbsize() == 50
+        for value in ("enabled", "restarted"):
+            assert node.redis().mset({"k1": value, "k2": value})
+            assert node.redis().mget("k1", "k2") == [value, value] and node.redis().dbsize() == 50
             node.stop()
             node.start()
 

@@ -139,11 +139,7 @@ impl Catalogue {
                 Some(known)
             }
             (DatabaseChange::Settings(settings), Some(known)) => {
-                let bytes = serde_json::to_vec(settings).map_or(usize::MAX, |json| json.len());
-                if bytes > limits::DATABASE_SETTINGS_BYTES_MAX {
-                    let right = format!("at most {} bytes", limits::DATABASE_SETTINGS_BYTES_MAX);
-                    return Err(Refused::bounds("size of a database's settings", bytes, right));
-                }
+                check_settings_size(settings)?;
                 Some(Database { settings: settings.clone(), ..known })
             }
             (DatabaseChange::Settings(_) | DatabaseChange::AddPartition { .. }, _) => {
@@ -265,6 +261,15 @@ pub fn check_sql_dials(table: &str, policy: &Policy) -> Result<(), Refused> {
 /// Refuses to create or drop a database's table other than by this statement.
 pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refused> {
     sql_database(table).map_or(Ok(()), |_| Err(refused(table, &format!("this names a SQL database; use {statement}"))))
+}
+
+fn check_settings_size(settings: &impl serde::Serialize) -> Result<(), Refused> {
+    let bytes = serde_json::to_vec(settings).map_or(usize::MAX, |json| json.len());
+    if bytes > limits::DATABASE_SETTINGS_BYTES_MAX {
+        let right = format!("at most {} bytes", limits::DATABASE_SETTINGS_BYTES_MAX);
+        return Err(Refused::bounds("size of a database's settings", bytes, right));
+    }
+    Ok(())
 }
 
 fn new_database(oid: u32, owner: &str) -> Database {

@@ -379,9 +379,13 @@ async fn has_majority(node: &Node) -> bool {
 
 async fn apply_changes(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
+    let mut applied = None;
     published.mark_changed();
     while published.changed().await.is_ok() && !node.is_stopping() {
         let catalogue = published.borrow_and_update().clone();
+        if let Some(before) = applied.replace(catalogue.clone()) {
+            crate::archive::TimelineEnd::advance(&node, before);
+        }
         apply(&node, &catalogue);
         if node.config.remote.is_some() {
             remote::follow(&node);

@@ -59,6 +59,7 @@ pub struct Node {
     /// Whether every table is local and typed, so that commands need no look at the dials.
     pub(crate) plain: AtomicBool,
     pub(crate) backups: crate::admin::Backups,
+    pub(crate) timeline_end: crate::archive::TimelineEnd,
     pub(crate) told: crate::admin::Told,
     pub(crate) drills: crate::drill::Drills,
     pub(crate) erasing: crate::erasure::Erasing,
@@ -141,6 +142,7 @@ impl Node {
             plain: AtomicBool::new(known.tables.all_plain()),
             known: RwLock::new(known),
             backups: crate::admin::Backups::default(),
+            timeline_end: crate::archive::TimelineEnd::default(),
             told: crate::admin::Told::default(),
             drills: crate::drill::Drills::default(),
             erasing: crate::erasure::Erasing::default(),

@@ -684,7 +684,7 @@ impl Member {
 
     pub(super) fn begin_filling(&mut self, now: Time, purpose: Purpose, sources: Vec<NodeId>) {
         if purpose != Purpose::Compare {
-            self.count_transfer();
+            self.count_transfer(now);
         }
         let seed = self.settings.table.hash_seed;
         let (random, salt) = (self.state_transfer.draw(seed, now), self.state_transfer.draw(seed, now));

@@ -7,20 +7,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_catalogue::Catalogue;
 pub use lc_catalogue::{Edition, Provenance, Setup};
 use lc_core::{Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_db::Ownership;
 use lc_journal::{Position, ReadJob};
 use lc_member::backup::{Item, items, put_entry, put_row};
-use lc_member::{BackupMoment, Member, entry_for_archive, frozen_rows, is_row_for_archive};
+use lc_member::{ArchiveMoment, BackupMoment, Member, entry_for_archive, frozen_rows, is_row_for_archive};
 pub use lc_member::{Reached, Survey, slot_of_row};
 use lc_policy::{DiscardedRange, Homes, SlotSet, Tables};
 use lc_store::Frozen;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::Node;
 use crate::admin::Refusal;
-use crate::{Node, control_plane};
 
 /// A version vector: the last sequence number of each replica.
 pub type Vector = BTreeMap<u16, u64>;
@@ -128,8 +130,43 @@ pub struct State {
     pub is_fit_for_snapshot: bool,
     tables: Arc<Tables>,
     /// At least as new as `tables`.
-    catalogue: Arc<lc_catalogue::Catalogue>,
+    catalogue: Arc<Catalogue>,
     level: u32,
+    /// The moment by the monotonic clock.
+    at: Duration,
+}
+
+/// The node's last state that belongs to its archive's current timeline. The archiver notices the end of a timeline only
+/// afterwards, and needs this state to complete the log.
+#[derive(Default)]
+pub struct TimelineEnd(Mutex<Option<State>>);
+
+impl TimelineEnd {
+    /// Follows the timeline that has `state`, instead of the previous one.
+    pub fn follow(node: &Node, state: &State) {
+        ArchiveMoment::forget_transfers(&mut node.member.write());
+        *node.timeline_end.0.lock() = Some(state.clone());
+    }
+
+    /// The state just before the event that has ended the timeline, or else the present one. It has no digest.
+    pub fn state(node: &Node) -> Option<State> {
+        TimelineEnd::advance(node, node.control_plane.catalogue());
+        node.timeline_end.0.lock().clone()
+    }
+
+    /// Must run before each change of the member's tables, with the catalogue from before that change.
+    pub(crate) fn advance(node: &Node, catalogue: Arc<Catalogue>) {
+        let mut end = node.timeline_end.0.lock();
+        let Some(end) = end.as_mut() else { return };
+        let member = node.member.read();
+        if let Ok(moment) = ArchiveMoment::before_transfers(&member, node.now())
+            && moment.at > end.at
+            && let Ok(state) = State::of(node, &member, &moment, catalogue, &end.continuity.location)
+            && (&state.continuity, &state.cluster_id) == (&end.continuity, &end.cluster_id)
+        {
+            *end = state;
+        }
+    }
 }
 
 /// Consecutive journal entries.
@@ -155,8 +192,7 @@ pub struct Snapshot {
 impl Node {
     /// The node's state for an archive that is stored in the region `location`.
     pub fn archive_state(&self, location: &str) -> Result<State, Refusal> {
-        let level = control_plane::of_records(self).0;
-        self.state_of(&self.member.read(), location, level)
+        self.state_of(&self.member.read(), location)
     }
 
     /// The journal position from which all entries after `vector` can be read; `None` if some are gone.
@@ -204,9 +240,8 @@ impl Node {
             format!("copy all records and later writes to an archive in {location}"),
         ));
         self.flush_for_backup().await?;
-        let level = control_plane::of_records(self).0;
         let member = self.member.read();
-        let state = self.state_of(&member, location, level)?;
+        let state = self.state_of(&member, location)?;
         // The flush must have begun and ended with rows that the journal explains.
         if !before.is_fit_for_snapshot || !state.is_fit_for_snapshot || before.continuity != state.continuity {
             return Err(Refusal::unavailable("a state transfer or a repair is changing this node's records"));
@@ -216,49 +251,12 @@ impl Node {
         Ok(Snapshot { state, checkpoint, frozen, after: Bytes::new() })
     }
 
-    fn state_of(&self, member: &Member, location: &str, level: u32) -> Result<State, Refusal> {
-        let (tables, catalogue, region) = (self.tables(), self.control_plane.catalogue(), &self.config.region);
-        let has_joined = self.control_plane.has_place(&catalogue) && !self.control_plane.restored.is_pending();
-        // Until the catalogue names a new shard, its records would pass for those of a whole cluster.
-        let is_shard = self.config.shard.founds.is_some() || catalogue.is_restored_shard();
-        let knows_slots = !is_shard || tables.shard().is_some() && self.shards.ownership() != Ownership::Starting;
-        let cluster = catalogue.common_id().filter(|_| has_joined && knows_slots && tables.version > 0);
-        let has_had_others =
-            tables.shard().is_some_and(|it| !it.slots.is_all() || !tables.slot_moves().history.is_empty());
-        let cluster = cluster.ok_or_else(|| Refusal::unavailable("this node has not joined its cluster yet"))?;
-        let left_out = tables.restricted().iter().filter(|it| !it.is_held_in(region) || !it.is_held_in(location));
-        let names = |keep: &dyn Fn(&lc_policy::Table) -> bool| -> Vec<String> {
-            left_out.clone().filter(|table| keep(table)).map(|table| table.name.clone()).collect()
-        };
-        let continuity = Continuity {
-            instance: self.control_plane.instance(),
-            transfers: member.transfers_begun().map_err(Refusal::unavailable)?,
-            split: Some(tables.splits().last_version).filter(|version| *version > 0),
-            shard: tables.shard().map(|it| it.number).filter(|_| has_had_others && tables.level() >= Level::LIFECYCLE),
-            location: location.to_owned(),
-            left_out: names(&|_| true),
-            tagged: names(&|table| table.policy.hash_tags),
-            received: names(&|table| table.receives(region)),
-        };
-        let (at_ms, moment) = (member.right_ms(self.wall_ms()), member.backup_moment());
+    fn state_of(&self, member: &Member, location: &str) -> Result<State, Refusal> {
+        let moment = ArchiveMoment::of(member, self.now()).map_err(Refusal::unavailable)?;
+        let state = State::of(self, member, &moment, self.control_plane.catalogue(), location)?;
         let is_fit_for_snapshot = member.is_fit_for_snapshot().map_err(Refusal::unavailable)?;
-        let has_digest = is_fit_for_snapshot && !member.is_digest_pending() && continuity.received.is_empty();
-        let (now, known) = (self.now(), self.known());
-        let mut ages = known.peers.iter().map(|peer| member.staleness_of(now, NodeId(peer.node_id)));
-        let staleness = ages.try_fold(Duration::ZERO, |worst, age| Some(worst.max(age?)));
-        let staleness_ms = staleness.map(|staleness| staleness.as_millis() as u64 + CLOCK_MARGIN_MS);
-        Ok(State {
-            cluster_id: cluster,
-            at_ms,
-            complete_ms: staleness_ms.map(|staleness_ms| at_ms.saturating_sub(staleness_ms)),
-            checkpoint: Checkpoint::of(&moment, has_digest),
-            position: moment.position,
-            continuity,
-            is_fit_for_snapshot,
-            tables,
-            catalogue: catalogue.clone(),
-            level,
-        })
+        let has_digest = is_fit_for_snapshot && !member.is_digest_pending() && state.continuity.received.is_empty();
+        Ok(State { checkpoint: Checkpoint::of(&moment.records, has_digest), is_fit_for_snapshot, ..state })
     }
 }
 
@@ -273,7 +271,58 @@ pub fn set_archived_slots(node: &Node, at_ms: u64) {
 }
 
 impl State {
-    /// See [`Catalogue::generation`](lc_catalogue::Catalogue::generation).
+    /// The state for a log segment. It says nothing of the rows, which may have changed since `moment`.
+    fn of(
+        node: &Node,
+        member: &Member,
+        moment: &ArchiveMoment,
+        catalogue: Arc<Catalogue>,
+        location: &str,
+    ) -> Result<State, Refusal> {
+        let (tables, known, region) = (node.tables(), node.known(), &node.config.region);
+        let has_joined = node.control_plane.has_place(&catalogue) && !node.control_plane.restored.is_pending();
+        // Until the catalogue names a new shard, its records would pass for those of a whole cluster.
+        let is_shard = node.config.shard.founds.is_some() || catalogue.is_restored_shard();
+        let knows_slots = !is_shard || tables.shard().is_some() && node.shards.ownership() != Ownership::Starting;
+        let cluster = catalogue.common_id().filter(|_| has_joined && knows_slots && tables.version > 0);
+        let has_had_others =
+            tables.shard().is_some_and(|it| !it.slots.is_all() || !tables.slot_moves().history.is_empty());
+        let cluster = cluster.ok_or_else(|| Refusal::unavailable("this node has not joined its cluster yet"))?;
+        let left_out = tables.restricted().iter().filter(|it| !it.is_held_in(region) || !it.is_held_in(location));
+        let names = |keep: &dyn Fn(&lc_policy::Table) -> bool| -> Vec<String> {
+            left_out.clone().filter(|table| keep(table)).map(|table| table.name.clone()).collect()
+        };
+        let continuity = Continuity {
+            instance: node.control_plane.instance(),
+            transfers: moment.transfers,
+            split: Some(tables.splits().last_version).filter(|version| *version > 0),
+            shard: tables.shard().map(|it| it.number).filter(|_| has_had_others && tables.level() >= Level::LIFECYCLE),
+            location: location.to_owned(),
+            left_out: names(&|_| true),
+            tagged: names(&|table| table.policy.hash_tags),
+            received: names(&|table| table.receives(region)),
+        };
+        let now_ms = member.right_ms(node.wall_ms());
+        let at_ms = now_ms.saturating_sub(node.now().saturating_sub(moment.at).as_millis() as u64);
+        let mut ages = known.peers.iter().map(|peer| moment.staleness.get(&NodeId(peer.node_id)));
+        let staleness = ages.try_fold(Duration::ZERO, |worst, age| Some(worst.max(*age?)));
+        let staleness_ms = staleness.map(|staleness| staleness.as_millis() as u64 + CLOCK_MARGIN_MS);
+        Ok(State {
+            cluster_id: cluster,
+            at_ms,
+            complete_ms: staleness_ms.map(|staleness_ms| at_ms.saturating_sub(staleness_ms)),
+            checkpoint: Checkpoint::of(&moment.records, false),
+            position: moment.records.position,
+            continuity,
+            is_fit_for_snapshot: false,
+            level: catalogue.level().max(member.identity().level).0,
+            tables,
+            catalogue,
+            at: moment.at,
+        })
+    }
+
+    /// See [`Catalogue::generation`].
     pub fn generation(&self) -> u64 {
         self.catalogue.generation()
     }

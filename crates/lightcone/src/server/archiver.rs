@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_api::backups::ArchiveStatus;
-use lc_node::archive::{State, set_archived_slots};
+use lc_node::archive::{State, TimelineEnd, set_archived_slots};
 use lc_node::{Node, Sample};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -119,7 +119,13 @@ impl Archiver {
 
     /// Brings the archive up to this moment.
     async fn step(&self, slot: &mut Option<Log>, is_last: bool) -> Result<(), Error> {
-        let state = self.node.archive_state(&self.target.location).map_err(refused)?;
+        let state = self.node.archive_state(&self.target.location).map_err(refused);
+        if let Some(end) = TimelineEnd::state(&self.node)
+            && let Some(log) = slot.as_mut().filter(|log| !state.as_ref().is_ok_and(|state| log.continues_to(state)))
+        {
+            log.complete(&self.node, &end).await?;
+        }
+        let state = state?;
         if slot.take_if(|log| !log.continues_to(&state)).is_some() {
             tracing::info!("records were transferred or a placement has changed; the archive begins a new timeline");
         }
@@ -148,6 +154,7 @@ impl Archiver {
     }
 
     async fn open(&self, state: &State) -> Result<Log, Error> {
+        TimelineEnd::follow(&self.node, state);
         match Log::resume(&self.node, &self.target.store, state).await? {
             Some(log) => Ok(log),
             None => Log::begin(&self.node, &self.target.store, state).await,

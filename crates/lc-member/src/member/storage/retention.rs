@@ -11,6 +11,7 @@ use lc_repl::{PeerView, Replicator, Time};
 
 use super::records::Records;
 use crate::member::Member;
+use crate::member::archiving::ArchiveMoment;
 use crate::member::changes::FeedRetention;
 use crate::member::slices::batches::Received;
 use crate::settings::{DiskBounds, Settings};
@@ -32,6 +33,8 @@ pub(crate) struct Retention {
     begun_ms: BTreeMap<Position, u64>,
     /// The node's archive has everything before this position; `None` without continuous backup.
     pub(crate) archived: Option<Position>,
+    /// See [`ArchiveMoment::before_transfers`].
+    pub(in crate::member) before_transfers: Option<ArchiveMoment>,
     pub(in crate::member) feeds: FeedRetention,
     /// A purge needs the journal before this position dropped, and does not wait for these nodes.
     pub(in crate::member) released: (Position, Vec<NodeId>),

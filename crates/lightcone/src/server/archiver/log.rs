@@ -206,6 +206,14 @@ impl Log {
         }
     }
 
+    /// Uploads the rest of a timeline that has ended at `end`, as far as the journal still has it.
+    pub async fn complete(&mut self, node: &Node, end: &State) -> Result<(), Error> {
+        if self.until_ms < end.at_ms && self.continues_to(end) {
+            self.append(node, end, true).await?;
+        }
+        Ok(())
+    }
+
     fn header(&self, end: Checkpoint, complete_ms: Option<u64>, catalogue_version: u64) -> SegmentHeader {
         let (begin, continuity) = (self.vector.clone(), self.continuity.clone());
         let known_version = self.tables.as_ref().map_or(0, |uploaded| uploaded.same_until);

@@ -147,8 +147,8 @@ pub enum Refused {
     },
     /// A table's dials prevent the removal of the last node of a zone.
     #[error(
-        "without node {node}, the dials of table {table:?} would be invalid ({why}): change the table first, or add a \
-            node in that zone"
+        "without node {node}, the dials of table {table:?} would be invalid ({why}): change the table first with \
+            `lightcone table alter {table} --ack ...`, or add a node in that zone"
     )]
     ZoneInTheWay {
         /// The node.

@@ -260,6 +260,13 @@ pub fn check_sql_dials(table: &str, policy: &Policy) -> Result<(), Refused> {
 
 /// Refuses to create or drop a database's table other than by this statement.
 pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refused> {
+    if sql_partition(table).is_some_and(|(_, number)| number > 1) {
+        let why = format!(
+            "this names a partition of a SQL database, which stays until DROP DATABASE; if no SQL table uses it, \
+             `lightcone table alter {table} --failover manual --ack local` makes it need only one node"
+        );
+        return Err(refused(table, &why));
+    }
     sql_database(table).map_or(Ok(()), |_| Err(refused(table, &format!("this names a SQL database; use {statement}"))))
 }
 

@@ -77,6 +77,9 @@ pub struct CommitId {
 }
 
 impl CommitId {
+    /// The numbers that one request takes: more than the commits that fit into a message.
+    pub const PER_REQUEST: u64 = 1 << 22;
+
     pub(crate) fn key(self) -> Vec<u8> {
         [&[COMMIT][..], &self.session.to_be_bytes()].concat()
     }

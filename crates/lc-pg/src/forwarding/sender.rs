@@ -20,8 +20,6 @@ const LOSSES_MAX: u32 = 3;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// A request ends with the message that reaches this size. It is what a `COPY` sends in one round trip.
 const REQUEST_BYTES: usize = 2 << 20;
-/// The commit numbers of one request: more than fit into a message.
-const COMMITS_PER_REQUEST: u64 = 1 << 22;
 
 struct Connection<'a> {
     backend: Backend<&'a mut dyn Stream>,
@@ -203,7 +201,7 @@ impl Connection<'_> {
     /// Has the copy handle the next `length` bytes.
     fn request(&mut self, mut remote: Remote, length: usize, border: Option<&Border>) -> Result<(), Stop> {
         let (id, phase, session) = (self.last_commit, self.backend.phase, &mut self.backend.session);
-        self.last_commit.number += COMMITS_PER_REQUEST;
+        self.last_commit.number += CommitId::PER_REQUEST;
         let state = if remote.is_active { Bytes::new() } else { session.export(remote.is_new, border).into() };
         let request =
             Message::Request { id, phase, state, input: Bytes::copy_from_slice(&self.input.bytes()[..length]) };
@@ -339,10 +337,13 @@ impl Connection<'_> {
         drop(channel);
         self.losses += 1;
         let has_sent_rows = self.backend.replies.has_flushed;
-        let since = self.now();
-        let (number, receipt) = match self.resolve(home)? {
+        let (since, may_commit) = (self.now(), self.may_commit(has_transaction, length));
+        // The fence is a write, which a primary that serves reads may be unable to commit. A read needs it only after
+        // repeated losses, as proof of a working primary before its last attempt.
+        let resolved = if may_commit || self.losses > 1 { self.resolve(home)? } else { None };
+        let (number, receipt) = match resolved {
             Some(last) => last,
-            None if self.may_commit(has_transaction, length) => {
+            None if may_commit => {
                 let text = "the database's primary is unreachable; the transaction may have been committed";
                 return Err(error!(TRANSACTION_RESOLUTION_UNKNOWN, "{text}").into());
             }

@@ -159,7 +159,13 @@ impl Transaction {
             let writes = self.buffer.borrow_mut().take_all();
             self.write_early(self.home(), Write::Commit(&writes.changes())).map(|()| record.last)
         };
-        let outcome = fence().and_then(|last| last.map(|it| self.finish_for_predecessor().map(|()| it)).transpose());
+        let outcome = fence().and_then(|last| {
+            // The commit of an earlier request is finished, so its session need not wait for other partitions.
+            if last.as_ref().is_some_and(|it| id.number.saturating_sub(it.0) < CommitId::PER_REQUEST) {
+                self.finish_for_predecessor()?;
+            }
+            Ok(last)
+        });
         self.rollback();
         outcome
     }

@@ -137,7 +137,7 @@ impl Session {
         Ok(statements.map(parsed).collect())
     }
 
-    /// Whether a text has only `BEGIN`, and queries that change no rows.
+    /// Whether a text has only `BEGIN`, statements on settings, and queries that change no rows.
     pub fn text_only_reads(&self, text: &str) -> Result<bool> {
         let (script, _memory) = crate::parse::script(&self.state, text)?;
         Ok(script.statements.iter().all(|(statement, _)| match statement {
@@ -145,6 +145,7 @@ impl Session {
             Statement::Query(query) => {
                 query.with.iter().flat_map(|it| &it.ctes).all(|it| matches!(it.statement, Statement::Query(_)))
             }
+            Statement::Set(_) | Statement::SetTransaction { .. } | Statement::Reset(_) | Statement::Show(_) => true,
             other => matches!(other, Statement::Transaction(Transaction::Begin { .. })),
         }))
     }

@@ -1,6 +1,7 @@
 """Restricted rows stay restricted and usable through restores, lost regions and copies, and refusals name their cause."""
 
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
@@ -17,6 +18,8 @@ TABLES = f"""
     INSERT INTO users (crdb_region) VALUES ('{EU}'); INSERT INTO pay VALUES (1)
 """
 RESTRICT = f'ADD SUPER REGION eu VALUES "{EU}"'
+ZONE = f"ALTER TABLE pay CONFIGURE ZONE USING constraints = '[+region={EU}]'"
+UNRELATED = ["INSERT INTO users VALUES (1)", "UPDATE products SET sold = sold + 1"]
 
 
 def test_a_restore_does_not_undo_a_move_into_a_restricted_partition(nodes, tmp_path):
@@ -111,6 +114,78 @@ def test_a_table_with_local_acks_does_not_stop_transactions_on_other_tables(star
                 client.execute(statement)
         assert failure(client, f"{insert}; {update}") == "0A000"
     assert (value(client, "SELECT n FROM t"), value(client, "SELECT count(*) FROM pay")) == (6 if is_zone else 4, 4)
+
+
+@pytest.fixture
+def zoned(start_cluster):
+    """eu-west has partition 3, in a super region. `pay` has partition 5, which needs both nodes of eu-west."""
+    cluster = start_cluster(regions=[US, EU, CENTRAL], nodes_per_region=2, options=NEARBY)
+    at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
+    at(cluster, US).alter(f'{RESTRICT}, "{CENTRAL}"')
+    admin = at(cluster, US).connect()
+    admin.execute("""
+        CREATE TABLE products (n int PRIMARY KEY, sold int) LOCALITY GLOBAL; INSERT INTO products VALUES (1, 0);
+        CREATE TABLE users (n int REFERENCES products) LOCALITY REGIONAL BY ROW; CREATE TABLE pay (n int REFERENCES products)
+    """)
+    admin.execute(ZONE)
+    cluster.wait_converged()
+    for node in (1, 2):
+        transact(at(cluster, f"{EU}/{node}").connect(), *UNRELATED, "INSERT INTO pay VALUES (1)")
+    return cluster
+
+
+def transact(client: psycopg.Connection, *statements: str) -> None:
+    with client.transaction():
+        for statement in statements:
+            client.execute(statement)
+
+
+def use_unrelated_tables(client: psycopg.Connection) -> None:
+    for statement in UNRELATED:
+        client.execute(statement)
+        transact(client, statement)
+
+
+def test_a_zone_that_cannot_commit_does_not_stop_other_tables(zoned):
+    zoned.fault("kill", f"{EU}/2")
+    use_unrelated_tables(at(zoned, f"{EU}/1").connect())
+    assert value(at(zoned, US).connect(), "UPDATE products SET sold = sold + 1 RETURNING sold") == 5
+
+
+def test_statements_wait_for_the_failover_of_their_own_partition(zoned):
+    writer, *readers = (at(zoned, f"{EU}/2").connect() for _ in range(3))
+    writer.execute(UNRELATED[0])
+    zoned.fault("kill", f"{EU}/1")
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(use_unrelated_tables, writer)
+        reads = pool.map(failure, readers, ["TABLE pay", "SET statement_timeout = '2s'; TABLE pay"])
+        zoned.cli("home", "failover", "sql@shop:3", "--to", EU)
+        write.result()
+        zoned.cli("home", "failover", "sql@shop:5", "--to", EU)
+        assert list(reads) == [None, None]
+    use_unrelated_tables(writer)
+    assert value(writer, "SELECT count(*) FROM users") == 7
+
+
+def test_a_zone_with_its_primary_elsewhere_commits_with_other_tables(regional):
+    client = regional[EU].connect()
+    client.execute("CREATE TABLE users (n int) LOCALITY REGIONAL BY ROW; CREATE TABLE pay (n int)")
+    client.execute(f"ALTER TABLE pay CONFIGURE ZONE USING constraints = '[-region={US}]', lease_preferences = '[[+region={AP}]]'")
+    transact(client, "INSERT INTO users VALUES (1)", "INSERT INTO pay VALUES (1)")
+
+
+def test_the_partition_of_a_dropped_table_is_not_in_the_way(zoned):
+    admin, client = at(zoned, US).connect(), at(zoned, f"{EU}/2").connect()
+    admin.execute("DROP TABLE pay")
+    way_out = zoned.run("table", "drop", "sql@shop:5").stderr.split("`")[1].split()[1:]
+    zoned.cli(*way_out)
+    for statement in ("CREATE TABLE pay (n int)", ZONE, "DROP TABLE pay"):
+        admin.execute(statement)
+    assert zoned.json("table", "show", "sql@shop:5")["policy"]["ack"] == "zones(2)"
+    zoned.fault("kill", f"{EU}/1")
+    zoned.cli("home", "failover", "sql@shop:3", "--to", EU)
+    use_unrelated_tables(client)
+    transact(client, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY", "TABLE users")
 
 
 def test_restricted_rows_are_not_copied_to_temporary_tables(regional):

@@ -49,6 +49,13 @@ impl Cluster for PartitionTables {
         catalogue.partitions_of_database(database).filter_map(restricted).collect()
     }
 
+    fn has_separate_primary(&self, partition: Partition, other: Partition) -> bool {
+        let primary = |it: Partition| self.server.node.primary_of(&self.identity.database, it.0);
+        let is_reachable = |node| node == self.server.node_id() || self.server.node.reaches(node);
+        // A primary that is changing is known in a moment.
+        primary(partition).is_none_or(|node| Some(node) != primary(other) && is_reachable(node))
+    }
+
     fn add_partition(&self, unused: Partitions, plan: &PartitionPlan) -> Result<Option<Partition>> {
         let (catalogue, Identity { user, database, oid, .. }) = (self.server.node.catalogue(), &*self.identity);
         let policy_of = |partition: Partition| catalogue.history(&sql_partition_table(database, partition.0))?.policy();

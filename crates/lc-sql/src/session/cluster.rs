@@ -20,6 +20,10 @@ pub trait Cluster {
     fn restrictions(&self) -> Restrictions {
         Restrictions::new()
     }
+    /// Whether a partition's primary is reachable, and is not also that of `other`.
+    fn has_separate_primary(&self, _partition: Partition, _other: Partition) -> bool {
+        true
+    }
     /// Finds or creates a partition among `unused` that can be given the plan. `None` if there is none.
     fn add_partition(&self, unused: Partitions, _plan: &PartitionPlan) -> Result<Option<Partition>> {
         Ok(unused.first())

@@ -20,11 +20,13 @@ use crate::system;
 pub(super) struct Residency {
     schema: Weak<Schema>,
     regions: Option<Arc<Regions>>,
-    pub partitions: Partitions,
+    partitions: Partitions,
+    /// Those of them that have tables.
+    pub occupied: Partitions,
     /// The tables and views with rows in those partitions.
     relations: BTreeMap<String, Partitions>,
     /// Their names, and those of the tables whose foreign keys lead to them.
-    linked: BTreeSet<String>,
+    linked: BTreeMap<String, Partitions>,
     /// The partitions whose values this copy of the session may have got.
     used: Partitions,
     pub reported: Reported,
@@ -60,11 +62,17 @@ impl Residency {
         self.partitions = all.iter().filter(|it| self.placement(*it).contains(&session.region)).collect();
         let restricted = restricted_relations(schema, self.partitions);
         let name = |oid: Oid| Some(schema.relation(oid)?.name().to_owned());
-        self.linked = linked_relations(schema, restricted.keys().copied().collect()).filter_map(name).collect();
+        self.occupied = restricted.values().flat_map(|it| it.iter()).collect();
         self.relations.clear();
-        for (name, partitions) in restricted.into_iter().filter_map(|(oid, partitions)| Some((name(oid)?, partitions)))
-        {
-            *self.relations.entry(name).or_default() |= partitions;
+        self.linked.clear();
+        for partition in self.occupied.iter() {
+            let stored: Vec<_> = restricted.iter().filter(|it| it.1.contains(partition)).map(|it| *it.0).collect();
+            for relation in stored.iter().copied().filter_map(name) {
+                *self.relations.entry(relation).or_default() |= partition;
+            }
+            for relation in linked_relations(schema, stored).filter_map(name) {
+                *self.linked.entry(relation).or_default() |= partition;
+            }
         }
         let placements = self.partitions.iter().map(|it| self.placement(it).to_vec()).collect();
         session.process.activity.lock().placements = placements;
@@ -74,32 +82,38 @@ impl Residency {
         self.regions.as_ref().and_then(|it| it.placement_of(partition)).unwrap_or_default()
     }
 
-    fn withheld_from(&self, region: &str) -> Partitions {
+    pub fn withheld_from(&self, region: &str) -> Partitions {
         self.partitions.iter().filter(|it| !self.placement(*it).iter().any(|inside| inside == region)).collect()
     }
 
     /// Whether all regions of `home` may store these partitions.
-    fn encloses(&self, home: Partition, partitions: Partitions) -> bool {
+    pub fn encloses(&self, home: Partition, partitions: Partitions) -> bool {
         self.regions.as_ref().is_none_or(|regions| partitions.iter().all(|it| regions.is_within(home, it)))
     }
 
-    /// Whether all regions of `home` may store whatever the client's region may.
-    pub fn is_inside(&self, home: Partition) -> bool {
-        self.encloses(home, self.partitions)
+    /// The restricted partitions of the relations that the statements name.
+    pub fn named_by(&self, statements: &[Parsed]) -> Partitions {
+        partitions_of(&self.relations, statements)
     }
 
-    pub fn may_touch(&self, parsed: &Parsed) -> bool {
-        parsed.tables.iter().any(|name| self.linked.contains(name))
+    /// Those, and the ones that foreign keys lead to.
+    pub fn reached_by(&self, statements: &[Parsed]) -> Partitions {
+        partitions_of(&self.linked, statements)
     }
 
     pub fn note_use(&mut self, parsed: &Parsed) {
-        parsed.tables.iter().filter_map(|name| self.relations.get(name)).for_each(|it| self.used |= *it);
+        self.used |= partitions_of(&self.relations, std::slice::from_ref(parsed));
     }
 
     fn relations_withheld_from(&self, region: &str) -> BTreeSet<String> {
         let withheld = self.withheld_from(region);
         self.relations.iter().filter(|it| !(*it.1 & withheld).is_empty()).map(|it| it.0.clone()).collect()
     }
+}
+
+fn partitions_of(relations: &BTreeMap<String, Partitions>, statements: &[Parsed]) -> Partitions {
+    let names = statements.iter().flat_map(|it| it.tables.iter());
+    names.filter_map(|name| relations.get(name)).flat_map(|it| it.iter()).collect()
 }
 
 /// The tables and views that have rows in some of these partitions.

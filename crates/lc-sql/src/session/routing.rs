@@ -1,5 +1,6 @@
 //! Where a statement runs: on this node, or at the primary of a *home* partition. `docs/internals/sql.md` has the rules.
 
+use std::slice;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{Copy, CopySource, Statement, Transaction};
@@ -10,7 +11,7 @@ use super::portal::{Portal, Stage};
 use super::{Parsed, Session, Status};
 use crate::context::Context;
 use crate::copy::CopyIn;
-use crate::schema::Regions;
+use crate::schema::{Regions, Schema};
 use crate::statement::{Plan, Route};
 
 /// An unpinned transaction takes this many savepoints along to its home.
@@ -209,7 +210,7 @@ impl Session {
         if needs.primary || is_held || ties && may_move && self.routing.role != Role::Detached {
             if is_regional && self.can_move() {
                 let is_alone = self.routing.is_last && self.block.status == Status::Implicit && !is_held;
-                self.move_to(self.choose_home(needs, is_alone, self.residency.may_touch(parsed))?)?;
+                self.move_to(self.choose_home(needs, slice::from_ref(parsed), is_alone)?)?;
             }
             return self.pin();
         } else if is_regional && self.can_move() && self.routing.role == Role::Client {
@@ -225,7 +226,7 @@ impl Session {
         self.routing.destination = None;
         let Some(partition) = partition else { return Ok(()) };
         let place = self.txn.place(partition)?;
-        if place.is_readable && (!self.residency.may_touch(parsed) || self.residency.is_inside(partition)) {
+        if place.is_readable && self.residency.encloses(partition, self.residency.reached_by(slice::from_ref(parsed))) {
             self.routing.destination = Some(partition);
             if place.is_near && !place.is_primary && !place.has_lease && self.state.freshness == Freshness::Strong {
                 return self.leave();
@@ -244,8 +245,7 @@ impl Session {
                 Some(scope) => {
                     let needs = script_needs(&mut scope.context(&self.txn, &mut self.state), statements)?;
                     if needs.primary || self.state.settings.isolation != Isolation::ReadCommitted {
-                        let may_touch = statements.iter().any(|it| self.residency.may_touch(it));
-                        self.move_to(self.choose_home(needs, false, may_touch)?)?;
+                        self.move_to(self.choose_home(needs, statements, false)?)?;
                     }
                 }
             }
@@ -258,33 +258,52 @@ impl Session {
         !self.routing.is_in_script && !self.is_pinned()
     }
 
-    /// `is_alone`: the statement is a whole transaction. `may_touch`: it can reach restricted rows.
-    fn choose_home(&self, needs: Needs, is_alone: bool, may_touch: bool) -> Result<Partition> {
+    /// `is_alone`: the statements are a whole transaction. Otherwise later ones may bring values of any table.
+    fn choose_home(&self, needs: Needs, statements: &[Parsed], is_alone: bool) -> Result<Partition> {
         let Some(regions) = self.routing.regions.as_ref().filter(|_| !needs.main) else { return Ok(Partition::MAIN) };
         if let (Role::Forwarded { home, .. }, true) = (&self.routing.role, self.routing.is_home_given) {
             return Ok(*home);
         }
-        let own = regions.partition_of(&self.state.region);
-        let preferred = self.preferred_home(needs, own, !is_alone || may_touch)?;
-        if needs.home == Some(preferred) || !self.txn.place(preferred)?.is_lossy {
-            return Ok(preferred);
+        let (own, reached) = (regions.partition_of(&self.state.region), self.residency.reached_by(statements));
+        let restricted = if is_alone { reached } else { self.residency.occupied };
+        let inner = self.home_within(restricted, needs, own)?;
+        if needs.home == Some(inner) {
+            return Ok(inner);
+        } else if self.txn.place(inner)?.is_lossy {
+            // It cannot record the commit of other partitions' rows.
+            let others = own.into_iter().chain(needs.home.filter(|_| needs.primary));
+            return Ok(self.primary_within(reached, others)?.unwrap_or(inner));
         }
-        // A lossy home cannot record the commit of other partitions' rows.
-        for home in own.into_iter().chain(needs.home.filter(|_| needs.primary)) {
-            let place = self.txn.place(home)?;
-            let is_far = place.primary_region.as_ref().is_some_and(|it| **it != *self.state.region);
-            if place.is_readable && !place.is_lossy && !(may_touch && is_far) {
-                return Ok(home);
-            }
-        }
-        Ok(preferred)
+        // A transaction fails with its home, so it avoids one that it may never use. But only the primary of `inner`
+        // can commit those rows together with others.
+        let can_replace = |own: &Partition| {
+            !self.residency.named_by(statements).contains(inner)
+                && regions.is_within(inner, *own)
+                && self.state.host.cluster().is_some_and(|it| !it.has_separate_primary(inner, *own))
+        };
+        Ok(self.primary_within(restricted, own.into_iter().filter(can_replace))?.unwrap_or(inner))
     }
 
-    /// With `may_be_restricted`, the transaction may get values that must not leave the client's placement.
-    fn preferred_home(&self, needs: Needs, own: Option<Partition>, may_be_restricted: bool) -> Result<Partition> {
-        let restricted = self.residency.partitions;
-        for home in needs.home.into_iter().chain(own).chain(restricted.iter()) {
-            if self.txn.place(home)?.is_readable && (!may_be_restricted || self.residency.is_inside(home)) {
+    /// The first of `homes` that is not lossy, and whose primary is inside the placements of `restricted`.
+    fn primary_within(
+        &self,
+        restricted: Partitions,
+        homes: impl Iterator<Item = Partition>,
+    ) -> Result<Option<Partition>> {
+        for home in homes {
+            let place = self.txn.place(home)?;
+            let withheld = place.primary_region.as_deref().map(|it| self.residency.withheld_from(it));
+            if place.is_readable && !place.is_lossy && (withheld.unwrap_or_default() & restricted).is_empty() {
+                return Ok(Some(home));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The best home whose regions are all inside the placements of `restricted`.
+    fn home_within(&self, restricted: Partitions, needs: Needs, own: Option<Partition>) -> Result<Partition> {
+        for home in needs.home.into_iter().chain(own).chain(restricted.iter()).chain(self.residency.occupied.iter()) {
+            if self.txn.place(home)?.is_readable && self.residency.encloses(home, restricted) {
                 return Ok(home);
             }
         }
@@ -319,10 +338,12 @@ impl Session {
         Ok(())
     }
 
-    /// The partitions that both this node and the client's region store.
-    pub(super) fn readable_partitions(&self, regions: &Regions) -> Result<Partitions> {
+    /// The partitions that both this node and the client's region store, without the zones that have no tables.
+    pub(super) fn readable_partitions(&self, schema: &Schema, regions: &Regions) -> Result<Partitions> {
+        let zones: Partitions = regions.zones.iter().map(|it| it.1).collect();
+        let unused = schema.tables().fold(zones, |left, table| left - table.partitions);
         let readable = |partition| self.txn.place(partition).map(|it| it.is_readable.then_some(partition)).transpose();
-        regions.partitions().iter().filter_map(readable).collect()
+        (regions.partitions() - unused).iter().filter_map(readable).collect()
     }
 }
 

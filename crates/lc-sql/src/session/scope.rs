@@ -40,9 +40,10 @@ impl Session {
         }
         let scope = match regional.zip(self.routing.regions.clone()) {
             // A snapshot that grew with each statement could fail with 40001, which pg_dump does not retry.
-            Some((_, regions)) if is_stable && is_read_only && !self.state.has_queried => {
+            Some((local, regions)) if is_stable && is_read_only && !self.state.has_queried => {
                 self.routing.destination = None;
-                let snapshot = self.txn.snapshot_in(self.readable_partitions(&regions)?, self.state.freshness)?;
+                let partitions = self.readable_partitions(&local.schema, &regions)?;
+                let snapshot = self.txn.snapshot_in(partitions, self.state.freshness)?;
                 self.fixed_scope(snapshot, true)?
             }
             Some((scope, _)) => scope,

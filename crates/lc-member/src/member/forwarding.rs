@@ -15,6 +15,7 @@ mod blocked;
 mod deferred;
 mod early_replies;
 mod large_replies;
+mod pacing;
 mod primary;
 pub(crate) mod primary_lookup;
 pub(crate) mod recent_writes;

@@ -9,6 +9,7 @@ use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
 use super::large_replies::{delivery_timeout, transfer_time};
+use super::pacing::pass_interval;
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use super::primary_lookup::Executor;
 use crate::member::failover::heartbeats::Delays;
@@ -31,6 +32,7 @@ pub(super) struct Sender {
 
 struct Write {
     write: ForwardedWrite,
+    key_count: usize,
     /// The catalogue version for which the anchor was chosen.
     anchored_at: Option<u64>,
     label: Label,
@@ -206,6 +208,7 @@ impl Member {
         let pending = Write {
             label: Label::of_write(&write),
             write,
+            key_count: named,
             anchored_at: None,
             since: now,
             timeout: Time::from_millis(wait_ms) + self.remote_round_trip() * 2,
@@ -267,7 +270,7 @@ impl Member {
         if now < sender.next_pass || sender.writes.is_empty() && sender.received.is_empty() {
             return;
         }
-        sender.next_pass = now + PASS_INTERVAL;
+        sender.next_pass = now + pass_interval(PASS_INTERVAL, sender.writes.values().map(|it| it.key_count).sum());
         let (tickets, received): (Vec<Ticket>, _) =
             (sender.writes.keys().copied().collect(), std::mem::take(&mut sender.received));
         for (primary, ticket, label) in received {

@@ -14,6 +14,7 @@ use super::across::calls::{self, Purpose};
 use super::across::{decisions, owns};
 use crate::member::Member;
 use crate::member::commit::CommitState;
+use crate::member::forwarding::pacing::pass_interval;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::wire::Forwarding as Message;
 use crate::{Label, Outgoing, Write};
@@ -116,8 +117,7 @@ impl Member {
         if !self.records.may_have_locks || now < self.participant().next_search || self.are_pinned_rows_cold() {
             return;
         }
-        self.participant().next_search = now + SEARCH_INTERVAL;
-        let (tables, mut has_locks) = (self.tables.clone(), false);
+        let (tables, mut has_locks, mut found) = (self.tables.clone(), false, 0);
         for table in tables.iter().filter(|table| table.policy.writers != Writers::Any) {
             if self.lock_view().exists(&table.locks_key()) == Ok(false) {
                 continue;
@@ -127,12 +127,14 @@ impl Member {
                 continue;
             }
             for (key, lock) in self.lock_view().locks_of(table).unwrap_or_default() {
+                found += 1;
                 if matches!(self.executor_of(&[&key]), Ok(Executor::Here)) {
                     lock.holders.iter().for_each(|holder| inherit(self, now, holder, (&key, table)));
                 }
             }
-            decisions::search(self, table);
+            found += decisions::search(self, table);
         }
+        self.participant().next_search = now + pass_interval(SEARCH_INTERVAL, found);
         self.records.may_have_locks = has_locks;
     }
 

@@ -8,6 +8,7 @@ use lc_repl::Time;
 
 use super::coordinator::Attempt;
 use crate::member::commit::AwaitedWrites;
+use crate::member::forwarding::pacing::pass_interval;
 use crate::member::forwarding::primary::Origin;
 use crate::unsynced::key_hash;
 use crate::wire::WriteRequest;
@@ -118,13 +119,16 @@ impl LockQueue {
         self.woken.insert(position);
     }
 
-    /// Wakes the oldest waiters, and now and then all. A long queue must not slow down the transactions at its head.
+    /// Wakes the oldest small waiters, and now and then all. A long queue must not slow down the transactions at its head.
     pub(super) fn wake_for_tick(&mut self, now: Time) {
-        let is_full_pass = now >= self.next_full_pass;
-        if is_full_pass {
-            self.next_full_pass = now + FULL_PASS_INTERVAL;
+        if now >= self.next_full_pass {
+            let keys = self.waiters.values().map(|it| it.keys.len()).sum();
+            self.next_full_pass = now + pass_interval(FULL_PASS_INTERVAL, keys);
+            self.woken.extend(self.waiters.keys());
+        } else {
+            let oldest = self.waiters.values().take(WOKEN_BY_EACH_TICK);
+            self.woken.extend(oldest.filter(|it| it.keys.len() <= SMALL_WAITER_KEYS).map(|it| it.position));
         }
-        self.woken.extend(self.waiters.keys().take(if is_full_pass { usize::MAX } else { WOKEN_BY_EACH_TICK }));
     }
 
     /// Wakes the blocked waiters that need a key.
@@ -222,5 +226,6 @@ impl LockQueue {
 
 const FIRST: Position = (Arrival { ms: 0, node: lc_core::NodeId(0), serial: 0 }, 0);
 const WOKEN_BY_EACH_TICK: usize = 16;
+const SMALL_WAITER_KEYS: usize = 256;
 const FULL_PASS_INTERVAL: Time = Time::from_millis(50);
 const BYTES_MAX: usize = 64 << 20;

@@ -63,14 +63,17 @@ pub(super) fn release_unchanged(member: &mut Member, keys: Vec<Id>, anchor: &[u8
 }
 
 /// Finds the records of earlier primaries and processes. If a restore has left an anchor without a home, all primaries
-/// of its table deliver the record.
-pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, table: &Table) {
-    for decision in member.lock_view().decisions(&table.locks_key()).unwrap_or_default() {
+/// of its table deliver the record. Returns the number of the table's records.
+pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, table: &Table) -> usize {
+    let decisions = member.lock_view().decisions(&table.locks_key()).unwrap_or_default();
+    let count = decisions.len();
+    for decision in decisions {
         let is_restored = decision.changes.hlc.ms() < member.tables.homes().restored_ms;
         if is_primary(member, &decision.anchor) || is_restored && lacks_home(member, &decision.anchor) {
             track(member, (decision.attempt, decision.key), &decision.anchor, false);
         }
     }
+    count
 }
 
 fn is_primary(member: &Member, anchor: &[u8]) -> bool {

@@ -1,7 +1,7 @@
 """Request ids reveal no reply to another user or region, work for transactions, and leave binary keys alone."""
 
 import secrets
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
@@ -129,3 +129,33 @@ def test_a_binary_key_of_an_earlier_release_is_written_once_and_never_skipped_by
     status, problem = shared.http("POST", "/v1/erasures", {"keys": [key]}, node=EU)
     assert status == 409 and "rename that key" in problem["detail"]
     assert (us.getdel(key), us.get(key)) == ("6", None)
+
+
+@pytest.mark.parametrize("is_absent", [False, True])
+def test_an_erasure_ends_if_a_replys_primary_lacks_its_table(start_cluster: Callable[..., Cluster], is_absent: bool) -> None:
+    cluster = start_cluster(options=("--rtt-scale", "0.1"))
+    cluster.create_table("bank", "--home", US, "--failover", "manual")
+    cluster.create_table("eu", "--placement", EU)
+    client = cluster.redis(EU)
+    wait_until(lambda: client.set("bank:0", 1) and client.set("eu:1", "old"), "the tables take writes")
+    client.execute_command("WITH", "ID", "many", "DEL", *(f"bank:{number}" for number in range(301)))
+    client.execute_command("WITH", "ID", "undeclared", "EVAL", SCRIPT.replace("KEYS[2]", "'bank:x'"), 1, "bank:y")
+    declared = ("WITH", "ID", "declared", "EVAL", SCRIPT, 2, "bank:z", "bank:y")
+    assert client.execute_command(*declared) == "1"
+    if is_absent:
+        cluster.fault("kill", US)
+        wait_until(lambda: cluster.run("user", "set", "ann", "on", node=EU).returncode == 0, "the catalogue has a leader")
+    assert cluster.json("erase", "eu:1", "--timeout", "20s", node=EU)["state"] == "deleted"
+    assert client.set("eu:1", "new", nx=True)
+    assert is_absent or client.execute_command(*declared) == "1"
+
+
+def test_an_erasure_empties_a_reply_whose_primary_stored_the_key_earlier(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(options=("--rtt-scale", "0.1"))
+    cluster.create_table("bank", "--preset", "external", "--home", US)
+    client, secret = cluster.redis(US), secrets.token_hex(8)
+    wait_until(lambda: client.mset({"bank:n": 1, "eu:1": secret}), "bank takes writes")
+    assert client.execute_command("WITH", "ID", "old", "EVAL", SCRIPT.replace("GET", "GETDEL"), 2, "bank:n", "eu:1") == secret
+    cluster.create_table("eu", "--placement", EU)
+    assert cluster.json("erase", "eu:1", "--now", "--timeout", "40s", node=EU)["state"] == "purged"
+    assert files_with_canaries(cluster.data, secret) == []

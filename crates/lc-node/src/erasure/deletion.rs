@@ -8,7 +8,7 @@ use lc_core::ReplicaId;
 use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, keep_request_id};
 use lc_db::{Reply, Txn};
 use lc_member::Redaction;
-use lc_policy::{KeyClass, Quotes, sql_database};
+use lc_policy::{KeyClass, Primary, Quotes, sql_database};
 
 use super::{hashes_of, sql};
 use crate::Node;
@@ -118,7 +118,9 @@ async fn fenced_keys(node: &Node, erasures: &[Erasure]) -> Result<Vec<ErasedKeys
 /// Deletes the keys' records, stored replies, stranded writes and conflicts. Only hashes are known, and stored replies
 /// have keys of their own, so it scans all keys. Returns how many keys and replies are left for their primaries.
 async fn sweep(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<usize, String> {
-    if erased.is_empty() && !has_narrowing(erasures) {
+    // A node that lacks the lists can still be the primary of a reply for which their holders wait.
+    let has_replies = |erasure: &Erasure| erasure.keys > 0 && erasure.stage == ErasureStage::Deleting;
+    if erased.is_empty() && !has_narrowing(erasures) && !erasures.iter().any(has_replies) {
         return Ok(0);
     }
     let Found { erased: found, mut left, stranded } = scan(node, erased, erasures).await?;
@@ -193,14 +195,42 @@ async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<F
 fn redact(node: &Node, key: &[u8], erased: &KeyHashes, erasures: &[Erasure]) -> Result<bool, lc_db::Error> {
     // A hash does not tell its key's table, so any key may be one of a narrowed table.
     let is_erased = |hash: &KeyHash| has_narrowing(erasures) || erased.contains(hash);
-    let Some(write) = node.read_records(|member| member.reply_to_redact(key, &is_erased))? else { return Ok(false) };
-    let includes_write = |&(replica, seq): &(u16, u64)| write.replica.0 == replica && write.seq <= seq;
-    Ok(match node.member.write().redact_reply(node.wall_ms(), key)? {
+    let write = node.read_records(|member| member.reply_to_redact(key, &is_erased))?;
+    if write.is_none() && !may_show_unknown_key(node, key, erasures)? {
+        return Ok(false);
+    }
+    let includes_write =
+        |&(replica, seq): &(u16, u64)| write.is_some_and(|it| it.replica.0 == replica && it.seq <= seq);
+    let redaction = node.member.write().redact_reply(node.wall_ms(), key)?;
+    Ok(match redaction {
         Redaction::Done => false,
         Redaction::NotYet => true,
+        Redaction::ByAnotherNode if has_exempt_primary(node, key, erasures) => false,
         // After a failover, this node may be the only one to do it. Newer replies arrive for as long as clients write.
         Redaction::ByAnotherNode => erasures.iter().all(|erasure| erasure.after.iter().any(includes_write)),
     })
+}
+
+/// Whether a reply may show a key from a list that this region lacks. The region may have stored that key until its
+/// table last changed.
+fn may_show_unknown_key(node: &Node, key: &[u8], erasures: &[Erasure]) -> Result<bool, lc_db::Error> {
+    let catalogue = node.control_plane.catalogue();
+    let with_keys = erasures.iter().filter(|erasure| erasure.keys > 0);
+    let lacked =
+        with_keys.flat_map(|it| it.tables.iter().filter(move |table| !node.lists_held(it).any(|held| held == *table)));
+    let Some(changed_ms) = lacked.filter_map(|table| catalogue.history(table)).map(|it| it.latest().at_ms).max() else {
+        return Ok(false);
+    };
+    let written_ms = node.read_records(|member| member.oldest_write_ms(node.wall_ms(), key))?;
+    Ok(written_ms.is_none_or(|at_ms| at_ms <= changed_ms)
+        && node.read_records(|member| member.reply_to_redact(key, &|_| true))?.is_some())
+}
+
+/// Whether the primary of a reply is absent and cannot have the erased values, so that the reply shows none of them.
+fn has_exempt_primary(node: &Node, key: &[u8], erasures: &[Erasure]) -> bool {
+    let (tables, catalogue) = (node.tables(), node.control_plane.catalogue());
+    let Ok(Primary::Node(primary, _)) = tables.primary(key) else { return false };
+    erasures.iter().all(|erasure| catalogue.is_exempt(erasure, primary.0))
 }
 
 /// Whether a table with clients' keys is purged after a narrowing.

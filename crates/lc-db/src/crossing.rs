@@ -111,7 +111,7 @@ fn level<T: std::str::FromStr>(reader: &mut Reader) -> Result<Option<T>, Malform
 ///
 /// # Errors
 /// The dials of a table forbid it. The error names the rule, and no key, field or value.
-fn crossing_of(tables: &Tables, region: &str, command: &Command, args: Args<'_>) -> Result<Crossing, Error> {
+pub(crate) fn crossing_of(tables: &Tables, region: &str, command: &Command, args: Args<'_>) -> Result<Crossing, Error> {
     if !command.arity.allows(args.len()) {
         return Err(Error::Arity(command.name.into()));
     }

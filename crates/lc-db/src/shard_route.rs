@@ -1,8 +1,10 @@
 //! What a node must send to other shards for a client's command, and how their replies become one.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use lc_core::Slot;
-use lc_policy::{SlotRange, slot_of};
+use lc_policy::{Placement, SlotRange, Tables, slot_of};
 
 use crate::arguments::{Args, is};
 use crate::commands::consistency::with::command_of;
@@ -107,6 +109,31 @@ pub(crate) fn is_divisible(command: &Command) -> bool {
     matches!(command.name, "mget" | "json.mget" | "del" | "unlink" | "exists" | "touch")
 }
 
+/// Keys of the same group can always be in one command.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum KeyGroup<'a> {
+    /// The table and the declared home. A failover changes neither, so a retry with an id has the same parts.
+    Home(&'a str, Vec<u8>),
+    /// The regions of keys without a home.
+    Regions(&'a [String]),
+    Everywhere,
+}
+
+impl<'a> KeyGroup<'a> {
+    pub(crate) fn of(tables: &'a Tables, key: &[u8]) -> KeyGroup<'a> {
+        let table = tables.of_key(key);
+        match (tables.declared_home(key), &table.policy.placement) {
+            (Some(home), _) => KeyGroup::Home(&table.name, home),
+            (None, Placement::Regions(regions)) => KeyGroup::Regions(regions),
+            (None, Placement::Everywhere) => KeyGroup::Everywhere,
+        }
+    }
+}
+
+fn stored_in(database: u8, key: &[u8]) -> Vec<u8> {
+    [databases::prefix(database), &*lc_policy::stored_key(key)].concat()
+}
+
 /// How the replies are combined if a plain client's command goes to every shard.
 pub(crate) fn combine_of(command: &Command, args: Args<'_>) -> Option<Combine> {
     let is_one_of = |names: &[&str]| args.first().is_some_and(|first| names.iter().any(|name| is(first, name)));
@@ -143,9 +170,7 @@ impl ShardRoute {
             return Ok(ShardRoute::Every { words: owned(words), combine });
         }
         if is_divisible(command) && args.len() > 1 {
-            let stored = |key: &[u8]| {
-                slot_of(&[databases::prefix(database), &*lc_policy::stored_key(key)].concat()).unwrap_or(slot)
-            };
+            let stored = |key: &[u8]| slot_of(&stored_in(database, key)).unwrap_or(slot);
             let (keys, tail) = args.split_at(command.key_positions(args.len()).count());
             let keys = keys.iter().map(|key| (stored(key), Bytes::copy_from_slice(key))).collect();
             return Ok(ShardRoute::Divided(Divided { head: owned(&words[..head]), keys, tail: owned(tail), writes }));
@@ -156,6 +181,20 @@ impl ShardRoute {
 }
 
 impl Divided {
+    /// Divides the positions of one shard's keys into parts that it does not refuse for their tables. A command on a
+    /// single slot stays whole, and so atomic.
+    pub fn groups(&self, positions: Vec<usize>, tables: &Tables, database: u8) -> Vec<Vec<usize>> {
+        let is_uniform = !tables.has_primaries() && tables.restricted().is_empty();
+        if is_uniform || self.keys.iter().all(|(slot, _)| *slot == self.keys[0].0) {
+            return vec![positions];
+        }
+        let mut groups: BTreeMap<KeyGroup<'_>, Vec<usize>> = BTreeMap::new();
+        for at in positions {
+            groups.entry(KeyGroup::of(tables, &stored_in(database, &self.keys[at].1))).or_default().push(at);
+        }
+        groups.into_values().collect()
+    }
+
     /// The command for the keys at these positions.
     pub fn part(&self, positions: &[usize]) -> Words {
         self.head.iter().chain(positions.iter().map(|at| &self.keys[*at].1)).chain(&self.tail).cloned().collect()

@@ -2,14 +2,14 @@
 //! keys are in other shards.
 
 use bytes::Bytes;
-use lc_policy::{Shard, SlotSet};
+use lc_policy::{Shard, SlotSet, slot_of};
 
 use super::across::{Across, slots_changed};
 use super::transaction::WATCHED_MAX;
 use super::{Engine, Session};
 use crate::arguments::{Args, is};
 use crate::command_spec::{Command, KeySpec, Run};
-use crate::shard_route::{ShardRoute, ToOwner, Watch, Words, combine_of, is_divisible, owned};
+use crate::shard_route::{KeyGroup, ShardRoute, ToOwner, Watch, Words, combine_of, is_divisible, owned};
 use crate::slots::{common_slot, covers_all_keys, cross_slot, different_slots, slots_of};
 use crate::{Call, Error, Reply, find};
 
@@ -278,7 +278,7 @@ impl Session {
         let slot = match slot {
             Err(_) if self.client_kind == ClientKind::Node => return Ok(any_foreign()),
             Err(_) if is_divisible(command) && !is_queued && !self.is_cluster_client(engine.host()) => {
-                return Ok(any_foreign());
+                return Ok(any_foreign().or(slot_of_other_group(command, args, engine)?));
             }
             slot => slot?,
         };
@@ -301,6 +301,18 @@ impl Session {
         // A plain client's commands are queued here, and go to their shard with EXEC.
         Ok(foreign(slot).filter(|_| !is_queued))
     }
+}
+
+/// The slot of a key that may not fit into one command with the first, so that the command must be divided even within
+/// this shard. Refuses a write before any part is executed if some part can never succeed.
+fn slot_of_other_group(command: &Command, args: Args<'_>, engine: &dyn Engine) -> Result<Option<u16>, Error> {
+    let (tables, keys) = (engine.tables(), crate::commands::keys_of(command, args));
+    if command.run.writes() {
+        crate::crossing::crossing_of(&tables, engine.region(), command, args)?;
+        keys.iter().try_for_each(|key| crate::primary_of(&tables, &[key]).map(drop))?;
+    }
+    let first = keys.first().map(|key| KeyGroup::of(&tables, key));
+    Ok(keys.iter().find(|key| Some(KeyGroup::of(&tables, key)) != first).and_then(|key| slot_of(key)))
 }
 
 fn transaction(slot: u16, mut queued: Vec<Words>, watch: Watch, id: Option<&Bytes>) -> Result<ShardRoute, Error> {

@@ -21,10 +21,14 @@ impl Forwarder {
                 let owner = |at: &usize| map.owner(divided.keys[*at].0);
                 left.retain(|at| owner(at).map(|(shard, _)| groups.entry(shard).or_default().push(*at)).is_none());
             }
-            for (shard, positions) in &groups {
-                self.push_part(*shard, caller, divided.part(positions), None, divided.writes);
+            let (tables, mut sent) = (self.node.tables(), Vec::new());
+            for (shard, of_shard) in groups {
+                for positions in divided.groups(of_shard, &tables, caller.database) {
+                    self.push_part(shard, caller, divided.part(&positions), None, divided.writes);
+                    sent.push(positions);
+                }
             }
-            for positions in groups.into_values() {
+            for positions in sent {
                 match self.next_reply().await {
                     Reply::Error(Error::Moved(_)) => left.extend(positions),
                     reply => parts.push((positions, reply)),

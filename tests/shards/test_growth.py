@@ -308,3 +308,14 @@ def test_a_join_whose_response_was_lost_is_repeated(first: Node, tmp_path: Path,
     assert lost.wait(30) == 1
     codes = [subprocess.call([*join, "--data", tmp_path / name, "--to", first.url], timeout=60) for name in ("other", "new")]
     assert codes == [1, 0] and (tmp_path / "new" / "node.toml").exists() and not list(tmp_path.glob(".lightcone-*"))
+
+
+def test_an_unfinished_erasure_lists_the_nodes_of_a_removed_shard(tmp_path: Path) -> None:
+    with with_spares(tmp_path, ("us-east",)) as cluster:
+        shard(cluster, "add")
+        finished, unfinished = cluster.json("erase", "bar", "--now")["id"], cluster.json("erase", "foo")["id"]
+        assert shard(cluster, "remove", "1")["state"] == "done"
+        cluster.cli("erase", "purge")
+        nodes = cluster.json("erase", "status", unfinished)["nodes"]
+        assert [(node.get("shard", 0), node["state"]) for node in nodes] == [(0, "purged"), (1, "removed")]
+        assert "removed" not in cluster.cli("erase", "status", finished)

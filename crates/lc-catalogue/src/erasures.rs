@@ -36,6 +36,9 @@ pub struct Erasure {
     /// Set in the purge of narrowed placements: it covers their changes up to this version of the catalogue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub narrowed_upto: Option<u64>,
+    /// The shards that were removed before it was complete, each with its nodes' regions by id. Shard 0 records them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub removed_shards: BTreeMap<u16, BTreeMap<u16, String>>,
 }
 
 /// The stages of an erasure. Each starts when every node has finished the previous one.
@@ -102,6 +105,15 @@ pub enum ErasureChange {
     },
     /// Makes a restored shard accept only backups that obey another shard's erasures. Refused if an accepted one does not.
     Require(RequiredErasures),
+    /// Records the removal of a shard in the erasures that are unfinished here or there.
+    RemoveShard {
+        /// The shard.
+        shard: u16,
+        /// Its nodes' regions by id.
+        nodes: BTreeMap<u16, String>,
+        /// The erasures that are unfinished there.
+        ids: BTreeSet<u64>,
+    },
 }
 
 /// The erasures that another shard knows in one table.
@@ -120,9 +132,10 @@ impl ErasureChange {
     /// The level of a cluster whose members can all read the change.
     pub(crate) fn level(&self) -> Level {
         match self {
-            ErasureChange::Excuse { .. } | ErasureChange::PurgeNarrowed { .. } | ErasureChange::Require(_) => {
-                Level::LIFECYCLE
-            }
+            ErasureChange::Excuse { .. }
+            | ErasureChange::PurgeNarrowed { .. }
+            | ErasureChange::Require(_)
+            | ErasureChange::RemoveShard { .. } => Level::LIFECYCLE,
             _ => Level::CONSENSUS,
         }
     }
@@ -146,6 +159,7 @@ impl Erasure {
 
     /// An upper bound of its encoded size, with a report of every node.
     pub(crate) fn bytes_max(&self) -> usize {
-        220 + 48 * self.nodes.len() + self.tables.iter().map(|table| table.len() + 3).sum::<usize>()
+        let removed: usize = self.removed_shards.values().flat_map(BTreeMap::values).map(|it| it.len() + 40).sum();
+        220 + removed + 48 * self.nodes.len() + self.tables.iter().map(|table| table.len() + 3).sum::<usize>()
     }
 }

@@ -101,6 +101,12 @@ impl Catalogue {
                     (erasure.stage, erasure.ended_ms) = (ErasureStage::Failed, Some(at_ms));
                 }
             }
+            ErasureChange::RemoveShard { shard, nodes, ids } => {
+                for erasure in after.iter_mut().filter(|it| it.ended_ms.is_none() || ids.contains(&it.id)) {
+                    erasure.removed_shards.entry(*shard).or_default().extend(nodes.clone());
+                }
+                fit(&mut after, at_ms)?;
+            }
             ErasureChange::PurgeNow => make_due(&mut after, at_ms),
             ErasureChange::Require(required) => return self.require_erasures(required),
         }
@@ -123,6 +129,7 @@ impl Catalogue {
             ended_ms: None,
             excused: BTreeSet::new(),
             narrowed_upto: None,
+            removed_shards: BTreeMap::new(),
         }
     }
 

@@ -60,7 +60,9 @@ impl Merge {
 
     /// Adds the shard to each node, because a node's id is unique only within its shard.
     fn labelled(self, shard: u16, mut body: Value) -> Value {
-        let label = |holder: &mut Value| items(holder, "nodes").for_each(|node| node["shard"] = json!(shard));
+        let label = |holder: &mut Value| {
+            items(holder, "nodes").filter(|node| node["shard"].is_null()).for_each(|node| node["shard"] = json!(shard));
+        };
         if matches!(self, Merge::Erasures | Merge::Availability) {
             label(&mut body);
             items(&mut body, "erasures").for_each(label);

@@ -196,7 +196,7 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
             _ if erasure.excused.contains(&node.id.0) && (has_ended || catalogue.is_exempt(erasure, node.id.0)) => {
                 ("exempt", EXEMPT)
             }
-            _ if !node.is_active() => ("removed", "it left the cluster before it had purged; destroy its disk"),
+            _ if !node.is_active() => ("removed", REMOVED),
             None if node.remote.is_some() && !is_done => ("waiting", api::AWAITS_REMOTE),
             None if node.remote.is_some() => ("waiting", "for the other nodes"),
             None => ("unreachable", ""),
@@ -224,13 +224,29 @@ fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Del
         requested_ms: erasure.requested_ms,
         purge_due_ms: erasure.purge_due_ms,
         ended_ms: erasure.ended_ms,
-        nodes: catalogue.nodes().filter_map(of_node).collect(),
+        nodes: catalogue.nodes().filter_map(of_node).chain(of_removed_shards(catalogue, erasure)).collect(),
     }
+}
+
+/// Only shard 0 lists these nodes, although a shard that is split off inherits its erasures.
+fn of_removed_shards(catalogue: &Catalogue, erasure: &Erasure) -> Vec<NodeProgress> {
+    let (is_first, mut removed) = (catalogue.shard().is_some_and(|shard| shard.number == 0), Vec::new());
+    for (shard, nodes) in erasure.removed_shards.iter().filter(|_| is_first) {
+        removed.extend(nodes.iter().map(|(node, region)| NodeProgress {
+            shard: Some(*shard),
+            node: *node,
+            region: region.clone(),
+            state: "removed".into(),
+            why: REMOVED.into(),
+        }));
+    }
+    removed
 }
 
 const LIST_LOST: &str = "the list of the keys was lost before every node had it; erase them again";
 const UNESCAPED: &str = "an earlier release has stored one of the keys as if it were internal; rename that key to \
     another name and back, and try again; nothing was erased";
+const REMOVED: &str = "it left the cluster before it had purged; destroy its disk";
 const EXEMPT: &str = "it was absent, and has never stored these tables";
 /// Their hashes are one field of 16 KB.
 const KEYS_MAX: usize = 1000;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lc_catalogue::ErasureChange;
 use lc_catalogue::growth::Progress;
 use lc_policy::{SlotMove, SlotSet};
 
@@ -107,6 +108,9 @@ pub(super) async fn retire(run: &Run<'_>, shard: u16, discard: bool) -> Result<P
     if !is_gone && !probes.is_empty() {
         orders::to_shard::<()>(node, shard, Order::Forget(shard)).await?;
     }
+    let nodes = probes::nodes_of(node, shard).into_iter().map(|it| (it.id, it.region)).collect();
+    let ids = probes.into_iter().flat_map(|probe| probe.erasures).collect();
+    node.change_erasures(ErasureChange::RemoveShard { shard, nodes, ids }).await?;
     for other in node.shard_numbers().into_iter().rev() {
         if other != shard {
             orders::to_shard::<()>(node, other, Order::Forget(shard)).await?;

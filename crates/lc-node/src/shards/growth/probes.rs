@@ -48,6 +48,8 @@ pub(crate) struct Probe {
     pub cross_slot: Vec<String>,
     /// Whether a change feed still reads this shard here.
     pub has_feeds: bool,
+    /// The ids of the unfinished erasures.
+    pub erasures: Vec<u64>,
 }
 
 impl Probe {
@@ -89,6 +91,7 @@ impl Probe {
             aborts: aborts.collect(),
             cross_slot: crate::shards::cross_slot::recent(node),
             has_feeds: node.right_ms().saturating_sub(feed_used_ms) < FEED_IDLE_MS,
+            erasures: catalogue.erasures().iter().filter(|it| it.ended_ms.is_none()).map(|it| it.id).collect(),
             ..Probe::of_config(&node.config)
         }
     }

@@ -134,6 +134,10 @@ def zoned(start_cluster):
     return cluster
 
 
+def fail_over(cluster, partition: int) -> None:
+    wait_until(lambda: cluster.run("home", "failover", f"sql@shop:{partition}", "--to", EU).returncode == 0, "the failover")
+
+
 def transact(client: psycopg.Connection, *statements: str) -> None:
     with client.transaction():
         for statement in statements:
@@ -159,9 +163,9 @@ def test_statements_wait_for_the_failover_of_their_own_partition(zoned):
     with ThreadPoolExecutor() as pool:
         write = pool.submit(use_unrelated_tables, writer)
         reads = pool.map(failure, readers, ["TABLE pay", "SET statement_timeout = '2s'; TABLE pay"])
-        zoned.cli("home", "failover", "sql@shop:3", "--to", EU)
+        fail_over(zoned, 3)
         write.result()
-        zoned.cli("home", "failover", "sql@shop:5", "--to", EU)
+        fail_over(zoned, 5)
         assert list(reads) == [None, None]
     use_unrelated_tables(writer)
     assert value(writer, "SELECT count(*) FROM users") == 7
@@ -183,7 +187,7 @@ def test_the_partition_of_a_dropped_table_is_not_in_the_way(zoned):
         admin.execute(statement)
     assert zoned.json("table", "show", "sql@shop:5")["policy"]["ack"] == "zones(2)"
     zoned.fault("kill", f"{EU}/1")
-    zoned.cli("home", "failover", "sql@shop:3", "--to", EU)
+    fail_over(zoned, 3)
     use_unrelated_tables(client)
     transact(client, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY", "TABLE users")
 

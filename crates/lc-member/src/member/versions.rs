@@ -139,7 +139,8 @@ fn advance_each(member: &mut Member) {
     for history in partitions.values_mut() {
         if history.is_interrupted() && has_whole_rows(member, history.table()) && !member.has_backlog() {
             member.records.histories.last_number += 1;
-            history.restart(member.records.histories.last_number, inherited_writes(member, history.table()));
+            let inherited = inherited_writes(member, history.table());
+            history.restart(member.records.histories.last_number, member.me, inherited);
         }
         history.advance(|table, dot| {
             // Another node sends only entries that are durable there.

@@ -1,11 +1,11 @@
 //! The numbered entries of one partition, and the versions that readers hold.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use lc_core::{Dot, NodeId, VersionVector};
+use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
 use lc_crdt::Entry;
 use lc_db::{MapAt, MapError, MapVersion, PinnedVersion, Versions};
 use lc_policy::{Ack, DiscardedRange, Primary, SqlKey, Tables};
@@ -22,6 +22,8 @@ pub(super) struct History {
     /// The writes that the version `first` may include, until they are known to be committed. Each has the table whose
     /// rule commits it.
     inherited: Vec<(Arc<str>, Dot)>,
+    /// During an interruption, the origins of the applied entries that may be uncommitted; `None` if they are unknown.
+    unsettled: Option<BTreeSet<ReplicaId>>,
     /// The entries after `committed`.
     pending: VecDeque<Pending>,
     applied: u64,
@@ -111,7 +113,8 @@ impl History {
     pub(super) fn interrupt(&mut self) {
         self.end_term();
         if self.first.take().is_some() {
-            self.pending.clear();
+            let dots = self.pending.drain(..).map(|it| it.dot).chain(self.inherited.iter().map(|it| it.1));
+            self.unsettled = Some(dots.map(|dot| dot.replica).collect());
             self.pins.clear();
             self.replaced.clear();
             (self.pin, self.images) = Default::default();
@@ -119,7 +122,12 @@ impl History {
     }
 
     /// Makes the present rows the first version. It is readable once these writes are committed.
-    pub(super) fn restart(&mut self, number: u64, inherited: Vec<(Arc<str>, Dot)>) {
+    pub(super) fn restart(&mut self, number: u64, me: ReplicaId, mut inherited: Vec<(Arc<str>, Dot)>) {
+        // A new primary's last entry can be a write to another table, which this table's rule may never commit.
+        // Only other nodes' writes can arrive without their entries.
+        if self.unsettled.take().is_some_and(|origins| !origins.contains(&me)) {
+            inherited.retain(|(_, dot)| dot.replica != me);
+        }
         self.applied = number;
         (self.first, self.inherited) = (Some(self.applied), inherited);
         (self.committed, self.schema, self.committed_dot) = (self.applied, self.applied, None);
@@ -128,6 +136,9 @@ impl History {
     /// Called for each key of an entry.
     pub(super) fn add_entry(&mut self, number: u64, entry: &Entry, origin: Origin, changes_schema: bool) {
         if self.is_interrupted() {
+            if let Some(origins) = &mut self.unsettled {
+                origins.insert(entry.dot.replica);
+            }
             return self.interrupt();
         }
         let (dot, anchor) = (entry.dot, entry.anchor());
@@ -279,10 +290,30 @@ mod tests {
     use super::{History, Origin};
 
     #[test]
+    fn a_restart_waits_for_own_entries_only_if_they_may_have_changed_the_partition() {
+        let (mut history, dot) = (History::new("sql@shop:2", 0), Dot::new(ReplicaId(1), 1));
+        let entry = Entry { dot, prev_seq: 0, hlc: Hlc::default(), deps: VersionVector::new(), ops: Vec::new() };
+        let waits = |history: &mut History| {
+            history.interrupt();
+            history.restart(1, dot.replica, vec![("sql@shop:2".into(), dot)]);
+            let is_waiting = history.versions().is_err();
+            history.advance(|_, _| true);
+            is_waiting
+        };
+        assert!(waits(&mut history));
+        assert!(!waits(&mut history));
+        history.add_entry(2, &entry, Origin::Own, false);
+        assert!(waits(&mut history));
+        history.interrupt();
+        history.add_entry(2, &entry, Origin::Own, false);
+        assert!(waits(&mut history));
+    }
+
+    #[test]
     fn reads_under_locks_wait_for_an_anchored_entry_and_checks_for_changes_wait_for_its_images() {
         let (mut history, dot) = (History::new("sql@shop:2", 0), Dot::new(ReplicaId(1), 1));
         let ops = vec![Op::Anchor { table: "sql@shop:3".into() }];
-        history.restart(1, Vec::new());
+        history.restart(1, ReplicaId(2), Vec::new());
         history.add_entry(
             5,
             &Entry { dot, prev_seq: 0, hlc: Hlc::default(), deps: VersionVector::new(), ops },

@@ -131,6 +131,11 @@ impl SqlNode {
         relay::is_reachable(&self.0, peer)
     }
 
+    /// Whether a node is this one, or is linked and sends its heartbeats.
+    pub fn hears(&self, node: u16) -> bool {
+        node == self.0.config.node_id || self.0.is_linked(NodeId(node))
+    }
+
     /// Whether a peer is reached only through other nodes.
     pub fn is_relayed(&self, peer: u16) -> bool {
         relay::first_hop(&self.0, peer, &[]).is_some()

@@ -51,9 +51,8 @@ impl Cluster for PartitionTables {
 
     fn has_separate_primary(&self, partition: Partition, other: Partition) -> bool {
         let primary = |it: Partition| self.server.node.primary_of(&self.identity.database, it.0);
-        let is_reachable = |node| node == self.server.node_id() || self.server.node.reaches(node);
         // A primary that is changing is known in a moment.
-        primary(partition).is_none_or(|node| Some(node) != primary(other) && is_reachable(node))
+        primary(partition).is_none_or(|node| Some(node) != primary(other) && self.server.node.hears(node))
     }
 
     fn add_partition(&self, unused: Partitions, plan: &PartitionPlan) -> Result<Option<Partition>> {

@@ -102,9 +102,8 @@ impl Node {
     async fn begin(config: Config) -> Result<Arc<Node>, Error> {
         lc_script::use_clock(lc_env::thread_time);
         lc_script::set_time_limit(config.script_time);
-        let directory = config.data_dir.display().to_string();
-        let disk = open_disk(&config).map_err(|source| Error::DataDirectory { directory, source })?;
-        let disk = crate::encryption::with_keys(disk, config.keys.as_ref());
+        let unusable = |source| Error::DataDirectory { directory: config.data_dir.display().to_string(), source };
+        let disk = crate::encryption::with_keys(open_disk(&config).map_err(unusable)?, config.keys.as_ref());
         let (store, is_clone) = open_store(&config, &disk)?;
         // Opened first, because the tables' rules determine which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;

@@ -308,6 +308,30 @@ fn commands_of_version_14_and_the_catalogue_that_they_make() {
 }
 
 #[test]
+fn commands_of_version_14_for_databases_and_removed_shards() {
+    let policy = Policy::from_words([("writers", "home(paris)")]).expect("dials of a test");
+    let of_database = [
+        serde_json::json!({"Create": {"owner": "ann", "policy": policy}}),
+        serde_json::json!({"AddPartition": {"number": 2, "policy": policy}}),
+        serde_json::json!({"MoveBegins": [2]}),
+        serde_json::json!({"MovesEnded": 1}),
+        serde_json::json!({"Settings": {"timezone": "UTC"}}),
+        serde_json::json!("Drop"),
+        serde_json::json!({"Seal": {"1": 40}}),
+        serde_json::json!({"PartitionDeleted": 2}),
+        serde_json::json!({"Deleted": {"everywhere": true}}),
+    ];
+    let changes = of_database.map(|it| serde_json::json!({"Database": {"name": "shop", "oid": 7, "change": it}}));
+    let removal = serde_json::json!({"Erasure": {"RemoveShard": {"shard": 1, "nodes": {"2": "oslo"}, "ids": [7]}}});
+    let all = changes.into_iter().chain([removal]).map(|it| serde_json::from_value(it).expect("a change"));
+    let commands: Vec<Command> = all.map(|change| Command { at_ms: 1000, actor: "ann".to_owned(), change }).collect();
+    let stored = golden("commands_14_databases", &commands.iter().map(encode_command).collect::<Vec<_>>());
+    for (bytes, command) in stored.iter().zip(&commands) {
+        assert_eq!(decode_command(bytes).as_ref(), Ok(command));
+    }
+}
+
+#[test]
 fn routing_commands_of_version_14_and_the_catalogue_that_they_make() {
     let record = serde_json::json!({"name": "shop.test", "type": "MX", "value": "10 mail.test", "ttl_s": 60});
     let (name, value) = ("_acme-challenge.shop.test", "a");

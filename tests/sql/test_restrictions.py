@@ -162,11 +162,11 @@ def test_statements_wait_for_the_failover_of_their_own_partition(zoned):
     zoned.fault("kill", f"{EU}/1")
     with ThreadPoolExecutor() as pool:
         write = pool.submit(use_unrelated_tables, writer)
-        reads = pool.map(failure, readers, ["TABLE pay", "SET statement_timeout = '2s'; TABLE pay"])
+        reads = pool.map(psycopg.Connection.execute, readers, ["TABLE pay", "SET statement_timeout = '2s'; TABLE pay"])
         fail_over(zoned, 3)
         write.result()
         fail_over(zoned, 5)
-        assert list(reads) == [None, None]
+        assert [it.set_result(-1).rowcount for it in reads] == [2, 2]
     use_unrelated_tables(writer)
     assert value(writer, "SELECT count(*) FROM users") == 7
 

@@ -25,6 +25,8 @@ type Values = Vec<(u64, Option<Bytes>)>;
 struct Maps {
     maps: BTreeMap<StorageId, BTreeMap<Vec<u8>, Values>>,
     term: u64,
+    /// How many more requests for each partition's term fail.
+    refusals: BTreeMap<Partition, u32>,
     number: u64,
     schema: u64,
     pin: Arc<()>,
@@ -48,6 +50,11 @@ impl MemoryStorage {
     /// Begins a new term, as a failover does.
     pub fn fail_over(&self) {
         self.0.write().term += 1;
+    }
+
+    /// Refuses the next requests for a partition's term, as a new primary does.
+    pub fn delay_term(&self, partition: Partition, requests: u32) {
+        self.0.write().refusals.insert(partition, requests);
     }
 }
 
@@ -107,6 +114,10 @@ impl Storage for MemoryStorage {
     fn term(&mut self, partition: Partition) -> Result<Term, Fault> {
         if self.1.contains(partition) {
             return Err(Fault::of_primary(PrimaryFault::NotPrimary, "its primary is another node"));
+        }
+        if let Some(left) = self.0.write().refusals.get_mut(&partition).filter(|left| **left > 0) {
+            *left -= 1;
+            return Err(Fault::of_primary(PrimaryFault::NotPrimary, "its primary is not ready"));
         }
         Ok(Term(partition, self.0.read().term))
     }

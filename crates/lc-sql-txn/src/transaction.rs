@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_sql_types::{Error, Result, error};
+use lc_sql_types::{Error, Result, SqlState, error};
 
 use crate::buffer::Buffer;
 use crate::database::Primary;
@@ -285,6 +285,13 @@ impl Transaction {
                 self.fault.set(fault);
                 self.progress.borrow_mut().remote |= partition;
                 Ok(None)
+            }
+            // A new primary is not ready at once. Without a fault, nothing would repeat the statement.
+            Err(error)
+                if !was_joined && self.fault.get().is_none() && error.state == SqlState::SERIALIZATION_FAILURE =>
+            {
+                self.through_failover(|| self.storage.borrow_mut().term(partition))?;
+                self.join(partition).map(Some)
             }
             outcome => outcome.map(Some),
         }

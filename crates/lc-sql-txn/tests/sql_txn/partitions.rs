@@ -107,6 +107,17 @@ fn a_commit_whose_link_is_cut_at_any_step_is_atomic_and_its_locks_are_recovered(
 }
 
 #[test]
+fn a_transaction_with_locks_waits_for_another_partition_of_its_node_to_be_ready() {
+    let cluster = Cluster::new();
+    let session = cluster.session(Partition::MAIN);
+    cluster.write(&session, Partition::MAIN, b"k");
+    cluster.storage.delay_term(WEST, 3);
+    cluster.write(&session, WEST, b"k");
+    assert_eq!(code(session.commit(None)), "ok");
+    assert!(cluster.has(WEST, b"k"));
+}
+
+#[test]
 fn collected_locks_take_one_round_trip_and_report_a_change_of_what_was_checked() {
     for (concurrent, must_rerun) in [(200, false), (7, true)] {
         let cluster = Cluster::new();

@@ -339,6 +339,19 @@ def test_every_transfer_counts_once_while_a_region_is_cut_off_and_homes_move(clu
 
 
 @pytest.mark.long
+def test_transactions_bypass_a_primary_that_is_cut_off_from_its_own_shard(tmp_path: Path) -> None:
+    with sharded(tmp_path, REGIONS, 2) as cluster:
+        cluster.create_table("bank", "--preset", "external", "--home", "us-east")
+        with bank(cluster, [cluster.key(shard, "bank:") for shard in (0, 1)], [HERE, AWAY, "eu-west/s1"]) as progress:
+            for peer in ("eu-west/s1", "us-west/s1"):
+                cluster.fault("cut", "us-east/s1", peer)
+            try:
+                progress()
+            finally:
+                cluster.fault("heal")
+
+
+@pytest.mark.long
 def test_every_transfer_counts_once_while_slots_move(cluster: Sharded) -> None:
     with bank(cluster, keys(cluster, "moved"), [HERE, "eu-west/s1", "us-west/s2"]) as progress:
         slot = key_slot(cluster.key(1, "bank:moved").encode())

@@ -219,8 +219,12 @@ fn route(member: &Member, now: Time, mut envelope: Envelope, out: &mut Vec<Outgo
     let (source, target) = (envelope.from.shard, envelope.message.to.shard());
     let is_live = |node: NodeId| member.replicator.is_up(node) && member.is_heard(now, node);
     let hint = member.exchange.mailbox.hints.get(&target);
+    let is_for_primary = matches!(envelope.message.to, Recipient::Primary { .. });
+    let is_misdirected = is_for_primary && here == target && here != source && is_in_minority(member, now);
     let (stage, next) = match envelope.stage {
         Stage::Last => return (here == target).then_some(envelope),
+        Stage::Direct if is_misdirected => (Stage::Returned, Some(NEIGHBOUR)),
+        Stage::Detour if is_misdirected => return None,
         Stage::Direct | Stage::Detour if here == target => match envelope.message.to.node(member) {
             node if node == member.settings.node => return Some(envelope),
             node if is_live(node) => (Stage::Last, Some(node)),
@@ -242,6 +246,11 @@ fn route(member: &Member, now: Time, mut envelope: Envelope, out: &mut Vec<Outgo
             || frame.check_placement(&member.outlines, &member.tables, member.region_of(frame.to)).is_ok()
     }));
     None
+}
+
+/// A node that is cut off from its shard's majority does not learn of failovers, so it cannot name a primary.
+fn is_in_minority(member: &Member, now: Time) -> bool {
+    member.lease() == Some(false) && member.failover.leases.lock().has_lost_majority(now, None)
 }
 
 impl Mailbox {

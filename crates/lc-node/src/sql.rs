@@ -98,6 +98,11 @@ impl SqlNode {
         }
     }
 
+    /// Whether a partition has no primary until nodes join or its dials change, as after a restore into too few zones.
+    pub fn lacks_home(&self, database: &str, partition: u8) -> bool {
+        self.0.tables().primary(&key_of(database, partition)).is_err()
+    }
+
     /// Whether a commit may never arrive: a failover has discarded it, or its node was removed or reinitialized.
     pub fn may_be_lost(&self, database: &str, partition: u8, commit: Dot) -> bool {
         let (known, node) = (self.0.known(), commit.replica.node());

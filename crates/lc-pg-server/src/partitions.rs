@@ -53,6 +53,7 @@ impl Cluster for PartitionTables {
         let primary = |it: Partition| self.server.node.primary_of(&self.identity.database, it.0);
         // A primary that is changing is known in a moment.
         primary(partition).is_none_or(|node| Some(node) != primary(other) && self.server.node.hears(node))
+            && !self.server.node.lacks_home(&self.identity.database, partition.0)
     }
 
     fn add_partition(&self, unused: Partitions, plan: &PartitionPlan) -> Result<Option<Partition>> {

@@ -395,7 +395,8 @@ def test_a_cancelled_restore_names_the_spares_that_run_as_nodes(nodes: Nodes, tm
     assert done.returncode != 0 and f"directories: 127.0.0.1:{founder.port + 2}\n" in done.stderr
     founder.stop()
     add_spares(nodes, first, archive, EU, US)
-    first.cli("shard", "restore", 1, "--nodes-are-gone")
+    # The first spare may have begun a later timeline, which only its region has.
+    first.cli("shard", "restore", 1, "--nodes-are-gone", "--source-regions", EU)
     assert_keys(first, "old")
 
 

@@ -253,8 +253,11 @@ impl Storage for NodeStorage {
         })?;
         let mut place = found.ok_or_else(|| unreadable(MapError::NoDatabase))?;
         if place.is_readable {
-            (place.is_primary, place.has_lease) =
-                self.read(partition, Read::Eventual, |maps, _| Ok((maps.is_sole_writer(key), maps.has_lease(key))))?;
+            // A restored partition may refuse reads until it gets a primary.
+            if place.primary_region.is_some() || self.inspect(|node| node.tables().primary(key).is_ok())? {
+                (place.is_primary, place.has_lease) = self
+                    .read(partition, Read::Eventual, |maps, _| Ok((maps.is_sole_writer(key), maps.has_lease(key))))?;
+            }
             place.is_readable = self.is_readable(partition)?;
         }
         Ok(place)

@@ -444,10 +444,11 @@ fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
 pub(super) fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
     let (mut occupied, mut ports) = (Vec::new(), Vec::new());
     while ports.len() < count {
-        let bound = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|udp| Ok((udp.local_addr()?, udp)));
-        let (address, udp) = bound.map_err(Error::system("find free ports for links"))?;
-        ports.extend(TcpListener::bind(address).ok().map(|_| address.port()));
-        occupied.push(udp);
+        // Linux prefers odd ports for TCP listeners and even ones for connections, so no client takes this one first.
+        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|tcp| Ok((tcp.local_addr()?, tcp)));
+        let (address, tcp) = bound.map_err(Error::system("find free ports for links"))?;
+        ports.extend(UdpSocket::bind(address).ok().map(|_| address.port()));
+        occupied.push(tcp);
     }
     Ok(ports)
 }

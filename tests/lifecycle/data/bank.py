@@ -13,6 +13,7 @@ import psycopg
 from context import Run, password_of
 from model import ANCHOR, SQL_CANARY, SQL_TABLES, Database, Table
 from server import Server
+from tables import placement_of
 
 from .kind import Kind
 from .transfers import ACCOUNTS, OPENING_BALANCE, Ledger
@@ -130,6 +131,17 @@ def leave_region(run: Run, region: str) -> None:
         spread_accounts(run, [other for other in bank.regions if other != region])
         administer(run, node, "bank", f"UPDATE transfers SET crdb_region = '{ANCHOR}' WHERE crdb_region = '{region}'")
         administer(run, node, "bank", f'ALTER DATABASE bank DROP REGION IF EXISTS "{region}"')
+
+
+def allow_one_zone(run: Run, shard: int) -> None:
+    """The partition of `secrets` needs two zones if the anchor region had them. Transfers must work without it."""
+    if not run.model.bank or shard != run.cluster.shard_of(SQL_TABLES[0]):
+        return
+    node = run.cluster.anchor(shard)
+    for name, table in node.tables().items():
+        if name.startswith(f"{SQL_TABLES[0]}:") and placement_of(table) and table["policy"]["ack"] == "zones(2)":
+            run.until(f"{node} commits a SQL transfer", new_transfer(run.model.bank, run.sql_random, node))
+            node.cli("table", "alter", name, "--failover", "manual", "--ack", "local")
 
 
 def move(run: Run, region: str) -> None:

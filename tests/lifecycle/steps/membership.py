@@ -44,6 +44,8 @@ def remove_node(run: Run) -> None:
     node = run.random.choice(redundant_nodes(run))
     others = [other for other in run.cluster.select(shard=node.shard) if other != node]
     run.cluster.signer(others)
+    if node.region == ANCHOR:
+        bank.allow_one_zone(run, node.shard)
     run.random.choice(others).cli("region", "remove-node", node.id)
     run.cluster.destroy([node])
     run.model.retirements += 1

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import invariants
 from context import Run
-from data import transfers, users
+from data import bank, transfers, users
 from model import ANCHOR, REGIONS, RestorePoint, Table
 from restoring import utc
 from server import Server
@@ -200,3 +200,6 @@ def restore_options(point: RestorePoint, node: Server, storage: Path) -> list[ob
 
 def wait_until_writable(run: Run) -> None:
     run.until("all nodes are healthy", lambda: [it for it in run.cluster.nodes if it.http("GET", "/health")[0] != 200])
+    for shard in run.cluster.shards:
+        if len(run.cluster.select(ANCHOR, shard)) == 1:
+            bank.allow_one_zone(run, shard)

@@ -1,6 +1,7 @@
 """Splitting, adding and removing shards, and moving slots."""
 
 from context import Run
+from data import bank
 from deployment import ranges
 from model import SQL_TABLES, TAGS
 from redis.crc import key_slot
@@ -31,6 +32,7 @@ def split(run: Run) -> None:
             run.cluster.join(region).start()
     moving = [run.random.choice(run.cluster.select(region)) for region in run.cluster.regions]
     node = run.random.choice([node for node in run.cluster.nodes if node not in moving])
+    bank.allow_one_zone(run, node.shard)
     node.cli("shard", "enable")
     node.cli("shard", "split", "--nodes", ",".join(str(it.id) for it in moving))
     run.cluster.read_layout(node)

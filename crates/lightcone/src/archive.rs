@@ -7,4 +7,5 @@ mod directory;
 pub mod encryption;
 pub mod listing;
 pub mod objects;
+pub mod periods;
 pub mod store;

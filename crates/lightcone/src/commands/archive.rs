@@ -1,17 +1,15 @@
 //! `lightcone restore-points`: lists the times to which an archive can restore.
 
-pub(crate) mod periods;
-
 use std::path::PathBuf;
 
 use clap::Args;
 use lc_keys::Provider;
 use serde_json::json;
 
-use self::periods::covered_periods;
 use crate::Error;
 use crate::archive::listing::{self, MARKER, Restorable, Timeline};
 use crate::archive::objects::SegmentHeader;
+use crate::archive::periods::{self, covered_periods};
 use crate::archive::store::Store;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;

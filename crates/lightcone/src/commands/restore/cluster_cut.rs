@@ -15,8 +15,8 @@ use super::fullest::fullest;
 use crate::Error;
 use crate::archive::listing::Restorable;
 use crate::archive::objects::SegmentHeader;
+use crate::archive::periods::{Layout, layout_at};
 use crate::archive::store::Store;
-use crate::commands::archive::periods::{Layout, layout_at};
 use crate::output::utc::utc;
 
 /// A state of all shards in which every reference between them holds.

@@ -17,9 +17,9 @@ use super::timeline_choice::{Wanted, choose, of_region};
 use super::{awaited_regions, databases, is_first_node, restore_archive};
 use crate::Error;
 use crate::archive::listing::{self, Restorable, Timeline};
+use crate::archive::periods::{Layout, covered_periods, layout_at, text};
 use crate::archive::store::Store;
 use crate::cli::RestoreOptions;
-use crate::commands::archive::periods::{Layout, covered_periods, layout_at, text};
 use crate::output::utc::utc;
 use crate::server::config;
 

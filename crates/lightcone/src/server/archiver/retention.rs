@@ -6,8 +6,8 @@ use tokio::task::JoinHandle;
 use crate::Error;
 use crate::archive::listing::{self, Snapshot, Timeline};
 use crate::archive::objects::SegmentHeader;
+use crate::archive::periods::covered_periods;
 use crate::archive::store::Store;
-use crate::commands::archive::periods::covered_periods;
 
 /// Prunes once for each snapshot, and again after a failure. Dropping it cancels the pruning.
 #[derive(Default)]

@@ -238,23 +238,25 @@ impl Storage for NodeStorage {
         let found = self.inspect(|node| {
             let tables = node.tables();
             let table = tables.named(name)?;
-            let primary = if let Ok(Primary::Node(_, region)) = tables.primary(key) { Some(region) } else { None };
+            let assigned = tables.primary(key);
+            let primary = if let Ok(Primary::Node(_, region)) = assigned { Some(region) } else { None };
             let regions =
                 if let Placement::Regions(names) = &table.policy.placement { Some(names.clone()) } else { None };
             let has_one_node = regions.as_ref().map_or(node.region_count(), Vec::len) == 1 && !node.has_neighbours();
-            Some(Place {
+            let place = Place {
                 is_near: primary == Some(node.region()),
                 is_lossy: table.policy.ack == Ack::Local && !has_one_node,
                 primary_region: primary.map(str::to_owned),
                 is_readable: table.is_held_in(node.region()),
                 regions,
                 ..Place::default()
-            })
+            };
+            Some((place, assigned.is_ok()))
         })?;
-        let mut place = found.ok_or_else(|| unreadable(MapError::NoDatabase))?;
+        let (mut place, has_primary) = found.ok_or_else(|| unreadable(MapError::NoDatabase))?;
         if place.is_readable {
             // A restored partition may refuse reads until it gets a primary.
-            if place.primary_region.is_some() || self.inspect(|node| node.tables().primary(key).is_ok())? {
+            if has_primary {
                 (place.is_primary, place.has_lease) = self
                     .read(partition, Read::Eventual, |maps, _| Ok((maps.is_sole_writer(key), maps.has_lease(key))))?;
             }

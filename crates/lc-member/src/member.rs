@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
-use lc_crdt::JoinedKeys;
-use lc_db::{Reply, View, WatchStamp};
+use lc_db::WatchStamp;
 use lc_env::Disk;
 use lc_journal::Position;
 use lc_policy::Tables;
@@ -167,51 +166,6 @@ impl Member {
     /// Opens a data directory: takes its rows as they stand, and applies what the journal has beyond them.
     pub fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store>) -> Result<Member, Error> {
         opening::open(settings, disk, store)
-    }
-
-    /// Runs a read at one moment. `keys` are those it looks at, none meaning all. The position, if any, must be
-    /// durable before the reply leaves: the reader saw a write that is not durable yet.
-    pub fn read(
-        &self,
-        wall_ms: u64,
-        seed: u64,
-        keys: &[&[u8]],
-        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        self.read_rows(&self.records, (wall_ms, seed), keys, run)
-    }
-
-    /// Like [`Member::read`], through a wrapper of the records.
-    fn read_rows(
-        &self,
-        rows: &dyn lc_crdt::Rows,
-        (wall_ms, seed): (u64, u64),
-        keys: &[&[u8]],
-        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        if let Err(error) = self.check_read(keys).and_then(|()| self.readable()) {
-            return (Err(error), None);
-        }
-        let view = View::new(rows, self.clocks.right(wall_ms), seed).under(&self.tables);
-        let view = view.with_quotas(Some(self.passes.quotas.context())).with_maps(self);
-        (run(&view.ahead(self.beyond(keys))), self.write_path.unsynced.wait_for(keys))
-    }
-
-    /// Like [`Member::read`], over records that several regions gave together ([`Settled::Merged`]).
-    pub fn read_merged(
-        &self,
-        wall_ms: u64,
-        seed: u64,
-        keys: &[&[u8]],
-        merged: &JoinedKeys,
-        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, lc_db::Error>,
-    ) -> (Result<Reply, lc_db::Error>, Option<Position>) {
-        let is_own = self.check_slots(keys.iter().copied()).and_then(|()| self.check_quorum_read(keys, true));
-        if let Err(error) = is_own.and_then(|()| self.readable()) {
-            return (Err(error), None);
-        }
-        let view = View::new(merged, self.clocks.right(wall_ms), seed).under(&self.tables);
-        (run(&view), self.write_path.unsynced.wait_for(keys))
     }
 
     /// Refuses to show rows to clients as `has_records` does, or if a node that came back still lacks the writes that it missed.

@@ -1,4 +1,4 @@
-//! Long writes, which must not block the node's other clients.
+//! The entry points of reads and writes, and long writes, which must not block the node's other clients.
 //!
 //! ```text
 //! run under the lock ── over budget ──► undo, and run on a snapshot ──► append the entry ──► apply it in slices
@@ -18,6 +18,7 @@ pub(crate) mod jobs;
 pub(crate) mod key_set;
 pub(crate) mod long_write;
 mod overlay;
+pub(crate) mod reads;
 mod schedule;
 mod write_locks;
 pub(crate) mod writes;

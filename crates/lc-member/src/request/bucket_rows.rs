@@ -57,12 +57,8 @@ impl BucketRows {
         Next::Fail(RowError::Cold.into())
     }
 
-    pub(super) fn is_waiting(&self) -> bool {
-        !self.fetches.is_empty()
-    }
-
     pub(super) fn take_fetches(&mut self) -> Option<Vec<RowFetch>> {
-        self.is_waiting().then(|| std::mem::take(&mut self.fetches))
+        (!self.fetches.is_empty()).then(|| std::mem::take(&mut self.fetches))
     }
 }
 

@@ -7,11 +7,11 @@ use lc_crdt::RowError;
 use lc_db::{AckRequirement, Error, Reply, Source, View};
 use lc_repl::Time;
 
-use super::bucket_rows::{BucketRows, Next, Part};
+use super::bucket_rows::{Next, Part};
 use super::{Answer, Request, Runtime};
+use crate::member::slices::reads::{Deferral, Read, ReadStep, Reader, Reading};
 use crate::{CommitState, LongRead, Member, Ticket};
 
-type Read<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
 /// A read's outcome, or the snapshot on which it has to run.
 type Progress = ControlFlow<Result<Reply, Error>, LongRead>;
 
@@ -21,7 +21,7 @@ impl<T> Request<T> {
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
         keys: &[&[u8]],
-        run: &mut Read<'_>,
+        run: &mut Reading<'_>,
     ) -> Result<Reply, Error> {
         self.hold = None;
         let moment = runtime.moment();
@@ -41,7 +41,7 @@ impl<T> Request<T> {
         runtime: &mut impl Runtime<Ticket = T>,
         keys: &[&[u8]],
         ack_requirement: Option<AckRequirement>,
-        run: &mut Read<'_>,
+        run: &mut Reading<'_>,
     ) -> Result<Reply, Error> {
         self.hold = None;
         let moment = runtime.moment();
@@ -91,7 +91,7 @@ impl<T> Request<T> {
         member: &Member,
         moment: (u64, u64),
         keys: &[&[u8]],
-        run: &mut Read<'_>,
+        run: &mut Reading<'_>,
     ) -> Option<Result<Reply, Error>> {
         self.last.wrote = false;
         self.read_keys.set(if member.all_plain() { &[] } else { keys });
@@ -102,23 +102,18 @@ impl<T> Request<T> {
         if self.is_long {
             return None;
         }
-        let (bucket, mut is_long) = (&mut self.bucket, false);
-        let mut briefly = |view: &View<'_>| {
-            let (outcome, fetches) = lc_store::without_waiting_if(bucket.is_some(), || view.read_briefly(run));
-            let outcome = match bucket.as_mut().map(|rows| rows.after(Part::Read, fetches)) {
-                None | Some(Next::Done) => outcome,
-                Some(Next::Fail(error)) => Some(Err(error)),
-                Some(Next::Snapshot) => None,
-            };
-            is_long = outcome.is_none();
-            outcome.unwrap_or(Ok(Reply::Nil))
-        };
-        let (outcome, position) = member.read_observed(moment, keys, &mut briefly, &mut self.read_dependency);
+        let reader = Reader::Client(&mut self.read_dependency);
+        let (step, position) = member.run_read(Read { moment, keys, reader, deferral: Deferral::SnapshotOrWait }, run);
         self.durable = self.durable.max(position);
-        if self.bucket.as_ref().is_some_and(BucketRows::is_waiting) {
-            member.fetch_heads(keys);
+        let (outcome, fetches) = match step {
+            ReadStep::Done(outcome) => (Some(outcome), Vec::new()),
+            ReadStep::Long => (None, Vec::new()),
+            ReadStep::Wait(fetches) => (None, fetches),
+        };
+        match self.bucket.as_mut().map(|rows| rows.after(Part::Read, fetches)) {
+            None | Some(Next::Done | Next::Snapshot) => outcome,
+            Some(Next::Fail(error)) => Some(Err(error)),
         }
-        (!is_long).then_some(outcome)
     }
 
     /// Takes the answer of other regions, and runs the read over their records if they have sent any.
@@ -126,9 +121,9 @@ impl<T> Request<T> {
     fn read_merged(
         &mut self,
         member: &Member,
-        (wall_ms, seed): (u64, u64),
+        moment: (u64, u64),
         keys: &[&[u8]],
-        run: &mut Read<'_>,
+        run: &mut Reading<'_>,
     ) -> Option<Result<Reply, Error>> {
         let answer = std::mem::take(&mut self.answer);
         let Answer::Merged(merged, delivered) = answer else {
@@ -138,9 +133,10 @@ impl<T> Request<T> {
         self.seen = delivered.seen.clone();
         self.last.delivered = Some(Box::new((Source::Quorum(delivered.copies), delivered)));
         self.read_dependency = member.dependency_on(keys);
-        let (outcome, position) = member.read_merged(wall_ms, seed, keys, &merged, run);
+        let read = Read { moment, keys, reader: Reader::Quorum(&merged), deferral: Deferral::Never };
+        let (step, position) = member.run_read(read, run);
         self.durable = self.durable.max(position);
-        Some(outcome)
+        Some(step.result())
     }
 
     /// Runs the part of a read that changes the member, and then the part on a snapshot if there is one.
@@ -148,8 +144,8 @@ impl<T> Request<T> {
     fn read_exclusively(
         &mut self,
         runtime: &mut impl Runtime<Ticket = T>,
-        run: &mut Read<'_>,
-        begin: impl FnOnce(&mut Self, &mut Member, Time, &mut Read<'_>) -> (Progress, Option<Ticket>),
+        run: &mut Reading<'_>,
+        begin: impl FnOnce(&mut Self, &mut Member, Time, &mut Reading<'_>) -> (Progress, Option<Ticket>),
     ) -> Result<Reply, Error> {
         let (progress, hold) = runtime.exclusive(|member, now, _| begin(self, member, now, run));
         self.hold = hold;
@@ -161,13 +157,21 @@ impl<T> Request<T> {
 
     /// Takes the snapshot for a long read. If the store provides none, it runs the read on the member.
     #[cold]
-    fn read_again(&mut self, member: &mut Member, moment: (u64, u64), keys: &[&[u8]], run: &mut Read<'_>) -> Progress {
+    fn read_again(
+        &mut self,
+        member: &mut Member,
+        moment: (u64, u64),
+        keys: &[&[u8]],
+        run: &mut Reading<'_>,
+    ) -> Progress {
         if member.snapshots_wait_for_flush() {
             return Progress::Break(Err(RowError::Locked.into()));
         }
         let snapshot = member.long_read(moment, keys);
-        let mut run_here = |view: &View<'_>| if snapshot.is_some() { Ok(Reply::Nil) } else { from_memory(view, run) };
-        let (outcome, position) = member.read_observed(moment, keys, &mut run_here, &mut self.read_dependency);
+        let read = Read { moment, keys, reader: Reader::Client(&mut self.read_dependency), deferral: Deferral::Wait };
+        let (step, position) =
+            member.run_read(read, &mut |view| if snapshot.is_some() { Ok(Reply::Nil) } else { run(view) });
+        let outcome = step.result();
         self.durable = self.durable.max(position);
         let Some(snapshot) = snapshot.filter(|_| outcome.is_ok()) else { return Progress::Break(outcome) };
         self.read_dependency.merge(member.dependency_on_tables(keys));
@@ -182,10 +186,4 @@ impl<T> Request<T> {
         }
         member.wait_for_commit(now, dependency)
     }
-}
-
-/// Runs a long read that holds the member, and so must not wait for a bucket.
-fn from_memory(view: &View<'_>, run: &mut Read<'_>) -> Result<Reply, Error> {
-    let (outcome, fetches) = lc_store::without_waiting(|| run(view));
-    if fetches.is_empty() { outcome } else { Err(RowError::Unreachable.into()) }
 }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use lc_core::{Dot, Fault, VersionVector};
 use lc_crdt::{Entry, Op};
-use lc_db::{AckRequirement, Error, Reply, View};
-use lc_journal::Position;
+use lc_db::{AckRequirement, Error};
 use lc_policy::{DiscardedRange, Tables, Writers};
 use parking_lot::Mutex;
 
@@ -183,24 +182,14 @@ impl Member {
         Dependency { tables: (!dependency.is_empty()).then(|| self.tables.clone()), ..dependency }
     }
 
-    /// Like [`Member::read`], and adds the uncommitted writes that the read has seen to `dependency`.
-    pub(crate) fn read_observed(
-        &self,
-        (wall_ms, seed): (u64, u64),
-        keys: &[&[u8]],
-        run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
-        dependency: &mut Dependency,
-    ) -> (Result<Reply, Error>, Option<Position>) {
+    /// The records, wrapped so that they note the keys that a read uses. `None`: all writes are committed.
+    #[inline]
+    pub(crate) fn observed_rows(&self, keys: &[&[u8]]) -> Option<ObservedRows<'_>> {
         if self.is_all_committed() {
-            return self.read(wall_ms, seed, keys, run);
+            return None;
         }
         let declared = Touched { is_all: false, ..self.new_touched().with(&self.tables, keys) };
-        let rows = ObservedRows { records: &self.records, touched: RefCell::new(declared) };
-        let (outcome, wait) = self.read_rows(&rows, (wall_ms, seed), keys, run);
-        if Dependency::applies_to(&outcome) {
-            dependency.merge(self.dependency_of(&rows.touched.into_inner()));
-        }
-        (outcome, wait)
+        Some(ObservedRows { records: &self.records, touched: RefCell::new(declared) })
     }
 
     /// An empty record of the keys that a command reads.

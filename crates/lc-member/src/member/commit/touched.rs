@@ -64,7 +64,7 @@ impl Touched {
 }
 
 /// The records as one reader sees them. Readers share the records, so each has its own list of keys.
-pub(super) struct ObservedRows<'a> {
+pub(crate) struct ObservedRows<'a> {
     pub records: &'a Records,
     pub touched: RefCell<Touched>,
 }

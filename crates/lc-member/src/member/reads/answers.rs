@@ -7,10 +7,11 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
-use lc_db::{Reply, View, Work};
+use lc_db::{Reply, Work};
 use lc_journal::Position;
 use lc_repl::Time;
 
+use crate::member::slices::reads::{Deferral, Read, ReadStep, Reader};
 use crate::member::{Member, Outgoing};
 use crate::wire::{self, Answer, Ask};
 use crate::{CommitState, Dependency, Label};
@@ -195,22 +196,19 @@ impl Member {
     fn answered_from_memory(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {
         match lc_store::without_waiting_if(self.records.is_remote, || self.answered(now, wall_ms, to, ask)) {
             (answered, fetches) if fetches.is_empty() => answered,
-            _ => Continue((Answer::Refused { why: "it is fetching the records from its bucket".to_owned() }, None)),
+            _ => Continue((Answer::Refused { why: FETCHING.to_owned() }, None)),
         }
     }
 
     /// Whether a request needs rows from a bucket. Starts fetching them.
     fn is_ask_cold(&self, wall_ms: u64, ask: &Ask) -> bool {
-        let fetches = match ask {
-            Ask::Rows { keys } if self.records.is_remote => self.fetch_quorum_rows(keys),
+        match ask {
+            Ask::Rows { keys } if self.records.is_remote => !self.fetch_quorum_rows(keys).is_empty(),
             Ask::Read { work, .. } if self.records.is_remote => {
-                let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);
-                self.fetch_heads(&work.commands().key_list());
-                lc_store::without_waiting(|| view.read_briefly(&mut |view| work.run(view))).1
+                matches!(run_work(self, wall_ms, work).0, ReadStep::Wait(_))
             }
-            _ => return false,
-        };
-        !fetches.is_empty()
+            _ => false,
+        }
     }
 
     fn answered(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {
@@ -299,18 +297,25 @@ impl Member {
         }
         let applied = self.covered_of(&keys).filter(|_| !keys.is_empty()).unwrap_or_else(|| self.shown());
         let read = ReadState { applied, staleness_ms: staleness.map(|staleness| staleness.as_millis() as u64) };
-        let view = View::new(&self.records, self.clocks.right(wall_ms), wall_ms).under(&self.tables);
-        let outcome = match self.settings.slices {
-            Some(_) => view.read_briefly(&mut |view| work.run(view)),
-            None => Some(work.run(&view)),
+        let (answer, durable) = match run_work(self, wall_ms, work) {
+            (ReadStep::Done(outcome), durable) => (read.answer(outcome), durable),
+            (ReadStep::Long, _) => return Break(read),
+            (ReadStep::Wait(_), _) => (Answer::Refused { why: FETCHING.to_owned() }, None),
         };
-        let Some(outcome) = outcome else { return Break(read) };
-        let answer = read.answer(outcome);
-        let wait = self.write_path.unsynced.wait_for(&[]).filter(|_| !matches!(answer, Answer::Refused { .. }));
-        Continue((answer, wait))
+        let durable = durable.filter(|_| !matches!(answer, Answer::Refused { .. }));
+        Continue((answer, durable))
     }
 }
 
+fn run_work(member: &Member, wall_ms: u64, work: &Work) -> (ReadStep, Option<Position>) {
+    let deferral = if member.settings.slices.is_some() { Deferral::SnapshotOrWait } else { Deferral::Wait };
+    let keys = work.commands().key_list();
+    let keys: Vec<&[u8]> = keys.slices().collect();
+    let read = Read { moment: (wall_ms, wall_ms), keys: &keys, reader: Reader::Peer, deferral };
+    member.run_read(read, &mut |view| work.run(view))
+}
+
+const FETCHING: &str = "it is fetching the records from its bucket";
 /// The most deferred requests; further ones are refused.
 const DEFERRED_MAX: usize = 1024;
 /// How long a request is deferred. After that, the peer has turned to another region.

@@ -91,6 +91,19 @@ def test_uncached_keys_give_the_same_replies(new_node: Callable[..., Node], s3: 
     assert remote.metric("lightcone_bucket_fetches_total") > 50 and remote.metric(BLOCKING) == 0
 
 
+def test_a_report_fetches_rows_without_the_lock_of_the_node(node: Node, s3: SeaweedFs, prefix: str) -> None:
+    configure(node, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage=SMALL)
+    node.start()
+    assert node.run("table", "create", "users").returncode == 0
+    run_batch(node, [("HSET", f"users:{n}", "plan", f"plan{n % 2}", "photo", value(n, 4000)) for n in range(3000)])
+    restart(node)
+    created = node.run("report", "create", "plans", "--table", "users", "--group-by", "plan")
+    assert created.returncode == 0, created.stderr
+    groups = json.loads(node.run("report", "show", "plans", "--json").stdout)["groups"]
+    assert {(it["value"], it["count"]) for it in groups} == {("plan0", 1500), ("plan1", 1500)}
+    assert node.metric("lightcone_bucket_fetches_total") > 10 and node.metric(BLOCKING) == 0
+
+
 def test_uncached_documents_are_read_changed_and_merged(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
     local = new_node()
     local.start()

@@ -90,32 +90,34 @@ async fn scan<'a>(node: &Node, definition: &'a ReportDefinition, table: &str) ->
 
 /// Adds nothing if it fails. Returns the row at which the next step starts.
 fn scan_step(node: &Node, table: &str, from: Option<&[u8]>, tally: &mut Tally<'_>) -> Result<Option<Vec<u8>>, Error> {
-    let (tables, definition, mut keys) = (node.tables(), tally.definition(), Vec::new());
-    let member = node.member.read();
+    let (tables, definition) = (node.tables(), tally.definition());
     let is_held = tables.named(table).is_some_and(|table| table.is_held_in(&node.config.region));
-    if !is_held || member.is_being_filled().unwrap_or(true) {
-        return Err(Error::Unavailable("this node does not have all records of the table".to_owned()));
-    }
-    let next = member.census(node.wall_ms(), false, from, &mut |key, _, is_record| {
-        keys.extend((is_record && tables.of_key(key).name == table).then(|| key.to_vec()));
-    });
-    let next = next.map_err(|error| Error::Unavailable(error.to_string()))?;
     let names = [definition.group_by.as_deref(), definition.sum.as_deref(), definition.person.as_deref()];
-    let (mut records, mut unmerged) = (Vec::new(), Vec::new());
-    let (outcome, _) = member.read(node.wall_ms(), 0, &[], &mut |view| {
-        (records, unmerged) = (Vec::new(), Vec::new());
-        for key in &keys {
-            let head = view.head(key)?.filter(|_| names != [None; 3]).unwrap_or_default();
-            let kind = head.kind();
-            match view.unmerged_string(key, head)? {
-                Some(string) => unmerged.push(string),
-                None => records.push(fields_of(view, key, kind, names)?),
-            }
+    let (next, mut records, unmerged) = node.read_records(|member| {
+        if !is_held || member.is_being_filled().unwrap_or(true) {
+            return Err(Error::Unavailable("this node does not have all records of the table".to_owned()));
         }
-        Ok(Reply::OK)
-    });
-    drop(member);
-    outcome?;
+        let (mut keys, mut records, mut unmerged) = (Vec::new(), Vec::new(), Vec::new());
+        let next = member.census(node.wall_ms(), false, from, &mut |key, _, is_record| {
+            keys.extend((is_record && tables.of_key(key).name == table).then(|| key.to_vec()));
+        });
+        let next = next.map_err(|error| Error::Unavailable(error.to_string()))?;
+        let (outcome, _) = member.read(node.wall_ms(), 0, &[], &mut |view| {
+            let add = |key: &Vec<u8>| -> Result<(), Error> {
+                let head = view.head(key)?.filter(|_| names != [None; 3]).unwrap_or_default();
+                let kind = head.kind();
+                match view.unmerged_string(key, head)? {
+                    Some(string) => unmerged.push(string),
+                    None => records.push(fields_of(view, key, kind, names)?),
+                }
+                Ok(())
+            };
+            // The keys after a failure are read too, so that their rows come from a bucket together.
+            let outcomes: Vec<_> = keys.iter().map(add).collect();
+            outcomes.into_iter().find_map(Result::err).map_or(Ok(Reply::OK), Err)
+        });
+        outcome.map(|_| (next, records, unmerged))
+    })?;
     for string in unmerged {
         records.push(members_of(string.merge(&tables)?, names));
     }

@@ -217,6 +217,14 @@ def test_scripts_and_http_requests_are_counted_by_the_keys_that_they_use(audited
     assert (counts["reader"], counts["ann"]) == ((2, 0), (1, 1))
 
 
+def test_keys_that_an_admin_request_rewrites_are_counted(audited: Cluster) -> None:
+    audited.create_table("visits", "--placement", EU)
+    assert audited.redis(EU).incr("visits:ann") == 1
+    audited.cli("table", "alter", "visits", "--merge", "max", "--collapse", node=EU)
+    records = map(json.loads, audited.cli("audit", "log", "--key", "visits:ann", node=EU).splitlines())
+    assert {record["user"] for record in records} == {"default", "(operator)"}
+
+
 def test_the_log_proves_an_erasure_without_naming_the_person(audited: Cluster) -> None:
     key = f"people:{SECRET}"
     audited.redis(EU).set(key, 1)

@@ -14,9 +14,10 @@ use crate::consistency::Dials;
 use crate::coordination::Isolation;
 use crate::permissions::keys::Need;
 use crate::routing::ForwardingState;
+use crate::session::sharding::STARTING;
 use crate::{
-    AckRequirement, Beyond, ConsistencyOverride, Error, Forwardable, ReadRequirement, RecordAccess, Reply, Txn, View,
-    held_here, primary_of,
+    AckRequirement, Beyond, ConsistencyOverride, Error, Forwardable, Host, Ownership, ReadRequirement, RecordAccess,
+    Reply, Txn, View, held_here, primary_of,
 };
 use identity::Identity;
 
@@ -44,7 +45,7 @@ pub struct Caller {
 pub struct Operation<'a> {
     /// Its name in errors and in the audit log.
     pub name: &'static str,
-    /// Every key that it uses, in stored form; at least one.
+    /// Every key that it uses, in stored form. Only maintenance of hidden keys may declare none.
     pub keys: &'a [&'a [u8]],
 }
 
@@ -102,6 +103,29 @@ impl Caller {
         Ok(result.expect("the write has run here"))
     }
 
+    /// Runs a write that keeps what clients read, or that an erasure demands. It must continue while other regions are
+    /// unreachable, so only rights and the audit log apply, and no dials.
+    pub fn maintain<T>(
+        &mut self,
+        host: &dyn Host,
+        operation: Operation<'_>,
+        run: impl FnOnce() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let outcome = self.identity.check(host, operation, Need::Both).and_then(|()| run());
+        self.audit(operation, Need::Both, outcome.as_ref().err());
+        outcome
+    }
+
+    /// Notes an operation for the audit log, once.
+    fn audit(&mut self, operation: Operation<'_>, need: Need, error: Option<&Error>) {
+        let refusal = error.and_then(refusal_code);
+        if (!self.is_repeated || refusal.is_some())
+            && let Some((notes, origin)) = self.identity.audit(operation.name, need.writes(), refusal)
+        {
+            operation.keys.iter().for_each(|key| notes.note_key(origin, key, need.writes()));
+        }
+    }
+
     /// Runs an operation if rights and placement allow it, and notes it for the audit log.
     fn authorized(
         &mut self,
@@ -111,15 +135,13 @@ impl Caller {
         run: impl FnOnce(&mut Caller, &mut dyn RecordAccess, &Dials) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
         assert!(!operation.keys.is_empty(), "'{}' declares no key", operation.name);
-        let dials =
-            self.identity.check(engine.host(), operation, need).and_then(|()| self.dials(engine, operation.keys));
+        let allowed = match engine.host().ownership() == Ownership::Starting {
+            true => Err(Error::Unavailable(STARTING.to_owned())),
+            false => self.identity.check(engine.host(), operation, need),
+        };
+        let dials = allowed.and_then(|()| self.dials(engine, operation.keys));
         let outcome = dials.and_then(|dials| run(self, engine, &dials));
-        let refusal = outcome.as_ref().err().and_then(refusal_code);
-        if (!self.is_repeated || refusal.is_some())
-            && let Some((notes, origin)) = self.identity.audit(operation.name, need.writes(), refusal)
-        {
-            operation.keys.iter().for_each(|key| notes.note_key(origin, key, need.writes()));
-        }
+        self.audit(operation, need, outcome.as_ref().err());
         self.is_repeated = outcome == Err(Error::Later);
         if outcome.is_err() && !self.is_repeated {
             engine.refused();

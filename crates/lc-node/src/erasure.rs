@@ -14,7 +14,7 @@ use std::time::Duration;
 use lc_catalogue::{Catalogue, Change, Erasure, ErasureChange, ErasureStage};
 use lc_core::{ReplicaId, VersionVector};
 use lc_db::erasure::{ErasedKeys, KeyHashes};
-use lc_db::{Reply, Txn};
+use lc_db::{Caller, Operation, Reply, Txn};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -144,9 +144,8 @@ impl Node {
         lists: &[ErasedKeys],
         change: impl Fn(&ErasedKeys, &mut Txn<'_>) -> Result<(), lc_db::Error>,
     ) -> Result<(), String> {
-        let (outcome, _) =
-            self.write_records(|txn| lists.iter().try_for_each(|keys| change(keys, txn)).map(|()| Reply::OK));
-        outcome.map_err(|error| error.to_string())?;
+        write(self, &[], |txn| lists.iter().try_for_each(|keys| change(keys, txn)))
+            .map_err(|error| error.to_string())?;
         self.sync_journal().await
     }
 
@@ -174,6 +173,16 @@ impl Node {
         }
         false
     }
+}
+
+/// A write of an erasure. The audit log has the erasure's own events instead.
+fn write(
+    node: &Node,
+    keys: &[&[u8]],
+    change: impl Fn(&mut Txn<'_>) -> Result<(), lc_db::Error>,
+) -> Result<(), lc_db::Error> {
+    let operation = Operation { name: "erase", keys };
+    node.write_records(Caller::unaudited(), operation, |txn| change(txn).map(|()| Reply::OK)).map(drop)
 }
 
 fn hashes_of<'a>(lists: impl IntoIterator<Item = &'a ErasedKeys>) -> KeyHashes {

@@ -7,8 +7,7 @@ use lc_acl::DEFAULT_USER;
 use super::{Caller, Operation};
 use crate::access_notes::{AccessNotes, Origin};
 use crate::permissions::keys::Need;
-use crate::session::sharding::STARTING;
-use crate::{Audited, Error, Host, Ownership, Principal};
+use crate::{Audited, Error, Host, Principal};
 
 #[derive(Default)]
 pub(crate) struct Identity {
@@ -42,7 +41,8 @@ impl Caller {
         caller
     }
 
-    /// The caller of a SQL session, which checks and audits each statement itself.
+    /// A system caller that the audit log omits: a SQL session, which checks and audits each statement itself, or one of
+    /// the node's background tasks.
     pub fn unaudited() -> Caller {
         Caller {
             identity: Identity { is_trusted: true, is_unaudited: true, ..Identity::default() },
@@ -85,9 +85,6 @@ impl Identity {
     }
 
     pub(super) fn check(&mut self, host: &dyn Host, operation: Operation<'_>, need: Need) -> Result<(), Error> {
-        if host.ownership() == Ownership::Starting {
-            return Err(Error::Unavailable(STARTING.to_owned()));
-        }
         if self.epoch != host.access_epoch() || self.principal.is_none() && !self.is_trusted {
             self.refresh(host);
         }

@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::Kind;
-use lc_db::Reply;
+use lc_db::{Caller, Operation, Reply};
 use lc_journal::Position;
 use lc_member::AheadStamp;
 use serde_json::{Value, json};
 
 use super::Refusal;
 use super::conflicts::text_or_base64;
-use crate::Node;
+use crate::{Node, OPERATOR};
 
 impl Node {
     /// Values stamped more than `ahead_ms` in the future, in row order, after `next` of the previous page. Scans the records in batches, so that clients
@@ -59,7 +59,7 @@ impl Node {
                 if found.is_empty() {
                     break;
                 }
-                let (done, end) = self.rewrite_found(found)?;
+                let (done, end) = self.rewrite_found(key, found)?;
                 (rewritten, last) = (rewritten + done, last.max(end));
                 if done == 0 {
                     hidden.push(text_or_base64(key));
@@ -77,10 +77,12 @@ impl Node {
         Ok(json!({ "rewritten": rewritten, "hidden": hidden, "node_ahead_ms": node_ahead_ms }))
     }
 
-    fn rewrite_found(&self, found: Vec<AheadStamp>) -> Result<(u64, Option<Position>), Refusal> {
+    fn rewrite_found(&self, key: &[u8], found: Vec<AheadStamp>) -> Result<(u64, Option<Position>), Refusal> {
         let at: Vec<_> = found.into_iter().map(|ahead| ahead.at).collect();
-        let (outcome, end) = self.retry_write(|| self.member.write().rewrite_stamps(self.wall_ms(), self.seed(), &at));
-        let reply = outcome.map_err(Refusal::unavailable)?;
+        let operation = Operation { name: "timestamps rewrite", keys: &[key] };
+        let rewrite = || self.member.write().rewrite_stamps(self.wall_ms(), self.seed(), &at);
+        let (reply, end) =
+            self.retry_write(Caller::system(OPERATOR), operation, rewrite).map_err(Refusal::unavailable)?;
         Ok((if let Reply::Int(count) = reply { count.unsigned_abs() } else { 0 }, end))
     }
 

@@ -6,7 +6,7 @@ mod home_rule;
 use bytes::Bytes;
 use lc_catalogue::{Alteration, Answer, Catalogue, Change, TableHistory, Version};
 use lc_core::Level;
-use lc_db::Reply;
+use lc_db::{Caller, Operation, Reply};
 use lc_member::{Collapse, Member};
 use lc_policy::{
     DEFAULT_TABLE, Home, Measured, Merge, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table, Topology,
@@ -18,8 +18,8 @@ use self::holders::{Move, Standing};
 use super::merge_functions::check_function;
 use super::residency::{add_placement, inherited};
 use super::{Refusal, RefusalKind};
-use crate::Node;
 use crate::monitoring::status::temporary_primaries;
+use crate::{Node, OPERATOR};
 
 impl Node {
     /// Every table with its dials.
@@ -432,9 +432,12 @@ impl Node {
     }
 
     async fn collapse_keys(&self, keys: &[Bytes]) -> Result<u64, Refusal> {
-        let (outcome, wait) = self.write_records(|txn| lc_member::Conflicts::collapse(txn, keys));
+        let declared: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
+        let operation = Operation { name: "table alter", keys: &declared };
+        let outcome =
+            self.write_records(Caller::system(OPERATOR), operation, |txn| lc_member::Conflicts::collapse(txn, keys));
         self.wakeup.urgent();
-        let reply = outcome.map_err(|error| match error {
+        let (reply, wait) = outcome.map_err(|error| match error {
             lc_db::Error::NoHome(_) => Refusal::unavailable(
                 "the table was changed, but this node is not the primary of all its keys and has not collapsed them",
             ),

@@ -6,11 +6,10 @@ use std::time::Duration;
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
 use lc_core::ReplicaId;
 use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, keep_request_id};
-use lc_db::{Reply, Txn};
 use lc_member::Redaction;
 use lc_policy::{KeyClass, Primary, Quotes, sql_database};
 
-use super::{hashes_of, sql};
+use super::{hashes_of, sql, write};
 use crate::Node;
 
 pub(super) async fn follow(node: Arc<Node>) {
@@ -146,9 +145,8 @@ async fn sweep(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<
 /// Deletes a key if this node executes its writes, even if it has expired. Returns whether the key is gone.
 fn delete(node: &Node, key: &[u8]) -> Result<bool, lc_db::Error> {
     if node.member.read().may_write_in_background(key) {
-        let keep_id = |txn: &mut Txn<'_>| if txn.view().exists(key)? { keep_request_id(txn, key) } else { Ok(()) };
-        node.write_records(|txn| keep_id(txn).map(|()| Reply::OK)).0?;
-        node.write_records(|txn| txn.delete(key).map(|_| Reply::OK)).0?;
+        write(node, &[key], |txn| if txn.view().exists(key)? { keep_request_id(txn, key) } else { Ok(()) })?;
+        write(node, &[key], |txn| txn.delete(key).map(drop))?;
     }
     node.read_records(|member| member.is_gone(key))
 }

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use lc_catalogue::{Catalogue, DatabaseState, Erasure};
 use lc_core::Dot;
-use lc_db::{Error, Reply};
+use lc_db::Error;
 use lc_member::SqlRemains;
 use lc_policy::sql_database;
 
+use super::write;
 use crate::Node;
 
 /// Fails with the reason while anything from before the erasure is left on this node.
@@ -41,10 +42,9 @@ async fn is_left(node: &Node, erasure: &Erasure, remains: SqlRemains, key: &[u8]
         found.retain(|(_, dot)| !is_later(*dot));
         is_left |= !found.is_empty();
         if remains == SqlRemains::Receipts && !found.is_empty() && may_write {
-            let (outcome, _) = node.write_records(|txn| {
-                found.iter().try_for_each(|(name, _)| SqlRemains::redact_receipt(txn, key, name)).map(|()| Reply::OK)
-            });
-            outcome?;
+            write(node, &[key], |txn| {
+                found.iter().try_for_each(|(name, _)| SqlRemains::redact_receipt(txn, key, name))
+            })?;
         }
         tokio::task::yield_now().await;
     }

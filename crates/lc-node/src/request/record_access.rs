@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use lc_crdt::RowError;
-use lc_db::{Error, Reply, Txn};
+use lc_db::{Caller, Error, Operation, Reply, Txn};
 use lc_journal::Position;
 use lc_member::{Attempts, Member, Wait, Write, Written};
 
@@ -24,10 +24,12 @@ impl Node {
     /// the outcome is reported.
     pub(crate) fn write_records(
         &self,
+        caller: Caller,
+        operation: Operation<'_>,
         mut run: impl FnMut(&mut Txn<'_>) -> Result<Reply, Error>,
-    ) -> (Result<Reply, Error>, Option<Position>) {
+    ) -> Result<(Reply, Option<Position>), Error> {
         let mut attempts = Attempts::default();
-        self.retry_write(|| {
+        self.retry_write(caller, operation, || {
             let write = Write::deferrable(self.wall_ms(), self.seed(), &mut attempts);
             let written = self.member.write().run_write(write, &mut run);
             let Written::Long(mut write) = written else { return written };
@@ -40,13 +42,23 @@ impl Node {
         })
     }
 
-    /// Repeats a write for as long as it has to wait.
-    pub(crate) fn retry_write(&self, mut write: impl FnMut() -> Written) -> (Result<Reply, Error>, Option<Position>) {
-        self.until_available(|| match write() {
-            Written::Wait(wait @ Wait::BucketRows(_)) => ((Err(RowError::Cold.into()), None), Some(wait)),
-            Written::Wait(wait) => ((Err(RowError::Locked.into()), None), Some(wait)),
-            written => (written.result_and_position(), None),
-        })
+    /// Checks and audits a maintenance write, and repeats it for as long as it has to wait.
+    pub(crate) fn retry_write(
+        &self,
+        mut caller: Caller,
+        operation: Operation<'_>,
+        mut write: impl FnMut() -> Written,
+    ) -> Result<(Reply, Option<Position>), Error> {
+        let outcome = caller.maintain(self, operation, || {
+            let (outcome, position) = self.until_available(|| match write() {
+                Written::Wait(wait @ Wait::BucketRows(_)) => ((Err(RowError::Cold.into()), None), Some(wait)),
+                Written::Wait(wait) => ((Err(RowError::Locked.into()), None), Some(wait)),
+                written => (written.result_and_position(), None),
+            });
+            Ok((outcome?, position))
+        });
+        self.audit.collect(&mut caller);
+        outcome
     }
 
     /// One step of [`Member::census`], which visits each row once.

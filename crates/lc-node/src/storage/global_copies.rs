@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use lc_db::{Error, Reply, Txn, View};
+use lc_db::{Caller, Error, Operation, Reply, Txn, View};
 use lc_policy::{KeyClass, Table, Tables, owner_key};
 
 use crate::Node;
@@ -114,7 +114,8 @@ fn read(node: &Node, test: impl Fn(&View<'_>) -> Result<bool, Error>) -> Result<
 }
 
 fn write(node: &Node, change: impl Fn(&mut Txn<'_>) -> Result<(), Error>) -> Result<(), Error> {
-    let (outcome, _) = node.write_records(|txn| change(txn).map(|()| Reply::OK));
+    let operation = Operation { name: "repair global copies", keys: &[] };
+    let outcome = node.write_records(Caller::unaudited(), operation, |txn| change(txn).map(|()| Reply::OK));
     node.wakeup.urgent();
     outcome.map(drop)
 }

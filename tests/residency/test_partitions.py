@@ -150,10 +150,12 @@ def test_other_regions_fetch_on_demand_and_store_nothing(scene: Scene) -> None:
     for words in (("MGET", key, "papers:1"), ("EVAL", "return 1", 1, key), ("BLPOP", key, 1), ("KEYS", "notes:*")):
         with pytest.raises(redis.ResponseError, match="^ELSEWHERE"):
             outside.execute_command(*words)
-    with outside.pipeline() as watching, pytest.raises(redis.ResponseError, match="WATCH is never forwarded"):
-        watching.watch(key)
-        watching.multi()
-        watching.get(key).execute()
+    for watched, words in ((key, ("GET", key)), (key, ("SET", "local", 1)), ("papers:1", ("GET", "local"))):
+        with outside.pipeline() as watching, pytest.raises(redis.ResponseError, match="WATCH is never forwarded"):
+            watching.watch(watched)
+            watching.multi()
+            watching.execute_command(*words).execute()
+    assert not outside.exists("local")
     scene.settle()
     assert [place.split()[0] for place in scene.found_in(OUTSIDE)] == ["frames"]
 

@@ -52,9 +52,19 @@ impl Session {
         if !self.watched.is_empty()
             && let Some(key) = fetch.keys().into_iter().find(|key| !tables.may_hold(engine.region(), key))
         {
-            return Err(refusal(tables.of_key(key), engine.region(), "a transaction with WATCH is never forwarded"));
+            return Err(refusal(tables.of_key(key), engine.region(), WATCH_RULE));
         }
         self.fetch(fetch, crossing, engine)
+    }
+
+    /// Refuses a transaction that watches a key which this region does not store, and so never sees change.
+    pub(super) fn check_watched_here(&self, engine: &dyn Engine) -> Result<(), Error> {
+        if self.watched.is_empty() || self.caller.routing.may_have_run() {
+            return Ok(());
+        }
+        let (tables, region) = (engine.tables(), engine.region());
+        let outside = self.watched.iter().find(|(key, _)| !tables.may_hold(region, key));
+        outside.map_or(Ok(()), |(key, _)| Err(refusal(tables.of_key(key), region, WATCH_RULE)))
     }
 
     /// `None` if the local copy cannot give the table's guarantees.
@@ -136,3 +146,5 @@ impl Session {
 fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {
     std::iter::once(command.name.as_bytes()).chain(args.iter().copied()).map(Bytes::copy_from_slice).collect()
 }
+
+const WATCH_RULE: &str = "a transaction with WATCH is never forwarded";

@@ -258,6 +258,7 @@ impl Session {
             }
             dials => dials?,
         };
+        self.check_watched_here(engine)?;
         let isolation = self.isolation_of_queue(&keys, &dials);
         if !self.confirm_watched(engine, isolation == Isolation::Weak)? {
             return Ok(Prepared::Done(Reply::NilArray));

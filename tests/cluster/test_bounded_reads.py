@@ -26,6 +26,13 @@ def write_users(cluster: Cluster) -> None:
         wait_until(lambda c=client, r=region: reply(c, "SET", f"users:{r}:1", r) is True, f"{region} takes writes")
 
 
+def test_a_primary_with_its_lease_meets_any_bound(cluster: Cluster) -> None:
+    write_users(cluster)
+    read = ("WITH", "READ", "bounded(1ms)", "GET", "users:eu-west:1")
+    for client in map(cluster.redis, ("eu-west", "us-east")):
+        wait_until(lambda c=client: all(reply(c, *read) == "eu-west" for _ in range(20)), "twenty reads in a row succeed")
+
+
 def test_a_failed_region_stops_only_what_needs_it(cluster: Cluster) -> None:
     write_users(cluster)
     cluster.create_table("pair", "--placement", "us-east,eu-west", "--ack", "all", "--read", "bounded(5s)")

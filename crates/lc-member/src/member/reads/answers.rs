@@ -150,6 +150,9 @@ impl Member {
     }
 
     fn answer(&mut self, now: Time, wall_ms: u64, to: NodeId, id: u64, ask: &Ask, out: &mut Vec<Outgoing>) {
+        if matches!(ask, Ask::Read { fresh_ms: Some(_), .. }) {
+            self.note_standing(now);
+        }
         // The entry that made this member fail may be the one that the request waited for.
         let reads_rows = !matches!(ask, Ask::Unreplicated { .. });
         let refusal = self

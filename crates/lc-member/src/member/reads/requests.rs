@@ -154,6 +154,9 @@ impl Member {
                 (self.dependency_on_tables(&keys), Some(*ack).filter(|ack| !self.has_copies(ack)));
             return self.hold_reply(now, (dependency, self.last_dot()), lacking);
         }
+        if requirement.fresh_ms.is_some() {
+            self.note_standing(now);
+        }
         let here = requirement.quorum.is_none() && self.holds_here(now, &requirement);
         if here {
             return None;

@@ -86,6 +86,7 @@ impl Member {
     }
 
     /// Records whether this node is certain that no failover has replaced it. Heartbeats report that to the peers.
+    /// Call it before a bounded read too, whose bound may be shorter than a tick.
     pub(crate) fn note_standing(&mut self, now: Time) {
         self.note_time(now);
         let stands = self.tables.level() >= Level::HANDOVER
@@ -100,7 +101,7 @@ impl Member {
 
     fn primary_name(&self, node: NodeId) -> String {
         match node == self.settings.node {
-            true => "this primary, which has no lease,".to_owned(),
+            true => "the cluster, as a primary without a lease".to_owned(),
             false => format!("the primary in {}", self.region_of(node)),
         }
     }

@@ -1,6 +1,7 @@
 """Writes that a node forwards to the primary of a home table, with real processes and real clients."""
 
 import socket
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -101,10 +102,15 @@ def test_pipelines_keep_their_order_through_partitions(cluster: Cluster) -> None
         assert acknowledged and list(map(int, pushed)) == acknowledged
 
 
-def test_a_collapse_outside_the_home_is_refused_and_changes_nothing(cluster: Cluster) -> None:
+def test_a_collapse_is_refused_and_changes_nothing_except_on_the_primary(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(regions=(NEAR, HOME), nodes_per_region=2)
+    primary, neighbour = (node for node in cluster.nodes if node.startswith(HOME))
     create_table(cluster)
-    cluster.redis(NEAR).incr("jobs:count")
-    alter = ("table", "alter", "jobs", "--merge", "lww", "--collapse")
-    refused = cluster.run(*alter, node=NEAR)
-    assert refused.returncode != 0 and f"send this change to {HOME}" in refused.stderr
-    assert cluster.json(*alter, node=HOME)["collapsed_keys"] == 1
+    for change in (("alter", "jobs"), ("create", "tasks", "--home", HOME)):
+        cluster.redis(NEAR).incr(f"{change[1]}:count")
+        cluster.wait_converged()
+        words = ("table", *change, "--merge", "lww", "--collapse")
+        for node in (NEAR, neighbour):
+            refused = cluster.run(*words, node=node)
+            assert refused.returncode != 0 and f"send this change to {HOME}" in refused.stderr
+        assert cluster.json(*words, node=primary)["collapsed_keys"] == 1

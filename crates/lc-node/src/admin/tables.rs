@@ -146,6 +146,8 @@ impl Node {
         }
         if !collapse {
             refuse_collapse(&name, counts)?;
+        } else if counts.keys > 0 {
+            self.refuse_collapse_without_primary(&name, &policy)?;
         }
         let answer = self.propose(change).await?;
         let collapsed = if counts == Collapse::default() { 0 } else { self.collapse_table(&name).await? };
@@ -269,7 +271,7 @@ impl Node {
             return Ok(shown);
         }
         if collapse && counts != Collapse::default() {
-            self.refuse_collapse_outside_home(name, &policy)?;
+            self.refuse_collapse_without_primary(name, &policy)?;
         }
         let answer =
             if with.is_empty() { self.propose(change).await } else { self.move_together(change, &with).await }?;
@@ -302,14 +304,16 @@ impl Node {
     }
 
     /// Collapsed values are written by this node and not forwarded, so only the home region can collapse a home table.
-    fn refuse_collapse_outside_home(&self, table: &str, policy: &Policy) -> Result<(), Refusal> {
-        match &policy.writers {
-            Writers::Home(Home::Region(home)) if *home != self.config.region => Err(Refusal::new(
-                RefusalKind::NotOffered,
-                format!("only the primary of table {table:?} can collapse its values: send this change to {home}"),
-            )),
-            _ => Ok(()),
+    fn refuse_collapse_without_primary(&self, table: &str, policy: &Policy) -> Result<(), Refusal> {
+        let Writers::Home(Home::Region(home)) = &policy.writers else { return Ok(()) };
+        let primary = self.tables().homes().node_in(table, home).map(|(_, node)| node.0);
+        if *home == self.config.region && primary.is_none_or(|node| node == self.config.node_id) {
+            return Ok(());
         }
+        let node = primary.map_or(String::new(), |node| format!(", node {node}"));
+        let why =
+            format!("only the primary of table {table:?} can collapse its values: send this change to {home}{node}");
+        Err(Refusal::new(RefusalKind::NotOffered, why))
     }
 
     /// Removes a table's declaration.

@@ -225,6 +225,15 @@ def test_keys_that_an_admin_request_rewrites_are_counted(audited: Cluster) -> No
     assert {record["user"] for record in records} == {"default", "(operator)"}
 
 
+def test_an_automatic_failover_and_the_return_of_the_primary_are_recorded(audited: Cluster) -> None:
+    audited.create_table("orders", "--home", EU, "--failback", "auto")
+    wait_until(lambda: audited.redis(US).set("orders:1", 1), "orders has a primary")
+    audited.fault("kill", EU)
+    wait_until(lambda: f"primary of table orders from node 2 in {EU} to" in audited.cli("audit", "log", node=US), "the failover")
+    audited.fault("start", EU)
+    wait_until(lambda: f"to node 2 in {EU}" in audited.cli("audit", "log", node=US), "the return")
+
+
 def test_the_log_proves_an_erasure_without_naming_the_person(audited: Cluster) -> None:
     key = f"people:{SECRET}"
     audited.redis(EU).set(key, 1)

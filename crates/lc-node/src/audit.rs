@@ -18,7 +18,7 @@ use lc_catalogue::Catalogue;
 use lc_db::{AccessNotes, Caller, SCRIPT_ACCESS};
 use parking_lot::{Mutex, RwLock};
 
-pub(crate) use changes::note_change;
+pub(crate) use changes::{Primaries, note_change};
 pub(crate) use reporting::{is_audit_topic, respond};
 pub(crate) use writer::run;
 

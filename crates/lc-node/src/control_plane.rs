@@ -514,9 +514,10 @@ impl Machine for CatalogueMachine {
     fn apply(&mut self, _index: u64, command: &[u8]) -> Vec<u8> {
         let is_audited = |catalogue: &Catalogue| catalogue.access().active_audit().is_some();
         let (version, was_audited) = (self.catalogue.version(), is_audited(&self.catalogue));
+        let primaries = was_audited.then(|| crate::audit::Primaries::before(command, &self.catalogue)).flatten();
         let answer = self.catalogue.apply_bytes(command);
         if self.catalogue.version() != version && (was_audited || is_audited(&self.catalogue)) {
-            crate::audit::note_change(&self.audit, command, &self.catalogue);
+            crate::audit::note_change(&self.audit, command, primaries.as_ref(), &self.catalogue);
         }
         answer
     }

@@ -1,5 +1,7 @@
 //! Describes changes of the catalogue for the audit log.
 
+use std::collections::BTreeMap;
+
 use lc_audit::Event;
 use lc_catalogue::growth::{GrowthChange, Progress};
 use lc_catalogue::{AccessChange, Catalogue, Change, DatabaseChange, TrafficChange, decode_command};
@@ -9,11 +11,44 @@ use serde_json::Value;
 use super::Audit;
 
 /// Records a command that has changed the catalogue. Every node does, so that one node's loss hides no change.
-pub(crate) fn note_change(audit: &Audit, command: &[u8], after: &Catalogue) {
+pub(crate) fn note_change(audit: &Audit, command: &[u8], before: Option<&Primaries>, after: &Catalogue) {
     let Ok(command) = decode_command(command) else { return };
-    if let Some(detail) = describe(&command.change, after) {
+    let failovers = before.map(|primaries| primaries.describe_changes(after)).unwrap_or_default();
+    for detail in describe(&command.change, after).into_iter().chain(failovers) {
         let event = Event::new("policy", detail).user(&command.actor);
         audit.push_event(command.at_ms, Event { version: Some(after.version()), ..event });
+    }
+}
+
+/// The primaries of each table, in words.
+pub(crate) struct Primaries(BTreeMap<String, String>);
+
+impl Primaries {
+    /// `None` unless the command may complete a failover or a handover, which only its effect shows.
+    pub(crate) fn before(command: &[u8], catalogue: &Catalogue) -> Option<Primaries> {
+        let change = decode_command(command).ok()?.change;
+        matches!(change, Change::Fence { .. } | Change::Promotion(_) | Change::Primary(_))
+            .then(|| Primaries::of(catalogue))
+    }
+
+    fn of(catalogue: &Catalogue) -> Primaries {
+        let (tables, mut primaries) = (catalogue.tables(), BTreeMap::new());
+        for table in tables.iter() {
+            let nodes = catalogue
+                .active_nodes()
+                .filter(|it| tables.homes().is_primary(&table.name, &table.policy, &it.region, it.id));
+            let names: Vec<String> = nodes.map(|it| format!("node {} in {}", it.id.0, it.region)).collect();
+            primaries.insert(table.name.clone(), names.join(" and "));
+        }
+        Primaries(primaries)
+    }
+
+    fn describe_changes(&self, after: &Catalogue) -> Vec<String> {
+        let describe = |(table, new): (String, String)| {
+            let old = self.0.get(&table).filter(|old| **old != new)?;
+            Some(format!("change the primary of table {table} from {old} to {new}"))
+        };
+        Primaries::of(after).0.into_iter().filter_map(describe).collect()
     }
 }
 

@@ -20,7 +20,7 @@ use crate::tally::Tally;
 use crate::{cargo, process, workspace};
 use options::Options;
 use progress::Progress;
-use steps::{BUILD, Long, STEPS, Schedule, Step};
+use steps::{BUILD, COMPILING, Long, STEPS, Schedule, Step};
 use summary::Outcome;
 
 /// Runs all steps of a form, or those that are named. A failed step does not stop the run, unless it is the build.
@@ -42,8 +42,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let earlier = progress.as_ref().filter(|_| options.resume).map(Progress::outcomes).unwrap_or_default();
     let run = Run { options: &options, progress, start: Instant::now() };
     let outcomes = run.steps(&options.steps_to_run(&earlier));
-    // Only a whole run that passed has built all that a run needs.
-    if options.is_whole() && outcomes.iter().all(Outcome::passed) {
+    if COMPILING.iter().all(|step| outcomes.iter().any(|outcome| outcome.step == *step && outcome.passed())) {
         dependencies.iter().for_each(Dependencies::keep);
     }
     let commit = run.progress.as_ref().map(Progress::commit);

@@ -64,11 +64,6 @@ impl Options {
         Ok(options)
     }
 
-    /// Whether this run starts every step of its form.
-    pub fn is_whole(&self) -> bool {
-        self.named.is_empty() && !self.resume && self.start_within.is_none()
-    }
-
     /// The steps to start, given the outcomes of earlier runs. The build precedes every step that needs its programs.
     pub fn steps_to_run(&self, earlier: &[Outcome]) -> Vec<&'static Step> {
         let is_due = |step: &Step| match self.named.is_empty() {

@@ -51,6 +51,8 @@ pub enum Schedule {
 
 /// The step that builds the programs.
 pub const BUILD: &str = "build";
+/// The steps that together compile every dependency of the short form.
+pub const COMPILING: [&str; 3] = [BUILD, "clippy", "test-build"];
 
 pub const STEPS: &[Step] = &[
     lint("format", "check formatting with rustfmt", Same, |_| format()),

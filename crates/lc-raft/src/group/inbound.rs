@@ -7,10 +7,11 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
+use openraft::type_config::TypeConfigExt;
 use parking_lot::Mutex;
 use tokio::task::unconstrained;
 
-use super::{Member, deadline};
+use super::{Member, PAUSE, deadline};
 use crate::bytes_budget::BytesBudget;
 use crate::frame::{Answer, Appended, Ask, Frame, Request, Verdict};
 use crate::type_config::{Ballot, Snapshot, SnapshotMeta, Types};
@@ -115,8 +116,14 @@ async fn serve_ask(member: &Member, from: u16, name: u64, timeout_ms: u64, ask: 
     if ask != Ask::Read && !member.inbound.is_new(from, name) {
         return None;
     }
+    let deadline = deadline(timeout_ms);
     // A stopped member leads no group.
-    Some(member.run_as_leader(ask, deadline(timeout_ms)).await.unwrap_or(Verdict::NotLeader(None)))
+    let verdict = member.run_as_leader(ask, deadline).await.unwrap_or(Verdict::NotLeader(None));
+    // The peer cannot ask again, and its request may have come through a relay before a path back is known.
+    while !member.wire.reaches(from) && Types::now() < deadline {
+        Types::sleep(PAUSE).await;
+    }
+    Some(verdict)
 }
 
 /// Whether a correct member could send this request in its own name. openraft trusts its peers, so it must not see any other request.

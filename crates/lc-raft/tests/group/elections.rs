@@ -40,6 +40,23 @@ fn a_proposal_waits_until_the_link_to_the_leader_is_up() {
 }
 
 #[test]
+fn the_answer_to_a_proposal_waits_until_the_leader_reaches_the_proposer() {
+    simulate(async {
+        let mut world = World::with_members(1, CALM, 3, |_| {}).await;
+        let follower = world.follower();
+        let group = world.groups[&follower].clone();
+        group.propose(b"first".to_vec()).await.unwrap();
+        let leader = group.status().leader.unwrap();
+        world.post.cut_one_way(leader, follower);
+        world.post.report_cuts_to(leader);
+        let proposal = tokio::spawn(async move { group.propose(b"second".to_vec()).await });
+        world.pass(Duration::from_millis(600)).await;
+        world.post.heal_all();
+        assert_eq!(proposal.await.unwrap().unwrap(), b"2");
+    });
+}
+
+#[test]
 fn a_group_of_one_commits_alone() {
     simulate(async {
         let world = World::with_members(2, CALM, 1, |_| {}).await;

@@ -95,6 +95,10 @@ impl Post {
         self.state.lock().cut.extend([(a, b), (b, a)]);
     }
 
+    pub fn cut_one_way(&self, from: u16, to: u16) {
+        self.state.lock().cut.insert((from, to));
+    }
+
     pub fn report_cuts_to(&self, me: u16) {
         self.state.lock().aware.insert(me);
     }

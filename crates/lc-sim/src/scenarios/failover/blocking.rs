@@ -41,6 +41,7 @@ impl FailoverScenario {
         if let Some(ended) = place.block.take_if(|block| block.until <= self.sim.now || !self.sim.is_busy()) {
             if ended.is_paused && self.sim.is_busy() {
                 // The clients' threads may wake up first.
+                self.read_latest_appends(index);
                 (0..2).for_each(|_| self.on_transaction_request(index));
             }
             for (from, frame) in ended.backlog {

@@ -65,6 +65,20 @@ impl FailoverScenario {
         self.send_history_transaction(index, transaction);
     }
 
+    /// Reads the lists with the latest acknowledged appends. A node that trusts an expired lease returns them stale,
+    /// which random requests rarely reveal. With shards, the node would forward most of these reads.
+    pub(in crate::scenarios::failover) fn read_latest_appends(&mut self, index: usize) {
+        if self.sharded.is_some() || !self.accepts_clients(index) {
+            return;
+        }
+        let acknowledged = self.transactions().appends.sent.iter().rev().filter(|sent| sent.is_done);
+        let appends = acknowledged.flat_map(|sent| &sent.steps).filter(|step| step.element.is_some());
+        let keys: BTreeSet<String> = appends.take(2 * GROUPS).map(|step| step.key.clone()).collect();
+        for key in keys {
+            self.send_history_transaction(index, Transaction::new(vec![Step { key, element: None }], Form::Command));
+        }
+    }
+
     fn send_history_transaction(&mut self, index: usize, transaction: Transaction) {
         let (commands, appends) = (transaction.commands(), &mut self.transactions().appends);
         let number = appends.sent.len();

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 import pytest
 import redis
 from harness import Cluster, Node, wait_converged, wait_until
+from harness.clocks import clock_environment, shift_clock
 
 US, EU, ASIA = "us-east", "eu-west", "ap-northeast"
 SECRET = "Zq7-never-in-the-log"
@@ -222,6 +224,33 @@ def test_keys_that_an_admin_request_rewrites_are_counted(audited: Cluster) -> No
     assert audited.redis(EU).incr("visits:ann") == 1
     audited.cli("table", "alter", "visits", "--merge", "max", "--collapse", node=EU)
     records = map(json.loads, audited.cli("audit", "log", "--key", "visits:ann", node=EU).splitlines())
+    assert {record["user"] for record in records} == {"default", "(operator)"}
+
+
+def test_timestamps_are_rewritten_inside_the_placement_and_counted(
+    start_cluster: Callable[..., Cluster], tmp_path: Path
+) -> None:
+    environment = clock_environment(tmp_path)
+    cluster = start_cluster(regions=(US, EU), environment=environment)
+    cluster.cli("audit", "enable", "--keys", "on")
+    cluster.create_table("visits", "--placement", EU)
+
+    def shift_clocks(offset_s: int) -> None:
+        for node in (US, EU):
+            shift_clock(environment, cluster.directory(node), offset_s)
+
+    def is_ahead() -> bool:
+        return cluster.http("GET", "/v1/stamps", node=EU)[1]["now_ms"] > (time.time() + 45) * 1000
+
+    shift_clocks(50)
+    wait_until(is_ahead, "the cluster time is ahead")
+    cluster.redis(EU).set("visits:ann", 1)
+    shift_clocks(0)
+    wait_until(lambda: "visits:ann" in cluster.cli("timestamps", node=EU), "the timestamp is in the future")
+    outside = cluster.run("timestamps", "rewrite", "visits:ann", node=US)
+    assert outside.returncode == 1 and EU in outside.stderr
+    assert cluster.json("timestamps", "rewrite", "visits:ann", node=EU)["rewritten"] == 1
+    records = map(json.loads, cluster.cli("audit", "log", "--key", "visits:ann", node=EU).splitlines())
     assert {record["user"] for record in records} == {"default", "(operator)"}
 
 

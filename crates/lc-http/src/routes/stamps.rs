@@ -47,7 +47,7 @@ pub(super) static ROUTES: &[Route] = &[
         headers: &[],
         takes: Takes::Json("RewriteStamps"),
         gives: &[Gives { status: 200, meaning: "The values were rewritten.", body: Body::Json("RewrittenStamps") }],
-        problems: &[],
+        problems: &[Kind::NOT_OFFERED],
         answer: |asked| Box::pin(rewrite(asked)),
     },
 ];

@@ -50,6 +50,9 @@ impl Node {
 
     /// Rewrites such values of these keys with stamps of this node's clock. If the future is dropped, some of them may still be rewritten.
     pub async fn rewrite_stamps(&self, keys: &[Bytes], ahead_ms: u64) -> Result<Value, Refusal> {
+        let declared: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
+        lc_db::held_here(&self.tables(), &self.config.region, &declared)
+            .map_err(|error| Refusal::new(super::RefusalKind::NotOffered, error.to_string()))?;
         let (mut rewritten, mut hidden, mut last) = (0, Vec::new(), None);
         for key in keys {
             loop {

@@ -13,6 +13,9 @@ export interface Terms {
   shard?: number | undefined;
 }
 
+/** For creating or altering a table, which may scan all its keys. The node has the same limit. */
+export const LONG: Terms = { within_ms: 3_600_000 };
+
 /** Asks the node that served this page; a refusal is thrown as a `Problem`. */
 export async function ask<Answer>(verb: Verb, path: string, body?: unknown, terms: Terms = {}): Promise<Answer> {
   const headers = new Headers({ Accept: "application/json" });

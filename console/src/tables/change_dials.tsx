@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { ask, path } from "../api/ask.ts";
+import { ask, LONG, path } from "../api/ask.ts";
 import { useDoing } from "../api/asked.ts";
 import type { ExplainedTable } from "../api/bodies.ts";
 import { Refusal } from "../parts/notices.tsx";
@@ -17,11 +17,11 @@ interface Properties {
 export function ChangeDials({ table, finish }: Properties) {
   const [wish, setWish] = useState<Wish>({});
   const place = path`/v1/tables/${table.name}`;
-  const dry = useDoing(() => ask<ExplainedTable>("PATCH", `${place}?dry_run=true`, body(wish)));
+  const dry = useDoing(() => ask<ExplainedTable>("PATCH", `${place}?dry_run=true`, body(wish), LONG));
   const change = useDoing(async () => {
     const agreed = dry.result !== null && collapse(dry.result) !== null;
     // Somebody else may have turned a dial since the dry run.
-    await ask("PATCH", place, { ...body(wish), expect_version: table.version, collapse: agreed });
+    await ask("PATCH", place, { ...body(wish), expect_version: table.version, collapse: agreed }, LONG);
     finish(`${table.name} has its new dials in every reachable region.`);
   });
   const turn = (wish: Wish) => {

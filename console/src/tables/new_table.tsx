@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { ask } from "../api/ask.ts";
+import { ask, LONG } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
 import type { ExplainedTable, Preset } from "../api/bodies.ts";
 import { link } from "../page.ts";
@@ -12,10 +12,10 @@ export function NewTable() {
   const [name, setName] = useState("");
   const [preset, setPreset] = useState("crdt");
   const wish = { name: name.trim(), preset };
-  const dry = useDoing(() => ask<ExplainedTable>("POST", "/v1/tables?dry_run=true", wish));
+  const dry = useDoing(() => ask<ExplainedTable>("POST", "/v1/tables?dry_run=true", wish, LONG));
   const create = useDoing(async () => {
     const agreed = dry.result !== null && collapse(dry.result) !== null;
-    await ask("POST", "/v1/tables", { ...wish, collapse: agreed });
+    await ask("POST", "/v1/tables", { ...wish, collapse: agreed }, LONG);
     location.hash = link("tables", wish.name);
   });
   const submit = (event: Event) => {

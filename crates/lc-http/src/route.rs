@@ -7,6 +7,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
+use lc_node::admin::long_requests;
 
 use crate::access::{CHANGE_NOTHING, Caller};
 use crate::asked::{Asked, Behind};
@@ -252,7 +253,11 @@ impl Route {
     }
 
     fn timeout(&self) -> Duration {
-        if self.needs_database() { DATABASE_MAX } else { MEMORY_MAX }
+        match self.group {
+            Group::Tables if long_requests::is_long(self.verb.name(), self.path) => long_requests::LIMIT,
+            _ if self.needs_database() => DATABASE_MAX,
+            _ => MEMORY_MAX,
+        }
     }
 }
 

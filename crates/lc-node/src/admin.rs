@@ -8,6 +8,7 @@ pub(crate) mod dns_records;
 mod erasures;
 mod homes;
 mod invitation;
+pub mod long_requests;
 mod loss;
 mod merge_functions;
 pub(crate) mod moves;

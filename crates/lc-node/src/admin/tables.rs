@@ -303,7 +303,7 @@ impl Node {
         policy
     }
 
-    /// Collapsed values are written by this node and not forwarded, so only the home region can collapse a home table.
+    /// Collapsed values are written by this node and not forwarded, so only the primary can collapse a home table.
     fn refuse_collapse_without_primary(&self, table: &str, policy: &Policy) -> Result<(), Refusal> {
         let Writers::Home(Home::Region(home)) = &policy.writers else { return Ok(()) };
         let primary = self.tables().homes().node_in(table, home).map(|(_, node)| node.0);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::map::{Description, ShardMap};
 use super::requests::Request;
 use crate::Node;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::{Refusal, RefusalKind, long_requests};
 
 /// A request of the HTTP API whose caller the sending node has authenticated.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -155,9 +155,8 @@ impl Node {
         }
         let addresses = self.shards.map.read().addresses(shard, any_region);
         let mut refusal = Refusal::new(RefusalKind::Unreachable, format!("it has no node in {}", self.config.region));
-        let head = Request::Admin(request.clone());
         for address in addresses {
-            match self.exchange_with_shard::<AdminResponse>(&address, &head, &request.body, RELAY_MAX).await {
+            match relay(self, &address, request).await {
                 Ok((response, body)) => return Ok(AdminResponse { body, ..response }),
                 Err(failed) => refusal = failed,
             }
@@ -204,6 +203,23 @@ impl Node {
             }
         }
     }
+}
+
+/// Sends an admin request to one node, and returns the response with its body.
+async fn relay(node: &Node, address: &str, request: &AdminRequest) -> Result<(AdminResponse, Bytes), Refusal> {
+    let head = Request::Admin(request.clone());
+    let send = |limit| node.exchange_with_shard(address, &head, &request.body, limit);
+    if !long_requests::is_long(&request.method, &request.route) {
+        return send(RELAY_MAX).await;
+    }
+    let probe = || async {
+        let generation = node.control_plane.catalogue().generation();
+        let describe = Request::Describe { from: None, wants_others: false, generation };
+        let response = node.request_shard::<Description>(address, &describe, long_requests::PROBE_LIMIT).await;
+        // The node may have executed the request, so no other node gets it.
+        response.map(drop).map_err(|refusal| Refusal::new(RefusalKind::Unknown, refusal.text))
+    };
+    long_requests::wait(send(long_requests::LIMIT), probe).await
 }
 
 /// The lowest format level of this shard and of those that respond.

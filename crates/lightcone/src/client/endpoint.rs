@@ -1,8 +1,11 @@
 //! A client for a node's HTTP endpoint: operators' commands send a request, and get an answer or an error with the next step.
 
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use lc_env::{Clock, RealClock};
+use lc_node::admin::long_requests;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -68,7 +71,10 @@ impl NodeEndpoint {
         next: NextSteps<'_>,
     ) -> Result<Body, Error> {
         let body = body.map(Value::to_string);
-        let answer = self.target.ask(method, path, body.as_deref(), TIMEOUT).await;
+        let answer = match long_requests::is_long(method, path) {
+            true => self.ask_long(method, path, body.as_deref()).await,
+            false => self.target.ask(method, path, body.as_deref(), TIMEOUT).await,
+        };
         let answer = answer.map_err(|error| self.unanswered(&error.to_string()))?;
         match answer.status {
             200..300 => Ok(Body {
@@ -78,9 +84,23 @@ impl NodeEndpoint {
             _ => Err(self.refusal(&answer, next)),
         }
     }
-}
 
-impl NodeEndpoint {
+    /// Waits for the response while the node is alive, and shows the elapsed time on a terminal.
+    async fn ask_long(&self, method: &str, path: &str, body: Option<&str>) -> Result<Answer, Error> {
+        let clock = RealClock::new();
+        let began = clock.monotonic();
+        let probe = || async {
+            // Any status will do: a drained node reports that it is unhealthy.
+            let health = self.target.ask("GET", "/health", None, long_requests::PROBE_LIMIT).await;
+            health.map_err(|error| Error::Asked(format!("the outcome of {method} {path} is unknown: {error}")))?;
+            if std::io::stderr().is_terminal() {
+                eprintln!("the node is still working after {} s", (clock.monotonic() - began).as_secs());
+            }
+            Ok(())
+        };
+        long_requests::wait(self.target.ask(method, path, body, long_requests::LIMIT), probe).await
+    }
+
     /// Like [`NodeEndpoint::ask`] without a body; `None` if the node answers 404.
     pub async fn ask_if_found(&self, method: &str, path: &str) -> Result<Option<Body>, Error> {
         let answer = self.target.ask(method, path, None, TIMEOUT).await;

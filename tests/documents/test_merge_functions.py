@@ -56,6 +56,17 @@ def test_reads_scripts_the_ledger_and_failures(cluster):
         assert {it["rule"] for it in ledger} == {"lua"}
 
 
+@pytest.mark.parametrize(("table", "rule", "collapsed"), [("joined", joining("+"), 1), ("both", "siblings", 0)], ids=["lua", "siblings"])
+def test_a_repeated_change_collapses_the_remaining_keys(cluster, table, rule, collapsed):
+    """An interrupted collapse leaves this state: the new rule, and keys with concurrent values."""
+    cluster.create_table(table, "--merge", rule)
+    conflict(cluster, {f"{table}:1": ("a", "b")})
+    alter = ["table", "alter", table, "--merge", rule]
+    assert cluster.json(*alter)["collapsed_keys"] == 0
+    assert [cluster.json(*alter, "--collapse")["collapsed_keys"] for _ in range(2)] == [collapsed, 0]
+    assert read_everywhere(cluster, f"{table}:1") == {"a+b" if collapsed else "b"}
+
+
 def test_a_dry_run_shows_results_and_failures_and_changes_nothing(cluster, tmp_path):
     cluster.create_table("trial", "--merge", "siblings")
     conflict(cluster, {"trial:1": ("a", "b"), "trial:2": ("throw", "b"), "trial:3": ("loop", "b"), "trial:4": ("c", "c")})

@@ -276,7 +276,8 @@ impl Node {
         let answer =
             if with.is_empty() { self.propose(change).await } else { self.move_together(change, &with).await }?;
         let stays = to.placement.holds(&self.config.region);
-        let collapsed = if drains && stays { self.collapse_table(name).await? } else { 0 };
+        let resumes = collapse && names_merge && resumes_collapse(&current.merge, &policy.merge);
+        let collapsed = if (drains || resumes) && stays { self.collapse_table(name).await? } else { 0 };
         let mut shown = self.shown(name, version_of(&answer), &policy, &to);
         shown["changed"] = json!(version_of(&answer) != table.version || answer.changed);
         shown["ended_temporary_primaries"] = json!(if answer.changed { temporary } else { Vec::new() });
@@ -514,6 +515,12 @@ fn version(version: &Version) -> Value {
         "target": version.target,
         "dropped": version.policy.is_none(),
     })
+}
+
+/// Whether a confirmed change repeats one whose collapse may have been interrupted. Under `typed` and `siblings`,
+/// counters and concurrent values are no leftovers, and must stay.
+fn resumes_collapse(old: &Merge, new: &Merge) -> bool {
+    old == new && !matches!(new, Merge::Typed | Merge::Siblings)
 }
 
 /// Removes collections from the counts if the new merge rule keeps types: it collapses none.

@@ -142,7 +142,9 @@ impl Change {
         let version = answer.get("version").map(|version| format!(", version {}", shown(version))).unwrap_or_default();
         // Nodes of earlier releases do not tell this.
         if answer["changed"] == false {
-            return Ok((body, format!("table {} already has these dials{version}; nothing was changed\n", self.name)));
+            let collapsed = answer["collapsed_keys"].as_u64().filter(|keys| *keys > 0);
+            let outcome = collapsed.map_or("nothing was changed".to_owned(), |keys| format!("keys collapsed: {keys}"));
+            return Ok((body, format!("table {} already has these dials{version}; {outcome}\n", self.name)));
         }
         let collapsed = dials::collapsed(&answer).map(|counts| format!("; it collapses {counts}")).unwrap_or_default();
         let (name, summary) = (&self.name, explanation::summary(&answer));

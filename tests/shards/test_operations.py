@@ -214,6 +214,28 @@ def test_a_shard_that_was_down_raises_an_alarm_and_catches_up(cluster: Sharded) 
     wait_until(lambda: cluster.redis(SECOND, username="bob", password="a-long-password-2").ping(), "shard 1 copies")
 
 
+def test_a_table_change_waits_for_a_slow_collapse_in_another_shard(tmp_path: Path) -> None:
+    # It runs into the limits of a merge function, which takes up to 40 ms for each key.
+    slow = """lua(return function(key, versions)
+      local text = string.rep('a', 20000)
+      for _ = 1, 40000 do string.find(text, 'b', 1, true) end
+    end)"""
+    with sharded(tmp_path) as cluster:
+        cluster.create_table("notes", "--merge", "siblings")
+        tag = cluster.key(1, "tag")
+        keys = [f"notes:{{{tag}}}{number}" for number in range(2000)]
+        cluster.fault("cut", "us-east")
+        for node in (SECOND, "eu-west/s1"):
+            cluster.redis(node).mset(dict.fromkeys(keys, node))
+        cluster.fault("heal")
+        preview = ("table", "alter", "notes", "--merge", "max", "--dry-run")
+        for node in (FIRST, "eu-west/s0"):
+            wait_until(lambda node=node: cluster.json(*preview, node=node)["would_collapse"]["keys"] == len(keys), "conflicts")
+        alter = ["table", "alter", "notes", "--merge", slow, "--collapse", "--at", cluster.url(SECOND)]
+        subprocess.run([cluster.program, *alter], check=True, timeout=600)
+        wait_until(lambda: cluster.json(*preview)["would_collapse"]["keys"] == 0, "every key was collapsed")
+
+
 def test_a_single_shard_refuses_nothing(tmp_path: Path) -> None:
     with port_block() as port, ExitStack() as stack:
         node = Node(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path / "node", port, "us-east")

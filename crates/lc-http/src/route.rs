@@ -252,11 +252,16 @@ impl Route {
         self.verb != Verb::Get && !is_of_clients && !is_report
     }
 
+    /// Whether the request's duration grows with the number of keys.
+    pub(crate) fn is_long(&self) -> bool {
+        self.group == Group::Tables && long_requests::is_long(self.verb.name(), self.path)
+    }
+
     fn timeout(&self) -> Duration {
-        match self.group {
-            Group::Tables if long_requests::is_long(self.verb.name(), self.path) => long_requests::LIMIT,
-            _ if self.needs_database() => DATABASE_MAX,
-            _ => MEMORY_MAX,
+        match self.needs_database() {
+            true if self.is_long() => long_requests::LIMIT,
+            true => DATABASE_MAX,
+            false => MEMORY_MAX,
         }
     }
 }

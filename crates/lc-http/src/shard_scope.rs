@@ -122,7 +122,7 @@ async fn change_definition(route: &'static Route, asked: &mut Asked, node: &Arc<
         }
     }
     let response = (route.answer)(asked).await?;
-    node.push_definitions(&homes).await?;
+    node.push_definitions(&homes, route.is_long()).await?;
     Ok(response)
 }
 

@@ -76,7 +76,7 @@ impl Node {
         let runtime = runtime.ok_or(Error::NotOffered("users cannot be changed on this endpoint".to_owned()))?;
         let change = async {
             self.change_access(by, AccessChange::Users { change, is_admin }).await?;
-            self.push_definitions(&[]).await
+            self.push_definitions(&[], false).await
         };
         crate::run_blocking(|| runtime.block_on(change)).map_err(|refusal| match refusal.is_final() {
             true => Error::caller(refusal.text),

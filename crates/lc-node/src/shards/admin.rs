@@ -13,7 +13,7 @@ use lc_policy::Shard;
 use serde::{Deserialize, Serialize};
 
 use super::map::{Description, ShardMap};
-use super::requests::Request;
+use super::requests::{Request, while_alive};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind, long_requests};
 
@@ -155,8 +155,12 @@ impl Node {
         }
         let addresses = self.shards.map.read().addresses(shard, any_region);
         let mut refusal = Refusal::new(RefusalKind::Unreachable, format!("it has no node in {}", self.config.region));
+        let head = Request::Admin(request.clone());
+        let limit =
+            if long_requests::is_long(&request.method, &request.route) { long_requests::LIMIT } else { RELAY_MAX };
         for address in addresses {
-            match relay(self, &address, request).await {
+            let response = self.exchange_with_shard::<AdminResponse>(&address, &head, &request.body, limit);
+            match while_alive(self, &address, response).await {
                 Ok((response, body)) => return Ok(AdminResponse { body, ..response }),
                 Err(failed) => refusal = failed,
             }
@@ -165,7 +169,9 @@ impl Node {
             }
         }
         let kind = if refusal.kind == RefusalKind::Unknown { RefusalKind::Unknown } else { RefusalKind::Unavailable };
-        Err(Refusal::new(kind, format!("shard {shard} is unreachable: {refusal}")))
+        let is_change = request.method != "GET" && !request.uri.contains("dry_run");
+        let outcome = if is_change && kind == RefusalKind::Unknown { "; it may have made the change" } else { "" };
+        Err(Refusal::new(kind, format!("shard {shard} is unreachable: {refusal}{outcome}")))
     }
 
     /// One session token for everything that these tokens cover.
@@ -203,23 +209,6 @@ impl Node {
             }
         }
     }
-}
-
-/// Sends an admin request to one node, and returns the response with its body.
-async fn relay(node: &Node, address: &str, request: &AdminRequest) -> Result<(AdminResponse, Bytes), Refusal> {
-    let head = Request::Admin(request.clone());
-    let send = |limit| node.exchange_with_shard(address, &head, &request.body, limit);
-    if !long_requests::is_long(&request.method, &request.route) {
-        return send(RELAY_MAX).await;
-    }
-    let probe = || async {
-        let generation = node.control_plane.catalogue().generation();
-        let describe = Request::Describe { from: None, wants_others: false, generation };
-        let response = node.request_shard::<Description>(address, &describe, long_requests::PROBE_LIMIT).await;
-        // The node may have executed the request, so no other node gets it.
-        response.map(drop).map_err(|refusal| Refusal::new(RefusalKind::Unknown, refusal.text))
-    };
-    long_requests::wait(send(long_requests::LIMIT), probe).await
 }
 
 /// The lowest format level of this shard and of those that respond.

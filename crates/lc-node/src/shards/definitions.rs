@@ -18,9 +18,9 @@ use tokio::task::JoinSet;
 
 pub(super) use self::difference::Definitions;
 use super::generations;
-use super::requests::Request;
+use super::requests::{Request, while_alive};
 use crate::Node;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::{Refusal, RefusalKind, long_requests};
 
 /// The state of a shard that copies.
 #[derive(Default)]
@@ -172,17 +172,18 @@ impl Node {
     }
 
     /// On shard 0, returns once every other shard has its definitions; elsewhere, at once. `homes` names the tables whose
-    /// home the operator has set. If the future is dropped, the shards copy in the background.
-    pub async fn push_definitions(&self, homes: &[String]) -> Result<(), Refusal> {
+    /// home the operator has set, and `is_long` gives the shards time to collapse a table's values. If the future is dropped,
+    /// the shards copy in the background.
+    pub async fn push_definitions(&self, homes: &[String], is_long: bool) -> Result<(), Refusal> {
         let node = self.shards.running.get().and_then(|(_, node)| node.upgrade()).filter(|_| self.has_other_shards());
         let Some((node, definitions)) = node.and_then(|node| Some((node, self.definitions().ok()?))) else {
             return Ok(());
         };
         let request = Arc::new(Request::Copy { definitions: Box::new(definitions), homes: homes.to_vec() });
-        let mut pushes = JoinSet::new();
+        let (mut pushes, limit) = (JoinSet::new(), if is_long { long_requests::LIMIT } else { COPY_MAX });
         for number in self.shard_numbers().into_iter().filter(|number| *number != 0) {
             let (node, request) = (node.clone(), request.clone());
-            pushes.spawn(async move { (number, node.push_to(number, &request).await) });
+            pushes.spawn(async move { (number, node.push_to(number, &request, limit).await) });
         }
         let outcomes: BTreeMap<u16, Result<(), Refusal>> = pushes.join_all().await.into_iter().collect();
         let Some((number, refusal)) = outcomes.into_iter().find_map(|(number, it)| Some((number, it.err()?))) else {
@@ -195,12 +196,12 @@ impl Node {
         Err(Refusal::new(RefusalKind::Unknown, text))
     }
 
-    async fn push_to(&self, number: u16, request: &Request) -> Result<(), Refusal> {
+    async fn push_to(&self, number: u16, request: &Request, limit: Duration) -> Result<(), Refusal> {
         let deadline = self.now() + LEADER_MAX;
         let version: u64 = loop {
             let leader = self.shards.map.read().leader_of(number);
             let outcome = match leader {
-                Some(address) => self.request_shard(&address, request, COPY_MAX).await,
+                Some(address) => while_alive(self, &address, self.request_shard(&address, request, limit)).await,
                 None => Err(Refusal::new(RefusalKind::Unreachable, "it is unreachable, or has no leader")),
             };
             match outcome {

@@ -19,7 +19,7 @@ use super::growth::orders::{self, Order};
 use super::growth::signer::{self, Subject};
 use super::link::{FRAME_BYTES_MAX, Link, REQUEST};
 use crate::Node;
-use crate::admin::{Refusal, RefusalKind};
+use crate::admin::{Refusal, RefusalKind, long_requests};
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
@@ -85,6 +85,21 @@ impl Node {
         self.shards.pool.put(address, link);
         Ok((head, body))
     }
+}
+
+/// Waits for a response from the node at this address, unless that node stops answering probes.
+pub(super) async fn while_alive<T>(
+    node: &Node,
+    address: &str,
+    response: impl Future<Output = Result<T, Refusal>>,
+) -> Result<T, Refusal> {
+    let probe = || async {
+        // Every catalogue has reached this version, so the node responds at once.
+        let response = node.request_shard(address, &Request::Await { version: 0 }, long_requests::PROBE_LIMIT).await;
+        // The node may have executed the request, so no other node must get it.
+        response.map_err(|refusal| Refusal::new(RefusalKind::Unknown, refusal.text))
+    };
+    long_requests::wait(response, probe).await
 }
 
 /// Responds to a request. A node that no shard lists may only poll.

@@ -17,7 +17,7 @@ impl SqlNode {
         let node = &self.0;
         if node.shard().is_none_or(|shard| shard.number == 0) {
             node.change_access(by, AccessChange::Users { change, is_admin }).await?;
-            return node.push_definitions(&[]).await;
+            return node.push_definitions(&[], false).await;
         }
         let leader = node.shards.map.read().leader_of(0);
         let leader = leader.ok_or_else(|| Refusal::unavailable("shard 0, which has the users, is unreachable"))?;

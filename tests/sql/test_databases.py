@@ -33,6 +33,17 @@ def start_with_sql(node: Node) -> Database:
     return server
 
 
+def test_a_database_is_dropped_whatever_byte_its_first_key_ends_with(node):
+    server = start_with_sql(node)
+    with create_shop(server) as client:
+        client.execute("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (-1)")
+        client.execute("CREATE TABLE b (id uuid PRIMARY KEY); INSERT INTO b VALUES (repeat('f', 32)::uuid)")
+    admin = server.connect()
+    admin.execute("DROP DATABASE shop WITH (FORCE)")
+    admin.execute("CREATE DATABASE shop")
+    assert failure(Database(server.port, "shop").connect(), "TABLE b") == "42P01"
+
+
 def test_each_change_of_a_database_is_in_force_everywhere_when_it_returns(cluster):
     assert tables(cluster) == ["default"]
     admin, name = at(cluster, US, "postgres").connect(), "My-shop_2"

@@ -419,10 +419,8 @@ fn each_row(
     name: &[u8],
     visit: &mut dyn FnMut(Bytes, Bytes) -> Result<(), Malformed>,
 ) -> Result<(), RowError> {
-    let mut end = name.to_vec();
-    *end.last_mut().expect("the name of the rows is not empty") += 1;
     let mut outcome = Ok(());
-    rows.scan(name, &end, &mut |row, bytes| {
+    rows.scan(name, &crate::past(name), &mut |row, bytes| {
         outcome = visit(Bytes::copy_from_slice(&row[name.len()..]), bytes.clone());
         outcome.is_ok()
     })?;

@@ -346,10 +346,11 @@ pub fn expiry_span(now_ms: u64) -> (Vec<u8>, Vec<u8>) {
     (vec![b'x'], expiry_row(now_ms.saturating_add(1), b""))
 }
 
-/// The first row after all rows with an element prefix. The prefix ends with a kind, which is never 255.
+/// The first row after all rows with this prefix, which may end with any byte.
 pub fn past(prefix: &[u8]) -> Vec<u8> {
-    let mut end = prefix.to_vec();
-    *end.last_mut().expect("a prefix ends in its kind") += 1;
+    let last = prefix.iter().rposition(|&byte| byte < u8::MAX).expect("a row begins with a letter");
+    let mut end = prefix[..=last].to_vec();
+    end[last] += 1;
     end
 }
 
@@ -374,7 +375,13 @@ pub(crate) fn hash32(bytes: &[u8]) -> [u8; 4] {
 
 #[cfg(test)]
 mod tests {
-    use super::{score_bytes, score_from_bytes};
+    use super::{past, score_bytes, score_from_bytes};
+
+    #[test]
+    fn the_end_of_a_prefix_carries_over_its_last_bytes() {
+        assert_eq!(past(b"e\xffa"), b"e\xffb");
+        assert_eq!(past(b"ea\xff\xff"), b"eb");
+    }
 
     #[test]
     fn scores_sort_as_floats_do() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_core::{Hlc, Level, VersionVector};
-use lc_crdt::RowKind;
+use lc_crdt::{RowKind, past};
 use lc_journal::{Position, ReadJob};
 use lc_store::Frozen;
 
@@ -96,8 +96,7 @@ impl Member {
     /// Whether a state transfer is unfinished or keys are missing, so that the vector does not describe the rows.
     pub fn is_being_filled(&self) -> Result<bool, Error> {
         for rows in TRANSFER_ROWS {
-            let mut end = rows.to_vec();
-            *end.last_mut().expect("their names are not empty") += 1;
+            let end = past(rows);
             if let Some(row) = self.records.table.scan(rows, Some(&end)).next() {
                 row?;
                 return Ok(true);

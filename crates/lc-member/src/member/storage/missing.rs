@@ -17,7 +17,7 @@ use lc_core::Span;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_crdt::{
     Head, Kind, Op, PLACE_BYTES_MAX, RowError, element_prefix, expiry_of, expiry_row, hash_span, head_of, key_of_row,
-    key_of_span, key_span, place_of, score_prefix,
+    key_of_span, key_span, past, place_of, score_prefix,
 };
 use lc_policy::SqlKey;
 use lc_store::{Gap, Store};
@@ -254,11 +254,7 @@ pub(crate) fn clipped(gaps: &[Gap], from: &[u8], to: Option<&[u8]>) -> Vec<(Byte
 /// Whether a key may have had rows in gaps, besides its head.
 fn may_have_had(key: &[u8], head: &Head, gaps: &[&Gap]) -> bool {
     let touched = |from: &[u8], to: &[u8]| gaps.iter().any(|gap| gap.touches(from, Some(to)));
-    let with_prefix = |prefix: Vec<u8>| {
-        let mut end = prefix.clone();
-        *end.last_mut().expect("a prefix has a tag") = end.last().map_or(0, |last| last.saturating_add(1));
-        touched(&prefix, &end)
-    };
+    let with_prefix = |prefix: Vec<u8>| touched(&prefix, &past(&prefix));
     let expiry = head.due_ms().map(|due_ms| expiry_row(due_ms, key));
     let index = (head.length(Kind::Sorted) > 0).then(|| score_prefix(key));
     let of_kinds = Kind::COLLECTIONS.into_iter().filter(|&kind| head.length(kind) > 0);

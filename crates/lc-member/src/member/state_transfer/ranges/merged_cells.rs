@@ -4,16 +4,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_core::VersionVector;
-use lc_crdt::{Address, Incoming, Op, RowError, Rows, address_of, cell_span, merge, place_at, settling};
+use lc_crdt::{Address, Incoming, Op, RowError, Rows, address_of, cell_span, merge, past, place_at, settling};
 
 use super::Ranges;
 
 /// Merged cells that had not been rewritten when the process ended.
 pub(super) fn doubtful_in(rows: &dyn Rows) -> Result<BTreeSet<Address>, RowError> {
     let mut doubtful = BTreeSet::new();
-    let mut end = DOUBT_ROW.to_vec();
-    *end.last_mut().expect("the name of the rows is not empty") += 1;
-    rows.scan(DOUBT_ROW, &end, &mut |row, _| {
+    rows.scan(DOUBT_ROW, &past(DOUBT_ROW), &mut |row, _| {
         doubtful.extend(address_of(&row[DOUBT_ROW.len()..]));
         true
     })?;

@@ -146,6 +146,9 @@ def test_a_restore_undoes_drop_table_and_keeps_localities(start_cluster, tmp_pat
     cluster.wait_converged(has_restricted_data=True)
     for region in cluster.regions if source == "backup" else ():
         cluster.cli("backup", "--region", region, "--to", str(tmp_path / region), node=region)
+    if source == "archive":
+        # The restriction has begun new timelines, which cover nothing before their snapshots.
+        wait_archived(configs, moment())
     before = moment()
     at(cluster, US).connect().execute("DROP TABLE people")
     if source == "archive":

@@ -146,8 +146,7 @@ pub(crate) fn forget_rows(bug: Bug, store: &SimStore) {
         Bug::AdoptedForgotten => b"m\0adopted",
         _ => return,
     };
-    let mut end = prefix.to_vec();
-    *end.last_mut().expect("no prefix is empty") += 1;
+    let end = lc_crdt::past(prefix);
     let rows = store.rows.scan(prefix, Some(&end));
     let rows: Vec<_> = rows.map(|row| (row.expect("a memory store reads").0, None)).collect();
     store.rows.commit(&mut rows.iter()).expect("a memory store commits");

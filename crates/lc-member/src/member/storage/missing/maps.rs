@@ -13,8 +13,7 @@ use super::{Missing, clipped, lost_heads};
 /// same length, so that the ranges of consecutive rows touch.
 pub(crate) fn element_span(op: &Op) -> Option<Span> {
     let from = element_place(op)?;
-    let last = from.iter().rposition(|&byte| byte < u8::MAX)?;
-    let to = past(&from[..=last]);
+    let to = past(&from);
     Some(Span::new(from, to))
 }
 

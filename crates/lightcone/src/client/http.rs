@@ -84,7 +84,7 @@ impl Target {
     /// Sends a request, with a JSON body if there is one, and reads the answer, all within `limit`.
     pub async fn ask(&self, method: &str, path: &str, body: Option<&str>, limit: Duration) -> Result<Answer, Error> {
         let failed = |why: String| Error::Asked(format!("{method} {}{path}: {why}", self.shown()));
-        let response = self.send(method, path, body, ANSWER_BYTES_MAX, limit).await.map_err(failed)?;
+        let response = self.send(self.request(method, path, body).map_err(failed)?, limit).await.map_err(failed)?;
         let body = String::from_utf8(response.body.map_err(failed)?);
         Ok(Answer { status: response.status, body: body.map_err(|_| failed("the response is not text".to_owned()))? })
     }
@@ -92,19 +92,17 @@ impl Target {
     /// Downloads the bytes at a path; returns the status and the unchanged body.
     pub async fn fetch(&self, path: &str, limit: Duration) -> Result<(u16, Vec<u8>), Error> {
         let failed = |why: String| Error::Asked(format!("GET {}{path}: {why}", self.shown()));
-        let response = self.send("GET", path, None, ANSWER_BYTES_MAX, limit).await.map_err(failed)?;
+        let response = self.send(self.request("GET", path, None).map_err(failed)?, limit).await.map_err(failed)?;
         Ok((response.status, response.body.map_err(failed)?))
     }
 
     /// Posts raw bytes, and reads the answer.
     pub async fn upload(&self, path: &str, body: Bytes, limit: Duration) -> Result<Answer, Error> {
         let failed = |why: String| Error::Asked(format!("POST {}{path}: {why}", self.shown()));
-        let mut request = self.request("POST", path, None).map_err(|error| failed(error.to_string()))?;
+        let mut request = self.request("POST", path, None).map_err(failed)?;
         request.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static("application/octet-stream"));
         *request.body_mut() = Full::from(body);
-        let response = tokio::time::timeout(limit, self.connect_and_send(request, ANSWER_BYTES_MAX)).await;
-        let response = response.map_err(|_| failed(format!("no response within {} s", limit.as_secs())))?;
-        let Response { status, body } = response.map_err(failed)?;
+        let Response { status, body } = self.send(request, limit).await.map_err(failed)?;
         Ok(Answer { status, body: String::from_utf8_lossy(&body.map_err(failed)?).into_owned() })
     }
 
@@ -113,32 +111,26 @@ impl Target {
         format!("{}://{}:{}", if self.tls.is_some() { "https" } else { "http" }, self.host, self.port)
     }
 
-    async fn send(
-        &self,
-        method: &str,
-        path: &str,
-        body: Option<&str>,
-        body_bytes_max: usize,
-        limit: Duration,
-    ) -> Result<Response, String> {
-        let request = self.request(method, path, body).map_err(|error| format!("the request is invalid: {error}"))?;
-        let response = tokio::time::timeout(limit, self.connect_and_send(request, body_bytes_max)).await;
-        response.map_err(|_| format!("no response within {} s", limit.as_secs_f64()))?
+    async fn send(&self, request: Request<Full<Bytes>>, limit: Duration) -> Result<Response, String> {
+        let outcome = outcome_without_response(&request);
+        let response = tokio::time::timeout(limit, self.connect_and_send(request)).await;
+        response.map_err(|_| format!("no response within {} s{outcome}", limit.as_secs_f64()))?
     }
 
-    async fn connect_and_send(&self, request: Request<Full<Bytes>>, body_bytes_max: usize) -> Result<Response, String> {
+    async fn connect_and_send(&self, request: Request<Full<Bytes>>) -> Result<Response, String> {
+        let outcome = outcome_without_response(&request);
         let bare = self.host.trim_start_matches('[').trim_end_matches(']');
         let stream = TcpStream::connect((bare, self.port)).await.map_err(|error| error.to_string())?;
         let response = match &self.tls {
-            None => exchange(stream, request, body_bytes_max).await,
+            None => exchange(stream, request, ANSWER_BYTES_MAX).await,
             Some(tls) => {
                 let secured = tls.connect(bare, stream).await.map_err(|error| self.explain_handshake(&error));
-                exchange(secured?, request, body_bytes_max).await
+                exchange(secured?, request, ANSWER_BYTES_MAX).await
             }
         };
         response.map_err(|why| match why {
             NoResponse::TlsAlert => self.other_scheme("https", "http", ", with --authority FILE"),
-            NoResponse::Failed(why) => why,
+            NoResponse::Failed(why) => why + outcome,
         })
     }
 
@@ -159,7 +151,7 @@ impl Target {
         format!("this endpoint uses {right}, not {wrong}\nconnect to {right}://{place}{with}")
     }
 
-    fn request(&self, method: &str, path: &str, body: Option<&str>) -> hyper::http::Result<Request<Full<Bytes>>> {
+    fn request(&self, method: &str, path: &str, body: Option<&str>) -> Result<Request<Full<Bytes>>, String> {
         let host = format!("{}:{}", self.host, self.port);
         let mut request = Request::builder().method(method).uri(path).header(HOST, host).header(CONNECTION, "close");
         if let Some(token) = &self.token {
@@ -171,7 +163,8 @@ impl Target {
         if body.is_some() {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        request.body(Full::from(body.unwrap_or_default().to_owned()))
+        let body = Full::from(body.unwrap_or_default().to_owned());
+        request.body(body).map_err(|error| format!("the request is invalid: {error}"))
     }
 }
 
@@ -185,6 +178,11 @@ impl Answer {
         let detail = problem.as_ref().and_then(|problem| problem["detail"].as_str());
         Err(Error::Asked(detail.map_or_else(|| format!("HTTP status {}", self.status), str::to_owned)))
     }
+}
+
+/// The end of the error for a request that may have reached the node.
+fn outcome_without_response(request: &Request<Full<Bytes>>) -> &'static str {
+    if request.method().is_safe() { "" } else { "; the request may have been applied, check before you retry" }
 }
 
 /// Encodes a name as a path segment or as a value in a query.
@@ -307,6 +305,21 @@ mod tests {
         let (answer, ()) = tokio::join!(target.ask("GET", "/status", None, Duration::from_secs(5)), alert);
         let error = answer.expect_err("TLS there").to_string();
         assert!(error.contains("this endpoint uses https, not http\nconnect to https://127.0.0.1:"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_change_that_loses_its_connection_may_have_been_applied() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let target = Target::local(listener.local_addr().expect("it listens").port());
+        for (method, is_change) in [("PATCH", true), ("GET", false)] {
+            let close = async {
+                let (mut stream, _) = listener.accept().await.expect("a client");
+                assert!(stream.read(&mut [0; 1024]).await.expect("the request") > 0);
+            };
+            let (answer, ()) = tokio::join!(target.ask(method, "/v1/tables/a", None, Duration::from_secs(60)), close);
+            let error = answer.expect_err("the connection was closed").to_string();
+            assert_eq!(error.contains("may have been applied"), is_change, "{error}");
+        }
     }
 
     #[test]

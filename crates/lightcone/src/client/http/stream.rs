@@ -21,7 +21,7 @@ pub struct Streamed {
 impl Target {
     /// Sends a `GET` and waits for the response's headers. The caller sets the timeout; safe to cancel.
     pub async fn stream(&self, path: &str) -> Result<Streamed, String> {
-        let request = self.request("GET", path, None).map_err(|error| format!("the request is invalid: {error}"))?;
+        let request = self.request("GET", path, None)?;
         let bare = self.host.trim_start_matches('[').trim_end_matches(']');
         let stream = TcpStream::connect((bare, self.port)).await.map_err(|error| error.to_string())?;
         let response = match &self.tls {

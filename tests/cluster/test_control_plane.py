@@ -57,6 +57,18 @@ def test_one_of_two_nodes_is_removed_and_stopped(new_node: Callable[..., Node], 
     assert "continues the control plane alone" not in remaining.log.read_text()
 
 
+def test_a_removed_node_does_not_tell_clients_to_retry(new_node: Callable[..., Node]) -> None:
+    home, removed = start_voters(new_node, "us-east", "eu-west")
+    succeed(home, "table", "create", "orders", "--writers", "home(us-east)")
+    wait_until(lambda: removed.run("table", "show", "orders").returncode == 0, "the table is known")
+    succeed(home, "region", "remove", "eu-west")
+    wait_until(lambda: "this node rejects writes" in removed.log.read_text(), "the node learns of its removal")
+    for key in ("orders:1", "plain"):
+        with pytest.raises(redis.ResponseError, match="^UNAVAILABLE .* removed from the cluster"):
+            removed.redis().set(key, "late")
+        assert home.redis().get(key) is None
+
+
 @pytest.mark.long
 def test_a_region_with_most_of_the_votes_is_removed(new_node: Callable[..., Node]) -> None:
     *removed, remaining = start_voters(new_node, "us-east", "us-east", "eu-west")

@@ -207,6 +207,11 @@ impl Health {
         self.fail(why);
     }
 
+    /// Fails after [`Health::refuse_writes`], as on a removed node. A node whose disk has failed can still forward.
+    pub(super) fn may_forward(&self) -> Result<(), String> {
+        if self.is_refused { self.writable() } else { Ok(()) }
+    }
+
     /// The error after which this node takes no more writes until it is restarted.
     pub fn disk_failure(&self) -> Option<&str> {
         self.failed.as_deref().filter(|_| !self.is_refused)

@@ -157,6 +157,30 @@ impl Sender {
     }
 }
 
+/// Refuses a write of this size and number of keys if no wait would get it to its primary.
+fn check_forwardable(member: &Member, write: &ForwardedWrite, bytes: usize, named: usize) -> Result<(), Error> {
+    let tables = &member.tables;
+    member.health.may_forward().map_err(Error::Unavailable)?;
+    if bytes > PAYLOAD_BYTES_MAX {
+        return Err(match primary_of(tables, &write.sample_keys(tables)) {
+            Ok(Primary::Node(node, _)) if node == member.settings.node => Error::NoHome(TOO_LARGE_TO_WAIT.to_owned()),
+            _ => Error::TooLarge { what: "forwarded write", bytes, max: PAYLOAD_BYTES_MAX },
+        });
+    }
+    if member.is_offline() {
+        let why = "this table has a primary, and a remote region without a link cannot reach it; the command was not \
+            executed";
+        return Err(Error::NoHome(why.to_owned()));
+    }
+    if named > COORDINATED_KEYS_MAX && (write.spans_shards() || needs_coordinator(tables, &write.sample_keys(tables))) {
+        return Err(Error::caller(format!(
+            "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names \
+             {named}; it was not executed, split it"
+        )));
+    }
+    Ok(())
+}
+
 impl Member {
     /// Forwards a write to the primary of its keys. The ticket settles in time, see [`Member::take_settled`].
     pub fn forward_write(
@@ -180,29 +204,9 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
         let (ticket, bytes) = (self.exchange.requests.ticket(), request_bytes(&write));
-        if bytes > PAYLOAD_BYTES_MAX {
-            let error = match primary_of(&self.tables, &write.sample_keys(&self.tables)) {
-                Ok(Primary::Node(node, _)) if node == self.settings.node => Error::NoHome(TOO_LARGE_TO_WAIT.to_owned()),
-                _ => Error::TooLarge { what: "forwarded write", bytes, max: PAYLOAD_BYTES_MAX },
-            };
-            self.exchange.requests.settle(ticket, Settled::Failed(error));
-            return ticket;
-        }
-        if self.is_offline() {
-            let why = "this table has a primary, and a remote region without a link cannot reach it; the command was \
-                not executed";
-            self.exchange.requests.settle(ticket, Settled::Failed(Error::NoHome(why.to_owned())));
-            return ticket;
-        }
         let named = write.keys().len();
-        if named > COORDINATED_KEYS_MAX
-            && (write.spans_shards() || needs_coordinator(&self.tables, &write.sample_keys(&self.tables)))
-        {
-            let why = format!(
-                "a transaction over several primaries can name at most {COORDINATED_KEYS_MAX} keys, and this one names \
-                 {named}; it was not executed, split it"
-            );
-            self.exchange.requests.settle(ticket, Settled::Failed(Error::caller(why)));
+        if let Err(error) = check_forwardable(self, &write, bytes, named) {
+            self.exchange.requests.settle(ticket, Settled::Failed(error));
             return ticket;
         }
         let pending = Write {

@@ -109,6 +109,17 @@ def test_redis_py_and_ioredis_keep_writing_through_a_split_and_a_kill(join: Call
         assert read_all(node.redis(), keys) == keys
 
 
+def test_both_halves_reach_each_other_when_a_split_returns(join: Callable[..., Node]) -> None:
+    first = join("us-east")
+    second = join("us-east", first)
+    wait_until(lambda: first.run("shard", "enable").returncode == 0, "shards are enabled")
+    split(first)
+    for node in (first, second):
+        listed = node.http("GET", "/v1/shards")[1]
+        assert len(listed["shards"]) == 2 and listed["problems"] == []
+    assert first.run("erase", "ann", "--no-wait").returncode == 0
+
+
 def test_a_half_takes_new_nodes_and_is_split_again(join: Callable[..., Node]) -> None:
     first = join("us-east")
     keys = [f"key:{number}" for number in range(3000)]

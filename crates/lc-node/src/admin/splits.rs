@@ -47,6 +47,8 @@ impl Node {
             }
             if let Some((split, paused)) = self.attempt_split(shard.clone(), &nodes).await? {
                 result.new.number = split.as_ref().unwrap_or(&plan).new.number;
+                // The split is committed, so a node that fails now does not change the result.
+                let _ = tokio::time::timeout(REACHABLE_WITHIN, wait_until_reachable(self, result.new.number)).await;
                 return Ok(SplitResult { paused_ms: Some(paused.as_millis() as u64), ..result });
             }
         }
@@ -99,6 +101,13 @@ impl Node {
     }
 }
 
+/// Waits until the nodes have found the new shard. Until then they refuse requests that need every shard.
+async fn wait_until_reachable(node: &Arc<Node>, new: u16) {
+    while node.missing_shard().is_some() || !crate::growth::is_seen_by_all(node, new).await {
+        tokio::time::sleep(PROBE_PAUSE).await;
+    }
+}
+
 /// Why a split or a move of slots would not get the reports of all nodes in time.
 pub(crate) fn why_unfit_for_pause(node: &Node) -> Option<String> {
     let own = node.member.read().why_unfit_for_split().map(|why| (node.config.node_id, why));
@@ -143,3 +152,5 @@ const FIT_WITHIN: Duration = Duration::from_secs(2);
 const LAG_MS_MAX: u64 = 1500;
 const OUTCOME_WITHIN: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(10);
+const PROBE_PAUSE: Duration = Duration::from_millis(50);
+const REACHABLE_WITHIN: Duration = Duration::from_secs(3);

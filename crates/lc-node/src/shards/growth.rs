@@ -23,6 +23,7 @@ use lc_catalogue::growth::{GrowthChange, Operation, OperationState, Step};
 use lc_catalogue::{Change, Outcome};
 use lc_core::Level;
 
+pub(crate) use self::adding::is_seen_by_all;
 use self::orders::Order;
 use crate::Node;
 use crate::admin::Refusal;

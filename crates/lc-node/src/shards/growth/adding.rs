@@ -1,5 +1,7 @@
 //! The step that adds a shard: spares join a shard, copy its records, and are split off.
 
+use std::sync::Arc;
+
 use lc_catalogue::growth::{GrowthChange, Progress, Spare};
 
 use super::driver::Run;
@@ -7,6 +9,7 @@ use super::orders::{self, Order};
 use super::probes::{self, Probe, ShardState};
 use super::propose;
 use super::spares::{Seat, assign};
+use crate::Node;
 use crate::admin::Refusal;
 
 type Probed = (Spare, Result<Probe, Refusal>);
@@ -18,7 +21,7 @@ pub(super) async fn split(run: &Run<'_>, from: u16, addresses: &[String]) -> Res
     let has_spare = |number: u16| probes::nodes_of(node, number).iter().any(|it| addresses.contains(&it.address));
     let new = node.shard_numbers().into_iter().find(|number| *number != from && has_spare(*number));
     if let Some(new) = new
-        && (run.is_cancelling() || is_seen_by_all(run, new).await)
+        && (run.is_cancelling() || is_seen_by_all(node, new).await)
     {
         return Ok(Progress::Done);
     }
@@ -53,9 +56,9 @@ pub(super) async fn split(run: &Run<'_>, from: u16, addresses: &[String]) -> Res
 }
 
 /// Whether the responding nodes know of the new shard, so that the next command can use it.
-async fn is_seen_by_all(run: &Run<'_>, new: u16) -> bool {
-    for number in run.node.shard_numbers() {
-        let mut probes = probes::of_shard(run.node, number).await.into_iter().filter_map(|(_, probe)| probe.ok());
+pub(crate) async fn is_seen_by_all(node: &Arc<Node>, new: u16) -> bool {
+    for number in node.shard_numbers() {
+        let mut probes = probes::of_shard(node, number).await.into_iter().filter_map(|(_, probe)| probe.ok());
         if !probes.all(|probe| probe.sees.contains(if number == new { &0 } else { &new })) {
             return false;
         }

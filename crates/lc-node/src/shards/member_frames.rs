@@ -35,7 +35,7 @@ struct Queue {
     returned_by: AtomicU16,
 }
 
-/// Queues a frame for a [`NEIGHBOUR`](shard_messages::NEIGHBOUR). False if it was dropped.
+/// Queues a frame for a [`NEIGHBOUR`](lc_member::shard_messages::NEIGHBOUR). False if it was dropped.
 pub(crate) fn send(node: &Node, frame: Bytes) -> bool {
     let Some(((runtime, weak), shard)) = node.shards.running.get().zip(Envelope::next_shard(&frame)) else {
         return false;

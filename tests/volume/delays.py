@@ -59,7 +59,8 @@ def longest_wait(
 def delay(cluster: Cluster, *arguments: Any, **options: Any) -> float:
     """Like `longest_wait`, but independent of the machine: in multiples of `reference_work_s`.
 
-    A wait counts only as far as its node was computing, so other nodes, other programs and a slow disk do not lengthen it.
+    A wait counts only as far as its node was computing, so a slow disk does not lengthen it. Busy cores do: the node's
+    background flush computes while the client waits for a core. The check therefore runs these tests alone.
     """
     unit_s = reference_work_s()
     wait_s = longest_wait(cluster, *arguments, **options, only_computing=True)

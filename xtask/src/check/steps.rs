@@ -84,7 +84,6 @@ pub const STEPS: &[Step] = &[
     .in_background(),
     lint("docs", "rustdoc, warnings are errors", Only, |_| docs()).in_background(),
     lint("doctests", "examples in the documentation", Only, |_| doctests()).in_background(),
-    suite("volume", "commands on a million elements delay no other client, and steady workloads keep their cost", Only),
     task(
         "cluster",
         "the pytest files in tests/cluster: failover, forwarding, placement and more",
@@ -187,6 +186,8 @@ pub const STEPS: &[Step] = &[
     ),
     suite("flights", "replicate a sample of flight data across three regions, with a partition and a crash", Only),
     suite("presets", "every preset keeps its guarantees through a partition and a crash", Only),
+    suite("volume", "commands on a million elements delay no other client, and steady workloads keep their cost", Only)
+        .alone(),
     suite("orders", "a shop takes orders in three regions while its home region fails and returns", Only).alone(),
     suite(
         "applications",

@@ -1,6 +1,7 @@
 """The checks that run after every step. To add one, write a function and list it in `CHECKS`."""
 
 import json
+import re
 import time
 from collections.abc import Iterator
 
@@ -113,6 +114,7 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
 
     def alarms() -> list[str]:
         active = {(node.name, name): text for node in run.cluster.nodes for name, text in node.alarms().items()}
+        active = {alarm: text for alarm, text in active.items() if not reports_past_outage(run, text)}
         now = time.monotonic()
         run.alarms_seen = {alarm: run.alarms_seen.get(alarm, now) for alarm in active}
         if active:
@@ -123,6 +125,12 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
         run.until("the healthy cluster has no alarm", alarms)
     else:
         run.alarms_seen.clear()
+
+
+def reports_past_outage(run: Run, alarm_text: str) -> bool:
+    """The alarm `writes` looks back five minutes. It is correct if the test's clients got that many errors."""
+    failed = re.search(r"(\d+) of \d+ writes failed", alarm_text)
+    return failed is not None and int(failed[1]) <= len(run.outage_errors)
 
 
 def archives_cover_the_present(run: Run) -> None:

@@ -3,6 +3,7 @@
 import itertools
 import random
 import re
+import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import Any
@@ -31,8 +32,8 @@ class Run:
         self.numbers = itertools.count(1)
         # The time at which each active alarm was first seen, by node and id.
         self.alarms_seen: dict[tuple[str, str], float] = {}
-        # The errors of the requests that found no node to execute them, as during a restore.
-        self.outage_errors: list[str] = []
+        # The times of the requests that were refused because a restored table had no primary yet.
+        self.restore_refusals: list[float] = []
         # The consumer of each shard's change feed, and of all shards'. Like a real one, it keeps its cursor through a restore.
         self.consumers: dict[str, Any] = {}
 
@@ -75,8 +76,8 @@ class Run:
                     replies.append(connection.read_response())
                 except redis.ResponseError as error:
                     replies.append(error)
-                    if str(error).startswith(("UNAVAILABLE", "NOHOME")):
-                        self.outage_errors.append(str(error))
+                    if "was restored from a backup" in str(error):
+                        self.restore_refusals.append(time.monotonic())
                 self.inspect(replies[-1], command, node, user)
         finally:
             connection.disconnect()

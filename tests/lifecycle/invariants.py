@@ -114,7 +114,7 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
 
     def alarms() -> list[str]:
         active = {(node.name, name): text for node in run.cluster.nodes for name, text in node.alarms().items()}
-        active = {alarm: text for alarm, text in active.items() if not reports_past_outage(run, text)}
+        active = {alarm: text for alarm, text in active.items() if not reports_recent_restore(run, text)}
         now = time.monotonic()
         run.alarms_seen = {alarm: run.alarms_seen.get(alarm, now) for alarm in active}
         if active:
@@ -127,10 +127,11 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
         run.alarms_seen.clear()
 
 
-def reports_past_outage(run: Run, alarm_text: str) -> bool:
-    """The alarm `writes` looks back five minutes. It is correct if the test's clients got that many errors."""
+def reports_recent_restore(run: Run, alarm_text: str) -> bool:
+    """The alarm `writes` looks back five minutes. It is correct if a restore refused that many requests."""
     failed = re.search(r"(\d+) of \d+ writes failed", alarm_text)
-    return failed is not None and int(failed[1]) <= len(run.outage_errors)
+    since = time.monotonic() - 5 * 60
+    return failed is not None and int(failed[1]) <= sum(at > since for at in run.restore_refusals)
 
 
 def archives_cover_the_present(run: Run) -> None:

@@ -2,7 +2,9 @@
 
 import json
 import os
+import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -271,3 +273,29 @@ def test_a_node_of_another_authority_is_no_shard(tmp_path: Path) -> None:
         with pytest.raises(redis.ResponseError, match="does not have the cluster.s newest tables and users"):
             other.redis().set("foo", 1)
         assert "no known shard owns slots 8192-16383" in first.run("shard", "list").stderr
+
+
+def test_a_table_that_two_leaders_copy_is_no_conflict(tmp_path: Path) -> None:
+    with sharded(tmp_path, ("us-east", "eu-west", "ap-northeast")) as cluster, ThreadPoolExecutor() as threads:
+        old = wait_until(lambda: cluster.http("GET", "/status", node=SECOND)[1]["control_plane"]["leader"], "a leader")
+        others = [region for region in cluster.regions if region != old]
+
+        def send(number: signal.Signals, *regions: str) -> None:
+            for region in regions:
+                os.kill(cluster.pid(f"{region}/s1"), number)
+
+        try:
+            send(signal.SIGSTOP, *others)
+            # Once its majority has expired, the old leader holds a proposal back instead of appending it.
+            time.sleep(2)
+            created = threads.submit(cluster.http, "POST", "/v1/tables", {"name": "twice"}, f"{old}/s0")
+            wait_until(lambda: policy(cluster, "twice", f"{old}/s0"), "shard 0 has the table")
+            time.sleep(0.2)
+            send(signal.SIGSTOP, old)
+            send(signal.SIGCONT, *others)
+            wait_until(lambda: policy(cluster, "twice", f"{others[0]}/s1"), "the new leader has copied it")
+        finally:
+            send(signal.SIGCONT, *cluster.regions)
+        status, body = created.result()
+        # On a slow machine the proposal times out first.
+        assert status < 300 or ("has not copied" in str(body) and "exists" not in str(body)), body

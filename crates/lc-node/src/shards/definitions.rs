@@ -98,6 +98,13 @@ impl Node {
         *latest = edition;
         let changes = source.changes_for(&catalogue, homes);
         let (has_changes, mut failure) = (!changes.is_empty(), self.copy_changes(changes).await.err());
+        // Around an election two leaders propose the same changes, and the catalogue refuses the duplicates.
+        if failure.is_some() && self.control_plane.group().read_barrier().await.is_ok() {
+            if !self.leads_catalogue() {
+                return Err(Refusal::unavailable(NOT_THE_LEADER));
+            }
+            failure = failure.filter(|_| !source.changes_for(&self.control_plane.catalogue(), homes).is_empty());
+        }
         let cluster = source.cluster.clone().filter(|_| catalogue.level() >= Level::LIFECYCLE);
         let now = Copied { generation: edition.generation, version: edition.version, homes: source.homes(), cluster };
         let is_new = (copied.generation, copied.version) != (now.generation, now.version);

@@ -230,6 +230,15 @@ def test_a_lost_shard_fails_only_its_keys_and_loses_no_acknowledged_write(cluste
     assert int(wait_until(lambda: client.get(far), "the shard is back")) - counted.result() in (0, 1)
 
 
+def test_a_write_to_all_shards_succeeds_as_soon_as_a_shard_is_back(cluster: Sharded) -> None:
+    for _ in range(3):
+        cluster.fault("kill", THERE)
+        wait_until(lambda: cluster.metric("lightcone_routing_health", HERE) == 1, "the shard counts as unreachable")
+        cluster.fault("start", THERE)
+        wait_until(lambda: cluster.direct(THERE).set(cluster.key(1, "back"), 1), "the shard accepts writes")
+        assert cluster.redis(HERE).script_flush() and cluster.redis(THERE).script_flush()
+
+
 def test_a_silent_shard_does_not_hold_a_client_for_ever(cluster: Sharded) -> None:
     key, client, pid = cluster.key(1, "silent"), cluster.redis(HERE), cluster.pid(THERE)
     client.set(key, 1)

@@ -55,6 +55,7 @@ pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lack
 pub use routing::Locator;
 pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, growth,
+    shard_outage,
 };
 pub use sql::SqlNode;
 pub use storage::archive;

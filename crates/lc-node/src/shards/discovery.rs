@@ -55,6 +55,26 @@ async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
     address
 }
 
+/// Polls the shards that seem unreachable, and waits briefly for them. It precedes a refusal for that reason, because
+/// either node may have started since the last poll.
+pub(super) async fn poll_missing(node: &Node) {
+    let is_complete = || {
+        let map = node.shards.map.read();
+        map.shards.keys().all(|number| map.is_here(*number))
+    };
+    let deadline = node.now() + MISSING_WAIT;
+    while !is_complete() && node.now() < deadline {
+        node.shards.poll_now.notify_one();
+        tokio::time::sleep(PAUSE_MIN).await;
+    }
+}
+
+/// Why a request that needs every shard must be refused. Safe to drop.
+pub async fn shard_outage(node: &Node) -> Option<String> {
+    poll_missing(node).await;
+    node.missing_shard()
+}
+
 /// The leader stores what it knows of the other shards, so that every node finds them after a restart.
 pub(super) async fn store_hints(node: Arc<Node>) {
     while !node.is_stopping() {
@@ -169,5 +189,6 @@ impl Node {
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Bounds the rate of polls when many commands ask for one.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
+const MISSING_WAIT: Duration = Duration::from_secs(1);
 const POLL_MAX: Duration = Duration::from_secs(3);
 const SILENCE_MAX: Duration = Duration::from_secs(5);

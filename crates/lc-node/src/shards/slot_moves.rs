@@ -7,12 +7,13 @@ use lc_catalogue::{Change, Command};
 use lc_core::Level;
 use lc_policy::{MovePhase, MoveStep, SlotMove, SlotSet};
 
-use super::discovery::{next_move_step, why_incomplete};
+use super::discovery::{next_move_step, poll_missing, why_incomplete};
 use crate::Node;
 use crate::admin::Refusal;
 
 /// Makes the checks of [`start`], and changes nothing.
-pub(crate) fn check(node: &Node, to: u16, slots: &SlotSet) -> Result<(), Refusal> {
+pub(crate) async fn check(node: &Node, to: u16, slots: &SlotSet) -> Result<(), Refusal> {
+    poll_missing(node).await;
     let catalogue = node.control_plane.catalogue();
     let (id, pause_ms_max) = (catalogue.slot_moves().next_id(node.right_ms()), SlotMove::PAUSE_MS_DEFAULT);
     let change = Change::SlotMove(MoveStep::Begin { id, to, slots: slots.clone(), pause_ms_max });
@@ -32,7 +33,7 @@ pub(crate) fn check(node: &Node, to: u16, slots: &SlotSet) -> Result<(), Refusal
 
 /// Begins a move and returns its id. If the future is dropped, the move may still begin.
 pub(crate) async fn start(node: &Node, to: u16, slots: SlotSet, pause_ms_max: u64) -> Result<u64, Refusal> {
-    check(node, to, &slots)?;
+    check(node, to, &slots).await?;
     let id = node.control_plane.catalogue().slot_moves().next_id(node.right_ms());
     propose(node, MoveStep::Begin { id, to, slots, pause_ms_max }).await.map(|()| id)
 }

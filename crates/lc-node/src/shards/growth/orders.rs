@@ -119,7 +119,7 @@ pub(crate) fn obey(
             Order::Reserve { number, by } => {
                 propose(node, GrowthChange::Reserve { number, by }).await.map(|_| Value::Null)
             }
-            Order::CheckMove { to, slots } => slot_moves::check(node, to, &slots).map(|()| Value::Null),
+            Order::CheckMove { to, slots } => slot_moves::check(node, to, &slots).await.map(|()| Value::Null),
             Order::Move { to, slots, pause_ms_max } => {
                 slot_moves::start(node, to, slots, pause_ms_max).await.map(|_| Value::Null)
             }

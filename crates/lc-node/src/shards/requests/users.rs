@@ -19,6 +19,7 @@ impl SqlNode {
             node.change_access(by, AccessChange::Users { change, is_admin }).await?;
             return node.push_definitions(&[], false).await;
         }
+        crate::shards::discovery::poll_missing(node).await;
         let leader = node.shards.map.read().leader_of(0);
         let leader = leader.ok_or_else(|| Refusal::unavailable("shard 0, which has the users, is unreachable"))?;
         node.request_shard(&leader, &Request::ChangeUsers { by: by.to_owned(), change, is_admin }, TIMEOUT).await

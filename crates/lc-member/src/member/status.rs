@@ -90,8 +90,8 @@ pub struct Counters {
 #[derive(Clone, Debug, Default)]
 pub struct Health {
     failed: Option<String>,
-    /// True if the reason in `failed` is the cluster's refusal of this node, not its disk.
-    is_refused: bool,
+    /// The cluster's refusal of this node. It is also the reason in `failed`, unless the disk failed first.
+    refusal: Option<String>,
     /// Why this node's data counts as older than what it had acknowledged.
     stale_data: Option<String>,
     /// Why no write is executed yet; peers' entries are still applied.
@@ -203,23 +203,23 @@ impl Health {
 
     /// Takes no more writes, for a reason other than the disk.
     pub(super) fn refuse_writes(&mut self, why: String) {
-        self.is_refused |= self.failed.is_none();
+        self.refusal.get_or_insert_with(|| why.clone());
         self.fail(why);
     }
 
     /// Fails after [`Health::refuse_writes`], as on a removed node. A node whose disk has failed can still forward.
     pub(super) fn may_forward(&self) -> Result<(), String> {
-        if self.is_refused { self.writable() } else { Ok(()) }
+        self.refusal.as_ref().map_or(Ok(()), |why| Err(format!("this node refuses writes: {why}")))
     }
 
     /// The error after which this node takes no more writes until it is restarted.
     pub fn disk_failure(&self) -> Option<&str> {
-        self.failed.as_deref().filter(|_| !self.is_refused)
+        self.failed.as_deref().filter(|_| self.failed != self.refusal)
     }
 
     /// True if the cluster has not accepted this node's data directory.
     pub(super) fn is_unconfirmed(&self) -> bool {
-        self.is_refused || self.stale_data.is_some() || self.waiting.is_some()
+        self.refusal.is_some() || self.stale_data.is_some() || self.waiting.is_some()
     }
 
     pub(super) fn forget_stale_data(&mut self) {
@@ -460,3 +460,16 @@ impl Member {
 const BEHIND: &str = "this node is catching up on the writes that it missed; use another node, or retry shortly";
 const INCOMPLETE: &str =
     "this node is new and is still copying the existing records; use another node, or retry shortly";
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_node_with_a_failed_disk_forwards_until_it_is_removed() {
+        let mut health = super::Health::default();
+        health.fail("cannot sync".to_owned());
+        assert_eq!(health.may_forward(), Ok(()));
+        health.refuse_writes("it was removed".to_owned());
+        assert_eq!(health.may_forward(), Err("this node refuses writes: it was removed".to_owned()));
+        assert_eq!(health.disk_failure(), Some("cannot sync"));
+    }
+}

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import re
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -167,6 +168,19 @@ def test_transfers_continue_while_their_tables_follow_the_writes(cluster: Cluste
             wait_until(lambda shown=shown: "followed the writes" in shown(), f"{table} moves", timeout_s=60)
         wait_for_more()
     assert_totals(cluster, keys)
+
+
+@pytest.mark.long
+def test_locks_and_reads_do_not_count_towards_a_new_home(cluster: Cluster) -> None:
+    keys, reader = open_vault_and_prices(cluster, "auto(20s)"), cluster.redis("ap-northeast")
+
+    def share_after_the_first_period() -> str | None:
+        assert total(reader, keys) == 100 * len(keys) and not reader.setnx(keys[0], 0)
+        found = re.search(r"eu-west has (\d+)% of the writes; the home moves there in (12|8|4) s", cluster.cli("table", "show", "vault"))
+        return found and found[1]
+
+    with transfers(cluster, ["eu-west"] * 2, keys):
+        assert wait_until(share_after_the_first_period, "eu-west leads") == "100"
 
 
 @pytest.mark.long

@@ -525,6 +525,7 @@ impl Member {
             };
             return Ok(Some(Executed { entry, wait, ticket, ..Executed::without_write(reply) }));
         }
+        self.count_forwarded_write(origin.route.node, &origin.label);
         Ok(Some(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 }))
     }
 
@@ -626,9 +627,6 @@ impl Member {
         };
         let ready: Vec<_> = self.exchange.forwarding.primary.unanswered.extract_if(.., is_ready).collect();
         for (origin, Executed { reply, entry, held_by, .. }) in ready {
-            if !entry.is_empty() {
-                self.count_forwarded_write(origin.route.node, &origin.label);
-            }
             let primary = &mut self.exchange.forwarding.primary;
             let nil_at = matches!(reply, Reply::Nil | Reply::NilArray).then_some(self.tables.version);
             let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by });

@@ -19,10 +19,14 @@ def test_one_region_wins_a_condition_on_a_key_with_a_home(cluster: Cluster) -> N
 
 
 @pytest.mark.parametrize("call", ["'SET', KEYS[1], 1", "'GET', KEYS[1]"])
-def test_a_killed_script_writes_nothing(server: Node, call: str) -> None:
+@pytest.mark.parametrize("changes_tables", [False, True])
+def test_a_killed_script_writes_nothing(server: Node, call: str, changes_tables: bool) -> None:
     client = server.redis()
     with ThreadPoolExecutor() as pool:
         script = pool.submit(server.redis().eval, f"redis.call({call}) while true do pcall(function() while true do end end) end", 1, "a")
+        # A long write is normally repeated after a change of the tables.
+        for number in range(3 if changes_tables else 0):
+            assert server.run("table", "create", f"other{number}").returncode == 0
         wait_until(lambda: client.pipeline(transaction=False).script_kill().execute(raise_on_error=False) == [True], "it is killed")
         with pytest.raises(ResponseError, match="killed by user"):
             script.result()

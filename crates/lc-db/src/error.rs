@@ -196,6 +196,11 @@ impl Error {
         matches!(self, Error::Rows(RowError::OverBudget))
     }
 
+    /// The error of a script that `SCRIPT KILL` has stopped.
+    pub fn script_killed() -> Error {
+        Error::caller("Script killed by user with SCRIPT KILL; its writes were not applied")
+    }
+
     /// The error code before the text in RESP.
     pub fn code(&self) -> &'static str {
         match self {

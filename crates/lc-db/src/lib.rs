@@ -89,6 +89,7 @@ pub use error::Error;
 pub use forwarded_commands::ForwardedCommands;
 pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};
 pub use key_list::KeyList;
+pub use lc_script::observe_kills;
 pub use lists::{End, pushed_at};
 pub use locks::{Arrival, AttemptId, ForeignHolder, Lock, LockHolder, LockMode, LockRequest, outlives_restore};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};

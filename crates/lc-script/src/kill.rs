@@ -16,7 +16,9 @@ impl Killable {
 
     /// Whether the script's result must be discarded.
     pub fn was_killed(self) -> bool {
-        is_requested()
+        let was_killed = is_requested();
+        KILLED_HERE.set(KILLED_HERE.get() + u64::from(was_killed));
+        was_killed
     }
 }
 
@@ -34,6 +36,13 @@ pub fn kill_all() -> bool {
     is_any_running
 }
 
+/// Returns the result of `run`, and whether a script that it ran was killed.
+pub fn observe_kills<T>(run: impl FnOnce() -> T) -> (T, bool) {
+    let before = KILLED_HERE.get();
+    let result = run();
+    (result, KILLED_HERE.get() > before)
+}
+
 pub(crate) fn is_requested() -> bool {
     KILLS.load(Ordering::Relaxed) > KILLS_BEFORE.get()
 }
@@ -43,4 +52,5 @@ static KILLS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static KILLS_BEFORE: Cell<u64> = const { Cell::new(u64::MAX) };
+    static KILLED_HERE: Cell<u64> = const { Cell::new(0) };
 }

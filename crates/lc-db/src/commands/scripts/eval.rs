@@ -325,7 +325,7 @@ fn run(
     let outcome =
         lc_script::run(&Script { text, keys: &keys, arguments }, limits, &mut |words| value_of(call(words).into()));
     if killable.is_some_and(lc_script::Killable::was_killed) {
-        return Err(Error::caller("Script killed by user with SCRIPT KILL; its writes were not applied"));
+        return Err(Error::script_killed());
     }
     if has_budget && matches!(outcome, Err(Failure::TimeUp)) {
         return Err(RowError::OverBudget.into());

@@ -54,6 +54,7 @@ pub struct LongWrite {
     last_entry: Option<u64>,
     /// How often it had to be repeated before.
     conflicts: u32,
+    was_killed: bool,
 }
 
 /// The result of running one part.
@@ -74,6 +75,8 @@ pub struct Attempts {
     /// The keys that they have used. The next attempt locks them before it takes its snapshot.
     keys: KeySet,
     conflicts: u32,
+    /// Whether `SCRIPT KILL` has stopped one of them. The write must not start again.
+    was_killed: bool,
 }
 
 impl Attempts {
@@ -113,7 +116,8 @@ impl LongWrite {
             let stamp = Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps };
             let txn = Txn::new(&mut self.rows, stamp, self.now_ms, self.seed).under(&self.tables);
             let mut txn = txn.in_region(&self.region).with_quotas(&self.quotas).resume(self.part);
-            let outcome = run(&mut txn);
+            let (outcome, was_killed) = lc_db::observe_kills(|| run(&mut txn));
+            self.was_killed |= was_killed;
             let (next, ops) = (txn.next_part(), txn.into_ops());
             let claims = self.claims.as_ref().filter(|_| outcome.is_ok() && !ops.is_empty());
             match claims.and_then(|claims| claims.instead_of(&self.deps, &ops, attempt)) {
@@ -172,7 +176,7 @@ impl LongWrite {
         if conflicts >= CONFLICTS_BEFORE_LOCKING_ALL {
             keys.insert(Keys::ALL);
         }
-        Attempts { is_long: true, keys, conflicts }
+        Attempts { is_long: true, keys, conflicts, was_killed: self.was_killed }
     }
 }
 
@@ -185,6 +189,9 @@ impl Member {
         attempts: &Attempts,
         takes_locks: bool,
     ) -> Option<Written> {
+        if attempts.was_killed {
+            return Some(Written::Done(Err(Error::script_killed()), None));
+        }
         if attempts.conflicts >= CONFLICTS_MAX {
             let why = format!(
                 "this long write was started {CONFLICTS_MAX} times, but tables or primaries kept changing; it was not \
@@ -232,6 +239,7 @@ impl Member {
             last_entry: None,
             outcome: Err(RowError::Locked.into()),
             conflicts: attempts.conflicts,
+            was_killed: false,
         })))
     }
 

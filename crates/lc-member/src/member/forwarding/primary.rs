@@ -76,6 +76,11 @@ pub(super) struct Origin {
     attempts: Attempts,
 }
 
+/// The version vector that names one entry.
+fn only(dot: lc_core::Dot) -> VersionVector {
+    [(dot.replica, dot.seq)].into_iter().collect()
+}
+
 /// Whether a request begins, or has run on a snapshot.
 enum Stage<'a> {
     Start(&'a mut Attempts),
@@ -502,8 +507,7 @@ impl Member {
         } else if write.lock.is_some() {
             // The coordinator waits for the commit of this entry itself, which saves a round trip.
             self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
-            let entry = [(dot.replica, dot.seq)].into_iter().collect();
-            return Ok(Some(Executed { entry, wait, ..Executed::without_write(reply) }));
+            return Ok(Some(Executed { entry: only(dot), wait, ..Executed::without_write(reply) }));
         }
         let mut dependency = self.dependency_of(&touched);
         if let Some(step) = write.step() {
@@ -526,7 +530,7 @@ impl Member {
             return Ok(Some(Executed { entry, wait, ticket, ..Executed::without_write(reply) }));
         }
         self.count_forwarded_write(origin.route.node, &origin.label);
-        Ok(Some(Executed { reply, entry: [(dot.replica, dot.seq)].into_iter().collect(), wait, ticket, held_by: 1 }))
+        Ok(Some(Executed { reply, entry: only(dot), wait, ticket, held_by: 1 }))
     }
 
     /// Whether a watched key has been written since `WATCH`, even if it has its old value again.

@@ -173,7 +173,7 @@ def nothing_new_goes(scene: Scene) -> None:
     scene.hold("disk" in status(scene.small)["trouble"], "and why")
     scene.hold(scene.wrong(scene.small) == [], f"{len(scene.acknowledged)} acknowledged keys can be read meanwhile")
     refused = scene.write("fill0", 77)
-    scene.hold(is_disk_full(refused), "writing over something is refused too")
+    scene.hold(is_disk_full(refused), f"writing over something is refused too: {refused}")
     gone = next(iter(scene.acknowledged))
     scene.hold(client(scene.small).delete(gone) == 1, "removing is not")
     del scene.acknowledged[gone]

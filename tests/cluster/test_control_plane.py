@@ -1,7 +1,9 @@
 """The catalogue stays changeable down to one node, and reaches every node that any path reaches."""
 
 import json
+import shutil
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import combinations
@@ -101,6 +103,31 @@ def test_one_of_two_nodes_is_reinitialized(new_node: Callable[..., Node]) -> Non
     wait_until(lambda: second.run("table", "show", "after").returncode == 0, "node 2 follows", timeout_s=90)
     wait_until(lambda: control_plane(first)["voter_nodes"] == [1, 2], "node 2 votes again")
     wait_until(lambda: second.redis().set("key", "value"), "node 2 accepts writes")
+
+
+@pytest.mark.long
+def test_a_node_that_has_missed_a_replaced_disk_does_not_stop_its_node(new_node: Callable[..., Node]) -> None:
+    first, replaced, third, fourth, absent = start_voters(new_node, *FIVE_REGIONS)
+    succeed(absent, "table", "create", "before")
+    for node in absent, replaced:
+        node.stop()
+    shutil.rmtree(replaced.config.parent / "data")
+    succeed(first, "region", "reinitialize-node", "2")
+    replaced.start()
+    wait_until(lambda: replaced.redis().set("key", "before"), "node 2 accepts writes")
+    wait_until(lambda: 2 in control_plane(replaced)["voter_nodes"], "node 2 votes again")
+    for node in replaced, first, third, fourth:
+        node.stop()
+    for node in replaced, absent:
+        node.start(healthy=False)
+    wait_until(lambda: any(peer["up"] for peer in absent.http("GET", "/status")[1]["peers"]), "the two are linked")
+    # Without a leader, node 2 asks for votes, and after five seconds for its registration.
+    time.sleep(8)
+    for node in first, third, fourth:
+        node.start(healthy=False)
+    wait_until_changeable(absent)
+    wait_until(lambda: replaced.redis().set("key", "after"), "node 2 still accepts writes", timeout_s=30)
+    assert "another data directory" not in absent.log.read_text()
 
 
 def leader_of(cluster: Cluster) -> str:

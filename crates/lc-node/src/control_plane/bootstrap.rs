@@ -13,7 +13,7 @@ use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
 
 use super::AMENDS;
-use super::frames::{directory_in, refusal_frame};
+use super::frames::{directory_in, is_outdated_refusal, refusal_frame};
 use super::voters::Electorate;
 use super::{level, newcomer, relay, restored_tables, whereabouts};
 use crate::peers::Tag;
@@ -155,7 +155,7 @@ pub(crate) fn on_register(node: &Arc<Node>, from: u16, frame: &Bytes) {
         return answer(Bytes::from_static(&[Tag::NoCluster as u8]));
     }
     if let Some(instance) = claim.instance.filter(|&instance| is_anothers(&catalogue, from, instance)) {
-        return answer(refusal_frame(from, instance));
+        return answer(refusal_frame(&catalogue, from, instance));
     }
     let group = node.control_plane.status();
     let seated = group.voters.contains(&from) || group.learners.contains(&from);
@@ -179,7 +179,7 @@ pub(crate) fn on_no_cluster(node: &Node, from: u16) {
 
 /// A peer reports that this node's id belongs to another data directory. Writes from here could be mistaken for that directory's, so none are taken.
 pub(crate) fn on_refusal(node: &Node, from: u16, frame: &Bytes) {
-    if directory_in(frame) != Some(node.control_plane.instance()) {
+    if directory_in(frame) != Some(node.control_plane.instance()) || is_outdated_refusal(node, frame) {
         return;
     }
     let is_restored = node.control_plane.restored.is_pending();

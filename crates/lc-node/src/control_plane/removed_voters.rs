@@ -29,7 +29,7 @@ pub(super) fn among<'a>(
 /// Whether an event must be dropped, because it comes from a removed voter and is not for the Raft group.
 pub(crate) fn is_ignored(node: &Node, event: &LinkEvent) -> bool {
     let peer = match event {
-        LinkEvent::Frame { peer, frame, .. } if Tag::of(frame) != Some(Tag::Raft) => peer,
+        LinkEvent::Frame { peer, frame, .. } if !Tag::of(frame).is_some_and(Tag::is_raft) => peer,
         LinkEvent::Up { peer, .. } => peer,
         _ => return false,
     };

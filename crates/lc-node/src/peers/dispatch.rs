@@ -45,7 +45,7 @@ fn accepts(node: &Node, peer: u16, tag: Option<Tag>) -> bool {
 fn dispatch(node: &Arc<Node>, peer: u16, tag: Tag, frame: &Bytes) -> Result<(), Box<dyn Error>> {
     let request = |reply_tag| Requester::read(peer, frame, reply_tag);
     match tag {
-        Tag::Raft => control_plane::on_raft_frame(node, peer, frame),
+        Tag::Raft | Tag::ReinitializedRaft => control_plane::on_raft_frame(node, peer, frame),
         Tag::IdRefused => bootstrap::on_refusal(node, peer, frame),
         Tag::Register => bootstrap::on_register(node, peer, frame),
         Tag::NoCluster => bootstrap::on_no_cluster(node, peer),

@@ -51,6 +51,8 @@ tags! {
     Relay = 31,
     /// A frame of the SQL server.
     Sql = 32,
+    /// Like `Raft`, with the sender's incarnation.
+    ReinitializedRaft = 33,
     Fetch = 60,
     FetchReply = 61,
     Remote = 70,
@@ -65,8 +67,13 @@ impl Tag {
         frame.into()
     }
 
+    pub(crate) fn is_raft(self) -> bool {
+        matches!(self, Tag::Raft | Tag::ReinitializedRaft)
+    }
+
     /// Whether the frame concerns the Raft group or its membership.
     pub(super) fn concerns_group(self) -> bool {
-        matches!(self, Tag::Raft | Tag::IdRefused | Tag::Register | Tag::NoCluster | Tag::Group | Tag::GroupSnapshot)
+        self.is_raft()
+            || matches!(self, Tag::IdRefused | Tag::Register | Tag::NoCluster | Tag::Group | Tag::GroupSnapshot)
     }
 }

@@ -86,7 +86,7 @@ def test_the_loss_of_a_shards_node_and_a_move_invalidate_its_keys(two):
     two.fault("kill", FAR)
     reader.wait_invalidated(key)
     two.fault("start", FAR)
-    wait_until(lambda: two.redis(NEAR).set(key, 0) and not two.json("shard", "list")["problems"], "the shard is back")
+    wait_until(lambda: two.redis(NEAR).set(key, 0) and two.run("shard", "list").returncode == 0, "the shard is back")
     slot = key_slot(key.encode())
     for target in ("0", "1"):
         reader(f"GET {key}")

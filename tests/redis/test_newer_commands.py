@@ -35,6 +35,21 @@ def test_a_killed_script_writes_nothing(server: Node, call: str, changes_tables:
         client.script_kill()
 
 
+def test_a_killed_script_is_not_forwarded_again(cluster: Cluster) -> None:
+    cluster.create_table("jobs", "--home", "eu-west")
+    sender, primary = cluster.redis("us-east"), cluster.redis("eu-west")
+    sender.set("jobs:a", 0)
+    with ThreadPoolExecutor() as pool:
+        script = pool.submit(sender.eval, "redis.call('INCR', KEYS[1]) while true do end", 1, "jobs:a")
+        # The first change gives the script time to begin. The second begins a new term, so the primary refuses older requests.
+        cluster.create_table("other")
+        cluster.cli("table", "alter", "jobs", "--ack", "majority", node="eu-west")
+        wait_until(primary.script_kill, "it is killed")
+        with pytest.raises(ResponseError, match="killed by user"):
+            script.result()
+    assert sender.incr("jobs:a") == 1
+
+
 def ann(server: Node, db: int = 0) -> redis.Redis:
     return redis.Redis(host="127.0.0.1", port=server.port, username="ann", password="secret", db=db, retry=None)
 

@@ -54,7 +54,8 @@ pub struct LongWrite {
     last_entry: Option<u64>,
     /// How often it had to be repeated before.
     conflicts: u32,
-    was_killed: bool,
+    /// Whether `SCRIPT KILL` has stopped one of its scripts. The write must not start again, here or on another node.
+    pub(crate) was_killed: bool,
 }
 
 /// The result of running one part.
@@ -75,8 +76,6 @@ pub struct Attempts {
     /// The keys that they have used. The next attempt locks them before it takes its snapshot.
     keys: KeySet,
     conflicts: u32,
-    /// Whether `SCRIPT KILL` has stopped one of them. The write must not start again.
-    was_killed: bool,
 }
 
 impl Attempts {
@@ -121,6 +120,7 @@ impl LongWrite {
             let (next, ops) = (txn.next_part(), txn.into_ops());
             let claims = self.claims.as_ref().filter(|_| outcome.is_ok() && !ops.is_empty());
             match claims.and_then(|claims| claims.instead_of(&self.deps, &ops, attempt)) {
+                Some(_) if self.was_killed => break (Err(Error::script_killed()), None, Vec::new()),
                 Some(claim) => (self.deps, attempt) = (claim, attempt + 1),
                 None => break (outcome, next, ops),
             }
@@ -176,7 +176,7 @@ impl LongWrite {
         if conflicts >= CONFLICTS_BEFORE_LOCKING_ALL {
             keys.insert(Keys::ALL);
         }
-        Attempts { is_long: true, keys, conflicts, was_killed: self.was_killed }
+        Attempts { is_long: true, keys, conflicts }
     }
 }
 
@@ -189,9 +189,6 @@ impl Member {
         attempts: &Attempts,
         takes_locks: bool,
     ) -> Option<Written> {
-        if attempts.was_killed {
-            return Some(Written::Done(Err(Error::script_killed()), None));
-        }
         if attempts.conflicts >= CONFLICTS_MAX {
             let why = format!(
                 "this long write was started {CONFLICTS_MAX} times, but tables or primaries kept changing; it was not \
@@ -299,6 +296,7 @@ impl Member {
         match self.commit_executed(write) {
             Ok((reply, end)) => (Ok(Some(reply)), end.or(seen)),
             Err(error) if write.is_partly_committed() => (Err(LongWrite::interrupted(&error)), None),
+            Err(_) if write.was_killed => (Err(Error::script_killed()), None),
             // An error such as WRONGTYPE says something about the rows too.
             Err(error) if error.fault() == Fault::Caller => (Err(error), seen),
             Err(error) => (Err(error), None),

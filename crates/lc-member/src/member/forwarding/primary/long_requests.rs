@@ -200,6 +200,7 @@ impl Member {
             Err(error) if write.is_partly_committed() => {
                 Some(Ok(Executed::without_write(Reply::Error(LongWrite::interrupted(&error)))))
             }
+            Err(_) if write.was_killed => Some(Ok(Executed::without_write(Reply::Error(Error::script_killed())))),
             Err(error) if error.is_locked() => self.park_or_refuse(&origin, &request, write.take_attempts()),
             outcome => outcome.transpose(),
         };

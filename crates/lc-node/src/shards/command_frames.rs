@@ -72,6 +72,14 @@ impl Opening {
 }
 
 impl Call {
+    /// The command of a call that has only one, and no condition on watched keys or slots.
+    pub(super) fn single_command(&self) -> Option<&Words> {
+        match (&self.commands[..], self.watch, &self.slots) {
+            ([words], Watch::Unrelated, None) => Some(words),
+            _ => None,
+        }
+    }
+
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let Caller { user, is_trusted, database, overrides, wants_receipt, is_tracked } = &*self.caller;
         out.extend([u8::from(*is_trusted) | u8::from(*wants_receipt) << 1 | u8::from(*is_tracked) << 2, *database]);

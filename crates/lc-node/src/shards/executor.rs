@@ -21,6 +21,8 @@ pub(super) struct Executor {
     transaction: Option<u64>,
     /// Why the client's session token is not valid in this shard.
     bad_session: Option<Error>,
+    /// How many of the next calls have been forwarded to their primary before their turn.
+    forwarded_ahead: usize,
     unsent: Vec<Unsent>,
     unsent_bytes: usize,
 }
@@ -36,8 +38,16 @@ impl Executor {
     pub(super) fn new(node: &Arc<Node>) -> Executor {
         let connection = node.connect(ClientInfo { address: "shard".to_owned(), ..ClientInfo::default() });
         let session = Session::new(connection.id());
-        let unsent = Vec::new();
-        Executor { connection, session, caller: None, transaction: None, bad_session: None, unsent, unsent_bytes: 0 }
+        Executor {
+            connection,
+            session,
+            caller: None,
+            transaction: None,
+            bad_session: None,
+            forwarded_ahead: 0,
+            unsent: Vec::new(),
+            unsent_bytes: 0,
+        }
     }
 
     /// Executes a frame of calls, and sends a response to each. An error ends the link.
@@ -52,7 +62,11 @@ impl Executor {
         while reader.remaining() > 0 {
             let call = Call::decode(&mut reader).map_err(io::Error::other)?;
             self.session.track_for(subscriber.filter(|_| call.caller.is_tracked));
-            let reply = if is_ready { self.call(link, &call).await? } else { Unreleased::refusal(MOVED) };
+            // The primary may have executed a forwarded call, so the sender must not be told to retry it.
+            let is_executed = is_ready || self.forwarded_ahead > 0;
+            self.forwarded_ahead = self.forwarded_ahead.saturating_sub(1);
+            let rest = (is_ready && call.single_command().is_some()).then_some(&reader);
+            let reply = if is_executed { self.call(link, &call, rest).await? } else { Unreleased::refusal(MOVED) };
             // The slot may arrive at any moment, and a later command must not overtake one that the sender retries.
             is_ready &= !matches!(reply.peek(), Reply::Error(Error::Moved(_)));
             self.unsent_bytes += reply.peek().bytes();
@@ -81,7 +95,8 @@ impl Executor {
         }
     }
 
-    async fn call(&mut self, link: &mut Link, call: &Call) -> io::Result<Unreleased<Reply>> {
+    /// `rest` has the following calls, if they may be forwarded ahead.
+    async fn call(&mut self, link: &mut Link, call: &Call, rest: Option<&Reader>) -> io::Result<Unreleased<Reply>> {
         // First, because later calls of the frame rely on these scripts.
         let commands = CarriedScripts::receive(&call.commands);
         let own = self.connection.node.shards.ownership();
@@ -114,7 +129,7 @@ impl Executor {
         }
         let mut reply = Unreleased::refusal(Reply::Nil);
         for words in commands {
-            reply = self.execute(link, words).await?;
+            reply = self.execute(link, words, &call.caller, rest).await?;
             if matches!(reply.peek(), Reply::Error(_)) && call.watch != Watch::Unrelated {
                 self.session.discard(&mut self.connection);
                 self.transaction = None;
@@ -136,12 +151,21 @@ impl Executor {
         self.session.adopt(caller.database, caller.overrides);
     }
 
-    async fn execute(&mut self, link: &mut Link, words: &Words) -> io::Result<Unreleased<Reply>> {
+    async fn execute(
+        &mut self,
+        link: &mut Link,
+        words: &Words,
+        caller: &Caller,
+        rest: Option<&Reader>,
+    ) -> io::Result<Unreleased<Reply>> {
         let borrowed: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
         self.connection.count_commands(1);
         loop {
             if let Some(reply) = self.connection.step(|connection| self.session.execute(&borrowed, connection)) {
                 return Ok(reply);
+            }
+            if let Some(rest) = rest.filter(|_| self.session.can_forward_ahead()) {
+                self.forward_ahead(caller, rest.clone());
             }
             self.connection.worked(&mut self.session);
             if !self.session.is_waiting() {
@@ -161,6 +185,20 @@ impl Executor {
                 self.connection.put_back(&mut self.session, words).await;
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
+        }
+    }
+
+    /// Forwards the writes behind one that waits for its primary, so that they share its round trip.
+    fn forward_ahead(&mut self, caller: &Caller, mut rest: Reader) {
+        while let Ok(next) = Call::decode(&mut rest)
+            && *next.caller == *caller
+            && let Some(words) = next.single_command()
+        {
+            let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+            if !self.session.forward_ahead(&words, &mut self.connection) {
+                break;
+            }
+            self.forwarded_ahead += 1;
         }
     }
 

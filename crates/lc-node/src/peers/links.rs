@@ -77,14 +77,18 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
 /// Shapes the links to all known IP addresses of a peer; host names are left out.
 pub(crate) fn shape_way(node: &Node, wan: &WanEmulation, peer: u16, shape: LinkShape) -> Result<(), Error> {
     // A dev cluster still names the nodes that a split has put into another shard.
-    if node.control_plane.catalogue().split_away(NodeId(peer)).is_some() {
+    let catalogue = node.control_plane.catalogue();
+    if catalogue.split_away(NodeId(peer)).is_some() {
         return Ok(());
     }
-    let known = node.known();
-    let known = known.all_peers().find(|other| other.node_id == peer).ok_or(Error::UnknownPeer(peer))?;
+    let addresses = match node.known().all_peers().find(|other| other.node_id == peer) {
+        Some(known) => known.addresses.clone(),
+        // A node that was removed during a partition learns of that only when its links are healed.
+        None => catalogue.node(NodeId(peer)).ok_or(Error::UnknownPeer(peer))?.address.parse().into_iter().collect(),
+    };
     let links = node.links.stats();
     let linked = links.iter().find(|link| link.node_id == peer).and_then(|link| link.linked_to);
-    for address in known.addresses.iter().filter_map(Address::ip).chain(linked) {
+    for address in addresses.iter().filter_map(Address::ip).chain(linked) {
         wan.set(address, shape);
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import socket
 import threading
 import time
 from collections.abc import Callable
@@ -69,6 +70,41 @@ def test_a_removed_node_does_not_tell_clients_to_retry(new_node: Callable[..., N
         with pytest.raises(redis.ResponseError, match="^UNAVAILABLE .* removed from the cluster"):
             removed.redis().set(key, "late")
         assert home.redis().get(key) is None
+
+
+def test_a_removed_node_disconnects_waiting_clients(new_node: Callable[..., Node]) -> None:
+    remaining, removed = start_voters(new_node, "us-east", "eu-west")
+
+    def send(line: str) -> socket.socket:
+        connection = socket.create_connection(("127.0.0.1", removed.port), timeout=30)
+        connection.sendall(f"{line}\r\n".encode())
+        return connection
+
+    def wait_closed(connection: socket.socket) -> None:
+        with connection:
+            while connection.recv(1024):
+                pass
+
+    reads = ["XREAD BLOCK 0 STREAMS log $", "WAIT 5 0", "SUBSCRIBE news"]
+    observer = removed.redis()
+    waiting = [send(line) for line in ["BLPOP jobs 0", *reads]]
+    wait_until(lambda: observer.info()["blocked_clients"] == 3 and observer.pubsub_channels(), "the clients wait")
+    succeed(remaining, "region", "remove", "eu-west")
+    for connection in waiting:
+        wait_closed(connection)
+    for line in reads:
+        wait_closed(send(line))
+    assert observer.ping()
+
+
+@pytest.mark.long
+def test_a_node_that_was_removed_during_a_partition_learns_it_when_its_links_heal(cluster: Cluster) -> None:
+    cluster.fault("cut", "ap-northeast")
+    wait_until(lambda: cluster.run("region", "remove-node", "3").returncode == 0, "the node is removed")
+    cluster.fault("heal", "--no-wait")
+    wait_until(lambda: cluster.http("GET", "/health", node="ap-northeast")[0] == 503, "the node learns of its removal")
+    with pytest.raises(redis.ResponseError, match="removed from the cluster"):
+        cluster.redis("ap-northeast").set("late", 1)
 
 
 @pytest.mark.long

@@ -76,7 +76,8 @@ impl Removal {
         self.notice.lock().as_ref().is_some_and(|notice| !notice.from.is_empty())
     }
 
-    fn is_known(&self) -> bool {
+    /// Whether this node knows that it was removed.
+    pub(crate) fn is_known(&self) -> bool {
         self.notice.lock().is_some()
     }
 
@@ -197,6 +198,7 @@ pub(super) fn retire(node: &Node, why: String) {
     tracing::error!(why, "this node rejects writes");
     node.truncate_again_at.store(u64::MAX, Ordering::Relaxed);
     node.member.write().refuse_writes(why);
+    node.clients.kill_passive();
 }
 
 /// A node reports that this one was removed. The report may be wrong: the other node may have been cut off and have begun a control plane of its own.

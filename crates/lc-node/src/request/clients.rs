@@ -236,6 +236,13 @@ impl Clients {
         self.connected.lock().values().filter(|client| client.is_waiting()).count()
     }
 
+    /// Closes the connections that wait for other clients' writes or for other nodes.
+    pub(crate) fn kill_passive(&self) {
+        for client in self.all().iter().filter(|client| client.is_passive()) {
+            self.kill(client.id);
+        }
+    }
+
     pub(crate) fn kill(&self, id: u64) -> bool {
         match self.connected.lock().get(&id) {
             Some(client) => {
@@ -249,6 +256,11 @@ impl Clients {
 }
 
 impl Client {
+    /// Whether the client is blocked, has subscribed or tracks keys.
+    pub(crate) fn is_passive(&self) -> bool {
+        self.is_blocked.load(Ordering::Relaxed) || self.receives_unasked.load(Ordering::SeqCst)
+    }
+
     fn is_waiting(&self) -> bool {
         self.is_blocked.load(Ordering::Relaxed) || self.is_paused.load(Ordering::Relaxed)
     }

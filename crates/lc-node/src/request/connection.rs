@@ -95,6 +95,8 @@ impl Connection {
         self.serving.busy = Duration::ZERO;
         self.client.worked(session, self.node.wall_ms());
         session.recheck_access(self.node.as_ref());
+        // A removed node gets no more writes or messages, so the client would wait for ever.
+        session.closing |= self.client.is_passive() && self.node.control_plane.removal.is_known();
         self.node.audit.collect(&mut session.caller);
         self.node.clients.count_lookups(std::mem::take(&mut session.lookups));
     }

@@ -24,7 +24,7 @@ pub enum Error {
         waited_ms: u64,
     },
     /// The request was proposed, but it is unknown whether it was or will be committed. Read before trying again.
-    #[error("not committed within {waited_ms} ms; the change may still be committed")]
+    #[error("the leader was lost or did not confirm within {waited_ms} ms; the change may still be committed")]
     OutcomeUnknown {
         /// The time waited.
         waited_ms: u64,

@@ -43,6 +43,15 @@ def test_each_command_gets_its_own_reply_and_database(cluster: Sharded) -> None:
     assert replies == [1, 2, "2", 3, True, 1, 2, True, 4]
 
 
+def test_the_last_receipt_comes_from_the_shard_of_the_previous_command(cluster: Sharded) -> None:
+    pipeline = cluster.redis(NEAR).pipeline(transaction=False)
+    pipeline.incr(cluster.key(1, "held:")).execute_command("RECEIPT", "LAST")
+    pipeline.incr(cluster.key(1, "held:")).incr(cluster.key(0, "plain")).execute_command("RECEIPT", "LAST")
+    forwarded, local = (dict(zip(reply[::2], reply[1::2])) for reply in pipeline.execute() if isinstance(reply, list))
+    assert (forwarded["ack"], forwarded["held-by"], forwarded["decided-by"]) == ("all", 3, "eu-west")
+    assert (local["ack"], local["held-by"]) == ("local", 1)
+
+
 def test_writes_run_once_and_in_order_while_some_of_their_slots_move(cluster: Sharded) -> None:
     candidates = [cluster.key(0, f"jobs:{number}:") for number in range(100)]
     keys = [next(key for key in candidates if is_moved(key) == moves) for moves in (True, False)]

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::VersionVector;
-use lc_db::{Error, Receipt, Reply, Session, ShardRoute, Tally, ToOwner};
+use lc_db::{Error, Receipt, Reply, Session, ShardRoute, Tally, ToOwner, Watch};
 use lc_member::{MayWait, Wait};
 
 use self::upstream::Upstream;
@@ -36,6 +36,8 @@ pub(crate) struct Forwarder {
     resets: Option<u64>,
     /// The receipt of the last reply that came from another shard.
     pub(crate) receipt: Option<Receipt>,
+    /// The slot of the previous command, if that went to its owner.
+    last_slot: Option<u16>,
     /// When the commands in the queue stop looking for their shards.
     deadline: Duration,
 }
@@ -79,7 +81,10 @@ impl Connection {
         match session.execute_or_route(parsed, words, self) {
             Ok(reply) => {
                 session.take_seen_across().into_iter().for_each(|seen| self.forwarder().resume(seen));
-                Some(reply)
+                match self.forwarder.as_mut().and_then(|forwarder| forwarder.route_for_receipt(words, &reply)) {
+                    Some(route) => self.send_to_shards(session, route, false),
+                    None => Some(reply),
+                }
             }
             Err(route) => self.send_to_shards(session, *route, may_defer),
         }
@@ -114,6 +119,7 @@ impl Connection {
             forwarder.caller = Arc::new(caller);
         }
         forwarder.resets = Some(session.resets());
+        forwarder.last_slot = if let ShardRoute::Owner(to) = &route { Some(to.slot) } else { None };
         let caller = forwarder.caller.clone();
         match route {
             ShardRoute::Owner(to) if may_defer && !to.blocks && !session.silent && !forwarder.is_arriving(to.slot) => {
@@ -142,6 +148,7 @@ impl Connection {
                 seen: BTreeMap::new(),
                 resets: None,
                 receipt: None,
+                last_slot: None,
                 deadline: Duration::ZERO,
             })
         })
@@ -172,6 +179,16 @@ impl Forwarder {
             self.upstreams.values_mut().for_each(|upstream| upstream.has_session = false);
         }
         None
+    }
+
+    /// Runs after each local command. `RECEIPT LAST` goes on to the shard that has executed the previous command.
+    fn route_for_receipt(&mut self, words: &[&[u8]], local_reply: &Reply) -> Option<ShardRoute> {
+        let (slot, [name, which]) = (self.last_slot.take()?, words) else { return None };
+        let is_asked = name.eq_ignore_ascii_case(b"receipt") && which.eq_ignore_ascii_case(b"last");
+        (is_asked && !matches!(local_reply, Reply::Error(_))).then(|| {
+            let commands = vec![vec!["RECEIPT".into(), "LAST".into()]];
+            ShardRoute::Owner(ToOwner { slot, commands, watch: Watch::Unrelated, writes: false, blocks: false })
+        })
     }
 
     /// Whether a slot is moving to this shard. The next command on it could then run here, before a deferred one.

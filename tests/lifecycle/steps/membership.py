@@ -1,6 +1,7 @@
 """Adding and removing nodes and regions."""
 
 import shutil
+import socket
 
 import tables
 from context import Run
@@ -46,7 +47,10 @@ def remove_node(run: Run) -> None:
     run.cluster.signer(others)
     if node.region == ANCHOR:
         bank.allow_one_zone(run, node.shard)
-    run.random.choice(others).cli("region", "remove-node", node.id)
+    with socket.create_connection(("127.0.0.1", node.port), timeout=run.shell.timeout_s) as subscriber:
+        subscriber.sendall(b"SUBSCRIBE removal\r\n")
+        run.random.choice(others).cli("region", "remove-node", node.id)
+        assert subscriber.makefile("rb").read().endswith(b":1\r\n"), f"{node} must disconnect its subscriber"
     run.cluster.destroy([node])
     run.model.retirements += 1
 

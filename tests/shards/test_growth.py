@@ -210,6 +210,21 @@ def test_a_spare_at_the_address_of_a_lost_node_is_not_taken_for_it(first: Node, 
 
 
 @pytest.mark.long
+def test_every_node_lists_the_new_layout_once_an_operation_is_done(first: Node, new_spare: NewSpare) -> None:
+    """A shard that takes no part in a move learns of it only by polling."""
+    first.start()
+    nodes = [first, *(new_spare().stand_by() for _ in range(2))]
+    shard(first, "add")
+    shard(first, "add")
+    expected = slot_counts(first)
+    for source, target in [(1, 2), (2, 1), (1, 0), (0, 1)] * 5:
+        assert shard(first, "move", "--slots", "16383", "--to", str(target))["state"] == "done"
+        expected[source] -= 1
+        expected[target] += 1
+        assert [slot_counts(node) for node in nodes] == [expected] * 3
+
+
+@pytest.mark.long
 def test_balance_auto_uses_all_spares_and_a_removed_number_stays_unused(first: Node, new_spare: NewSpare) -> None:
     first.start()
     fill(first.redis())

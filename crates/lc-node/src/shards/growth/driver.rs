@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_api::growth::NewOperation;
 use lc_catalogue::growth::{Growth, GrowthChange, Operation, OperationState, Progress, Step};
 
-use super::{adding, moving, planning, propose, restoring};
+use super::{adding, moving, planning, probes, propose, restoring};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
 
@@ -32,6 +32,14 @@ impl Run<'_> {
     async fn report(&self, progress: Progress) -> Result<(), Refusal> {
         let (id, step) = (self.operation.id, self.operation.steps_done);
         propose(self.node, GrowthChange::Report { id, step, progress }).await.map(drop)
+    }
+
+    fn ends_with(&self, progress: &Progress) -> bool {
+        match progress {
+            Progress::Working(_) => false,
+            Progress::Done => self.operation.steps_done + 1 >= self.operation.plan.steps.len(),
+            Progress::Failed(_) | Progress::Cancelled => true,
+        }
     }
 
     async fn work(&self, attempts: &mut moving::Attempts) -> Result<Progress, Refusal> {
@@ -76,6 +84,9 @@ async fn round(run: &Run<'_>, attempts: &mut moving::Attempts) -> bool {
     let outcome = run.work(attempts).await;
     let has_failed = outcome.as_ref().is_err_and(|refusal| refusal.kind != RefusalKind::Unreachable);
     let progress = outcome.unwrap_or_else(|refusal| Progress::Working(format!("waiting: {refusal}")));
+    if run.ends_with(&progress) {
+        wait_for_layout(run.node).await;
+    }
     let recorded =
         run.node.control_plane.catalogue().growth().running().map(|it| Progress::Working(it.progress.clone()));
     if recorded.is_some_and(|recorded| recorded != progress)
@@ -84,6 +95,14 @@ async fn round(run: &Run<'_>, attempts: &mut moving::Attempts) -> bool {
         tracing::debug!(%refusal, "cannot record the progress of the operation on shards; retrying");
     }
     has_failed
+}
+
+/// Waits until every node lists the operation's result. The wait is bounded: a partitioned node cannot learn it.
+async fn wait_for_layout(node: &Arc<Node>) {
+    let deadline = node.now() + LAYOUT_WAIT;
+    while !probes::agree_on_layout(node).await && node.now() < deadline {
+        tokio::time::sleep(ROUND).await;
+    }
 }
 
 /// Adds all possible shards before it rebalances, so that no slot moves twice.
@@ -108,6 +127,7 @@ async fn begin_automatic(node: &Arc<Node>, growth: &Growth) {
 }
 
 const ROUND: Duration = Duration::from_millis(250);
+const LAYOUT_WAIT: Duration = Duration::from_secs(3);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 const IDLE: Duration = Duration::from_secs(1);
 const AUTOMATIC_EVERY: Duration = Duration::from_secs(5);

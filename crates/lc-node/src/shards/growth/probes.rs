@@ -1,6 +1,6 @@
 //! The present state of nodes and spares, as they report it. Operations act on this, and never on the map's hints.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_catalogue::growth::{Spare, SpareClaim};
@@ -37,6 +37,8 @@ pub(crate) struct Probe {
     pub is_removed: bool,
     /// The other shards that the node has stored, and reaches.
     pub sees: Vec<u16>,
+    /// The slots of each shard in the node's map. Older releases omit it.
+    pub layout: Option<BTreeMap<u16, SlotSet>>,
     /// Whether the catalogue has registered the node, and accepted its backup if it was restored.
     pub has_started: bool,
     pub keys: u64,
@@ -75,6 +77,7 @@ impl Probe {
         let feed_used_ms = node.feeds.used_ms.load(std::sync::atomic::Ordering::Relaxed);
         let (archive, has_sql_listener) = node.shards.server_settings.get().cloned().unwrap_or_default();
         let (is_encrypted, has_bucket) = (node.config.keys.is_some(), node.config.bucket.is_some());
+        let layout = node.shards.map.read().shards.iter().map(|(number, it)| (*number, it.slots.clone())).collect();
         Probe {
             trouble: crate::admin::why_unfit_for_pause(node),
             level: catalogue.level().0,
@@ -85,6 +88,7 @@ impl Probe {
             has_started: node.control_plane.has_place(&catalogue) && !node.control_plane.restored.is_pending(),
             is_removed: catalogue.is_removed_shard(),
             sees: others.filter(|number| node.shards.map.read().is_heard(*number)).collect(),
+            layout: Some(layout),
             keys: status.keys,
             bytes: status.store_bytes + status.dirty_bytes as u64,
             running_move: catalogue.slot_moves().running.clone(),
@@ -183,6 +187,14 @@ pub(crate) async fn probe(node: &Arc<Node>, address: &str) -> Result<Probe, Refu
 
 pub(super) async fn of_shard(node: &Arc<Node>, number: u16) -> Vec<(ShardNode, Result<Probe, Refusal>)> {
     of_each(node, nodes_of(node, number), |it| &it.address).await
+}
+
+/// Whether all responding nodes have the same layout. It is then current, because each knows its own shard's slots.
+pub(super) async fn agree_on_layout(node: &Arc<Node>) -> bool {
+    let nodes = shard_numbers(node).into_iter().flat_map(|number| nodes_of(node, number)).collect();
+    let probes = of_each(node, nodes, |it: &ShardNode| &it.address).await;
+    let layouts: BTreeSet<_> = probes.into_iter().filter_map(|(_, probe)| probe.ok()?.layout).collect();
+    layouts.len() <= 1
 }
 
 pub(super) async fn of_spares<'a>(

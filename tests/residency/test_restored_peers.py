@@ -91,6 +91,27 @@ def test_the_removal_of_a_peer_that_never_started_ends_the_wait(peers: list[Node
     assert first_read(us) == first_read(ap) == "private"
 
 
+def test_a_waiting_peer_replaces_a_failed_leader(peers: list[Node]) -> None:
+    def leader_at(node: Node) -> str:
+        return wait_until(lambda: node.get("/status")["control_plane"]["leader"], "a leader is elected")
+
+    us, eu, ap = peers
+    spawn(us, eu)
+    for node in (us, eu):
+        wait_refusing(node, "waits for that of node 3")
+    leader, follower = (us, eu) if leader_at(us) == us.region else (eu, us)
+    follower.stop(is_crash=True)
+    # A founder has this file if its peer wins the race to bootstrap the Raft group.
+    (follower.data / "raft-newcomer").touch()
+    follower.spawn()
+    wait_refusing(follower, "waits for that of node 3")
+    leader.stop(is_crash=True)
+    ap.spawn()
+    assert leader_at(ap) in (follower.region, ap.region)
+    leader.spawn()
+    assert [first_read(node) for node in peers] == [None] * 3
+
+
 def test_the_removal_of_an_unmerged_node_brings_no_erased_value_back(peers: list[Node], tmp_path: Path) -> None:
     us, eu, ap = peers
     spawn(us, eu)

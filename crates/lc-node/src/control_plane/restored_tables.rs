@@ -166,6 +166,9 @@ pub(super) async fn report_merges(node: Arc<Node>) {
 async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
     let mut version = node.control_plane.restored.declared_at.load(Ordering::SeqCst);
     if version == u64::MAX {
+        if node.control_plane.newcomer.founds {
+            allow_elections(node).await.map_err(Refusal::of_group)?;
+        }
         for part in parts(restore) {
             let change = Change::Restore(part);
             version = node.control_plane.propose(node.wall_ms(), node.actor(), change).await?.version;
@@ -178,6 +181,14 @@ async fn propose(node: &Node, restore: &Restore) -> Result<u64, Refusal> {
         }
     }
     Ok(version)
+}
+
+/// A founder registers only after its peers have reported, and must be able to replace a leader that fails until then.
+/// After the barrier its log has the present membership, so it cannot elect itself under a former one.
+async fn allow_elections(node: &Node) -> Result<(), lc_raft::Error> {
+    let group = node.control_plane.group();
+    group.read_barrier().await?;
+    group.stand().await
 }
 
 /// Waits until the configured peers in the awaited regions have reported or were removed, and briefly for other nodes.

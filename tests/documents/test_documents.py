@@ -138,11 +138,18 @@ def test_a_reader_stays_connected_and_changes_nothing(cluster, servers, js):
         wait_text(js, name, "hello world")
     cluster.fault("cut", EAST)
     for region in (EAST, WEST):
+        count_edits = partial(cluster.redis(region).hlen, "notes:read")
+        before = count_edits()
         js("bold", region, 5)
+        wait_until(lambda count=count_edits, before=before: count() > before, "the format is stored")
+        # A connected writer could remove the redundant format before the reader sees it.
+        js("close", region)
     cluster.fault("heal")
     wait_until(lambda: js("updatesMade", "reader"), "Yjs removes the redundant format in the reader")
     js("insert", "reader", "unseen ")
-    js("append", WEST, " again")
+    js("open", "writer", *servers.editor(WEST, "read"))
+    wait_text(js, "writer", "hello world")
+    js("append", "writer", " again")
     wait_text(js, "reader", "unseen hello world again")
     assert js("state", "reader")["closes"] == []
     assert servers.cli("show", "notes:read", *servers.node(EAST)) == "hello world again"

@@ -209,7 +209,13 @@ def test_an_edge_encrypts_its_queue(node: Node, key: KeyFile, tmp_path: Path) ->
 
     node.start()
     client = redis.Redis(host="127.0.0.1", port=port, socket_timeout=30, retry=None)
-    run_until(lambda: client.set("queued", MARKER), "the edge takes a write")
+
+    def is_queued(name: str, value: str) -> bool:
+        _, receipt = client.pipeline(transaction=False).set(name, value).execute_command("RECEIPT", "LAST").execute()
+        return dict(zip(receipt[::2], receipt[1::2]))[b"ack"] == b"edge"
+
+    # The edge writes through until it knows the tables.
+    run_until(lambda: is_queued("probe", "1") and is_queued("queued", MARKER), "the edge queues a write")
     assert files_with_canaries(queue) == [] and MARKER.encode() in encrypted_bytes_of(queue, key.path)
     assert "pass --key-config" in lightcone(*command).stderr
     run_until(

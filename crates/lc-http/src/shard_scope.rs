@@ -1,6 +1,7 @@
 //! Which shards an admin request concerns, and how it gets there. Every route passes [`answer`].
 
 mod drills;
+mod erasures;
 mod merge;
 mod scope;
 
@@ -14,6 +15,7 @@ use lc_node::{AdminRequest, AdminResponse, Node, SqlNode};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
+pub(crate) use self::erasures::add_source;
 pub(crate) use self::merge::Merge;
 pub(crate) use self::scope::Scope;
 use crate::access::{Access, SignedIn};
@@ -163,11 +165,20 @@ async fn to_every_shard(
         // A node that founds or restores a shard knows none at first, not even its own.
         return (route.answer)(asked).await;
     }
+    // Only its whole list shows whether a shard should have an erasure.
+    let erasure = route.path.starts_with("/v1/erasures/{").then(|| asked.place_text("erasure")).transpose()?;
+    if erasure.is_some() {
+        (request.route, request.uri) = ("/v1/erasures".to_owned(), "/v1/erasures".to_owned());
+    }
     let responses = match merge {
         Merge::Drills => drills::relay(node, shards, route.verb, request).await,
         _ => relay_to(node, shards, request, any_region).await,
     };
-    respond(asked, merge.apply(node, responses))
+    let merged = merge.apply(node, responses);
+    match erasure {
+        Some(id) => respond(asked, erasures::pick(merged, &id)?),
+        None => respond(asked, merged),
+    }
 }
 
 /// The numbers of all shards. Refuses if some shard is not even known.

@@ -36,6 +36,7 @@ pub(crate) use admission::host_of_spare;
 pub(crate) use backups::Backups;
 pub(crate) use conflicts::text_or_base64;
 pub use dns_records::DnsRecords;
+pub use erasures::{UNKNOWN_ERASURE, erasures_listed_after_ms};
 pub use invitation::Invitation;
 pub use refusal::{Refusal, RefusalKind};
 pub(crate) use rpo::{Told, ask_around};

@@ -16,6 +16,16 @@ impl Catalogue {
         &self.erasures
     }
 
+    /// The time after which [`Catalogue::erasures`] has every erasure that began here, in Unix ms.
+    pub fn erasures_listed_after_ms(&self) -> u64 {
+        let may_have_dropped = self.erasures.iter().map(Erasure::bytes_max).sum::<usize>() > BYTES_MAX / 2;
+        if !may_have_dropped {
+            return self.cluster().map_or(u64::MAX, |cluster| cluster.founded_ms);
+        }
+        // Only finished erasures are dropped, and the oldest one first.
+        self.erasures.iter().find(|it| it.ended_ms.is_some()).map_or(u64::MAX, |oldest| oldest.requested_ms)
+    }
+
     /// Whether an erasure needs a report from a node. If the last node that it waited for was removed, any report ends
     /// the stage. An excused node reports its purge after the erasure is complete.
     pub fn awaits_erasure(&self, erasure: &Erasure, node: u16) -> bool {

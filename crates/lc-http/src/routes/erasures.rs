@@ -3,6 +3,9 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use lc_acl::Right;
+use lc_api::erasures::Erasures;
+use lc_node::Node;
+use serde_json::Value;
 
 use super::actions::{change, look};
 use crate::Problem;
@@ -11,7 +14,7 @@ use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
 use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
-use crate::shard_scope::{Merge, Scope};
+use crate::shard_scope::{Merge, Scope, add_source};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
@@ -104,17 +107,23 @@ async fn progress(asked: &mut Asked) -> Result<Response, Problem> {
 }
 
 async fn list(asked: &mut Asked) -> Result<Response, Problem> {
-    look(asked, async |node| {
-        let mut erasures = lc_api::to_json(&node.erasures().await);
-        erasures["cluster"] = node.config().cluster.clone().into();
-        Ok(erasures)
-    })
-    .await
+    let is_relayed = asked.relayed.is_some();
+    look(asked, async move |node| Ok(list_body(&node, &node.erasures().await, is_relayed))).await
+}
+
+fn list_body(node: &Node, erasures: &Erasures, is_relayed: bool) -> Value {
+    let mut body = lc_api::to_json(erasures);
+    body["cluster"] = node.config().cluster.clone().into();
+    if is_relayed {
+        add_source(node, &mut body);
+    }
+    body
 }
 
 async fn purge(asked: &mut Asked) -> Result<Response, Problem> {
-    let id = asked.relayed.and_then(|relayed| relayed.erasure_id);
-    change(asked, StatusCode::OK, async move |node| node.purge_erasures(id).await).await
+    let (id, is_relayed) = (asked.relayed.and_then(|relayed| relayed.erasure_id), asked.relayed.is_some());
+    change(asked, StatusCode::OK, async move |node| Ok(list_body(&node, &node.purge_erasures(id).await?, is_relayed)))
+        .await
 }
 
 async fn erased_keys(asked: &mut Asked) -> Result<Response, Problem> {

@@ -3,7 +3,7 @@
 use lc_node::{AdminResponse, Node};
 use serde_json::{Value, json};
 
-use super::drills;
+use super::{drills, erasures};
 use crate::Problem;
 use crate::errors::Kind;
 
@@ -38,7 +38,7 @@ impl Merge {
     /// The merged response, or the first failure. `responses` is not empty.
     pub(super) fn apply(self, node: &Node, responses: Vec<(u16, AdminResponse)>) -> AdminResponse {
         let (done, failed): (Vec<_>, Vec<_>) = responses.into_iter().partition(|(_, response)| is_success(response));
-        let may_lack = matches!(self, Merge::WhereFound | Merge::Erasures | Merge::Drills);
+        let may_lack = matches!(self, Merge::WhereFound | Merge::Drills);
         let counts = |it: &AdminResponse| done.is_empty() || !(self == Merge::Alarms || may_lack && it.status == 404);
         if let Some((shard, failure)) = failed.iter().find(|(_, response)| counts(response)) {
             let numbers: Vec<u16> = done.iter().map(|(shard, _)| *shard).collect();
@@ -46,8 +46,11 @@ impl Merge {
             let rest = format!("; the request has succeeded in the shards {numbers:?}, and can be repeated");
             return in_shard(*shard, failure, if is_change { &rest } else { "" });
         }
-        let bodies = done.iter().map(|(shard, response)| self.labelled(*shard, json_of(response)));
-        let merged = bodies.reduce(|mut sum, body| {
+        let mut bodies: Vec<Value> = done.iter().map(|(shard, it)| self.labelled(*shard, json_of(it))).collect();
+        if self == Merge::Erasures {
+            erasures::add_missing(done.iter().map(|(shard, _)| *shard), &mut bodies, node.right_ms());
+        }
+        let merged = bodies.into_iter().reduce(|mut sum, body| {
             self.add(node, &mut sum, &body);
             sum
         });
@@ -107,8 +110,8 @@ impl Merge {
                 sum["counted_ms"] = json!(sum["counted_ms"].as_u64().min(body["counted_ms"].as_u64()));
                 join(sum, body, ("tables", "table"), |sum, it| add_numbers(sum, it, &["records", "bytes"]));
             }
-            Merge::Erasures if body["erasures"].is_array() => join(sum, body, ("erasures", "id"), add_erasure),
-            Merge::Erasures => add_erasure(sum, body),
+            Merge::Erasures if body["erasures"].is_array() => join(sum, body, ("erasures", "id"), erasures::add),
+            Merge::Erasures => erasures::add(sum, body),
             Merge::Challenges => {
                 ["serving", "pending", "unreachable"].into_iter().for_each(|name| append(sum, body, name));
                 let is_empty = |name: &str| sum[name].as_array().is_none_or(Vec::is_empty);
@@ -125,20 +128,6 @@ impl Merge {
             }
         }
     }
-}
-
-/// An erasure is only as far as its slowest shard.
-fn add_erasure(sum: &mut Value, other: &Value) {
-    let progress =
-        |it: &Value| ["failed", "deleting", "deleted", "purging", "purged"].iter().position(|s| it["state"] == *s);
-    if progress(other) < progress(sum) {
-        sum["state"] = other["state"].clone();
-    }
-    sum["ended_ms"] = json!(sum["ended_ms"].as_u64().zip(other["ended_ms"].as_u64()).map(|(a, b)| a.max(b)));
-    if sum.get("found").is_some() {
-        add_numbers(sum, other, &["found"]);
-    }
-    append(sum, other, "nodes");
 }
 
 /// Adds a shard's dry run of a merge function.
@@ -174,7 +163,7 @@ pub(super) fn in_shard(shard: u16, failure: &AdminResponse, rest: &str) -> Admin
     AdminResponse { body: problem.to_string().into(), ..failure.clone() }
 }
 
-fn json_of(response: &AdminResponse) -> Value {
+pub(super) fn json_of(response: &AdminResponse) -> Value {
     serde_json::from_slice(&response.body).unwrap_or_default()
 }
 

@@ -77,7 +77,7 @@ impl Node {
 
     /// One erasure. Safe to cancel.
     pub async fn erasure(&self, id: &str) -> Result<api::Erasure, Refusal> {
-        let unknown = || Refusal::not_found("no such erasure; only the latest finished ones are kept");
+        let unknown = || Refusal::not_found(UNKNOWN_ERASURE);
         self.erasures().await.erasures.into_iter().find(|erasure| erasure.id == id).ok_or_else(unknown)
     }
 
@@ -155,6 +155,11 @@ impl Node {
             let _ = connection.call(&[Bytes::from_static(b"DEL"), key], Asked::default()).await;
         }
     }
+}
+
+/// The time after which [`Node::erasures`] has every erasure that this shard has begun, in Unix ms.
+pub fn erasures_listed_after_ms(node: &Node) -> u64 {
+    node.control_plane.catalogue().erasures_listed_after_ms()
 }
 
 fn decoded(keys: Vec<Key>) -> Result<BTreeSet<Bytes>, Refusal> {
@@ -243,6 +248,8 @@ fn of_removed_shards(catalogue: &Catalogue, erasure: &Erasure) -> Vec<NodeProgre
     removed
 }
 
+/// The error for an id that the list of erasures lacks.
+pub const UNKNOWN_ERASURE: &str = "no such erasure; only the latest finished ones are kept";
 const LIST_LOST: &str = "the list of the keys was lost before every node had it; erase them again";
 const UNESCAPED: &str = "an earlier release has stored one of the keys as if it were internal; rename that key to \
     another name and back, and try again; nothing was erased";

@@ -94,6 +94,20 @@ fn many_erasures_are_purged_early_and_only_finished_ones_are_dropped() {
 }
 
 #[test]
+fn the_list_of_erasures_is_complete_until_it_may_have_dropped_one() {
+    let mut catalogue = cluster();
+    let founded_ms = catalogue.cluster().expect("founded").founded_ms;
+    for id in 0..1000 {
+        begin(&mut catalogue, id).expect("begun");
+        apply(&mut catalogue, 2000, Change::Erasure(ErasureChange::Fail { id })).expect("noted");
+        assert!(id > 100 || catalogue.erasures_listed_after_ms() == founded_ms);
+        let oldest = &catalogue.erasures()[0];
+        assert!(oldest.id == 0 || catalogue.erasures_listed_after_ms() == oldest.requested_ms);
+    }
+    assert!(catalogue.erasures()[0].id > 0 && catalogue.erasures()[0].requested_ms > founded_ms);
+}
+
+#[test]
 fn an_absent_node_that_never_stored_the_table_purges_after_the_others() {
     let mut catalogue = with_eu(&[RESTRICTED]);
     begin_in(&mut catalogue, 0, "eu").expect("begun");

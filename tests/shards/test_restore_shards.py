@@ -76,8 +76,9 @@ def restore(nodes: Nodes, archive: Path, *options: object) -> tuple[Node, Any]:
     plan = first.restore(*options)
     first.start()
     if "spares" in plan:
-        with pytest.raises(redis.RedisError, match="shard list"):
-            first.redis.get("bar")
+        for command in ("GET bar", "DBSIZE"):
+            with pytest.raises(redis.RedisError, match="shard list"):
+                first.redis.execute_command(*command.split())
         add_spares(nodes, first, archive, *plan["spares"])
         wait_restored(first)
     return first, plan

@@ -183,7 +183,8 @@ impl Session {
     /// their database.
     pub(super) fn check_scope(&mut self, command: &Command, args: Args<'_>, engine: &dyn Engine) -> Result<(), Error> {
         let Ownership::Shard(shard) = &self.sharding.ownership else {
-            let is_refused = matches!(command.run, Run::Read(_) | Run::Write(_)) || command.name == "acl";
+            let is_refused =
+                matches!(command.run, Run::Read(_) | Run::Write(_)) || matches!(command.name, "acl" | "dbsize");
             return if is_refused { Err(Error::Unavailable(STARTING.to_owned())) } else { Ok(()) };
         };
         let is_keyed = command.keys.first > 0;

@@ -52,6 +52,15 @@ def test_the_last_receipt_comes_from_the_shard_of_the_previous_command(cluster: 
     assert (local["ack"], local["held-by"]) == ("local", 1)
 
 
+def test_the_last_receipt_describes_a_command_on_several_keys_of_another_shard(cluster: Sharded) -> None:
+    client, keys = cluster.redis(NEAR), ["held:{foo}a", "held:{foo}b"]
+    client.set(keys[0], 1)
+    client.incr(cluster.key(1, "plain"))
+    deleted, reply = client.pipeline(transaction=False).delete(*keys).execute_command("RECEIPT", "LAST").execute()
+    receipt = dict(zip(reply[::2], reply[1::2]))
+    assert (deleted, receipt["ack"], receipt["decided-by"]) == (1, "all", "eu-west")
+
+
 def test_writes_run_once_and_in_order_while_some_of_their_slots_move(cluster: Sharded) -> None:
     candidates = [cluster.key(0, f"jobs:{number}:") for number in range(100)]
     keys = [next(key for key in candidates if is_moved(key) == moves) for moves in (True, False)]

@@ -36,7 +36,7 @@ pub(crate) struct Forwarder {
     resets: Option<u64>,
     /// The receipt of the last reply that came from another shard.
     pub(crate) receipt: Option<Receipt>,
-    /// The slot of the previous command, if that went to its owner.
+    /// The slot of the previous command, or of its last part, if that went to its owner.
     last_slot: Option<u16>,
     /// When the commands in the queue stop looking for their shards.
     deadline: Duration,

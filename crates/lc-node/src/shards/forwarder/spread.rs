@@ -25,6 +25,7 @@ impl Forwarder {
             for (shard, of_shard) in groups {
                 for positions in divided.groups(of_shard, &tables, caller.database) {
                     self.push_part(shard, caller, divided.part(&positions), None, divided.writes);
+                    self.last_slot = positions.first().map(|at| divided.keys[*at].0);
                     sent.push(positions);
                 }
             }

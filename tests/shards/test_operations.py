@@ -200,20 +200,34 @@ def test_a_failover_in_one_shard_stays_until_the_operator_moves_the_home(cluster
     assert policy(cluster, "money", SECOND)["writers"] == "home(eu-west)" and client.incr(key) == 3
 
 
-def test_an_erasure_that_one_shard_has_refused_fails(cluster: Sharded) -> None:
-    key, voters = cluster.key(1, "refused"), ["eu-west/s1", "ap-northeast/s1"]
+def erase_without_majority(cluster: Sharded, shard: int, key: str) -> str:
+    """Returns the command's error."""
+    voters = [f"eu-west/s{shard}", f"ap-northeast/s{shard}"]
     cluster.redis(FIRST).set(key, "private")
     for node in voters:
         cluster.fault("kill", node)
     refused = cluster.run("erase", key, "--now")
     with ThreadPoolExecutor() as threads:
         list(threads.map(lambda node: cluster.fault("start", node), voters))
-    assert "has succeeded in the shards [0]" in refused.stderr
+    return refused.stderr
+
+
+def test_shard_0_begins_no_erasure_that_another_shard_has_refused(cluster: Sharded) -> None:
+    """Otherwise the erasure would count as purged after the removal of the other shard."""
+    key, listed = cluster.key(0, "kept"), lambda: [it["id"] for it in cluster.json("erase", "status")["erasures"]]
+    before = listed()
+    assert "nothing was erased" in erase_without_majority(cluster, 1, key)
+    assert listed() == before and cluster.redis(FIRST).get(key) == "private"
+
+
+def test_an_erasure_that_only_some_shards_have_begun_fails(cluster: Sharded) -> None:
+    key = cluster.key(0, "refused")
+    assert "has succeeded in the shards [1]" in erase_without_majority(cluster, 0, key)
     path = "/v1/erasures/" + cluster.http("GET", "/v1/erasures")[1]["erasures"][-1]["id"]
     wait_until(lambda: cluster.http("GET", path)[1]["ended_ms"], "the erasure ends", timeout_s=120)
     erasure = cluster.http("GET", path, node=SECOND)[1]
     assert erasure["state"] == cluster.json("erase", "status")["erasures"][-1]["state"] == "failed"
-    assert [node["shard"] for node in erasure["nodes"] if node["state"] == "failed"] == [1]
+    assert [node["shard"] for node in erasure["nodes"] if node["state"] == "failed"] == [0]
     assert cluster.http("GET", "/v1/erasures/0123456789abcdef")[0] == 404
     assert cluster.json("erase", key, "--now")["state"] == "purged" and cluster.redis(FIRST).get(key) is None
 

@@ -172,6 +172,7 @@ async fn to_every_shard(
     }
     let responses = match merge {
         Merge::Drills => drills::relay(node, shards, route.verb, request).await,
+        _ if erases => erasures::begin(node, shards, request).await,
         _ => relay_to(node, shards, request, any_region).await,
     };
     let merged = merge.apply(node, responses);

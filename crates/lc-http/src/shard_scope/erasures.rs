@@ -1,11 +1,25 @@
-//! The progress of an erasure over all shards. Each shard begins it by itself, so some shards may have refused it.
+//! An erasure over all shards. Each shard begins it by itself, so some shards may have refused it.
 
-use lc_node::{AdminResponse, Node};
+use std::sync::Arc;
+
+use lc_node::{AdminRequest, AdminResponse, Node};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::merge::{add_numbers, append, is_success, items, json_of};
+use super::relay_to;
 use crate::Problem;
+
+/// Shard 0 begins an erasure only after all other shards have. It cannot be removed, so it keeps an incomplete erasure
+/// from counting as finished once the shard that refused it is gone.
+pub(super) async fn begin(node: &Arc<Node>, shards: Vec<u16>, request: AdminRequest) -> Vec<(u16, AdminResponse)> {
+    let (first, others) = shards.into_iter().partition(|shard| *shard == 0);
+    let of_others = relay_to(node, others, request.clone(), false).await;
+    if !of_others.iter().all(|(_, response)| is_success(response)) {
+        return of_others;
+    }
+    relay_to(node, first, request, false).await.into_iter().chain(of_others).collect()
+}
 
 /// The node that lists its shard's erasures. Only relayed responses have it, and not those of earlier releases.
 #[derive(Serialize, Deserialize)]

@@ -27,7 +27,8 @@ pub struct Settings {
     pub propose_timeout_ms: u64,
     /// Time limit for a change of members, including the newcomer's catching up.
     pub member_timeout_ms: u64,
-    /// An append, a vote or a forwarded read counts as lost after this time without an answer. Must be longer than a round trip and a sync.
+    /// An append or a vote counts as lost after this time without an answer, and a forwarded read after twice that.
+    /// Must be longer than a round trip and a sync.
     pub answer_timeout_ms: u64,
     /// Time limit for sending a snapshot.
     pub snapshot_timeout_ms: u64,

@@ -54,9 +54,9 @@ impl Member {
 
     async fn forward(&self, leader: u16, ask: &Ask, deadline: Instant) -> Verdict {
         let left = deadline.saturating_duration_since_now();
-        // Reads can be repeated safely, so a lost frame need not cost the whole time.
+        // Reads can be repeated safely, so a lost frame need not cost the whole time. The leader needs a round trip too.
         let (timeout, silent) = match ask {
-            Ask::Read => (left.min(Duration::from_millis(self.settings.answer_timeout_ms)), Verdict::NoQuorum),
+            Ask::Read => (left.min(Duration::from_millis(2 * self.settings.answer_timeout_ms)), Verdict::NoQuorum),
             Ask::Propose(_) | Ask::Add(_) | Ask::Remove(_) => (left, Verdict::Unknown),
         };
         let mut call = self.wire.call(leader, 1);

@@ -134,6 +134,14 @@ fn a_read_barrier_shows_what_was_committed_elsewhere_before() {
 }
 
 #[test]
+fn a_follower_passes_a_read_barrier_although_a_round_trip_takes_most_of_the_answer_timeout() {
+    simulate(async {
+        let world = World::with_members(5, Weather { one_way_ms: 300, ..CALM }, 3, |_| {}).await;
+        world.groups[&world.follower()].read_barrier().await.unwrap();
+    });
+}
+
+#[test]
 fn before_the_first_members_are_named_there_is_no_leader_and_nothing_is_proposed() {
     simulate(async {
         let mut world = World::new(6, CALM);

@@ -279,6 +279,20 @@ def test_a_purge_says_what_it_waits_for(nodes: Nodes) -> None:
     assert "purged" in node.start().cli("erase", "purge") and files_with_canaries(node.directory, secret) == []
 
 
+def test_an_erasure_finishes_on_a_nearly_full_disk(nodes: Nodes) -> None:
+    node = nodes.init("us-east").start()
+    node.redis.set("ann", secret := unique())
+    node.stop()
+    reserve = shutil.disk_usage(node.directory).total
+    node.config.write_text(f"{node.config.read_text()}\n[storage]\ndisk_reserve_bytes = {reserve}\n")
+    node.spawn()
+    wait_until(lambda: "nearly full" in node.get("/status")["trouble"], "the node has measured its disk")
+    with pytest.raises(redis.ResponseError, match="DISKFULL"):
+        node.redis.set("bob", "refused")
+    assert "purged" in node.cli("erase", "ann", "--now")
+    assert node.redis.get("ann") is None and files_with_canaries(node.directory, secret) == []
+
+
 def test_the_list_outlives_its_table_and_every_flush(nodes: Nodes, tmp_path: Path) -> None:
     node, backups = nodes.init("us-east").start(), tmp_path / "backups"
     backup = ("backup", "--region", "us-east", "--to", backups)

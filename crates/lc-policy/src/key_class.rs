@@ -243,6 +243,16 @@ impl KeyClass {
             Record | Functions | StrandedWrites | ErasureList | Sql => false,
         }
     }
+
+    /// Whether the key may be written by itself while the disk is nearly full: an erasure cannot finish without it.
+    #[inline]
+    pub fn may_use_reserve(self) -> bool {
+        match self {
+            ErasureList | GlobalErasureList => true,
+            Record | Functions | RequestId | ForwardedReply | StrandedWrites | Locks | GlobalCopy | CopyStatus
+            | Sql => false,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -246,6 +247,21 @@ def test_a_flush_during_a_move_leaves_no_key(cluster: Sharded) -> None:
     wait_for_operation(cluster)
     assert (owner(cluster), client.keys()) == (1 - source, [])
     assert_one_copy(cluster, "eu-west")
+
+
+def test_an_erasure_during_a_move_begins_in_no_shard(tmp_path: Path) -> None:
+    with sharded(tmp_path, shards=3) as cluster:
+        client, key, pid = cluster.redis("us-east"), cluster.key(2, "person:"), cluster.pid("eu-west/s1")
+        client.set(key, "private")
+        begin_move(cluster, 5)
+        # The move waits for this node.
+        os.kill(pid, signal.SIGSTOP)
+        refused = cluster.run("erase", key)
+        os.kill(pid, signal.SIGCONT)
+        assert "nothing was erased" in refused.stderr and client.get(key) == "private"
+        wait_for_operation(cluster)
+        assert cluster.json("erase", "status")["erasures"] == []
+        assert cluster.json("erase", key)["found"] == 1 and client.get(key) is None
 
 
 def test_a_move_that_exceeds_its_pause_leaves_no_copy(cluster: Sharded) -> None:

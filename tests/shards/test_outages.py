@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import redis
@@ -63,3 +64,28 @@ def test_availability_counts_the_commands_that_did_not_reach_their_shard(cluster
         return [it["failed"] for it in cluster.http("GET", "/v1/availability")[1]["tables"] if it["table"] == "carts"]
 
     wait_until(lambda: failed() == [2], "both failures are counted")
+
+
+@pytest.mark.short
+def test_no_command_is_forwarded_to_a_node_that_was_removed_during_a_partition(tmp_path: Path) -> None:
+    """That node takes part in no erasure, and its writes reach nobody."""
+    with sharded(tmp_path, regions=(US, EU, AP)) as cluster:
+        client, key = cluster.redis(AP), cluster.key(1, "person:")
+        client.set(key, "private")
+
+        def is_refused() -> bool:
+            try:
+                client.get(key)
+            except redis.ResponseError as error:
+                return str(error).startswith("UNAVAILABLE")
+            return False
+
+        cluster.fault("cut", f"{AP}/s1")
+        wait_until(lambda: cluster.run("region", "remove-node", "3", "--shard", "1").returncode == 0, "the removal")
+        wait_until(is_refused, "the other shard stops using the node", 60)
+        assert cluster.json("erase", key, "--now")["state"] == "purged"
+        cluster.fault("heal")
+        assert is_refused()
+        with pytest.raises(redis.ResponseError, match="UNAVAILABLE"):
+            client.set(key, "lost")
+        assert cluster.json("erase", "status", node=f"{AP}/s0")["erasures"][-1]["state"] == "purged"

@@ -154,8 +154,8 @@ async fn to_every_shard(
     let mut request = request_of(route, asked).await?;
     request.erasure_id = Some(RealRandom.u64());
     let erases = route.verb == Verb::Post && route.path == "/v1/erasures";
-    if erases && let Some(outage) = lc_node::shard_outage(node).await {
-        return Err(Problem::unavailable(format!("{outage}; nothing was erased")));
+    if erases && let Some(obstacle) = lc_node::erasure_obstacle(node).await {
+        return Err(Problem::unavailable(format!("{obstacle}; nothing was erased")));
     }
     // Sessions and sizes are about this region, and the keys of an erasure must not leave it.
     let any_region = !erases && !route.path.starts_with("/v1/sessions") && route.path != "/v1/table-sizes";

@@ -369,12 +369,15 @@ pub(crate) fn farewell(node: &Arc<Node>) -> Arc<dyn lc_net::Farewell> {
     Arc::new(removal::Words(Arc::downgrade(node)))
 }
 
+/// Whether this node reaches no majority of the voters. Its catalogue may then lack any change, even its own removal.
+pub(crate) fn is_cut_off(node: &Node) -> bool {
+    let voters = node.control_plane.status().voters;
+    voters.iter().filter(|voter| is_reachable(node, **voter)).count() <= voters.len() / 2
+}
+
 /// Whether this node reaches a majority of the group, and the group can commit changes.
 async fn has_majority(node: &Node) -> bool {
-    let group = node.control_plane.group();
-    let voters = group.status().voters;
-    let reached = voters.iter().filter(|voter| is_reachable(node, **voter)).count();
-    reached > voters.len() / 2 && group.read_barrier().await.is_ok()
+    !is_cut_off(node) && node.control_plane.group().read_barrier().await.is_ok()
 }
 
 async fn apply_changes(node: Arc<Node>) {

@@ -54,8 +54,8 @@ pub use restored::tables::keep_restrictions;
 pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lacking, placed_elsewhere};
 pub use routing::Locator;
 pub use shards::{
-    AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, growth,
-    shard_outage,
+    AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,
+    growth,
 };
 pub use sql::SqlNode;
 pub use storage::archive;

@@ -34,7 +34,8 @@ use lc_net::Address;
 pub use lc_policy::{Shard, SlotRange, SlotSet};
 use parking_lot::{Mutex, RwLock};
 
-pub use self::discovery::shard_outage;
+pub use self::discovery::erasure_obstacle;
+pub(crate) use self::discovery::shard_outage;
 pub use admin::{AdminHandler, AdminRequest, AdminResponse, ShardProblem};
 pub(crate) use forwarder::Forwarder;
 pub(crate) use founding::check_records;

@@ -43,7 +43,9 @@ impl Merge {
         if let Some((shard, failure)) = failed.iter().find(|(_, response)| counts(response)) {
             let numbers: Vec<u16> = done.iter().map(|(shard, _)| *shard).collect();
             let is_change = matches!(self, Merge::Changes | Merge::WhereFound | Merge::Erasures) && !done.is_empty();
-            let rest = format!("; the request has succeeded in the shards {numbers:?}, and can be repeated");
+            let rest = format!(
+                ". That concerns only shard {shard}: the request has succeeded in the shards {numbers:?}, and can be repeated"
+            );
             return in_shard(*shard, failure, if is_change { &rest } else { "" });
         }
         let mut bodies: Vec<Value> = done.iter().map(|(shard, it)| self.labelled(*shard, json_of(it))).collect();

@@ -13,6 +13,7 @@ use super::generations::{self, Generations};
 use super::map::Description;
 use super::requests::Request;
 use crate::Node;
+use crate::control_plane::is_cut_off;
 
 pub(super) async fn run(node: Arc<Node>) {
     // Each address has its own task, so that a silent node does not delay the news of the others.
@@ -37,6 +38,8 @@ pub(super) async fn run(node: Arc<Node>) {
 async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
     let catalogue = node.control_plane.catalogue();
     let from = catalogue.shard().map(|shard| shard.number).zip(catalogue.shard_for_others());
+    // A removed node must not introduce its outdated list of nodes.
+    let from = from.filter(|_| !is_cut_off(&node));
     let request = Request::Describe { from, wants_others, generation: catalogue.generation() };
     let response = async {
         let mut description = node.request_shard(&address, &request, POLL_MAX).await.map_err(|refusal| refusal.text)?;
@@ -70,9 +73,25 @@ pub(super) async fn poll_missing(node: &Node) {
 }
 
 /// Why a request that needs every shard must be refused. Safe to drop.
-pub async fn shard_outage(node: &Node) -> Option<String> {
+pub(crate) async fn shard_outage(node: &Node) -> Option<String> {
     poll_missing(node).await;
     node.missing_shard()
+}
+
+/// Why an erasure must begin in no shard: one of them is missing, or would refuse it. Safe to drop.
+pub async fn erasure_obstacle(node: &Arc<Node>) -> Option<String> {
+    if let Some(outage) = shard_outage(node).await {
+        return Some(outage);
+    }
+    for number in node.shard_numbers() {
+        // A move may have begun since the last poll.
+        let Some(address) = node.shards.map.read().addresses(number, false).into_iter().next() else { continue };
+        let request = Request::Describe { from: None, wants_others: false, generation: 0 };
+        if node.request_shard::<Description>(&address, &request, POLL_MAX).await.is_ok_and(|it| it.is_moving) {
+            return Some(format!("slots of shard {number} are moving, so retry afterwards"));
+        }
+    }
+    None
 }
 
 /// The leader stores what it knows of the other shards, so that every node finds them after a restart.
@@ -108,7 +127,8 @@ pub(super) fn next_move_step(node: &Node) -> Option<lc_policy::MoveStep> {
 }
 
 impl Node {
-    /// The addresses to poll, and whether a shard is missing. Other regions and the seeds are polled only then.
+    /// The addresses to poll, and whether a shard is missing. The seeds are polled only then. Other regions are polled
+    /// if this region's nodes of a shard are missing or cut off: they may have been removed.
     fn addresses_to_poll(&self) -> (BTreeSet<String>, bool) {
         let mut map = self.shards.map.write();
         let (mut addresses, mut is_searching) = (BTreeSet::new(), map.flaw().is_some());
@@ -116,10 +136,10 @@ impl Node {
             map.flawless_at = Some(self.now());
         }
         for &number in map.shards.keys().filter(|number| Some(**number) != map.own) {
-            let is_here = map.is_here(number);
-            let nodes = map.nodes(number).filter(|node| !is_here || node.region == self.config.region);
+            let is_current = map.is_current(number);
+            let nodes = map.nodes(number).filter(|node| !is_current || node.region == self.config.region);
             addresses.extend(nodes.map(|node| node.address.clone()));
-            is_searching |= !is_here;
+            is_searching |= !map.is_here(number);
         }
         addresses.extend(self.config.shard.seeds.iter().filter(|_| is_searching).map(ToString::to_string));
         map.contacts.keys().filter(|it| !addresses.contains(*it)).for_each(|it| self.shards.pool.forget(it));
@@ -142,6 +162,8 @@ impl Node {
             shard: catalogue.shard_for_others()?,
             node: self.config.node_id,
             leader: self.control_plane.status().leader,
+            is_cut_off: is_cut_off(self),
+            is_moving: catalogue.slot_moves().running.is_some(),
             cluster_address: self.shards.cluster_address.get().cloned(),
             release: env!("CARGO_PKG_VERSION").to_owned(),
             level: catalogue.level().0,

@@ -19,6 +19,12 @@ pub(super) struct Description {
     pub node: u16,
     /// The leader of its catalogue.
     pub leader: Option<u16>,
+    /// Whether it reaches no majority of its shard, so that `shard` and `leader` may be outdated.
+    #[serde(default)]
+    pub is_cut_off: bool,
+    /// Whether its shard takes part in a move of slots.
+    #[serde(default)]
+    pub is_moving: bool,
     /// The address for cluster clients.
     pub cluster_address: Option<String>,
     pub release: String,
@@ -92,7 +98,7 @@ impl ShardMap {
         let others = std::mem::take(&mut description.others);
         let (number, known) = (description.number, self.shards.get(&description.number));
         // A restored shard's versions begin again, so its leader is believed whatever its version.
-        let is_leader = description.leader == Some(description.node);
+        let is_leader = description.leader == Some(description.node) && !description.is_cut_off;
         if Some(number) != self.own && (is_leader || known.is_none_or(|it| it.version < description.shard.version)) {
             self.shards.insert(number, description.shard.clone());
         }
@@ -172,6 +178,11 @@ impl ShardMap {
     /// Whether a node of a shard responds in this region.
     pub(super) fn is_here(&self, number: u16) -> bool {
         Some(number) == self.own || self.neighbours(number).any(|node| self.live(number, node).is_some())
+    }
+
+    /// Whether a node in this region would know of a change of a shard's nodes.
+    pub(super) fn is_current(&self, number: u16) -> bool {
+        self.neighbours(number).filter_map(|node| self.live(number, node)).any(|it| !it.is_cut_off)
     }
 
     pub(super) fn nodes(&self, number: u16) -> impl Iterator<Item = &ShardNode> {

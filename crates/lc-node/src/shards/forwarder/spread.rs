@@ -55,7 +55,7 @@ impl Forwarder {
         let (deadline, writes) = (self.node.now() + SEARCH_MAX, combine == Combine::Same);
         // The hints have a gap or an overlap for a moment after each move.
         while self.node.shards.map.read().flaw().is_some() && self.wait_until(deadline, 0).await.is_ok() {}
-        if writes && let Some(why) = crate::shard_outage(&self.node).await {
+        if writes && let Some(why) = crate::shards::shard_outage(&self.node).await {
             return Err(Error::Unavailable(format!("{why}; the command was not executed")));
         }
         let (mut done, mut replies) = (SlotSet::default(), Vec::new());

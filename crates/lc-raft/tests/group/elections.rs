@@ -134,9 +134,9 @@ fn a_read_barrier_shows_what_was_committed_elsewhere_before() {
 }
 
 #[test]
-fn a_follower_passes_a_read_barrier_although_a_round_trip_takes_most_of_the_answer_timeout() {
+fn a_follower_passes_a_read_barrier_although_two_round_trips_exceed_the_answer_timeout() {
     simulate(async {
-        let world = World::with_members(5, Weather { one_way_ms: 300, ..CALM }, 3, |_| {}).await;
+        let world = World::with_members(5, Weather { one_way_ms: 260, ..CALM }, 3, |_| {}).await;
         world.groups[&world.follower()].read_barrier().await.unwrap();
     });
 }

@@ -436,7 +436,8 @@ async fn a_killed_connection_ends_while_it_idles() {
     let (address, world) = open(settings()).await;
     let mut stream = connect(address).await;
     talk(&mut stream, b"get k\r\n", "$-1\r\n").await;
-    world.kill.notify_waiters();
+    // As the node does: the connection may not wait for the signal yet.
+    world.kill.notify_one();
     assert_eq!(rest(&mut stream).await, "");
 }
 

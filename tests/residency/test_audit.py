@@ -219,6 +219,37 @@ def test_scripts_and_http_requests_are_counted_by_the_keys_that_they_use(audited
     assert (counts["reader"], counts["ann"]) == ((2, 0), (1, 1))
 
 
+def test_a_transaction_is_counted_by_the_outcome_of_exec(audited: Cluster) -> None:
+    audited.create_table("orders", "--placement", f"{EU},{ASIA}", "--home", ASIA, "--failover", "manual")
+    endings = {
+        "refused": (US, ["EXEC"], "ELSEWHERE"),
+        "forwarded": (EU, ["EXEC"], "OK"),
+        "local": (ASIA, ["EXEC"], "OK"),
+        "discarded": (EU, ["DISCARD", "MULTI", "PING", "EXEC"], "PONG"),
+        "aborted": (EU, ["NOSUCH", "EXEC"], "EXECABORT"),
+    }
+    for user in endings:
+        audited.cli("user", "set", user, "on >pw +@all ~orders:*")
+    wait_until(lambda: audited.redis(EU).set("orders:1", 0), "orders has a primary")
+    for user, (node, ending, expected) in endings.items():
+        client = audited.redis(node, username=user, password="pw")
+        wait_until(client.ping, "the node knows the user")
+        connection = client.connection_pool.get_connection()
+        for line in ["MULTI", "SET orders:1 1", "GET orders:2", *ending]:
+            connection.send_command(*line.split())
+            try:
+                reply = str(connection.read_response())
+            except redis.exceptions.ExecAbortError:
+                reply = "EXECABORT"
+            except redis.ResponseError as error:
+                reply = str(error)
+        assert expected in reply, user
+        connection.disconnect()
+    report = audited.json("audit", "report")
+    counts = {it["user"]: (it["reads"], it["writes"], it["refused"]) for it in report["access"] if it["user"] in endings}
+    assert counts == {"refused": (0, 0, 2), "forwarded": (1, 1, 0), "local": (1, 1, 0)}
+
+
 def test_keys_that_an_admin_request_rewrites_are_counted(audited: Cluster) -> None:
     audited.create_table("visits", "--placement", EU)
     assert audited.redis(EU).incr("visits:ann") == 1

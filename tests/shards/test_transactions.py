@@ -358,3 +358,21 @@ def test_every_transfer_counts_once_while_slots_move(cluster: Sharded) -> None:
         for shard in ("2", "1"):
             cluster.cli("shard", "move", "--slots", f"{slot}-{slot}", "--to", shard)
             progress()
+
+
+def test_the_audit_log_counts_a_transaction_whichever_shard_runs_it(tmp_path: Path) -> None:
+    with sharded(tmp_path, REGIONS, 2) as cluster:
+        cluster.cli("audit", "enable")
+        cluster.create_table("people", "--preset", "external", "--placement", ",".join(REGIONS), "--home", "us-east")
+        here, there = (cluster.key(shard, "people:ann") for shard in range(2))
+        users = {"here": (here, here), "there": (there, there), "across": (here, there)}
+        for user in users:
+            cluster.cli("user", "set", user, "on >pw +@all ~people:*")
+        wait_until(lambda: cluster.redis(HERE).mset({here: 0, there: 0}), "both shards have a primary")
+        for user, (written, read) in users.items():
+            client = cluster.redis(HERE, username=user, password="pw")
+            assert client.pipeline().set(written, 1).get(read).execute() == [True, "1"]
+        for shard, expected in (("0", users), ("1", ["there"])):
+            access = cluster.json("audit", "report", "--shard", shard)["access"]
+            counts = {it["user"]: (it["reads"], it["writes"]) for it in access if it["user"] in users}
+            assert counts == dict.fromkeys(expected, (1, 1))

@@ -98,9 +98,16 @@ impl Identity {
         writes: bool,
         refusal: Option<&'static str>,
     ) -> Option<(&mut AccessNotes, Origin<'_>)> {
-        let (Audited { tables, keys }, is_refused) = (self.audited.as_ref()?, refusal.is_some());
+        if let Some(code) = refusal.filter(|_| self.audited.is_some()) {
+            self.notes.refusals.push((self.name().to_owned(), name, code));
+        }
+        self.audit_keys(writes, refusal.is_some())
+    }
+
+    /// Returns the notes if they need the keys of an operation.
+    pub(crate) fn audit_keys(&mut self, writes: bool, is_refused: bool) -> Option<(&mut AccessNotes, Origin<'_>)> {
+        let Audited { tables, keys } = self.audited.as_ref()?;
         let user = self.user.as_deref().unwrap_or(DEFAULT_USER);
-        self.notes.refusals.extend(refusal.map(|code| (user.to_owned(), name, code)));
         let is_noted = self.are_reads_noted && !is_refused && !writes;
         let origin = Origin { user, tables, database: 0, with_keys: *keys, is_refused, noted: &[] };
         (!is_noted && !tables.restricted().is_empty()).then_some((&mut self.notes, origin))

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use lc_acl::{DEFAULT_USER, Right};
 use lc_policy::Placement;
 
 use super::request_options::QueuedWrite;
-use super::{Engine, Host, Session, refs};
+use super::{Engine, Host, Queued, Session, refs};
 use crate::access_notes::{Origin, refusal_code};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
@@ -22,6 +23,8 @@ pub(super) struct Guard {
     pub is_abandoned: bool,
     /// Whether the user has lost a permission since `MULTI`.
     is_transaction_revoked: bool,
+    /// The queued commands as the client sent them, if the audit log needs them. `EXEC` notes them with its outcome.
+    pub unaudited: Vec<Queued>,
 }
 
 impl Session {
@@ -144,6 +147,8 @@ impl Session {
         epoch: u64,
     ) -> Result<Reply, Error> {
         let (is_new, database) = (!self.caller.is_repeated && !self.guard.is_abandoned, self.names_in);
+        let queue_length = self.queue.as_ref().map(Vec::len);
+        let transaction = (command.name == "exec").then(|| std::mem::take(&mut self.guard.unaudited));
         let checked = if is_new { self.check_permissions(command, args, engine, epoch) } else { Ok(()) };
         let is_refused = matches!(checked, Err(Error::NoPerm(_)));
         let outcome = checked.and_then(|()| match command.name {
@@ -158,17 +163,34 @@ impl Session {
         {
             self.log_refused_command(command, args, engine, "lua");
         }
-        if self.caller.identity.audited.is_some() {
-            let refusal = match &outcome {
-                Err(error) | Ok(Reply::Error(error)) => refusal_code(error),
-                Ok(_) => None,
-            };
-            // These have their own notes.
-            if (is_new || refusal.is_some()) && !matches!(command.name, "with" | "auth" | "hello") {
-                self.note_access(command, args, database, refusal);
-            }
+        // These have their own notes.
+        if self.caller.identity.audited.is_none() || matches!(command.name, "with" | "auth" | "hello") {
+            return outcome;
+        }
+        let error = match &outcome {
+            Err(error) | Ok(Reply::Error(error)) => Some(error),
+            Ok(_) => None,
+        };
+        let refusal = error.and_then(refusal_code);
+        if queue_length.is_some() && self.queue.as_ref().map(Vec::len) > queue_length {
+            let args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
+            self.guard.unaudited.push(Queued { command, args, database });
+        } else if (is_new || refusal.is_some()) && error != Some(&Error::ExecAbort) {
+            self.note_access(command, args, database, refusal);
+            self.note_transaction(transaction.as_deref().unwrap_or_default(), refusal.is_some());
+        }
+        if let (Some(transaction), Some(Error::Later)) = (transaction, error) {
+            self.guard.unaudited = transaction;
         }
         outcome
+    }
+
+    fn note_transaction(&mut self, transaction: &[Queued], is_refused: bool) {
+        for Queued { command, args, database } in transaction {
+            if let Some((notes, origin)) = self.caller.identity.audit_keys(command.run.writes(), is_refused) {
+                notes.note(Origin { database: *database, ..origin }, command, &refs(args));
+            }
+        }
     }
 
     #[cold]

@@ -150,6 +150,7 @@ impl Session {
     /// Drops the queued commands and the watched keys.
     pub fn discard(&mut self, engine: &mut dyn Engine) {
         self.queue = None;
+        self.guard.unaudited = Vec::new();
         self.queue_broken = false;
         self.queued_bytes = 0;
         self.names_in = self.database;

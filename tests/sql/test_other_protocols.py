@@ -30,6 +30,11 @@ def test_a_query_runs_as_its_caller(regional_cluster, admin):
     assert regional_cluster.http("GET", "/v1/sql/databases/shop/statements", headers=ann)[0] == 403
 
 
+def test_a_query_with_an_idempotency_key_is_refused(regional_cluster, admin):
+    assert query(regional_cluster, "DELETE FROM t", **{"Idempotency-Key": "once"}) == 400
+    assert admin.execute("SELECT count(*) FROM t").fetchone() == (1,)
+
+
 def test_results_are_bounded_and_no_session_is_left(regional_cluster, admin):
     admin.execute("CREATE TABLE big (n int)")
     [result] = query(regional_cluster, "INSERT INTO big SELECT generate_series(1, 5000) RETURNING n")["results"]

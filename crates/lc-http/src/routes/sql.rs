@@ -7,6 +7,7 @@ use lc_api::sql::SqlQuery;
 
 use crate::asked::Asked;
 use crate::errors::Kind;
+use crate::exchange::IDEMPOTENCY_KEY;
 use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
@@ -66,6 +67,9 @@ async fn query(asked: &mut Asked) -> Result<Response, Problem> {
     let query: SqlQuery = asked.order_json().await?;
     if query.database.is_empty() || query.database.contains('\0') || query.sql.contains('\0') {
         return Err(Problem::invalid("database must not be empty, and neither database nor sql may contain NUL"));
+    }
+    if asked.headers.contains_key(IDEMPOTENCY_KEY) {
+        return Err(Problem::invalid("Idempotency-Key: SQL statements cannot have one; a retry would run them again"));
     }
     let user = asked.exchange.user.clone();
     answer(asked, SqlRequest::Query { user, query }).await

@@ -17,6 +17,7 @@ use crate::cluster::{ClusterEvent, EventLoop, Harness, Links, Nodes, Outcome, Sc
 use crate::layout::Layout;
 use crate::report::Violation;
 use crate::rng::Rng;
+use crate::silences::Silences;
 
 mod bug;
 mod checkers;
@@ -110,6 +111,7 @@ pub struct PlacementScenario {
     /// Writes that were acknowledged for several zones of a region: no lost machine takes them along.
     outlasting: BTreeSet<Dot>,
     grown: Vec<Grown>,
+    silences: Silences,
     /// Questions by asking region, asked region and number.
     asked: BTreeMap<(usize, usize, u64), Bytes>,
     /// Pairs of regions whose digests were compared since everything settled.
@@ -229,6 +231,7 @@ impl PlacementScenario {
             acknowledged: Vec::new(),
             outlasting: BTreeSet::new(),
             grown: Vec::new(),
+            silences: Silences::default(),
             asked: BTreeMap::new(),
             compared: BTreeSet::new(),
             bug,

@@ -45,6 +45,12 @@ fn a_lost_region_holds_nobody_up() {
     }
 }
 
+/// A region's second node is isolated for 4.6 s and accepts writes. Bounded reads elsewhere continue without them.
+#[test]
+fn bounded_reads_may_miss_the_writes_of_a_silent_node() {
+    assert_eq!(PlacementScenario::run(20_821_019, PlacementOptions::default()).violations, []);
+}
+
 /// A checker that cannot fail is worth nothing: each of these mistakes must be noticed. They show in the first world; the long form has all mistakes.
 #[test]
 fn seeded_bugs_are_found() {

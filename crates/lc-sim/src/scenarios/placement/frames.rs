@@ -31,6 +31,7 @@ impl Frames for PlacementScenario {
     }
 
     fn on_frame(&mut self, from: usize, to: usize, frame: Bytes) -> Vec<Outgoing> {
+        self.silences.note_frame(crate::settings::node(from), self.sim.layout.region_of(from), self.sim.now);
         let frame = match self.bug {
             Some(bug) => bug.change_arrived(frame, &self.places[to].machine.tables),
             None => frame,

@@ -13,6 +13,7 @@ use super::requests::{self, Words};
 use super::{Event, PlacementScenario};
 use crate::cluster::call::Call;
 use crate::cluster::{Calls, Commits, Workload, ms};
+use crate::settings::node;
 
 /// The notes of a world of placements about a call.
 pub(crate) struct About {
@@ -269,9 +270,19 @@ impl PlacementScenario {
                 _ => None,
             })
             .collect();
-        let missing = must.iter().find(|(member, why)| {
-            owed(why) && !shown.contains(&member.as_bytes()) && !(*why == "session" && of_lost(member))
-        });
+        // As the manual says, a bounded read may miss the writes of a silent node whose region has other nodes.
+        let of_silent = |member: &str| {
+            let (read, mut writes) = (call.asked_at..self.sim.now, self.grown.iter().filter(|it| it.member == member));
+            writes.any(|it| it.region != index && self.silences.hides(node(it.region), it.acked_at, &read))
+        };
+        let may_miss = |member: &str, why: &str| match why {
+            "session" => of_lost(member),
+            "bound" => of_silent(member),
+            _ => false,
+        };
+        let missing = must
+            .iter()
+            .find(|(member, why)| owed(why) && !shown.contains(&member.as_bytes()) && !may_miss(member, why));
         if let Some((member, why)) = missing {
             let what = format!("{index} read {key} of {table}, asked at {:?}, without {member} ({why})", call.asked_at);
             self.sim.violation("reads", what);

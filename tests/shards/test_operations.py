@@ -200,13 +200,13 @@ def test_a_failover_in_one_shard_stays_until_the_operator_moves_the_home(cluster
     assert policy(cluster, "money", SECOND)["writers"] == "home(eu-west)" and client.incr(key) == 3
 
 
-def erase_without_majority(cluster: Sharded, shard: int, key: str) -> str:
+def erase_without_majority(cluster: Sharded, shard: int, key: str, *options: str) -> str:
     """Returns the command's error."""
     voters = [f"eu-west/s{shard}", f"ap-northeast/s{shard}"]
     cluster.redis(FIRST).set(key, "private")
     for node in voters:
         cluster.fault("kill", node)
-    refused = cluster.run("erase", key, "--now")
+    refused = cluster.run("erase", key, *options)
     with ThreadPoolExecutor() as threads:
         list(threads.map(lambda node: cluster.fault("start", node), voters))
     return refused.stderr
@@ -216,7 +216,7 @@ def test_shard_0_begins_no_erasure_that_another_shard_has_refused(cluster: Shard
     """Otherwise the erasure would count as purged after the removal of the other shard."""
     key, listed = cluster.key(0, "kept"), lambda: [it["id"] for it in cluster.json("erase", "status")["erasures"]]
     before = listed()
-    assert "nothing was erased" in erase_without_majority(cluster, 1, key)
+    assert "nothing was erased" in erase_without_majority(cluster, 1, key, "--now")
     assert listed() == before and cluster.redis(FIRST).get(key) == "private"
 
 
@@ -224,6 +224,9 @@ def test_an_erasure_that_only_some_shards_have_begun_fails(cluster: Sharded) -> 
     key = cluster.key(0, "refused")
     assert "has succeeded in the shards [1]" in erase_without_majority(cluster, 0, key)
     path = "/v1/erasures/" + cluster.http("GET", "/v1/erasures")[1]["erasures"][-1]["id"]
+    wait_until(lambda: cluster.http("GET", path)[1]["state"] == "failed", "the erasure fails", timeout_s=120)
+    # Shard 1 has not purged it yet. That must not keep the command from waiting for other erasures.
+    assert "failed" in cluster.cli("erase", "purge")
     wait_until(lambda: cluster.http("GET", path)[1]["ended_ms"], "the erasure ends", timeout_s=120)
     erasure = cluster.http("GET", path, node=SECOND)[1]
     assert erasure["state"] == cluster.json("erase", "status")["erasures"][-1]["state"] == "failed"

@@ -38,7 +38,9 @@ pub async fn run(options: EraseOptions) -> Result<(), Error> {
         Some(EraseAction::Status { id: None }) => print_all(&node, &options).await,
         Some(EraseAction::Purge) => {
             let Erasures { erasures } = node.ask("POST", "/v1/erasures/purge", None, &[]).await?.parse()?;
-            for erasure in erasures.iter().filter(|erasure| erasure.ended_ms.is_none() && !options.no_wait) {
+            // An erasure that has failed in one shard is still unfinished in the others. Only a new one can replace it.
+            let is_pending = |erasure: &&Erasure| erasure.ended_ms.is_none() && erasure.state != "failed";
+            for erasure in erasures.iter().filter(|erasure| is_pending(erasure) && !options.no_wait) {
                 check_reached(&follow(&node, &erasure.id, true, &options).await?.parse()?, true)?;
             }
             print_all(&node, &options).await

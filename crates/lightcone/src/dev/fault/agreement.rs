@@ -36,6 +36,11 @@ fn all_have(world: &WorldView, now: &[Value], wanted: &[Value]) -> bool {
     let position = |name: String| world.regions.iter().position(|node| node.name() == name);
     let has = |reader: usize, writer: usize| {
         let Some(replica) = wanted[writer]["replica"].as_str() else { return true };
+        // After a split, the links of the dev cluster also join nodes of different shards.
+        let lacks_writer = |peers: &Vec<Value>| peers.iter().all(|peer| peer["node_id"] != wanted[writer]["node_id"]);
+        if wanted[reader]["peers"].as_array().is_some_and(lacks_writer) {
+            return true;
+        }
         let written = wanted[writer]["applied"][replica].as_u64().unwrap_or(0);
         wanted[reader].is_null() || now[reader]["applied"][replica].as_u64().unwrap_or(0) >= written
     };
@@ -63,6 +68,16 @@ mod tests {
         let link = json!({ "a": "oslo", "b": "rome", "rtt_ms": 1.0, "usual_rtt_ms": 1.0, "floor_ms": 1.0, "loss_percent": 0.0, "cut": cut });
         serde_json::from_value(json!({ "regions": [region("oslo"), region("rome")], "links": [link] }))
             .expect("a world")
+    }
+
+    #[test]
+    fn nobody_waits_for_a_node_of_another_shard() {
+        let status = |id: u16, peer: u16| {
+            let replica = format!("r{id}");
+            json!({ "node_id": id, "replica": replica, "applied": { &replica: 5 }, "peers": [{ "node_id": peer }] })
+        };
+        let (together, split) = ([status(1, 2), status(2, 1)], [status(1, 3), status(2, 4)]);
+        assert!(!all_have(&world(false), &together, &together) && all_have(&world(false), &split, &split));
     }
 
     #[test]

@@ -6,6 +6,7 @@ import json
 import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import permutations
 from pathlib import Path
 
 import pytest
@@ -27,9 +28,8 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def set_user(cluster: Cluster, name: str, rules: str) -> None:
-    """Applies rules, and waits until every node has them. The password is the name."""
+    """The password is the name."""
     cluster.cli("user", "set", name, f"on >{name} {rules}")
-    wait_for_users(cluster)
 
 
 def wait_for_users(cluster: Cluster) -> None:
@@ -59,6 +59,14 @@ def test_acl_commands_work_with_redis_py(shared: Cluster) -> None:
     assert admin.acl_deluser("py", "nobody") == 1 and admin.acl_getuser("py") is None
     files = [path for path in shared.data.rglob("*") if path.is_file()]
     assert not [path for path in files if password.encode() in path.read_bytes()]
+
+
+def test_a_new_user_signs_in_at_once_in_distant_regions(tmp_path: Path) -> None:
+    with running_cluster(tmp_path) as cluster:
+        for number, (origin, other) in enumerate(permutations(cluster.regions, 2)):
+            name = f"user{number}"
+            cluster.redis(origin).execute_command("ACL", "SETUSER", name, "on", f">{name}", "+ping")
+            assert client(cluster, name, other).ping()
 
 
 def test_decisions_and_categories_equal_those_of_redis(shared: Cluster, tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
+use crate::peers::peer_queries::wait_for_version;
 
 impl Node {
     /// All users and roles, without their passwords' hashes.
@@ -84,7 +85,7 @@ impl Node {
         })
     }
 
-    /// Proposes a change, and waits until it is in force here. Returns whether it changed anything.
+    /// Proposes a change, and waits until it is in force on every reachable node. Returns whether it changed anything.
     pub(crate) async fn change_access(&self, by: &str, mut change: AccessChange) -> Result<bool, Refusal> {
         if !self.reaches_level(Level::CONSENSUS).await {
             return Err(Refusal::unavailable(
@@ -103,7 +104,7 @@ impl Node {
             ));
         }
         let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), Change::Access(change)).await?;
-        self.control_plane.wait_for(answer.version).await;
+        tokio::join!(self.control_plane.wait_for(answer.version), wait_for_version(self, answer.version));
         Ok(answer.changed)
     }
 }

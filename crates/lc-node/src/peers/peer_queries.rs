@@ -16,6 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::control_plane::is_reachable;
 use crate::peers::{PeerRequest, Requester, Tag};
 use crate::{CommandCounts, Node, Peer};
 
@@ -102,6 +103,12 @@ impl Node {
     }
 }
 
+/// Waits until a version of the catalogue is in force on every reachable peer, for up to two seconds. Safe to cancel.
+pub(crate) async fn wait_for_version(node: &Node, version: u64) {
+    let peers: Vec<Peer> = node.known().peers.iter().filter(|peer| is_reachable(node, peer.node_id)).cloned().collect();
+    node.query_some::<Value>(&peers, TIMEOUT, CATALOGUE_TOPIC, version.to_string().as_bytes()).await;
+}
+
 pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) {
     if body.first().copied().is_some_and(crate::audit::is_audit_topic) {
         let node = node.clone();
@@ -110,6 +117,14 @@ pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)
     }
     let response = match body.split_first() {
         Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
+        Some((&CATALOGUE_TOPIC, version)) => {
+            let (node, version) = (node.clone(), serde_json::from_slice(version).unwrap_or(0));
+            tokio::spawn(async move {
+                node.control_plane.wait_for(version).await;
+                send_response(&node, requester, None);
+            });
+            return;
+        }
         Some((&ERASURE_TOPIC, _)) => serde_json::to_value(node.erasing.delays()).ok(),
         Some((&FEED_TOPIC, _)) => {
             node.note_feed_use();
@@ -132,6 +147,7 @@ const MONITOR_TOPIC: u8 = 1;
 const LOAD_TOPIC: u8 = 2;
 const ERASURE_TOPIC: u8 = 3;
 const SESSION_TOPIC: u8 = 4;
+const CATALOGUE_TOPIC: u8 = 5;
 const FEED_TOPIC: u8 = 16;
 /// Several of the longest round trips.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -104,6 +104,62 @@ def test_replay_applies_every_write_of_a_key_and_keeps_later_values(cluster: Clu
     assert (us.get("t:count"), us.lrange("t:old", 0, -1)) == ("5", ["job", "later"])
 
 
+@pytest.mark.parametrize("node", ["us-east", pytest.param("ap-northeast", marks=pytest.mark.short)])
+def test_replay_keeps_values_that_are_written_while_it_runs(cluster: Cluster, node: str) -> None:
+    keys = [f"t:{number}" for number in range(100 if node == "us-east" else 6)]
+
+    def write(eu: redis.Redis) -> None:
+        pipeline = eu.pipeline(transaction=False)
+        for number, key in enumerate(keys):
+            pipeline.execute_command(*(("WITH", "ID", key) if number % 2 else ()), "SET", key, "stranded")
+        pipeline.execute()
+
+    strand(cluster, write, len(keys))
+    cluster.wait_converged()
+    us = cluster.redis("us-east")
+    with ThreadPoolExecutor(1) as pool:
+        for listed in cluster.json("stranded", "list")["writes"]:
+            replay = pool.submit(cluster.http, "POST", f"/v1/stranded-writes/t/{listed['id']}/replay", node=node)
+            us.set(listed["operations"][0]["key"], "later")
+            assert replay.result()[0] == 200
+    assert us.mget(keys) == ["later"] * len(keys)
+
+
+def test_replayed_values_are_not_later_than_the_next_stranded_writes(cluster: Cluster) -> None:
+    def write(eu: redis.Redis) -> None:
+        pipeline = eu.pipeline(transaction=False)
+        for key in ("t:quiet", "t:busy"):
+            pipeline.incr(key).incr(key).expire(key, 3600)
+        pipeline.hset("t:hash", "a", 1).hset("t:hash", "b", 2).hset("t:hash", "a", 3)
+        pipeline.set("t:reversed", "first").set("t:reversed", "second").execute()
+
+    strand(cluster, write, 11)
+    cluster.wait_converged()
+    us = cluster.redis("us-east")
+    us.incrby("t:busy", 10)
+    ids = [listed["id"] for listed in cluster.json("stranded", "list")["writes"]]
+    outcomes = [cluster.cli("stranded", "replay", it, node="ap-northeast") for it in [*ids[:-2], ids[-1], ids[-2]]]
+    assert [at for at, outcome in enumerate(outcomes) if "not replayed" in outcome] == [5, 10]
+    assert us.mget("t:quiet", "t:busy", "t:reversed") == ["2", "12", "second"]
+    assert us.ttl("t:quiet") > 0 and us.ttl("t:busy") == -1 and us.hgetall("t:hash") == {"a": "3", "b": "2"}
+
+
+def test_a_replay_without_acknowledgements_can_be_repeated(cluster: Cluster) -> None:
+    def write(eu: redis.Redis) -> None:
+        eu.pipeline().set("t:value", "stranded").incr("t:count").execute()
+        eu.execute_command("WITH", "ID", "add", "HSET", "t:hash", "field", 1)
+
+    strand(cluster, write, 2)
+    cluster.cli("table", "alter", "t", "--ack", "all")
+    cluster.fault("cut", "ap-northeast")
+    assert "NOACK" in cluster.run("stranded", "replay").stderr
+    cluster.fault("heal")
+    assert cluster.cli("stranded", "replay").count(": replayed") == 2
+    us = cluster.redis("us-east")
+    assert us.mget("t:value", "t:count") == ["stranded", "1"]
+    assert us.execute_command("WITH", "ID", "add", "HSET", "t:hash", "field", 1) == 1
+
+
 def test_a_script_with_an_id_is_applied_once_by_a_retry_and_a_replay(cluster: Cluster) -> None:
     def order(client: redis.Redis, name: str) -> None:
         script = "redis.call('RPUSH', KEYS[2], 'job') return redis.call('INCR', KEYS[1])"

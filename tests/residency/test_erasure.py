@@ -436,3 +436,25 @@ def test_a_narrowed_placement_can_be_purged(start_cluster: Callable[..., Cluster
         assert [(it["state"], it["keys"], it["tables"]) for it in purges] == [("purged", 0, ["users"])]
     assert [bool(files_with_canaries(cluster.directory(node), secret)) for node in cluster.nodes] == [False, True, False]
     assert cluster.redis("eu-west").get("users:ann") == secret
+
+
+def test_a_restore_lists_no_stranded_write_whose_keys_are_erased(
+    start_cluster: Callable[..., Cluster], nodes: Nodes, tmp_path: Path
+) -> None:
+    cluster, backups = start_cluster(options=FAST), str(tmp_path / "backups")
+    cluster.create_table("orders", "--home", "eu-west", "--failover", "manual")
+    eu = cluster.redis("eu-west")
+    wait_until(lambda: eu.set("orders:first", 1), "orders has a primary")
+    cluster.wait_converged()
+    cluster.fault("cut", "eu-west")
+    eu.pipeline(transaction=False).set("orders:erased", 1).set("orders:kept", 1).execute()
+    wait_until(lambda: cluster.run("home", "take", "orders", "--to", "us-east", "--accept-loss").returncode == 0, "a failover")
+    cluster.fault("heal")
+    wait_until(lambda: len(cluster.json("stranded", "list")["writes"]) == 2, "the writes are listed")
+    cluster.cli("backup", "--region", "us-east", "--to", backups)
+    cluster.cli("erase", "orders:erased", "--backups", backups)
+    new = nodes.init("us-east")
+    new.restore("--from", backups, "--wait-for", "none")
+    new.start()
+    listed = wait_until(lambda: json.loads(new.cli("stranded", "list", "--json"))["writes"], "the table is restored")
+    assert [write["commands"] for write in listed] == [["SET orders:kept 1"]]

@@ -509,14 +509,14 @@ fn homes() -> Value {
         })),
         "Replay": exact(&[], json!({
             "over": { "type": "boolean", "description": "Replaces later values, too." },
-            "check": { "type": "boolean", "description": "Replays nothing, and reports in `left_out` what would be skipped. The response has `checked`. Check all writes of a key before replaying the first, because a replayed write counts as a later value." },
+            "check": { "type": "boolean", "description": "Replays nothing, and reports in `left_out` what would be skipped. The response has `checked`." },
         })),
         "Replayed": object(&["id", "table", "replayed", "left_out"], json!({
             "cluster": cluster(),
             "id": { "type": "string" },
             "table": { "type": "string" },
             "replayed": { "type": "integer", "description": "How many commands were run." },
-            "left_out": list_of(json!({ "type": "object", "description": "An operation whose value was set again later. If there is one, no part of the write was applied, and the write stays on the list." })),
+            "left_out": list_of(json!({ "type": "object", "description": "An operation that cannot be replayed, for example because its value was set again later. If there is one, no part of the write was applied, and the write stays on the list." })),
         })),
         "Dropped": object(&["id", "table"], json!({
             "cluster": cluster(),

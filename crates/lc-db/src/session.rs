@@ -86,6 +86,8 @@ pub struct Session {
     pub waits_for_replicas: bool,
     /// Whether commands name keys in their stored form, and so may name internal keys.
     pub has_raw_keys: bool,
+    /// Whether a transaction has one command, and stores the reply for its id as that command alone would.
+    pub is_one_command: bool,
     /// The keys of the last translated command under which an earlier release has stored records.
     unescaped_keys: Option<BTreeSet<Bytes>>,
     /// Whether the session runs a request of a region that does not store its tables.

@@ -61,6 +61,7 @@ pub struct Node {
     pub(crate) backups: crate::admin::Backups,
     pub(crate) timeline_end: crate::archive::TimelineEnd,
     pub(crate) told: crate::admin::Told,
+    pub(crate) replays: parking_lot::Mutex<lc_member::ReplayHistory>,
     pub(crate) drills: crate::drill::Drills,
     pub(crate) erasing: crate::erasure::Erasing,
     pub(crate) feeds: crate::request::changes::Feeds,
@@ -143,6 +144,7 @@ impl Node {
             backups: crate::admin::Backups::default(),
             timeline_end: crate::archive::TimelineEnd::default(),
             told: crate::admin::Told::default(),
+            replays: Default::default(),
             drills: crate::drill::Drills::default(),
             erasing: crate::erasure::Erasing::default(),
             feeds: crate::request::changes::Feeds::default(),
@@ -191,7 +193,7 @@ impl Node {
         crate::routing::start(&node);
         tokio::spawn(crate::aggregates::follow(node.clone()));
         tokio::spawn(crate::storage::global_copies::run(Arc::downgrade(&node)));
-        tokio::spawn(crate::admin::stranded::after_failover::listing::remove_retried(Arc::downgrade(&node)));
+        tokio::spawn(crate::admin::stranded::after_failover::listing::remove_obsolete(Arc::downgrade(&node)));
         tokio::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }

@@ -5,6 +5,7 @@ pub(crate) mod backpressure;
 pub(crate) mod call;
 pub mod changes;
 pub(crate) mod clients;
+pub(crate) mod conditional_write;
 pub(crate) mod connection;
 pub(crate) mod host;
 pub(crate) mod inbox;

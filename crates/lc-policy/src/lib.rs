@@ -81,7 +81,7 @@ pub use shards::{FUNCTIONS_KEY, Shard, SlotRange, SlotSet, slot_of};
 pub use slot_moves::{
     DepartedDatabase, LastEntries, MoveNews, MoveOutcome, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves,
 };
-pub use splits::{SlotChange, SplitPause, Splits};
+pub use splits::{Departure, SlotChange, SplitPause, Splits};
 pub use sql::{SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 pub use suggestion::suggestion;
 pub use tables::{

@@ -64,8 +64,11 @@ def add_shard(run: Run) -> None:
 
 @step(when=lambda run: len(run.cluster.shards) > 1, weight=3)
 def move_slots(run: Run) -> None:
+    move_tag(run, run.random.choice(TAGS))
+
+
+def move_tag(run: Run, tag: str) -> None:
     """Moves the slots around a tag, and so every kind of data except SQL."""
-    tag = run.random.choice(TAGS)
     target = run.random.choice([shard for shard in run.cluster.shards if shard != run.cluster.shard_of(tag)])
     slot = key_slot(tag.encode())
     operate(run, "move", "--slots", f"{slot - 300}-{slot + 300}", "--to", target)

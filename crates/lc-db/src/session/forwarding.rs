@@ -176,7 +176,7 @@ impl Session {
         let queue = self.queue.iter().flatten().filter(|queued| is_of_records(queued));
         let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
         let (id, is_limited) = (self.caller.request_id.clone(), self.has_limited_id(engine));
-        ForwardedWrite { commands: commands.into(), is_transaction: true, id, is_limited, ..watching }
+        ForwardedWrite { commands: commands.into(), is_transaction: !self.is_one_command, id, is_limited, ..watching }
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.

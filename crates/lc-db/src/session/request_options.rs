@@ -98,7 +98,9 @@ impl Session {
             return self.exec(engine);
         };
         let refusal = match () {
-            () if engine.tables().level() < Level::LIFECYCLE => Some(needs_upgrade("a transaction with an ID")),
+            () if engine.tables().level() < Level::LIFECYCLE && !self.is_one_command => {
+                Some(needs_upgrade("a transaction with an ID"))
+            }
             () if queue.iter().any(|queued| queued.command.name.ends_with("publish")) => {
                 Some(Error::caller(NO_PUBLISH))
             }

@@ -1,10 +1,12 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`: commands that wait for their transaction, and the keys that it depends on.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use lc_core::limits::{ENTRY_BYTES_MAX, KEY_BYTES_MAX};
 
 use super::engine::{Engine, WatchStamp};
-use super::forwarding::Elsewhere;
+use super::forwarding::{Elsewhere, forwarded};
 use super::watching::Confirmation;
 use super::{Session, bounded, counted, publish_all, refs};
 use crate::arguments::Args;
@@ -183,6 +185,11 @@ impl Session {
         Ok(Reply::OK)
     }
 
+    /// Like `WATCH`, for any number of keys of the node's own write. The session must watch none of them yet.
+    pub fn watch_all(&mut self, engine: &mut dyn Engine, keys: &BTreeSet<Bytes>) {
+        self.watched.extend(keys.iter().map(|key| (key.clone(), engine.watch(key))));
+    }
+
     /// `UNWATCH`.
     pub(crate) fn unwatch(&mut self, engine: &mut dyn Engine) {
         self.confirmation = Confirmation::Due;
@@ -349,12 +356,19 @@ impl Session {
         let (mut replies, mut lookups, mut messages) = (Vec::new(), Lookups::default(), Vec::new());
         let (bounds, is_limited) = (engine.host().bounds(), self.has_limited_id(engine));
         let id = self.caller.request_id.as_deref().map(|id| RequestId { id, is_limited });
+        let alone = queue.first().filter(|_| self.is_one_command).map(|queued| ForwardedWrite {
+            id: self.caller.request_id.clone(),
+            ..forwarded(queued.command, &refs(&queued.args))
+        });
         let outcome = engine.write_if_unchanged(watched, &mut |txn| {
             txn.bound(bounds);
             txn.isolation = isolation;
             watched.iter().try_for_each(|(key, _)| txn.view().check_readable(&[key]))?;
             lookups = Lookups::default();
-            replies = run_queue_once(txn, id, queue, &Capacity::for_reply(bounds), &mut lookups)?;
+            replies = match &alone {
+                Some(write) => vec![Some(write.run(txn)?)],
+                None => run_queue_once(txn, id, queue, &Capacity::for_reply(bounds), &mut lookups)?,
+            };
             lookups.add(txn.lookups());
             messages = txn.take_messages();
             Ok(Reply::Nil)

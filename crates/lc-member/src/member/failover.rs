@@ -3,7 +3,7 @@
 pub(crate) mod fencing;
 pub(crate) mod handovers;
 pub(crate) mod heartbeats;
-mod later_values;
+pub(crate) mod later_values;
 pub(crate) mod leases;
 pub(crate) mod moves;
 pub(crate) mod promotion;

@@ -53,20 +53,6 @@ impl Connection {
         self.call(words, asked).await
     }
 
-    /// Runs several commands as one transaction, and returns the reply of `EXEC` once everything is durable.
-    pub async fn transact(&mut self, commands: &[Vec<Bytes>]) -> Result<Reply, Error> {
-        let mut session = Session::of(self.id(), Caller::system(crate::OPERATOR));
-        session.has_raw_keys = true;
-        let word = |word: &'static str| vec![Bytes::from_static(word.as_bytes())];
-        for words in [word("MULTI")].iter().chain(commands) {
-            if let Reply::Error(error) = self.run_command(&mut session, words).await.peek() {
-                return Err(error.clone());
-            }
-        }
-        let reply = self.run_command(&mut session, &word("EXEC")).await;
-        self.release(reply).await
-    }
-
     /// Runs one command to its end: waits for other regions if it must, and until everything that the reply claims is durable. If the future is
     /// dropped half-way, a write may have been made without anybody being told.
     pub async fn call(&mut self, words: &[Bytes], asked: Asked) -> Result<Answered, Error> {

@@ -249,4 +249,4 @@ fn listed(map: &ShardMap, number: u16, own: Option<&Description>) -> api::Shard 
 }
 
 /// A little less than the limit of the HTTP API.
-const RELAY_MAX: Duration = Duration::from_secs(55);
+pub(super) const RELAY_MAX: Duration = Duration::from_secs(55);

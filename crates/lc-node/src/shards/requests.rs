@@ -1,5 +1,6 @@
-//! Requests between shards about the cluster. A frame has a JSON head, followed by the body of an admin request.
+//! Requests between shards about the cluster. A frame has a JSON head, followed by a body for some requests.
 
+mod stranded;
 mod users;
 
 use std::io;
@@ -19,7 +20,9 @@ use super::growth::orders::{self, Order};
 use super::growth::signer::{self, Subject};
 use super::link::{FRAME_BYTES_MAX, Link, REQUEST};
 use crate::Node;
+use crate::admin::stranded::after_failover::replay::Replay;
 use crate::admin::{Refusal, RefusalKind, long_requests};
+use crate::peers::peer_queries::wait_for_version;
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
@@ -47,6 +50,8 @@ pub(super) enum Request {
     Sign { shard: u16, subject: Subject },
     /// Asks shard 0 for the change of a SQL statement. Needs level 14.
     ChangeUsers { by: String, change: lc_acl::UserChange, is_admin: bool },
+    /// Replays the stranded write in the body, whose keys have moved to the receiver's shard. Needs level 14.
+    Replay(Replay),
 }
 
 impl Node {
@@ -128,7 +133,11 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
         Request::Definitions => node.definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
         Request::KeptDefinitions => node.kept_definitions().map(|it| json!(it)).map_err(|refusal| refusal.text),
         Request::Copy { definitions, homes } => {
-            node.copy_definitions(&definitions, &homes).await.map(|it| json!(it)).map_err(|refusal| refusal.text)
+            let copied = node.copy_definitions(&definitions, &homes).await;
+            if let Ok(version) = copied {
+                wait_for_version(node, version).await;
+            }
+            copied.map(|it| json!(it)).map_err(|refusal| refusal.text)
         }
         Request::Await { version } => {
             node.control_plane.wait_for(version).await;
@@ -138,6 +147,10 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
             let outcome = crate::SqlNode(node.clone()).change_users(&by, change, is_admin).await;
             outcome.map(|()| Value::Null).map_err(|refusal| refusal.text)
         }
+        Request::Replay(replay) => match lc_crdt::Entry::decode(body) {
+            Ok(entry) => replay.run(node, entry).await.map(|it| json!(it)).map_err(|refusal| refusal.text),
+            Err(error) => Err(error.to_string()),
+        },
         Request::Admin(request) => match node.shards.admin_handler.get() {
             Some(handler) => {
                 let mut response = handler(AdminRequest { body, ..request }).await;

@@ -3,8 +3,6 @@
 
 pub(crate) mod options;
 
-use std::collections::HashSet;
-
 use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
 use lc_api::to_json;
 use serde_json::{Value, json};
@@ -139,19 +137,9 @@ async fn settle(
     print: Print<'_>,
 ) -> Result<(), Error> {
     let mut chosen: Vec<(String, String)> = Vec::new();
-    // The writes that share a key with an earlier one.
-    let (mut keys, mut repeats) = (HashSet::new(), Vec::new());
     let mut choose = |writes: &[StrandedWrite]| {
-        for write in writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&write.id)) {
-            let name = (printable(&write.table), printable(&write.id));
-            let operations = write.operations.iter();
-            let own: HashSet<String> = operations.map(|operation| operation["key"].to_string()).collect();
-            if !own.is_disjoint(&keys) {
-                repeats.push(name.clone());
-            }
-            keys.extend(own);
-            chosen.push(name);
-        }
+        let writes = writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&write.id));
+        chosen.extend(writes.map(|write| (printable(&write.table), printable(&write.id))));
         Ok(())
     };
     let elsewhere = each_page(endpoint, table, &mut choose).await?;
@@ -160,20 +148,11 @@ async fn settle(
             "no stranded write has the id {unknown}; `lightcone stranded list` shows the ids"
         )));
     }
-    let is_careful = matches!(options.action, StrandedAction::Replay { over: false, .. });
-    let cleared = if is_careful { without_later_values(endpoint, repeats).await? } else { HashSet::new() };
-    for name @ (table, id) in &chosen {
-        let path = path_of(name);
+    for (table, id) in &chosen {
+        let path = format!("/v1/stranded-writes/{}/{}", segment(table), segment(id));
         let done = match &options.action {
             StrandedAction::Replay { over, .. } => {
-                endpoint
-                    .ask(
-                        "POST",
-                        &format!("{path}/replay"),
-                        Some(&json!({ "over": *over || cleared.contains(name) })),
-                        &[],
-                    )
-                    .await?
+                endpoint.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?
             }
             _ => endpoint.ask("DELETE", &path, None, &[]).await?,
         };
@@ -183,31 +162,6 @@ async fn settle(
     if options.endpoint.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
 }
 
-fn path_of((table, id): &(String, String)) -> String {
-    format!("/v1/stranded-writes/{}/{}", segment(table), segment(id))
-}
-
-/// Those of these writes that would replace no later value now. Once an earlier write of the same key has been replayed, its
-/// value would count as a later one.
-async fn without_later_values(
-    endpoint: &NodeEndpoint,
-    writes: Vec<(String, String)>,
-) -> Result<HashSet<(String, String)>, Error> {
-    let mut cleared = HashSet::new();
-    // A node of an older release would ignore `check` and replay the write. It also refuses `limit`.
-    if writes.is_empty() || endpoint.fetch("/v1/stranded-writes?limit=1", &[]).await.is_err() {
-        return Ok(cleared);
-    }
-    for name in writes {
-        let checked =
-            endpoint.ask("POST", &format!("{}/replay", path_of(&name)), Some(&json!({ "check": true })), &[]).await?;
-        if checked.json()?["left_out"].as_array().is_some_and(Vec::is_empty) {
-            cleared.insert(name);
-        }
-    }
-    Ok(cleared)
-}
-
 fn outcome(done: &Value) -> &'static str {
     let left_out = done["left_out"].as_array().map_or(&[][..], Vec::as_slice);
     let is_positional = |operation: &Value| operation["type"] == "list" || operation["type"] == "stream";
@@ -215,6 +169,10 @@ fn outcome(done: &Value) -> &'static str {
         None => "dropped",
         Some(_) if done["retried"] == true => "dropped, because its client's retry has been applied",
         Some(_) if left_out.is_empty() => "replayed",
+        Some(_) if left_out[0]["in_other_shard"] == true => {
+            "not replayed, because it has keys of another shard; run its commands manually unless that shard lists it \
+             too, then discard it with `stranded drop`"
+        }
         Some(_) if left_out[0]["part_of_copy"] == true => {
             "not replayed, because it is only the end of a large COPY or RENAME; repeat that command manually, then \
              discard the write with `stranded drop`"

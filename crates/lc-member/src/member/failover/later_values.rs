@@ -1,27 +1,79 @@
 //! Whether replaying a stranded write would overwrite data that was written after it.
 
+use std::collections::{BTreeMap, VecDeque};
+
+use lc_core::{Dot, Hlc};
 use lc_crdt::{Address, Cell, Entry, Head, Kind, Op, Reset, Rows, element_of, element_prefix, element_row, head_row};
 
 use crate::{Error, Member};
 
-impl Member {
-    /// Whether an op of a stranded `entry` would replace or remove a value that the entry had not seen. A later deletion leaves
-    /// nothing behind, and so is not noticed.
-    pub fn has_later(&self, op: &Op, entry: &Entry) -> Result<bool, Error> {
-        let is_later = |at: &Address, cell: &Cell| {
-            // An increment has no timestamp. The entry saw it if it is the same node's, or if the op resets it.
-            let was_seen = |replica, seq| {
-                replica == entry.dot.replica && seq < entry.dot.seq
-                    || resets_at(op, at).any(|reset| reset.replica == replica && reset.seq >= seq)
-            };
-            // Only a remote node's write is listed with dependencies. It may be younger than values that it has not seen.
-            let is_unseen = |hlc, dot| if entry.deps.is_empty() { hlc > entry.hlc } else { !entry.stamp().saw(dot) };
-            cell.siblings.iter().any(|sibling| is_unseen(sibling.hlc, sibling.dot))
-                || cell.counts.iter().any(|count| count.seq > count.cut_seq && !was_seen(count.replica, count.seq))
+/// The replays that a node has requested. Their values count as written at the time of their stranded writes.
+#[derive(Default)]
+pub struct ReplayHistory {
+    by_dot: BTreeMap<Dot, ReplayedWrite>,
+    /// The replays that have not arrived here, each with the key of its stored reply.
+    awaited: VecDeque<(Vec<u8>, ReplayedWrite)>,
+}
+
+/// A stranded write that was replayed.
+#[derive(Clone, Copy)]
+pub struct ReplayedWrite {
+    /// The time of the stranded write.
+    pub hlc: Hlc,
+    /// Whether it may have added to later increments. A counter keeps only the dot of each replica's last one.
+    pub hides_increments: bool,
+}
+
+impl ReplayHistory {
+    /// Records a replay before it is executed. `reply_key` is the key under which it will store its reply.
+    pub fn begin(&mut self, reply_key: Vec<u8>, write: ReplayedWrite) {
+        self.awaited.retain(|(key, _)| *key != reply_key);
+        self.awaited.truncate(AWAITED_MAX - 1);
+        self.awaited.push_front((reply_key, write));
+    }
+
+    /// The entry that has stored a reply, if the member has it.
+    pub fn dot_of_reply(member: &Member, reply_key: &[u8]) -> Result<Option<Dot>, Error> {
+        let head = member.records.get(&head_row(reply_key))?.map(Head::decode).transpose().map_err(malformed)?;
+        let mut dots = head.iter().flat_map(|head| &head.string.siblings).map(|reply| reply.dot);
+        Ok(dots.find(|dot| !member.tables.is_discarded(reply_key, *dot)))
+    }
+
+    fn find_dots(&mut self, member: &Member) -> Result<(), Error> {
+        for at in (0..self.awaited.len()).rev() {
+            if let Some(dot) = Self::dot_of_reply(member, &self.awaited[at].0)? {
+                self.by_dot.extend(self.awaited.remove(at).map(|(_, write)| (dot, write)));
+            }
+        }
+        while self.by_dot.len() > REMEMBERED_MAX {
+            self.by_dot.pop_first();
+        }
+        Ok(())
+    }
+
+    /// Whether a cell has a value that an op of a stranded `entry` had not seen.
+    fn is_later(&self, op: &Op, entry: &Entry, at: &Address, cell: &Cell) -> bool {
+        let earlier_replay = |dot| self.by_dot.get(&dot).filter(|write| write.hlc <= entry.hlc);
+        // An increment has no timestamp. The entry saw it if it is the same node's, or if the op resets it.
+        let was_seen = |replica, seq| {
+            replica == entry.dot.replica && seq < entry.dot.seq
+                || resets_at(op, at).any(|reset| reset.replica == replica && reset.seq >= seq)
+                || earlier_replay(Dot::new(replica, seq)).is_some_and(|write| !write.hides_increments)
         };
+        // Only a remote node's write is listed with dependencies. It may be younger than values that it has not seen.
+        let is_unseen = |hlc, dot| if entry.deps.is_empty() { hlc > entry.hlc } else { !entry.stamp().saw(dot) };
+        cell.siblings.iter().any(|sibling| is_unseen(sibling.hlc, sibling.dot) && earlier_replay(sibling.dot).is_none())
+            || cell.counts.iter().any(|count| count.seq > count.cut_seq && !was_seen(count.replica, count.seq))
+    }
+
+    /// Whether an op of a stranded `entry` would replace or remove a value that the entry had not seen. A later deletion
+    /// leaves nothing behind, and so is not noticed.
+    pub fn would_overwrite(&mut self, member: &Member, op: &Op, entry: &Entry) -> Result<bool, Error> {
+        self.find_dots(member)?;
+        let is_later = |at: &Address, cell: &Cell| self.is_later(op, entry, at, cell);
         if let Some(change) = lc_db::json::Change::of(op) {
             // An unreadable document may have later values.
-            return Ok(lc_db::json::would_overwrite(&self.records, &change, &is_later).unwrap_or(true));
+            return Ok(lc_db::json::would_overwrite(&member.records, &change, &is_later).unwrap_or(true));
         }
         match op {
             // Increments add up, so they never overwrite later writes.
@@ -29,16 +81,33 @@ impl Member {
             // Registers only rise.
             Op::Put { at, .. } if at.kind == Kind::Registers => Ok(false),
             // Later bits are in other cells, and so is a later value of a field.
-            Op::Put { at, .. } if at.kind.combines_values() => self.has_cell(&at.key, &is_later),
+            Op::Put { at, .. } if at.kind.combines_values() => member.has_cell(&at.key, &is_later),
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. }
                 if at.kind != Kind::String =>
             {
-                let row = self.records.get(&element_row(&at.key, at.kind, &at.field))?;
-                Ok(row.map(Cell::decode).transpose().map_err(malformed)?.is_some_and(|cell| is_later(at, &cell)))
+                member.is_cell(at, &is_later)
             }
             // SET, DEL and EXPIRE affect the whole key, whatever type it has by now.
-            _ => op.key().map_or(Ok(false), |key| self.has_cell(key, &is_later)),
+            _ => op.key().map_or(Ok(false), |key| member.has_cell(key, &is_later)),
         }
+    }
+
+    /// Whether an op of a stranded `entry` is an increment of a value that the entry had not seen.
+    pub fn would_add_to_later(&mut self, member: &Member, op: &Op, entry: &Entry) -> Result<bool, Error> {
+        let Op::Add { at, .. } = op else { return Ok(false) };
+        self.find_dots(member)?;
+        member.is_cell(at, &|at, cell| self.is_later(op, entry, at, cell))
+    }
+}
+
+impl Member {
+    /// Whether the cell at an address satisfies `is_wanted`.
+    fn is_cell(&self, at: &Address, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
+        if at.kind == Kind::String {
+            return self.has_cell(&at.key, is_wanted);
+        }
+        let row = self.records.get(&element_row(&at.key, at.kind, &at.field))?;
+        Ok(row.map(Cell::decode).transpose().map_err(malformed)?.is_some_and(|cell| is_wanted(at, &cell)))
     }
 
     /// Whether the string or any element of a key satisfies `is_wanted`.
@@ -81,3 +150,8 @@ fn resets_at<'a>(op: &'a Op, at: &'a Address) -> impl Iterator<Item = &'a Reset>
 fn malformed(source: lc_core::wire::Malformed) -> Error {
     Error::Malformed { what: "row", source }
 }
+
+/// A replay that fails or changes nothing stores no reply, and so never arrives.
+const AWAITED_MAX: usize = 16;
+/// About 10 MiB. The value of a forgotten replay counts as later, which loses nothing.
+const REMEMBERED_MAX: usize = 200_000;

@@ -69,17 +69,17 @@ impl Node {
             let (next, found) = scanned(self.of_notes(&words).await?)?;
             let bytes: usize = found.iter().map(|(.., bytes)| bytes).sum();
             count = (count * PAGE_BYTES / bytes.max(1)).clamp(1, BATCH_WRITES_MAX.min(count * 4));
-            let mut applied = vec![b"HDEL".to_vec(), stranded_key(table)];
+            let mut obsolete = vec![b"HDEL".to_vec(), stranded_key(table)];
             for (id, entry, bytes) in found {
-                if self.was_applied_by_retry(&entry)? {
-                    applied.push(id.into_bytes());
+                if self.is_obsolete_stranded(&entry)? {
+                    obsolete.push(id.into_bytes());
                 } else if may_show(tables, &self.config.region, &entry) {
                     page.offer(Cursor { hlc: entry.hlc.0, id, table: table.to_owned() }, entry, bytes);
                 }
             }
-            if applied.len() > 2 {
-                // A retry applied these writes after the failover. If this removal fails, the next listing repeats it.
-                let _ = self.of_notes(&applied).await;
+            if obsolete.len() > 2 {
+                // If this removal fails, the next listing repeats it.
+                let _ = self.of_notes(&obsolete).await;
             }
             if next == b"0" {
                 return Ok(());
@@ -90,15 +90,17 @@ impl Node {
     }
 }
 
-/// Removes the writes that a retry has applied from the lists, until the node is dropped. Otherwise they would keep the
-/// alarm active, and look unapplied once their stored replies have expired.
-pub(crate) async fn remove_retried(node: Weak<Node>) {
-    let mut changed: BTreeMap<String, (u64, u64)> = BTreeMap::new();
+/// Removes obsolete writes from the lists, until the node is dropped. Otherwise they would keep the alarm active, and
+/// those that a retry has applied would look unapplied once their stored replies have expired.
+pub(crate) async fn remove_obsolete(node: Weak<Node>) {
+    let (mut changed, mut last_split) = (BTreeMap::<String, (u64, u64)>::new(), 0);
     for round in 0_u64.. {
         tokio::time::sleep(REMOVAL_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         let counts = node.stranded_counts();
-        changed.retain(|table, _| counts.contains_key(table));
+        let split = node.tables().splits().last_version;
+        let was_split = std::mem::replace(&mut last_split, split) != split;
+        changed.retain(|table, _| counts.contains_key(table) && !was_split);
         for (table, count) in counts {
             let (known, since) = changed.entry(table.clone()).or_insert((0, round));
             if count > std::mem::replace(known, count) {

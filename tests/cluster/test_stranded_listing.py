@@ -1,5 +1,6 @@
 """Writes that a failover discards: NOACK warns of it, and operators list, replay and drop them in pages."""
 
+import json
 import threading
 import time
 from collections.abc import Callable
@@ -158,6 +159,52 @@ def test_a_replay_without_acknowledgements_can_be_repeated(cluster: Cluster) -> 
     us = cluster.redis("us-east")
     assert us.mget("t:value", "t:count") == ["stranded", "1"]
     assert us.execute_command("WITH", "ID", "add", "HSET", "t:hash", "field", 1) == 1
+
+
+def test_a_replayed_expiry_deletes_no_key_that_a_later_write_has_kept(cluster: Cluster) -> None:
+    def write(eu: redis.Redis) -> None:
+        pipeline = eu.pipeline(transaction=False)
+        pipeline.pexpire("t:old", 1000).persist("t:old")
+        pipeline.set("t:lock", "first", px=1000).set("t:lock", "second")
+        pipeline.expire("t:log", 5000).execute()
+
+    strand(cluster, write, 5)
+    us = cluster.redis("us-east")
+    us.expire("t:log", 9000)
+    results = [json.loads(line) for line in cluster.cli("stranded", "replay", "--json").splitlines()]
+    assert [(it["replayed"], it.get("held_back")) for it in results] == [(0, "expiry"), (0, "earlier write"), (1, None), (1, None), (0, None)]
+    assert (us.lrange("t:old", 0, -1), us.get("t:lock")) == (["job"], "second") and us.ttl("t:log") > 5000
+
+
+def test_a_skipped_write_is_applied_in_no_part_and_keeps_its_place(cluster: Cluster) -> None:
+    def write(eu: redis.Redis) -> None:
+        eu.pipeline().incr("t:count").hset("t:hash", "field", 1).execute()
+        eu.pipeline(transaction=False).incr("t:text").delete("t:old").rpush("t:old", "new").set("t:last", 1).execute()
+
+    strand(cluster, write, 5)
+    us = cluster.redis("us-east")
+    us.pipeline().set("t:hash", "later").set("t:text", "later").rpush("t:old", "later").execute()
+    output = cluster.cli("stranded", "replay")
+    assert [output.count(text) for text in ("another type", "newer values", "held back", ": replayed")] == [2, 1, 1, 1]
+    assert cluster.cli("stranded", "replay", "--over").count("another type") == 2
+    assert us.mget("t:count", "t:hash", "t:text", "t:last") == [None, "later", "later", "1"]
+    assert us.lrange("t:old", 0, -1) == ["new"]
+
+
+def test_a_transaction_with_an_id_gets_a_reply_for_each_command_after_its_replay(cluster: Cluster) -> None:
+    def transact(client: redis.Redis, name: str) -> list:
+        second = ("INCR", "t:other") if name == "two" else ("MSET", "t:a", 1, "t:b", 2)
+        pipeline = client.pipeline(transaction=False)
+        for command in (("WITH", "ID", name, "MULTI"), ("INCR", f"t:{name}"), second, ("EXEC",)):
+            pipeline.execute_command(*command)
+        pipeline.response_callbacks = {}
+        return pipeline.execute()[-1]
+
+    strand(cluster, lambda eu: [transact(eu, name) for name in ("two", "three")], 2)
+    cluster.cli("stranded", "replay")
+    us = cluster.redis("us-east")
+    assert (transact(us, "two"), transact(us, "three")) == ([1, 1], ["OK", "OK"])
+    assert us.mget("t:two", "t:three", "t:other", "t:b") == ["1", "1", "1", "2"]
 
 
 def test_a_script_with_an_id_is_applied_once_by_a_retry_and_a_replay(cluster: Cluster) -> None:

@@ -516,7 +516,7 @@ fn homes() -> Value {
             "id": { "type": "string" },
             "table": { "type": "string" },
             "replayed": { "type": "integer", "description": "How many commands were run." },
-            "left_out": list_of(json!({ "type": "object", "description": "An operation that cannot be replayed, for example because its value was set again later. If there is one, no part of the write was applied, and the write stays on the list." })),
+            "left_out": list_of(json!({ "type": "object", "description": "An operation that cannot be replayed, for example because its value was set again later. If there is one, the write stays on the list, and no part of it was applied unless the response has an `error`." })),
         })),
         "Dropped": object(&["id", "table"], json!({
             "cluster": cluster(),

@@ -14,7 +14,8 @@ use lc_crdt::{Cell, Kind, Op, Sibling};
 /// The bytes that a cell's name has beside the field.
 pub(crate) const NAME_BYTES: usize = 9;
 
-pub(crate) fn choice_name(field: &[u8]) -> Vec<u8> {
+/// The name of the cell that has a hash field's expiry.
+pub fn choice_name(field: &[u8]) -> Vec<u8> {
     [&[CHOICE], field].concat()
 }
 

@@ -86,6 +86,7 @@ pub use coordination::{Anchor, anchors, fail_over_separately, needs_coordinator,
 pub use credential::Credential;
 pub use crossing::{Crossing, RemoteFetch};
 pub use error::Error;
+pub use field_expiry::choice_name as field_expiry_name;
 pub use forwarded_commands::ForwardedCommands;
 pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split_home};
 pub use key_list::KeyList;

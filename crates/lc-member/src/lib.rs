@@ -36,7 +36,7 @@ pub use member::cloning::adopt_clone;
 pub use member::commit::{CommitState, Dependency};
 pub use member::eviction::CacheSize;
 pub use member::failover::heartbeats::Heartbeats;
-pub use member::failover::later_values::{ReplayHistory, ReplayedWrite};
+pub use member::failover::later_values::{ReplayHistory, ReplayedWrite, would_fail};
 pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
 pub use member::forwarding::TransactionCounters;

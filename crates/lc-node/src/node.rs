@@ -116,9 +116,9 @@ impl Node {
         crate::shards::check_records(&config, &control_plane.catalogue(), &known.tables, &member)?;
         await_cluster(&mut member, &control_plane, &config, is_clone);
         crate::monitoring::disk_repair_log::tell_put_aside(&member, &config.data_dir);
-        let durable = Durable { position: member.durable(), ..Durable::default() };
         let node = Arc::new(Node {
             outlines: member.outlines(),
+            durable: watch::Sender::new(Durable { position: member.durable(), ..Durable::default() }),
             member: RwLock::new(member),
             clock: RealClock::new(),
             clients: Clients::new(config.cluster_enabled),
@@ -130,7 +130,6 @@ impl Node {
             slices: crate::request::slices::Slices::default(),
             activity: Activity::default(),
             watchdog: Watchdog::start(tokio::runtime::Handle::current()),
-            durable: watch::Sender::new(durable),
             stopping: AtomicBool::new(false),
             dirty_bytes: AtomicUsize::new(0),
             store,

@@ -24,12 +24,18 @@ impl ConditionalWrite {
         ConditionalWrite { connection, session }
     }
 
-    /// Runs the commands atomically, and once for each `id`. The reply is a nil array if a watched key has changed. If the future is
-    /// dropped, they may still be executed.
-    pub(crate) async fn execute(mut self, id: Option<Bytes>, commands: &[Vec<Bytes>]) -> Result<Reply, Error> {
+    /// Runs the commands atomically, and once for each `id`. The reply is a nil array if a watched key has changed. With
+    /// `is_one_command`, a retry of that command alone can get the stored reply. If the future is dropped, the commands
+    /// may still be executed.
+    pub(crate) async fn execute(
+        mut self,
+        id: Option<Bytes>,
+        commands: &[Vec<Bytes>],
+        is_one_command: bool,
+    ) -> Result<Reply, Error> {
         let word = |word: &'static str| Bytes::from_static(word.as_bytes());
         let begin = id.into_iter().flat_map(|id| [word("WITH"), word("ID"), id]).chain([word("MULTI")]).collect();
-        self.session.is_one_command = commands.len() == 1;
+        self.session.is_one_command = is_one_command;
         for words in [begin].iter().chain(commands) {
             if let Reply::Error(error) = self.connection.run_command(&mut self.session, words).await.peek() {
                 return Err(error.clone());

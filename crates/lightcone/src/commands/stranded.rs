@@ -2,11 +2,14 @@
 //! removed region has.
 
 pub(crate) mod options;
+mod order;
 
 use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
 use lc_api::to_json;
+use lc_env::{Clock, RealClock};
 use serde_json::{Value, json};
 
+use self::order::Order;
 use crate::Error;
 use crate::cli::{StrandedAction, StrandedOptions};
 use crate::client::endpoint::NodeEndpoint;
@@ -136,10 +139,12 @@ async fn settle(
     (table, wanted): (Option<&str>, &[String]),
     print: Print<'_>,
 ) -> Result<(), Error> {
-    let mut chosen: Vec<(String, String)> = Vec::new();
+    let (mut chosen, mut order) = (Vec::new(), Order::default());
     let mut choose = |writes: &[StrandedWrite]| {
-        let writes = writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&write.id));
-        chosen.extend(writes.map(|write| (printable(&write.table), printable(&write.id))));
+        for write in writes.iter().filter(|write| wanted.is_empty() || wanted.contains(&write.id)) {
+            chosen.push((printable(&write.table), printable(&write.id)));
+            order.push(write);
+        }
         Ok(())
     };
     let elsewhere = each_page(endpoint, table, &mut choose).await?;
@@ -148,16 +153,24 @@ async fn settle(
             "no stranded write has the id {unknown}; `lightcone stranded list` shows the ids"
         )));
     }
-    for (table, id) in &chosen {
+    for (at, (table, id)) in chosen.iter().enumerate() {
         let path = format!("/v1/stranded-writes/{}/{}", segment(table), segment(id));
-        let done = match &options.action {
-            StrandedAction::Replay { over, .. } => {
-                endpoint.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?
+        let done = match (&options.action, order.obstacle(at, RealClock::default().wall_ms())) {
+            (StrandedAction::Replay { .. }, Some(obstacle)) => {
+                let left_out = order.operations(at);
+                json!({ "id": id, "table": table, "replayed": 0, "left_out": left_out, "held_back": obstacle })
             }
-            _ => endpoint.ask("DELETE", &path, None, &[]).await?,
+            (StrandedAction::Replay { over, .. }, None) => {
+                endpoint.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?.json()?
+            }
+            _ => endpoint.ask("DELETE", &path, None, &[]).await?.json()?,
         };
-        let line = if options.endpoint.json { done.text } else { format!("{table} {id}: {}", outcome(&done.json()?)) };
-        print(&format!("{line}\n"))?;
+        let outcome = outcome(&done);
+        if outcome == NEWER_VALUES || done["held_back"].is_string() {
+            order.skip(at);
+        }
+        let error = done["error"].as_str().map(|error| format!(" ({})", printable(error))).unwrap_or_default();
+        print(&if options.endpoint.json { format!("{done}\n") } else { format!("{table} {id}: {outcome}{error}\n") })?;
     }
     if options.endpoint.json || !wanted.is_empty() { Ok(()) } else { print(&footer(chosen.len(), &elsewhere)) }
 }
@@ -169,6 +182,23 @@ fn outcome(done: &Value) -> &'static str {
         None => "dropped",
         Some(_) if done["retried"] == true => "dropped, because its client's retry has been applied",
         Some(_) if left_out.is_empty() => "replayed",
+        Some(_) if done["held_back"] == order::EXPIRY => {
+            "not replayed, because its expiry would delete a key that later stranded writes use; discard it with \
+             `stranded drop`, or replay it alone by its id"
+        }
+        Some(_) if done["held_back"].is_string() => {
+            "held back behind an earlier write of its keys; replay or drop that write first"
+        }
+        Some(replayed) if done["error"].is_string() => match replayed {
+            0 => "not replayed, because it has failed; discard it with `stranded drop`",
+            _ => {
+                "replayed only in part, because a command has failed; check its keys, then discard it with `stranded drop`"
+            }
+        },
+        Some(_) if left_out[0]["has_other_type"] == true => {
+            "not replayed, because a key has a value of another type now; delete that key, or discard the write with \
+             `stranded drop`"
+        }
         Some(_) if left_out[0]["in_other_shard"] == true => {
             "not replayed, because it has keys of another shard; run its commands manually unless that shard lists it \
              too, then discard it with `stranded drop`"
@@ -184,12 +214,12 @@ fn outcome(done: &Value) -> &'static str {
             "not replayed, because it changes existing elements of a list or stream; repeat it manually, then \
              discard it with `stranded drop`"
         }
-        Some(_) => {
-            "not replayed, because its keys have newer values; pass --over to overwrite them, or discard the write \
-            with `stranded drop`"
-        }
+        Some(_) => NEWER_VALUES,
     }
 }
+
+const NEWER_VALUES: &str = "not replayed, because its keys have newer values; pass --over to overwrite them, or discard \
+    the write with `stranded drop`";
 
 /// Says that the list is empty, and which tables it leaves out.
 fn footer(count: usize, elsewhere: &[TableElsewhere]) -> String {

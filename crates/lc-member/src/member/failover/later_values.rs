@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use lc_core::{Dot, Hlc};
-use lc_crdt::{Address, Cell, Entry, Head, Kind, Op, Reset, Rows, element_of, element_prefix, element_row, head_row};
+use lc_crdt::{
+    Address, Cell, Entry, Head, Kind, Number, Op, Reset, Rows, element_of, element_prefix, element_row, head_row,
+};
+use lc_db::View;
 
 use crate::{Error, Member};
 
@@ -34,7 +37,7 @@ impl ReplayHistory {
 
     /// The entry that has stored a reply, if the member has it.
     pub fn dot_of_reply(member: &Member, reply_key: &[u8]) -> Result<Option<Dot>, Error> {
-        let head = member.records.get(&head_row(reply_key))?.map(Head::decode).transpose().map_err(malformed)?;
+        let head = head_of(member, reply_key)?;
         let mut dots = head.iter().flat_map(|head| &head.string.siblings).map(|reply| reply.dot);
         Ok(dots.find(|dot| !member.tables.is_discarded(reply_key, *dot)))
     }
@@ -51,19 +54,33 @@ impl ReplayHistory {
         Ok(())
     }
 
+    /// The replay that has this dot, unless its write followed the stranded `entry`.
+    fn earlier_replay(&self, entry: &Entry, dot: Dot) -> Option<&ReplayedWrite> {
+        self.by_dot.get(&dot).filter(|write| write.hlc <= entry.hlc)
+    }
+
+    fn is_unseen(&self, entry: &Entry, hlc: Hlc, dot: Dot) -> bool {
+        // Only a remote node's write is listed with dependencies. It may be younger than values that it has not seen.
+        let is_unseen = if entry.deps.is_empty() { hlc > entry.hlc } else { !entry.stamp().saw(dot) };
+        is_unseen && self.earlier_replay(entry, dot).is_none()
+    }
+
     /// Whether a cell has a value that an op of a stranded `entry` had not seen.
     fn is_later(&self, op: &Op, entry: &Entry, at: &Address, cell: &Cell) -> bool {
-        let earlier_replay = |dot| self.by_dot.get(&dot).filter(|write| write.hlc <= entry.hlc);
         // An increment has no timestamp. The entry saw it if it is the same node's, or if the op resets it.
         let was_seen = |replica, seq| {
             replica == entry.dot.replica && seq < entry.dot.seq
                 || resets_at(op, at).any(|reset| reset.replica == replica && reset.seq >= seq)
-                || earlier_replay(Dot::new(replica, seq)).is_some_and(|write| !write.hides_increments)
+                || self.earlier_replay(entry, Dot::new(replica, seq)).is_some_and(|write| !write.hides_increments)
         };
-        // Only a remote node's write is listed with dependencies. It may be younger than values that it has not seen.
-        let is_unseen = |hlc, dot| if entry.deps.is_empty() { hlc > entry.hlc } else { !entry.stamp().saw(dot) };
-        cell.siblings.iter().any(|sibling| is_unseen(sibling.hlc, sibling.dot) && earlier_replay(sibling.dot).is_none())
+        cell.siblings.iter().any(|sibling| self.is_unseen(entry, sibling.hlc, sibling.dot))
             || cell.counts.iter().any(|count| count.seq > count.cut_seq && !was_seen(count.replica, count.seq))
+    }
+
+    fn has_later_expiry(&self, member: &Member, key: &[u8], entry: &Entry) -> Result<bool, Error> {
+        let expiries = head_of(member, key)?.map(|head| head.expiry).unwrap_or_default();
+        let mut of_key = expiries.iter().filter(|it| !it.is_field_timer());
+        Ok(of_key.any(|expiry| self.is_unseen(entry, expiry.hlc, expiry.dot)))
     }
 
     /// Whether an op of a stranded `entry` would replace or remove a value that the entry had not seen. A later deletion
@@ -85,10 +102,15 @@ impl ReplayHistory {
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. }
                 if at.kind != Kind::String =>
             {
-                member.is_cell(at, &is_later)
+                // Writing a field removes its expiry.
+                let field = lc_db::field_expiry_name(&at.field).into();
+                let expiry = Address { key: at.key.clone(), kind: Kind::FieldExpiry, field };
+                Ok(is_cell(member, at, &is_later)? || at.kind == Kind::Hash && is_cell(member, &expiry, &is_later)?)
             }
             // SET, DEL and EXPIRE affect the whole key, whatever type it has by now.
-            _ => op.key().map_or(Ok(false), |key| member.has_cell(key, &is_later)),
+            _ => op.key().map_or(Ok(false), |key| {
+                Ok(self.has_later_expiry(member, key, entry)? || member.has_cell(key, &is_later)?)
+            }),
         }
     }
 
@@ -96,23 +118,54 @@ impl ReplayHistory {
     pub fn would_add_to_later(&mut self, member: &Member, op: &Op, entry: &Entry) -> Result<bool, Error> {
         let Op::Add { at, .. } = op else { return Ok(false) };
         self.find_dots(member)?;
-        member.is_cell(at, &|at, cell| self.is_later(op, entry, at, cell))
+        is_cell(member, at, &|at, cell| self.is_later(op, entry, at, cell))
     }
 }
 
-impl Member {
-    /// Whether the cell at an address satisfies `is_wanted`.
-    fn is_cell(&self, at: &Address, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
-        if at.kind == Kind::String {
-            return self.has_cell(&at.key, is_wanted);
+/// Whether the command of an op would fail, because its key has another type or its counter is no number.
+pub fn would_fail(member: &Member, op: &Op, now_ms: u64) -> Result<bool, lc_db::Error> {
+    let view = View::new(&member.records, now_ms, 0);
+    let (key, kind) = match op {
+        Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. }
+            if at.kind != Kind::String =>
+        {
+            (&at.key, at.kind)
         }
-        let row = self.records.get(&element_row(&at.key, at.kind, &at.field))?;
-        Ok(row.map(Cell::decode).transpose().map_err(malformed)?.is_some_and(|cell| is_wanted(at, &cell)))
+        Op::Add { at, .. } => (&at.key, at.kind),
+        _ => return Ok(false),
+    };
+    if view.kind(key)?.is_some_and(|present| !present.is_shown_as(kind)) {
+        return Ok(true);
     }
+    let Op::Add { at, added } = op else { return Ok(false) };
+    let value = match kind {
+        Kind::String => view.string(key)?,
+        Kind::Hash => view.field(key, &at.field)?,
+        _ => None,
+    };
+    Ok(value.is_some_and(|text| match added.after.minus(added.before) {
+        Number::Int(_) => Number::parse_int(&text).is_none(),
+        _ => Number::parse_float(&text).is_none(),
+    }))
+}
 
+fn head_of(member: &Member, key: &[u8]) -> Result<Option<Head>, Error> {
+    member.records.get(&head_row(key))?.map(Head::decode).transpose().map_err(malformed)
+}
+
+/// Whether the cell at an address satisfies `is_wanted`.
+fn is_cell(member: &Member, at: &Address, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
+    if at.kind == Kind::String {
+        return Ok(head_of(member, &at.key)?.is_some_and(|head| is_wanted(at, &head.string)));
+    }
+    let row = member.records.get(&element_row(&at.key, at.kind, &at.field))?;
+    Ok(row.map(Cell::decode).transpose().map_err(malformed)?.is_some_and(|cell| is_wanted(at, &cell)))
+}
+
+impl Member {
     /// Whether the string or any element of a key satisfies `is_wanted`.
     fn has_cell(&self, key: &bytes::Bytes, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
-        let Some(head) = self.records.get(&head_row(key))?.map(Head::decode).transpose().map_err(malformed)? else {
+        let Some(head) = head_of(self, key)? else {
             return Ok(false);
         };
         let mut found = Ok(is_wanted(&Address::string(key.clone()), &head.string));

@@ -1,6 +1,7 @@
 //! Stranded writes: writes that a primary acknowledged and a failover then discarded. Operators list, replay or drop
 //! them. Every region that holds a table has the same list for it.
 
+mod commands;
 pub(crate) mod listing;
 pub(crate) mod readable;
 pub(crate) mod replay;

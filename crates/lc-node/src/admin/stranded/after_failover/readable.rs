@@ -6,7 +6,7 @@ use bytes::Bytes;
 use lc_core::Hlc;
 use lc_crdt::{Kind, Op};
 
-use super::replay::command_of;
+use super::commands::command_of;
 
 /// The commands of one write. An effect that no command can express is described in parentheses.
 pub(super) fn commands(ops: &[&Op], hlc: Hlc) -> Vec<String> {

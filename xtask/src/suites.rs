@@ -157,7 +157,7 @@ pub const SUITES: &[Suite] = &[
         usage: "test import and export, cache tables, data types and monitoring with Redis' tools; -k NAME selects tests",
         is_pytest: true,
         prepare: |arguments, command| match is_short(arguments) {
-            true => debian::redis(),
+            true => Ok(()),
             false => debian::redis_tools().and_then(|()| conda::provide_redis_versions(command)),
         },
         ..PLAIN
@@ -215,7 +215,6 @@ pub const SUITES: &[Suite] = &[
         usage: "test commands on a million elements, and workloads that run for long; -k NAME selects tests",
         is_pytest: true,
         needs_release_build: true,
-        prepare: |_, _| debian::redis(),
         ..PLAIN
     },
     Suite {
@@ -249,7 +248,6 @@ pub const SUITES: &[Suite] = &[
         usage: "send random commands to Redis and to one region, and compare the replies; --seed N, --commands N",
         short: &["--commands", "6000"],
         long: &["--commands", "200000"],
-        prepare: |_, _| debian::redis(),
         ..PLAIN
     },
     Suite {
@@ -261,7 +259,6 @@ pub const SUITES: &[Suite] = &[
         name: "recovery",
         usage: "follow the manual from the tarball to a cluster with continuous backup to S3, destroy it, and restore it",
         prepare: |_, command| {
-            debian::redis()?;
             command.arg("--tarball").arg(crate::package::tarball_for_tests()?).arg("--weed").arg(conda::seaweedfs()?);
             Ok(())
         },
@@ -333,6 +330,8 @@ impl Suite {
         arguments: &[String],
         run: impl FnOnce(&mut Command) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
+        // The shared harness runs `redis-cli`.
+        debian::redis()?;
         let mut command = process::command(python::environment()?);
         // The default SQL ports of a dev cluster would lie among the ports of other tests.
         command.env("LIGHTCONE_DEV_SQL_BASE", "off");

@@ -13,6 +13,7 @@ use crate::{process, workspace};
 /// Runs all files, a few at a time. The short form leaves out the tests that are marked `long`.
 pub(super) fn check(form: Form) -> Result<Tally, Failure> {
     let python = python::environment()?;
+    debian::redis()?;
     if form != Form::Short {
         debian::alertmanager()?;
     }

@@ -208,6 +208,7 @@ pub const SUITES: &[Suite] = &[
         name: "shards",
         usage: "test forwarding, cluster clients, operations and splits of shards; -k NAME selects tests",
         is_pytest: true,
+        prepare: |arguments, _| if is_short(arguments) { Ok(()) } else { node::modules().map(drop) },
         ..PLAIN
     },
     Suite {

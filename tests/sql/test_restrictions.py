@@ -260,3 +260,15 @@ def test_refusals_name_their_cause(regional):
         with pytest.raises(psycopg.errors.ReadOnlySqlTransaction, match="cannot execute DELETE"):
             client.execute("DELETE FROM t")
         client.execute("ROLLBACK")
+
+
+def test_a_transaction_can_be_retried_if_its_home_gets_local_acks_before_the_commit(zoned):
+    zoned.cli("home", "move", "sql@shop:3", "--to", CENTRAL)
+    zoned.wait_converged(has_restricted_data=True)
+    client = at(zoned, EU).connect()
+    for statement in ("BEGIN", *UNRELATED):
+        client.execute(statement)
+    zoned.cli("table", "alter", "sql@shop:5", "--failover", "manual", "--ack", "local", node=EU)
+    assert failure(client, "COMMIT") == "40001"
+    transact(client, *UNRELATED)
+    assert value(client, "SELECT sold FROM products") == 3

@@ -38,6 +38,10 @@ impl Transaction {
             }
             is_lossy |= anchor.is_lossy;
         }
+        // For example, a second node has joined the region of a partition with `ack=local`. A retry chooses another home.
+        if self.was_home_durable.get() && self.place(self.home())?.is_lossy {
+            bail!(SERIALIZATION_FAILURE, "the transaction's coordinator can no longer commit it; it can be retried");
+        }
         let rule = match is_lossy {
             true => "ack=local, so a failover could discard a part of it",
             false if is_ddl => "a restricted placement, and it also changes the schema",

@@ -322,7 +322,7 @@ impl Session {
         if matches!(self.routing.role, Role::Forwarded { home: served, .. } if served != home) {
             return self.leave();
         }
-        self.txn.set_home(home);
+        self.txn.coordinate_at(home);
         self.require_primary()
     }
 

@@ -97,7 +97,7 @@ def test_a_late_transaction_counts_once_despite_a_retry_and_a_replay(sites: Site
     assert [transfer(earth, *pair) for pair in pairs[:2]] == [[90, 110]] * 2
     must(earth, "stranded", "replay")
     if late == "ab":
-        assert transfer(earth, *pairs[2]) == ["OK", "OK"]
+        assert transfer(earth, *pairs[2]) == [90, 110]
     assert earth.redis().mget(keys) == ["90", "110"] * 3 and stranded(earth) == []
     load(mars, export(earth, "mars", "--full"))
     converge(earth, mars)

@@ -189,11 +189,11 @@ fn matching(node: &Node, entry: &Entry, holds: Comparison) -> Result<BTreeSet<us
 
 /// The operations whose commands would fail. A transaction would still run its other commands.
 fn failing(node: &Node, entry: &Entry) -> Result<Vec<Value>, Refusal> {
-    let (mut changed, mut failing) = (BTreeSet::new(), Vec::new());
+    let (now_ms, mut changed, mut failing) = (node.right_ms(), BTreeSet::new(), Vec::new());
     for op in effects(entry) {
         // The write itself may change a key's type.
         if !changed.contains(&op.key()) {
-            let fails = node.read_records(|member| lc_member::would_fail(member, op, node.right_ms()));
+            let fails = node.read_records(|member| lc_member::would_fail(member, op, now_ms));
             failing.extend(fails.map_err(Refusal::unavailable)?.then(|| line(op)).flatten());
         }
         if !matches!(op, Op::Add { .. }) {

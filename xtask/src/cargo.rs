@@ -8,7 +8,10 @@ use crate::setup::debian;
 use crate::{process, workspace};
 
 /// The profile of `cargo xtask check`; Cargo.toml explains it.
-pub const CHECK_PROFILE: &str = "ci";
+pub const CHECK_PROFILE: &str = "dev";
+
+/// The empty crate in `xtask/features`.
+pub const FEATURES_CRATE: &str = "lc-features";
 
 /// The largest crates that the profile `ci` optimises.
 const LARGE_CRATES: &[&str] =

@@ -230,6 +230,7 @@ const CRATES: &[Crate] = &[
     // A program of its own that shares no code with what it models. Its clock only ends a search.
     Crate { name: "lc-model", ring: Ring::World, below: &["lc-env"] },
     Crate { name: "lc-bench", ring: Ring::World, below: &[] },
+    Crate { name: "lc-features", ring: Ring::World, below: &["lightcone"] },
     Crate { name: "xtask", ring: Ring::World, below: &[] },
 ];
 
@@ -320,7 +321,7 @@ fn findings(imports: &Imports) -> Vec<String> {
             Some(krate) => imported.iter().for_each(|other| findings.extend(edge(krate, other, imports))),
         }
     }
-    for name in imports.keys() {
+    for name in imports.keys().filter(|name| *name != crate::cargo::FEATURES_CRATE) {
         let steps = depth(name, imports);
         if steps > DEPTH_MAX {
             findings.push(format!("{name} is {steps} levels deep in the crate graph; the limit is {DEPTH_MAX}"));

@@ -17,7 +17,6 @@ def counts(cluster: Cluster, node: str) -> dict[str, tuple[int, int]]:
     return {table["table"]: (table["succeeded"], table["failed"]) for table in report["tables"]}
 
 
-@pytest.mark.long
 def test_a_partition_costs_availability_and_causes_conflicts(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=["us-east", "eu-west"], options=["--rtt-scale", "0.1"])
     cluster.create_table("orders", "--home", "us-east")
@@ -48,6 +47,7 @@ def test_a_partition_costs_availability_and_causes_conflicts(start_cluster: Call
     assert cluster.run("availability", "--table", "default").returncode == 0
 
 
+@pytest.mark.short
 def test_the_metrics_token_can_be_replaced_and_availability_outlives_a_restart(node: Node) -> None:
     node.start()
     node.redis().set("a", 1)
@@ -67,7 +67,6 @@ def test_the_metrics_token_can_be_replaced_and_availability_outlives_a_restart(n
     assert get("/metrics", "first")[0] == 401
 
 
-@pytest.mark.long
 def test_packet_loss_and_a_dead_node_raise_alarms(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=["us-east", "eu-west"], nodes_per_region=2)
     cluster.fault("loss", "us-east/1", "eu-west/1", "--percent", "10")
@@ -78,7 +77,6 @@ def test_packet_loss_and_a_dead_node_raise_alarms(start_cluster: Callable[..., C
     assert not any(name.startswith("packet-loss") for name in alarms(cluster, "us-east/2"))
 
 
-@pytest.mark.long
 def test_different_settings_and_a_node_without_writes_raise_alarms_on_peers(new_node: Callable[..., Node]) -> None:
     first = new_node()
     first.start()
@@ -98,7 +96,6 @@ def test_different_settings_and_a_node_without_writes_raise_alarms_on_peers(new_
     assert [name for name in first.alarms() if name.startswith("config")] == ["config:limits.value_bytes_max"]
 
 
-@pytest.mark.long
 def test_a_drill_counts_refused_clients_and_only_acknowledged_writes(cluster: Cluster) -> None:
     create(cluster, "orders", "eu-west", "--ack", "regions(2)")
     client, refused = cluster.redis("eu-west"), 0

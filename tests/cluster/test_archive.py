@@ -32,6 +32,7 @@ def restored(nodes: Nodes, archive: Path, *arguments: object) -> Node:
     return node.start()
 
 
+@pytest.mark.short
 def test_a_restore_undoes_a_flushall_across_a_crash_and_a_restart(nodes: Nodes, archive: Path) -> None:
     node = archiving(nodes, archive)
     node.cli("table", "create", "carts", "--merge", "siblings")
@@ -80,7 +81,6 @@ def test_a_bad_archive_or_time_is_refused_and_nothing_is_restored(nodes: Nodes, 
     assert new.restore("--from", archive)["keys"] == 1
 
 
-@pytest.mark.long
 def test_a_restore_brings_back_services_records_and_reports(nodes: Nodes, archive: Path, tmp_path: Path) -> None:
     def declared(node: Node) -> tuple[object, ...]:
         return node.get("/v1/services")["services"], node.get("/v1/dns/records")["records"]
@@ -110,7 +110,6 @@ def test_a_restore_brings_back_services_records_and_reports(nodes: Nodes, archiv
         new.stop()
 
 
-@pytest.mark.long
 def test_a_restore_undoes_a_drop_on_an_idle_node(nodes: Nodes, archive: Path) -> None:
     def uploads() -> list[int]:
         return sorted(int(segment.name.split("-")[1]) for segment in archive.glob("**/log/*-*") if "." not in segment.name)
@@ -126,7 +125,6 @@ def test_a_restore_undoes_a_drop_on_an_idle_node(nodes: Nodes, archive: Path) ->
     wait_until(lambda: "carts" in new.cli("table", "list"), "the table is declared")
 
 
-@pytest.mark.long
 def test_an_outage_raises_the_alarm_and_loses_nothing(nodes: Nodes, archive: Path) -> None:
     node = archiving(nodes, archive, "journal_segment_bytes = 1048576\ndirty_bytes_max = 1048576", lag_alarm_s=1)
     archive.rename(away := archive.with_name("away"))
@@ -142,7 +140,6 @@ def test_an_outage_raises_the_alarm_and_loses_nothing(nodes: Nodes, archive: Pat
     assert nodes.init("us-east").restore("--from", archive, "--to-time", utc(during))["keys"] == 40
 
 
-@pytest.mark.long
 def test_a_bucket_that_hangs_or_refuses_does_not_affect_writes(nodes: Nodes, tmp_path: Path) -> None:
     (secret := tmp_path / "secret").write_text("test-secret")
     secret.chmod(0o600)
@@ -155,7 +152,6 @@ def test_a_bucket_that_hangs_or_refuses_does_not_affect_writes(nodes: Nodes, tmp
     assert "test-secret" not in node.log.read_text()
 
 
-@pytest.mark.long
 def test_an_archive_lacks_the_tables_that_its_location_must_not_have(nodes: Nodes, archive: Path) -> None:
     node = nodes.init("us-east").start()
     node.cli("table", "create", "papers", "--placement", "us-east")
@@ -187,7 +183,6 @@ def test_wrong_settings_are_refused(nodes: Nodes) -> None:
         assert why in lightcone("config", "check", node.archive_to(**settings).config).stderr
 
 
-@pytest.mark.long
 def test_old_snapshots_and_segments_are_deleted(nodes: Nodes, archive: Path) -> None:
     node = archiving(nodes, archive, snapshot_interval_s=1, retain_s=3)
     first = node.timelines()[0]["from_ms"]
@@ -199,7 +194,6 @@ def test_old_snapshots_and_segments_are_deleted(nodes: Nodes, archive: Path) -> 
     assert restored(nodes, archive, "--to-time", utc(at)).redis.get("n") == count
 
 
-@pytest.mark.long
 def test_a_new_timeline_begins_when_the_journal_has_outrun_the_archive(nodes: Nodes, archive: Path) -> None:
     node = archiving(nodes, archive, "journal_segment_bytes = 1048576\njournal_retain_bytes = 2097152\ndirty_bytes_max = 1048576")
     archive.rename(away := archive.with_name("away"))
@@ -237,7 +231,6 @@ def three_regions(nodes: Nodes, archive: Path, *restore: object) -> list[Node]:
     return started
 
 
-@pytest.mark.long
 def test_every_region_restores_the_same_moment_of_running_transactions(nodes: Nodes, archive: Path) -> None:
     old = three_regions(nodes, archive)
     old[0].cli("table", "create", "accounts", "--writers", "consensus(segment(2))")
@@ -277,7 +270,6 @@ def test_every_region_restores_the_same_moment_of_running_transactions(nodes: No
     wait_agreeing(*new)
 
 
-@pytest.mark.long
 def test_writes_that_a_failover_discarded_are_not_restored(nodes: Nodes, archive: Path) -> None:
     us, eu, ap = three_regions(nodes, archive)
     # Otherwise us-east and ap-northeast have no majority after their restart.
@@ -311,7 +303,6 @@ def test_writes_that_a_failover_discarded_are_not_restored(nodes: Nodes, archive
     assert wait_until(lambda: late.redis.incr("orders:n"), "the usual home is the primary") == 1
 
 
-@pytest.mark.long
 def test_regions_that_are_restored_from_different_moments_converge(nodes: Nodes, archive: Path) -> None:
     us = nodes.init("us-east").archive_to(url=archive, location="us-east").start()
     eu = nodes.join(us, "eu-west").archive_to(url=archive, location="eu-west").start()
@@ -335,7 +326,6 @@ def test_regions_that_are_restored_from_different_moments_converge(nodes: Nodes,
     wait_agreeing(new_us, new_eu)
 
 
-@pytest.mark.long
 def test_the_longer_log_of_a_node_that_was_cut_off_is_not_preferred(nodes: Nodes, archive: Path) -> None:
     first = archiving(nodes, archive)
     cut_off = nodes.join(first, "us-east").archive_to(url=archive, location="us-east").start()

@@ -57,6 +57,7 @@ def test_a_failed_region_stops_only_what_needs_it(cluster: Cluster) -> None:
     assert is_stale(us, "WITH", "READ", "bounded(5s)", "SCAN", "0"), "a scan shows the default table"
 
 
+@pytest.mark.short
 def test_an_isolated_primary_does_not_serve_what_a_failover_has_replaced(cluster: Cluster) -> None:
     write_users(cluster)
     us, eu = cluster.redis("us-east"), cluster.redis("eu-west")
@@ -71,7 +72,6 @@ def test_an_isolated_primary_does_not_serve_what_a_failover_has_replaced(cluster
     wait_until(lambda: reply(eu, "GET", "users:eu-west:1") == "new", "the old primary catches up")
 
 
-@pytest.mark.long
 def test_with_two_regions_the_surviving_primary_serves_its_own_keys(start_cluster: Any) -> None:
     cluster = start_cluster(regions=("us-east", "eu-west"))
     write_users(cluster)

@@ -48,6 +48,7 @@ def test_a_small_table_beside_a_large_one_is_listed_in_full_pages_and_measured(n
     assert 30_000 < size()["bytes"] < 32_000
 
 
+@pytest.mark.short
 def test_a_stream_is_read_with_its_fields_in_order(node: Cluster) -> None:
     client = node.redis("us-east")
     client.execute_command("XADD", "chat", "1-1", "to", "ann", "to", b"\xff")
@@ -75,7 +76,6 @@ def test_every_element_of_a_collection_is_on_exactly_one_page(node: Cluster, kin
     assert [(page["type"], page["length"]) for page in found] == [(kind, 300)] * 3
 
 
-@pytest.mark.long
 def test_a_collection_that_is_too_large_for_one_response_is_read_in_pages(node: Cluster) -> None:
     client = node.redis("us-east")
     client.rpush("long", *range(10_001))

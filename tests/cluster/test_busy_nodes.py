@@ -27,6 +27,7 @@ def cpu_seconds(cluster: Cluster, run: Callable[[], object]) -> float:
     return cpu_time(cluster) - before
 
 
+@pytest.mark.short
 def test_a_forwarded_script_runs_to_its_limit_without_a_failover(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west")
     before, us = fences(cluster), cluster.redis("us-east", socket_timeout=120)
@@ -42,7 +43,6 @@ def test_a_forwarded_script_runs_to_its_limit_without_a_failover(cluster: Cluste
     assert (fences(cluster), temporary(cluster, "jobs", "us-east")) == (before, [])
 
 
-@pytest.mark.long
 def test_a_script_that_needs_a_coordinator_blocks_only_its_keys(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west", "--ack", "majority")
     before, us = fences(cluster), cluster.redis("us-east", socket_timeout=120)
@@ -59,7 +59,6 @@ def test_a_script_that_needs_a_coordinator_blocks_only_its_keys(cluster: Cluster
     assert (us.incr("jobs:count"), fences(cluster)) == (1, before)
 
 
-@pytest.mark.long
 def test_a_forwarded_script_outlasts_every_timeout_and_runs_once(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west", "--ack", "regions(2)")
     us = cluster.redis("us-east", socket_timeout=300)
@@ -74,7 +73,6 @@ def test_a_forwarded_script_outlasts_every_timeout_and_runs_once(cluster: Cluste
     assert (us.incr("jobs:count"), fences(cluster)) == (10, before)
 
 
-@pytest.mark.long
 def test_a_primary_keeps_its_lease_while_its_only_peer_is_busy_and_far_behind(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west")
     cluster.fault("kill", "ap-northeast")
@@ -90,7 +88,6 @@ def test_a_primary_keeps_its_lease_while_its_only_peer_is_busy_and_far_behind(cl
         assert "script stopped" in str(script.exception())
 
 
-@pytest.mark.long
 def test_a_script_is_not_applied_if_the_lease_has_expired_meanwhile(cluster: Cluster) -> None:
     create(cluster, "jobs", "eu-west")
     eu, rounds = cluster.redis("eu-west", socket_timeout=120), 1_000_000

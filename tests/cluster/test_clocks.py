@@ -10,6 +10,7 @@ from harness.clocks import clock_environment
 from nemesis import Nemesis
 
 
+@pytest.mark.short
 def test_a_clock_that_is_an_hour_ahead_stops_only_its_own_writes(
     start_cluster: Callable[..., Cluster], tmp_path: Path
 ) -> None:

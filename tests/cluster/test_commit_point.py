@@ -55,6 +55,7 @@ def messages_until_marker(
     return received[:-1]
 
 
+@pytest.mark.short
 def test_an_isolated_primary_reveals_nothing_of_a_write_that_is_then_discarded(
     cluster: Cluster,
 ) -> None:
@@ -175,9 +176,7 @@ def is_read_locally(client: redis.Redis, key: str) -> bool:
     return receipt["read"] == "local" and "NOHOME" not in str(answer)
 
 
-@pytest.mark.parametrize(
-    "nodes_per_region", [1, pytest.param(2, marks=pytest.mark.long)]
-)
+@pytest.mark.parametrize("nodes_per_region", [pytest.param(1, marks=pytest.mark.short), 2])
 def test_a_global_table_is_read_locally_and_never_stale(
     start_cluster: Any, nodes_per_region: int
 ) -> None:
@@ -213,7 +212,6 @@ def test_a_global_table_is_read_locally_and_never_stale(
     assert ap.get("g:k") == "during the partition"
 
 
-@pytest.mark.long
 def test_a_global_table_stays_linearizable_through_a_move_a_policy_change_and_a_failover(
     cluster: Cluster,
 ) -> None:
@@ -254,7 +252,6 @@ def test_a_global_table_stays_linearizable_through_a_move_a_policy_change_and_a_
         assert all(call.result() > 0 for call in calls)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("node", "keys", "is_multi"),
     [("eu-west", ["g:k", "e:k"], False), ("eu-west", ["e:k", "g:k"], True), ("us-east", ["g:k", "e:k"], False)],

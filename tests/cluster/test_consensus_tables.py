@@ -18,7 +18,6 @@ def dials(cluster: Cluster, table: str) -> str:
     return " ".join(policy.get(dial, "-") for dial in ("writers", "ack", "read", "failover"))
 
 
-@pytest.mark.long
 def test_a_consensus_table_is_declared_moved_and_never_weakened(cluster: Cluster) -> None:
     cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)")
     cluster.create_table("stock", "--preset", "external")
@@ -49,7 +48,7 @@ def transfer(cluster: Cluster, region: str, source: str, target: str, request_id
     return cluster.http("POST", "/v1/transactions", body, node=region, headers={"Idempotency-Key": request_id})
 
 
-@pytest.mark.parametrize("bob", ["accounts:eu-west:bob", pytest.param("accounts:us-east:bob", marks=pytest.mark.long)])
+@pytest.mark.parametrize("bob", [pytest.param("accounts:eu-west:bob", marks=pytest.mark.short), "accounts:us-east:bob"])
 def test_concurrent_transfers_from_all_regions_never_overdraw(cluster: Cluster, bob: str) -> None:
     ann = "accounts:eu-west:ann"
     cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)")
@@ -82,7 +81,6 @@ def test_concurrent_transfers_from_all_regions_never_overdraw(cluster: Cluster, 
     )
 
 
-@pytest.mark.long
 def test_a_failover_lists_no_discarded_write_of_a_consensus_table(cluster: Cluster) -> None:
     create(cluster, "plain", "eu-west", "--ack", "majority", "--ack-timeout-ms", "300")
     create(cluster, "agreed", "eu-west", "--writers", "consensus", "--ack-timeout-ms", "300")
@@ -110,7 +108,6 @@ def test_a_failover_lists_no_discarded_write_of_a_consensus_table(cluster: Clust
         assert "stranded:agreed" not in alarms(cluster, region)
 
 
-@pytest.mark.long
 def test_changes_between_any_home_and_consensus_under_load_lose_no_write(cluster: Cluster) -> None:
     cluster.create_table("t", "--ack", "majority")
     with ExitStack() as stack:
@@ -134,7 +131,6 @@ def test_changes_between_any_home_and_consensus_under_load_lose_no_write(cluster
     assert cluster.redis("us-east").get("t:n") == str(sum(len(client.replies) for client in clients))
 
 
-@pytest.mark.long
 def test_a_backup_taken_during_transfers_restores_the_table_and_its_total(cluster: Cluster, tmp_path: Path) -> None:
     cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)")
     keys = [f"accounts:{region}:{name}" for region in cluster.regions for name in ("ann", "bob")]

@@ -1,5 +1,6 @@
 """A consumer group keeps its position and its pending entries through every change of its table's policy."""
 
+import pytest
 import redis
 from harness import Cluster, wait_until
 
@@ -37,6 +38,7 @@ class Group:
         return [entry["message_id"] for entry in client.xpending_range(KEY, "g", "-", "+", 100)]
 
 
+@pytest.mark.short
 def test_a_home_is_given_moved_failed_over_and_removed(cluster: Cluster) -> None:
     group = Group(cluster)
     group.continues_in("us-east")

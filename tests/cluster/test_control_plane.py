@@ -46,10 +46,7 @@ def wait_until_changeable(node: Node, table: str = "after") -> None:
     wait_until(is_created, "a table can be created", timeout_s=90)
 
 
-@pytest.mark.parametrize(
-    ("asked", "removed"),
-    [(0, 1), *(pytest.param(*case, marks=pytest.mark.long) for case in [(0, 0), (1, 0), (1, 1)])],
-)
+@pytest.mark.parametrize(("asked", "removed"), [(0, 1), (0, 0), (1, 0), (1, 1)])
 def test_one_of_two_nodes_is_removed_and_stopped(new_node: Callable[..., Node], asked: int, removed: int) -> None:
     nodes = start_voters(new_node, "us-east", "us-east")
     assert "still_voting" not in succeed(nodes[asked], "region", "remove-node", str(removed + 1))
@@ -60,6 +57,7 @@ def test_one_of_two_nodes_is_removed_and_stopped(new_node: Callable[..., Node], 
     assert "continues the control plane alone" not in remaining.log.read_text()
 
 
+@pytest.mark.short
 def test_a_removed_node_does_not_tell_clients_to_retry(new_node: Callable[..., Node]) -> None:
     home, removed = start_voters(new_node, "us-east", "eu-west")
     succeed(home, "table", "create", "orders", "--writers", "home(us-east)")
@@ -97,7 +95,6 @@ def test_a_removed_node_disconnects_waiting_clients(new_node: Callable[..., Node
     assert observer.ping()
 
 
-@pytest.mark.long
 def test_a_node_that_was_removed_during_a_partition_learns_it_when_its_links_heal(cluster: Cluster) -> None:
     cluster.fault("cut", "ap-northeast")
     wait_until(lambda: cluster.run("region", "remove-node", "3").returncode == 0, "the node is removed")
@@ -107,7 +104,6 @@ def test_a_node_that_was_removed_during_a_partition_learns_it_when_its_links_hea
         cluster.redis("ap-northeast").set("late", 1)
 
 
-@pytest.mark.long
 def test_a_region_with_most_of_the_votes_is_removed(new_node: Callable[..., Node]) -> None:
     *removed, remaining = start_voters(new_node, "us-east", "us-east", "eu-west")
     assert "still_voting" not in succeed(remaining, "region", "remove", "us-east")
@@ -116,7 +112,6 @@ def test_a_region_with_most_of_the_votes_is_removed(new_node: Callable[..., Node
     wait_until_changeable(remaining)
 
 
-@pytest.mark.long
 def test_a_removed_node_whose_vote_is_needed_is_named_and_can_be_lost(new_node: Callable[..., Node]) -> None:
     first, removed, down = start_voters(new_node, "us-east", "eu-west", "us-east")
     down.stop()
@@ -131,7 +126,6 @@ def test_a_removed_node_whose_vote_is_needed_is_named_and_can_be_lost(new_node: 
     assert "warning" not in control_plane(first)
 
 
-@pytest.mark.long
 def test_one_of_two_nodes_is_reinitialized(new_node: Callable[..., Node]) -> None:
     first, second = start_voters(new_node, "us-east", "us-east")
     succeed(first, "region", "reinitialize-node", "2")
@@ -141,7 +135,6 @@ def test_one_of_two_nodes_is_reinitialized(new_node: Callable[..., Node]) -> Non
     wait_until(lambda: second.redis().set("key", "value"), "node 2 accepts writes")
 
 
-@pytest.mark.long
 def test_a_node_that_has_missed_a_replaced_disk_does_not_stop_its_node(new_node: Callable[..., Node]) -> None:
     first, replaced, third, fourth, absent = start_voters(new_node, *FIVE_REGIONS)
     succeed(absent, "table", "create", "before")
@@ -170,7 +163,6 @@ def leader_of(cluster: Cluster) -> str:
     return wait_until(lambda: cluster.json("status")["control_plane"]["leader"], "a leader is known")
 
 
-@pytest.mark.long
 def test_the_catalogue_crosses_a_chain_of_regions(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=FIVE_REGIONS[:4], options=("--rtt-scale", "0.1"))
     leader = leader_of(cluster)
@@ -183,7 +175,6 @@ def test_the_catalogue_crosses_a_chain_of_regions(start_cluster: Callable[..., C
         wait_until(lambda at=region: cluster.run("table", "show", "far", node=at).returncode == 0, f"{region} has it")
 
 
-@pytest.mark.long
 def test_a_node_that_is_cut_from_the_leader_learns_of_a_failover(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(nodes_per_region=2)
     leader = leader_of(cluster)
@@ -197,7 +188,6 @@ def test_a_node_that_is_cut_from_the_leader_learns_of_a_failover(start_cluster: 
     wait_until(lambda: neighbour.set("seats:3", "kim"), "the neighbour writes again", timeout_s=60)
 
 
-@pytest.mark.long
 def test_a_node_that_is_cut_from_the_leader_releases_orphaned_locks(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=FIVE_REGIONS)
     cluster.create_table("accounts", "--preset", "external", "--home", "segment(2)")

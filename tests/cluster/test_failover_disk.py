@@ -66,6 +66,7 @@ def leader(cluster: Cluster) -> tuple[str, str]:
     return region, next(other for other in cluster.regions if other != region)
 
 
+@pytest.mark.short
 def test_a_failed_disk_causes_a_failover_and_an_alarm(cluster: Cluster, faults: Path) -> None:
     home, other = leader(cluster)
     create(cluster, "orders", home, "--ack", "regions(2)")
@@ -103,7 +104,6 @@ def test_a_hung_disk_causes_a_failover_and_the_node_recovers(cluster: Cluster, f
     counting.assert_nothing_lost()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", ["fail", "hang"])
 def test_transfers_continue_when_the_disk_of_a_primary_stops(cluster: Cluster, faults: Path, fault: str) -> None:
     keys = open_accounts(cluster, each=4)
@@ -140,7 +140,6 @@ def test_a_nearly_full_disk_hands_over_unless_all_disks_are_full(on_tmpfs: Clust
     assert cluster.redis("us-east").delete("orders:n") == 0
 
 
-@pytest.mark.long
 def test_a_disk_without_a_free_byte_causes_a_failover_and_then_a_failback(on_tmpfs: Cluster) -> None:
     cluster = on_tmpfs
     home, other = leader(cluster)

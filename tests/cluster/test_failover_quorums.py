@@ -12,7 +12,8 @@ Start = Callable[..., Cluster]
 
 
 @pytest.mark.parametrize(
-    ("regions", "nodes", "ack"), [(("us-east", "eu-west"), 2, "regions(2)"), (("eu-west",), 3, "zones(2)")]
+    ("regions", "nodes", "ack"),
+    [(("us-east", "eu-west"), 2, "regions(2)"), pytest.param(("eu-west",), 3, "zones(2)", marks=pytest.mark.short)],
 )
 def test_a_neighbour_takes_over_in_fewer_than_three_regions(
     start_cluster: Start, regions: tuple[str, ...], nodes: int, ack: str
@@ -28,7 +29,6 @@ def test_a_neighbour_takes_over_in_fewer_than_three_regions(
     assert [region for region, _ in temporary(cluster, "orders", "eu-west/2")] == ["eu-west"]
 
 
-@pytest.mark.long
 def test_two_equal_regions_keep_their_primaries_when_they_are_partitioned(start_cluster: Start) -> None:
     cluster = start_cluster(regions=("us-east", "eu-west"), nodes_per_region=2)
     create(cluster, "orders", "eu-west")
@@ -39,7 +39,6 @@ def test_two_equal_regions_keep_their_primaries_when_they_are_partitioned(start_
     assert temporary(cluster, "orders", "us-east") == []
 
 
-@pytest.mark.long
 def test_an_operator_fails_over_to_a_neighbour(start_cluster: Start) -> None:
     cluster = start_cluster(regions=("us-east", "eu-west"), nodes_per_region=2)
     create(cluster, "orders", "eu-west", "--failover", "manual")
@@ -49,7 +48,7 @@ def test_an_operator_fails_over_to_a_neighbour(start_cluster: Start) -> None:
     assert incr(cluster, "eu-west/2", "orders:n") >= 1
 
 
-@pytest.mark.parametrize("failed", ["eu-west", pytest.param("eu-west/1", marks=pytest.mark.long)])
+@pytest.mark.parametrize("failed", ["eu-west", "eu-west/1"])
 def test_a_dead_node_in_a_surviving_region_does_not_block_a_failover(start_cluster: Start, failed: str) -> None:
     cluster = start_cluster(nodes_per_region=2)
     create(cluster, "orders", "eu-west", "--ack", "majority")

@@ -6,7 +6,7 @@ from harness import Cluster, wait_until
 
 
 # One write of a flush deletes 8,192 keys.
-@pytest.mark.parametrize("count", [10, pytest.param(9000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [pytest.param(10, marks=pytest.mark.short), 9000])
 def test_a_flush_deletes_the_keys_of_every_primary(cluster: Cluster, count: int) -> None:
     cluster.create_table("users", "--preset", "external", "--home", "segment(2)")
     cluster.create_table("db1", "--home", "hash")
@@ -46,7 +46,6 @@ def test_a_flush_deletes_the_keys_of_every_primary(cluster: Cluster, count: int)
     assert far.dbsize() == 0
 
 
-@pytest.mark.long
 def test_a_flush_that_cannot_reach_every_table_reports_it(cluster: Cluster) -> None:
     cluster.create_table("safe", "--home", "us-east", "--ack", "all", "--ack-timeout-ms", "500")
     cluster.create_table("own", "--placement", "us-east,eu-west")

@@ -56,6 +56,7 @@ def test_a_large_reply_is_delivered_or_its_write_has_no_effect(cluster: Cluster)
     assert home.llen("jobs:batch") == 4
 
 
+@pytest.mark.short
 def test_a_region_that_is_partitioned_from_the_primary_writes_through_a_third(cluster: Cluster) -> None:
     create_table(cluster)
     far = cluster.redis(FAR)

@@ -13,6 +13,7 @@ def restart(cluster: Cluster, node: str, tables: list[str], seen_from: str) -> N
     wait_until(lambda: not any(temporary(cluster, table, seen_from) for table in tables), f"{node} has its tables")
 
 
+@pytest.mark.short
 def test_a_stopped_primary_hands_over_and_takes_back(cluster: Cluster) -> None:
     homes = {"orders": "eu-west", "users": "segment(2)", "jobs": "hash"}
     for table, home in homes.items():
@@ -37,7 +38,6 @@ def test_a_stopped_primary_hands_over_and_takes_back(cluster: Cluster) -> None:
     assert writers == {table: cluster.json("table", "show", table)["policy"]["writers"] for table in homes}
 
 
-@pytest.mark.long
 def test_a_rolling_restart_leaves_every_home_where_it_was(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=("us-east", "eu-west"), nodes_per_region=2)
     create(cluster, "users", "segment(2)")
@@ -72,7 +72,6 @@ def test_after_a_crash_a_table_returns_by_its_dial_or_is_reported(cluster: Clust
     assert "one of ap-northeast, eu-west, us-east" in cluster.cli("home", "move", "orders", "--to", "hash")
 
 
-@pytest.mark.long
 def test_stranded_writes_raise_an_alarm_until_they_are_dropped(cluster: Cluster) -> None:
     create(cluster, "orders", "eu-west")
     client = cluster.redis("eu-west")

@@ -16,6 +16,7 @@ def is_refused(client: redis.Redis, key: str) -> bool:
     return False
 
 
+@pytest.mark.short
 def test_a_new_table_has_its_tagged_keys(cluster: Cluster) -> None:
     cluster.create_table("bull", *RESTRICTED)
     for key in ("{bull}:mail:1", "{bull:mail}:1"):

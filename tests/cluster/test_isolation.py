@@ -4,11 +4,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import pytest
 import redis
 from harness import Cluster, wait_until
-
-pytestmark = pytest.mark.long
 
 
 def create(cluster: Cluster, name: str, home: str, *options: str) -> None:

@@ -12,6 +12,7 @@ from harness.pipeline import Command, Pipeline
 from primaries import create, incr
 
 
+@pytest.mark.short
 def test_a_large_deletion_keeps_concurrent_writes_and_survives_a_crash(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     fill(cluster, "sorted set", 20_000)
@@ -94,7 +95,6 @@ def begin_copy_of_several_entries(cluster: Cluster, pool: ThreadPoolExecutor) ->
     return copying
 
 
-@pytest.mark.long
 def test_the_destination_of_an_interrupted_copy_keeps_later_writes(cluster: Cluster) -> None:
     create(cluster, "t", REGIONS[0], "--ack", "majority")
     with ThreadPoolExecutor() as pool:
@@ -109,7 +109,6 @@ def test_the_destination_of_an_interrupted_copy_keeps_later_writes(cluster: Clus
     assert cluster.redis(REGIONS[1]).lrange("t:copy", 0, -1) == ["job"]
 
 
-@pytest.mark.long
 def test_a_stranded_rename_of_several_entries_is_listed_once_and_not_replayed(cluster: Cluster) -> None:
     create(cluster, "t", REGIONS[0], "--failover", "manual")
     near, far = (cluster.redis(region) for region in REGIONS)
@@ -128,7 +127,6 @@ def test_a_stranded_rename_of_several_entries_is_listed_once_and_not_replayed(cl
     assert (far.llen("t:big"), far.exists("t:copy")) == (16, 0)
 
 
-@pytest.mark.long
 def test_a_change_of_the_merge_rule_waits_for_a_long_write(cluster: Cluster) -> None:
     cluster.create_table("t")
     with ThreadPoolExecutor() as pool:
@@ -142,7 +140,7 @@ SPIN = """redis.call('INCR', KEYS[1]) for i = 1, 5000000 do end
 STAND_BY = "redis.call('INCR', KEYS[2]) return {redis.call('EXISTS', KEYS[1]), redis.call('TIME')}"
 
 
-@pytest.mark.parametrize("region", [pytest.param("us-east", marks=pytest.mark.long), "eu-west"])
+@pytest.mark.parametrize("region", ["us-east", "eu-west"])
 def test_a_long_script_holds_up_only_writes_of_its_keys(cluster: Cluster, region: str) -> None:
     create(cluster, "jobs", "us-east")
     commands: list[Command] = [["EVAL", SPIN, 1, "jobs:count"], ["INCRBY", "jobs:count", 10]]
@@ -171,7 +169,6 @@ def test_a_long_script_holds_up_only_writes_of_its_keys(cluster: Cluster, region
         assert bystander.get("jobs:count") == str(14 + written)
 
 
-@pytest.mark.long
 def test_a_long_push_serves_blocked_clients_and_a_long_rename_is_forwarded(cluster: Cluster) -> None:
     create(cluster, "queue", "us-east")
     clients = [cluster.redis(region, socket_timeout=60) for region in REGIONS]
@@ -185,7 +182,6 @@ def test_a_long_push_serves_blocked_clients_and_a_long_rename_is_forwarded(clust
     assert replies == [b"OK", b"2", 7997]
 
 
-@pytest.mark.long
 def test_conflicts_of_the_largest_values_can_be_listed(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     cluster.fault("cut", *REGIONS)

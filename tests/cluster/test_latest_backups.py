@@ -4,7 +4,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import pytest
 from harness import Cluster, wait_until
 
 US, EU, AP = "us-east", "eu-west", "ap-northeast"
@@ -17,7 +16,6 @@ def latest(cluster: Cluster, node: str) -> dict[str, Any]:
     return {region["region"]: region for region in body["regions"]}
 
 
-@pytest.mark.long
 def test_a_lost_region_s_backups_are_known_after_a_restart(cluster: Cluster, tmp_path: Path) -> None:
     assert [region["latest"] for region in latest(cluster, US).values()] == [None] * 3
     backup = ("backup", "--region", EU, "--to", str(tmp_path / "eu"))
@@ -39,7 +37,6 @@ def test_a_lost_region_s_backups_are_known_after_a_restart(cluster: Cluster, tmp
     assert {node["region"]: node["responded"] for node in nodes} == {US: True, EU: False, AP: False}
 
 
-@pytest.mark.long
 def test_archives_are_listed_and_a_bad_report_is_refused(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     cluster = start_cluster(options=["--archive", str(tmp_path / "archive")])
 

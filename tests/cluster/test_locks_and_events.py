@@ -16,7 +16,6 @@ return 1
 """
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("dials", [("--home", "eu-west"), ("--preset", "external")])
 def test_redissons_unlock_works_in_a_home_table(start_cluster: Callable[..., Cluster], dials: tuple[str, str]) -> None:
     cluster = start_cluster(options=["--rtt-scale", "0.1"])
@@ -36,6 +35,7 @@ def test_redissons_unlock_works_in_a_home_table(start_cluster: Callable[..., Clu
             client.eval(UNLOCK, 3, lock, channel, "another-key", "owner")
 
 
+@pytest.mark.short
 def test_a_key_that_is_set_again_after_its_expiry_has_one_expired_event(node: Node) -> None:
     node.start()
     client = node.redis()

@@ -10,6 +10,7 @@ from harness import Cluster, wait_until
 from primaries import create, incr
 
 
+@pytest.mark.short
 def test_the_last_of_many_keys_counts(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=REGIONS)
     create(cluster, "t", "eu-west")
@@ -34,7 +35,6 @@ def test_the_last_of_many_keys_counts(start_cluster: Callable[..., Cluster]) -> 
             near.execute_command(*read, "restricted:1")
 
 
-@pytest.mark.long
 def test_a_replaced_primary_refuses_a_strong_read_of_many_keys(cluster: Cluster) -> None:
     create(cluster, "t", "us-east", "--ack-timeout-ms", "300")
     for other in cluster.regions[1:]:

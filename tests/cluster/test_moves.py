@@ -42,6 +42,7 @@ def checkouts(cluster: Cluster, node: str) -> Iterator[None]:
     assert replies == [[n + 1, n + 1] for n in range(len(replies))]
 
 
+@pytest.mark.short
 def test_tables_move_together_without_an_error_and_while_a_third_region_is_down(cluster: Cluster) -> None:
     for table in "stock", "orders":
         create(cluster, table, "eu-west")
@@ -58,7 +59,6 @@ def test_tables_move_together_without_an_error_and_while_a_third_region_is_down(
     assert home(cluster, "orders") == "home(eu-west)"
 
 
-@pytest.mark.long
 def test_a_transaction_waits_while_its_tables_fail_back_one_by_one(cluster: Cluster) -> None:
     for table in "stock", "orders":
         create(cluster, table, "eu-west")
@@ -73,7 +73,6 @@ def test_a_transaction_waits_while_its_tables_fail_back_one_by_one(cluster: Clus
     assert not temporary(cluster, "stock", "us-east") and not temporary(cluster, "orders", "us-east")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("failover", ["auto", "manual"])
 def test_a_move_completes_when_the_previous_primary_fails_before_it_hands_over(cluster: Cluster, failover: str) -> None:
     leader = status(cluster, "us-east")["control_plane"]["leader"]
@@ -92,7 +91,6 @@ def test_a_move_completes_when_the_previous_primary_fails_before_it_hands_over(c
     assert incr(cluster, leader, "orders:n") == 2
 
 
-@pytest.mark.long
 def test_a_home_follows_its_writes_unless_a_transaction_ties_it_to_another_table(cluster: Cluster) -> None:
     for table in "carts", "orders":
         cluster.create_table(table, "--home", "auto(5s)")

@@ -13,7 +13,6 @@ EXAMPLES: dict = {}
 exec("\n".join(re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)), EXAMPLES)  # noqa: S102
 
 
-@pytest.mark.long
 def test_a_token_follows_its_user_and_does_not_stay_on_the_pooled_connection(cluster: Cluster) -> None:
     in_session, here, there = EXAMPLES["in_session"], cluster.redis("us-east"), cluster.redis("ap-northeast")
     _, token = in_session(here, None, ("SET", "cart", "apple"))
@@ -25,7 +24,6 @@ def test_a_token_follows_its_user_and_does_not_stay_on_the_pooled_connection(clu
     assert in_session(there, None, ("GET", "cart"))[0] == ["apple"]
 
 
-@pytest.mark.long
 def test_the_script_sells_each_item_once_from_every_region(cluster: Cluster) -> None:
     cluster.create_table("stock", "--preset", "external", "--home", "eu-west")
     clients = [cluster.redis(region) for region in cluster.regions]

@@ -39,6 +39,7 @@ def messages_until(subscriber: redis.client.PubSub, last: str) -> Iterator[str]:
             yield data
 
 
+@pytest.mark.short
 def test_stored_and_forwarded_replies_stay_inside(cluster: Cluster) -> None:
     restrict(cluster, "papers", "--home", INSIDE)
     restrict(cluster, "notes")

@@ -15,7 +15,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-@pytest.mark.long
 def test_the_plan_of_a_running_cluster_keeps_the_meaning_of_its_tables(cluster: Cluster, tmp_path) -> None:
     cluster.create_table("jobs", "--home", "hash")
     cluster.create_table("bids", "--merge", "max")
@@ -36,6 +35,7 @@ def test_the_plan_of_a_running_cluster_keeps_the_meaning_of_its_tables(cluster: 
     assert client.get("bids:lot") == "120"
 
 
+@pytest.mark.short
 def test_a_home_rule_that_existing_keys_do_not_fit_is_refused(cluster: Cluster) -> None:
     client = cluster.redis(US)
     client.mset({f"users:{IRELAND}:1": 1, "users:7": 1, "{users}:atlantis:8": 1, "others:9": 1})
@@ -51,7 +51,6 @@ def test_a_home_rule_that_existing_keys_do_not_fit_is_refused(cluster: Cluster) 
     assert wait_until(lambda: client.incr(f"users:{IRELAND}:1"), "the key that fits is written") == 2
 
 
-@pytest.mark.long
 def test_increments_add_up_in_the_table_that_the_planner_recommends_for_fresh_reads(cluster: Cluster, tmp_path) -> None:
     regions = "".join(f"[regions.{name}]\nusers = 100\n" for name in REGIONS)
     (tmp_path / "plan.toml").write_text(f"{regions}[tables.stock]\nread_latest = true\n")

@@ -40,6 +40,7 @@ def backup(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory / "backup"
 
 
+@pytest.mark.short
 def test_a_node_that_joins_a_restored_cluster_fetches_the_records_and_never_answers_nil(nodes: Nodes, backup: Path) -> None:
     eu = nodes.init("eu-west")
     eu.restore("--from", backup)
@@ -90,7 +91,6 @@ def test_a_placed_table_stays_in_its_region_and_raises_no_alarm(nodes: Nodes, ba
     assert eu.start().redis.get(SECRET_KEY) == "signed"
 
 
-@pytest.mark.long
 def test_a_region_of_another_name_takes_over_placements_and_homes(nodes: Nodes, backup: Path) -> None:
     first = nodes.init("sa-east")
     first.restore("--from", backup, "--in-place-of", "us-east", "--may-leave-out", "papers")
@@ -103,7 +103,6 @@ def test_a_region_of_another_name_takes_over_placements_and_homes(nodes: Nodes, 
     assert not holds(first.directory, SECRET_KEY)
 
 
-@pytest.mark.long
 def test_tables_stop_waiting_for_a_region_that_is_removed(nodes: Nodes, backup: Path) -> None:
     us = nodes.init("us-east")
     us.restore("--from", backup, "--may-leave-out", "papers")
@@ -146,7 +145,6 @@ def test_a_primary_executes_no_write_before_it_has_a_newer_backup(nodes: Nodes, 
     assert us.redis.mget("bank:ann", "bank:bob", "bank:kim") == ["0", "100", None]
 
 
-@pytest.mark.long
 def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_backups: Path) -> None:
     us = nodes.init("us-east")
     assert "regions of the old cluster" in us.refuses_restore("--from", uneven_backups / "us-east", "--wait-for", "mars")
@@ -161,7 +159,6 @@ def test_a_newer_backup_is_rejected_once_the_table_is_open(nodes: Nodes, uneven_
     assert us.redis.mget("bank:bob", "bank:kim") == [None, "100"]
 
 
-@pytest.mark.long
 def test_a_backup_that_spans_a_repair_is_refused(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=["us-east", "eu-west"])
     cluster.redis("us-east").set("key", 1)
@@ -202,7 +199,6 @@ def test_a_backup_of_a_returning_primary_has_only_one_payment(
     assert wait_until(lambda: us.redis.mget("bank:ann", "bank:bob", "bank:kim"), "a read") == ["0", None, "100"]
 
 
-@pytest.mark.long
 def test_a_discarded_payment_is_not_merged_with_the_one_after_the_failover(
     start_cluster: Callable[..., Cluster], nodes: Nodes, tmp_path: Path
 ) -> None:
@@ -257,7 +253,6 @@ def test_a_restored_node_serves_no_client_before_its_backup_is_accepted(nodes: N
     assert wait_until(lambda: eu.redis.get("bank:bob"), "the backup is accepted") == "100"
 
 
-@pytest.mark.long
 def test_a_table_opens_without_a_region_that_is_never_restored(nodes: Nodes, uneven_backups: Path) -> None:
     us = nodes.init("us-east")
     us.restore("--from", uneven_backups / "us-east")
@@ -267,7 +262,6 @@ def test_a_table_opens_without_a_region_that_is_never_restored(nodes: Nodes, une
     assert us.redis.eval(PAY, 2, "bank:ann", "bank:kim") == "paid"
 
 
-@pytest.mark.long
 def test_the_first_node_is_restored_in_place_and_never_sells_an_old_share(nodes: Nodes, tmp_path: Path) -> None:
     node = nodes.init("us-east").start()
     node.redis.execute_command("QUOTA.CREATE", "seats", 10)
@@ -283,7 +277,6 @@ def test_the_first_node_is_restored_in_place_and_never_sells_an_old_share(nodes:
     node.cli("table", "create", "later")
 
 
-@pytest.mark.long
 def test_the_first_of_several_nodes_begins_a_new_cluster_only_on_request(nodes: Nodes, uneven_backups: Path) -> None:
     us, source = nodes.init("us-east"), ("--from", uneven_backups / "us-east")
     shutil.rmtree(us.data)
@@ -297,7 +290,6 @@ def test_the_first_of_several_nodes_begins_a_new_cluster_only_on_request(nodes: 
     assert "`lightcone join`" in nodes.join(us, "eu-west").refuses_restore(*source, "--new-cluster")
 
 
-@pytest.mark.long
 def test_a_dev_cluster_with_fewer_regions_waits_for_no_other(
     start_cluster: Callable[..., Cluster], uneven_backups: Path
 ) -> None:
@@ -306,7 +298,6 @@ def test_a_dev_cluster_with_fewer_regions_waits_for_no_other(
     assert wait_until(lambda: cluster.redis("us-east").incr("bank:ann"), "the table opens") == 101
 
 
-@pytest.mark.long
 def test_a_dev_cluster_is_restored_to_a_time(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     cluster = start_cluster(regions=["us-east", "eu-west"], options=("--archive", str(tmp_path / "archive")))
 
@@ -348,7 +339,6 @@ def test_a_consumer_group_gets_an_entry_that_arrived_late(start_cluster: Callabl
     assert (take(), take()) == (["far", "new"], [])
 
 
-@pytest.mark.long
 def test_a_cluster_outlives_the_machine_with_the_ca_key(nodes: Nodes) -> None:
     lost = nodes.init("us-east").start()
     eu, ap = nodes.join(lost, "eu-west").start(), nodes.join(lost, "ap-northeast").start()
@@ -378,7 +368,6 @@ def test_a_cluster_outlives_the_machine_with_the_ca_key(nodes: Nodes) -> None:
     wait_agreeing(eu, ap, replacement)
 
 
-@pytest.mark.long
 def test_tables_get_their_primaries_although_a_restored_home_starts_late(nodes: Nodes, tmp_path: Path) -> None:
     us = nodes.init("us-east").start()
     eu, ap = nodes.join(us, "eu-west").start(), nodes.join(us, "ap-northeast").start()

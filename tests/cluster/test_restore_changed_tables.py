@@ -49,11 +49,11 @@ def assert_has_later_state(*nodes: Node) -> None:
         assert wait_until(lambda it=node, pay=pay: it.redis.execute_command(*pay), "the table opens") == 70
 
 
+@pytest.mark.short
 def test_a_later_backup_brings_its_dials_and_records(nodes: Nodes, backups: Path) -> None:
     assert_has_later_state(*restore_both(nodes, backups, "earlier-eu", "later-us"))
 
 
-@pytest.mark.long
 def test_a_backup_that_lacks_a_table_of_its_region_is_rejected(nodes: Nodes, backups: Path) -> None:
     eu, us = restore_both(nodes, backups, "later-eu", "earlier-us")
     wait_until(lambda: "start it empty" in str(us.get("/v1/alarms")), "the catalogue rejects the backup")
@@ -64,14 +64,12 @@ def test_a_backup_that_lacks_a_table_of_its_region_is_rejected(nodes: Nodes, bac
     assert_has_later_state(eu, us.start())
 
 
-@pytest.mark.long
 def test_a_running_region_gains_no_table_from_a_later_backup(nodes: Nodes, backups: Path) -> None:
     us, eu = restore_both(nodes, backups, "earlier-us", "later-eu")
     wait_until(lambda: "us has started without it" in str(eu.get("/v1/alarms")), "the catalogue rejects the backup")
     assert us.get("/v1/tables/papers")["policy"]["placement"] == ["eu"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("order", [("earlier-eu", "later-us"), ("later-us", "earlier-eu")])
 def test_a_table_that_was_dropped_between_the_backups_stays_dropped(nodes: Nodes, tmp_path: Path, order: tuple[str, str]) -> None:
     us = nodes.init("us").start()
@@ -94,7 +92,6 @@ def test_a_table_that_was_dropped_between_the_backups_stays_dropped(nodes: Nodes
         assert [table["name"] for table in node.get("/v1/tables")["tables"]] == ["default"]
 
 
-@pytest.mark.long
 def test_a_table_that_has_moved_since_is_left_out_only_on_request(nodes: Nodes, tmp_path: Path) -> None:
     eu = nodes.init("eu").start()
     nodes.join(eu, "us").start()

@@ -7,6 +7,7 @@ import redis
 from harness import Node
 
 
+@pytest.mark.short
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_files_may_have_a_byte_order_mark_crlf_blank_lines_and_mode_0440(node: Node, encoding: str) -> None:
     def save(name: str, text: str) -> None:

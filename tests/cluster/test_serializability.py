@@ -40,6 +40,7 @@ def assert_rejected(workload: Workload, directory: Path, anomalies: Sequence[str
     assert verdict.returncode == 1 and any(anomaly in verdict.stdout for anomaly in anomalies), verdict
 
 
+@pytest.mark.short
 def test_a_failover_keeps_transactions_serializable_and_stale_reads_are_found(
     start_cluster: Start, tmp_path: Path
 ) -> None:
@@ -69,7 +70,6 @@ def wait_for_failover(cluster: Cluster, table: str) -> None:
     wait_until(lambda: temporary(cluster, table, "us-east"), f"{table} fails over")
 
 
-@pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("regions", "nodes", "preset"),
@@ -100,7 +100,6 @@ def test_transactions_are_serializable_under_every_fault(
     assert_serializable(workload, tmp_path)
 
 
-@pytest.mark.long
 def test_writes_that_a_failover_discards_are_found(start_cluster: Start, tmp_path: Path) -> None:
     cluster = start_cluster(options=("--rtt-scale", "0.3"))
     cluster.create_table("lossy", "--home", "eu-west", "--ack", "local", "--read", "strong")

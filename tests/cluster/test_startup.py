@@ -39,12 +39,12 @@ def test_a_first_node_takes_lists_as_soon_as_it_is_healthy(node: Node) -> None:
     assert node.run("table", "create", "orders", "--home", "us-east").returncode == 0
 
 
-@pytest.mark.long
 def test_a_dev_cluster_has_every_feature_as_soon_as_it_is_ready(cluster: Cluster) -> None:
     assert [cluster.redis(node).rpush(f"jobs:{node}", "one") for node in cluster.nodes] == [1, 1, 1]
     cluster.cli("table", "create", "accounts", "--preset", "external")
 
 
+@pytest.mark.short
 def test_config_check_rejects_what_the_server_rejects(node: Node) -> None:
     node.start()
     assert lightcone(node, "config", "check", node.config).returncode == 0, "the node may be running"

@@ -244,7 +244,6 @@ def test_a_transfer_counts_once_after_an_erasure_and_in_a_region_that_lacks_a_ta
         assert us.mget(f"t:{name}:payer", f"t:{name}:payee") == expected[name.partition("-")[2]], name
 
 
-@pytest.mark.long
 def test_writes_that_a_retry_has_applied_leave_no_alarm(cluster: Cluster) -> None:
     cluster.create_table("t", "--home", "eu-west", "--ack", "majority", "--failover", "auto")
     client, done = cluster.redis("us-east", socket_timeout=60), threading.Event()

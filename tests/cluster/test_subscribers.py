@@ -25,6 +25,7 @@ def stalled_subscriber(cluster: Cluster, stack: ExitStack, channel: str) -> None
     assert connection.recv(100).endswith(b":1\r\n")
 
 
+@pytest.mark.short
 def test_the_slowest_subscribers_are_disconnected_when_all_together_exceed_the_limit(cluster: Cluster) -> None:
     client, payload = cluster.redis(NODE), "x" * 7_000_000
     limit = status(cluster, NODE)["memory"]["unread_messages_bytes_max"]

@@ -30,6 +30,7 @@ def save(request: pytest.FixtureRequest) -> Save:
     return write
 
 
+@pytest.mark.short
 def test_a_nodes_configuration_secrets_and_certificates(node: Node, save: Save, tmp_path: Path) -> None:
     node.config.write_text(node.config.read_text().replace("[resp]", '[resp]\npassword_file = "secret"'))
     node.configure('token_file = "secret"\n[encryption]\nprovider = "file"\nkey_file = "region.key"')

@@ -60,6 +60,7 @@ def test_every_span_is_delivered_or_counted(node: Node) -> None:
         wait_until(lambda: "dropped spans" in node.log.read_text(), "the loss is logged")
 
 
+@pytest.mark.short
 def test_temporary_failures_are_retried_and_rejected_spans_are_counted(node: Node) -> None:
     def read_and_expect(sent: int, dropped: int) -> None:
         client.get("key")
@@ -79,7 +80,6 @@ def test_temporary_failures_are_retried_and_rejected_spans_are_counted(node: Nod
         assert len(collector.attempts) == 6
 
 
-@pytest.mark.long
 def test_a_hanging_collector_fills_the_queue_and_does_not_affect_reads(node: Node) -> None:
     with Receiver(lambda _: None) as collector:
         node.configure(f'[traces]\nurl = "{collector.url}"\none_in = 1')

@@ -127,6 +127,7 @@ def transfers(cluster: Cluster, nodes: list[str], keys: list[str]) -> Iterator[C
     assert not errors
 
 
+@pytest.mark.short
 def test_transfers_continue_while_a_region_fails_and_returns(cluster: Cluster) -> None:
     keys = open_accounts(cluster, each=4)
     with transfers(cluster, ["us-east", "ap-northeast"], keys) as wait_for_more:
@@ -138,7 +139,6 @@ def test_transfers_continue_while_a_region_fails_and_returns(cluster: Cluster) -
     assert_totals(cluster, keys)
 
 
-@pytest.mark.long
 def test_transfers_continue_through_moves_restarts_and_policy_changes(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(nodes_per_region=2)
     keys = [*open_accounts(cluster, each=2), "vault:0", "vault:1"]
@@ -159,7 +159,6 @@ def test_transfers_continue_through_moves_restarts_and_policy_changes(start_clus
     assert total(cluster.redis("eu-west/2"), keys) == 800
 
 
-@pytest.mark.long
 def test_transfers_continue_while_their_tables_follow_the_writes(cluster: Cluster) -> None:
     keys = open_vault_and_prices(cluster, "auto(5s)")
     with transfers(cluster, ["eu-west"] * 2, keys) as wait_for_more:
@@ -170,7 +169,6 @@ def test_transfers_continue_while_their_tables_follow_the_writes(cluster: Cluste
     assert_totals(cluster, keys)
 
 
-@pytest.mark.long
 def test_locks_and_reads_do_not_count_towards_a_new_home(cluster: Cluster) -> None:
     keys, reader = open_vault_and_prices(cluster, "auto(20s)"), cluster.redis("ap-northeast")
 
@@ -183,7 +181,6 @@ def test_locks_and_reads_do_not_count_towards_a_new_home(cluster: Cluster) -> No
         assert wait_until(share_after_the_first_period, "eu-west leads") == "100"
 
 
-@pytest.mark.long
 def test_transfers_between_different_tables_of_one_primary_survive_its_failure(cluster: Cluster) -> None:
     keys, client = open_vault_and_prices(cluster, "eu-west"), cluster.redis("eu-west")
     assert transfer(client, "vault:0", "prices:0", 1) == [99, 101]
@@ -198,7 +195,6 @@ def test_transfers_between_different_tables_of_one_primary_survive_its_failure(c
     assert_totals(cluster, keys)
 
 
-@pytest.mark.long
 def test_a_transaction_keeps_restricted_keys_within_their_placement(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=["us-east", "us-west", "eu-west", "eu-north"])
     ann, _, bob, _ = open_accounts(cluster)
@@ -217,7 +213,6 @@ def test_a_transaction_keeps_restricted_keys_within_their_placement(start_cluste
     assert has_name("eu-west") and not has_name("us-west")
 
 
-@pytest.mark.long
 def test_large_transactions_span_primaries(cluster: Cluster) -> None:
     open_accounts(cluster)
     client = cluster.redis("us-east", socket_timeout=120)

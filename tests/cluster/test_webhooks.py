@@ -60,6 +60,7 @@ def test_each_format_arrives_once_over_tls_while_another_webhook_hangs(node: Nod
         assert event["payload"]["summary"] and event["payload"]["source"]
 
 
+@pytest.mark.short
 def test_a_rejected_alarm_is_retried_alone_and_the_url_stays_secret(node: Node) -> None:
     with Receiver(lambda body: 400 if body["alarm"]["id"] == "disk" else 200) as receiver:
         add_webhook(node, "picky", f"{receiver.url}/{SECRET}")
@@ -100,7 +101,6 @@ def test_the_test_command_reports_each_webhook(node: Node, tmp_path: Path) -> No
         assert not untrusted.attempts
 
 
-@pytest.mark.long
 def test_a_restart_neither_repeats_nor_loses_a_notification(node: Node) -> None:
     with Receiver() as steady, Receiver(lambda _: 503) as down:
         add_webhook(node, "steady", steady.url)
@@ -115,7 +115,6 @@ def test_a_restart_neither_repeats_nor_loses_a_notification(node: Node) -> None:
             assert events(receiver) == [("disk", "begins"), ("disk", "ends")]
 
 
-@pytest.mark.long
 def test_a_hanging_webhook_raises_an_alarm_and_does_not_affect_writes(new_node: Callable[..., Node]) -> None:
     node = new_node()
     with Receiver(lambda _: None) as hanging, Receiver() as other:
@@ -157,7 +156,6 @@ def alerts(url: str) -> dict[str, Any]:
         return {alert["labels"]["alertname"]: alert for alert in json.load(response)}
 
 
-@pytest.mark.long
 def test_alertmanager_shows_an_alarm_until_it_ends(node: Node, alertmanager: str) -> None:
     add_webhook(node, "alerts", alertmanager, format="alertmanager")
     node.configure(FULL_DISK)

@@ -14,7 +14,7 @@ use crate::failure::{Failure, While};
 use crate::setup::debian;
 use crate::tally::Tally;
 use crate::world::{DEFAULT_REGIONS, World};
-use crate::{cargo, process, workspace};
+use crate::{cargo, process, programs, workspace};
 use plan::{Part, Plan};
 use redis_trio::RedisTrio;
 use table::{Row, Spread};
@@ -22,8 +22,10 @@ use table::{Row, Spread};
 /// Measures, prints the table, and with `--write` puts it into docs/reference/benchmarks.md.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let plan = Plan::parse(arguments)?;
+    // Only an optimised build is worth measuring.
+    workspace::build_as(&std::env::var(workspace::PROFILE_VARIABLE).unwrap_or_else(|_| "release".to_owned()));
     cargo::build(if plan.binary.is_some() { &["lc-bench"] } else { &["lightcone", "lc-bench"] })?;
-    plan.binary.clone().into_iter().for_each(workspace::use_server);
+    plan.binary.clone().into_iter().for_each(programs::use_server);
     let rows = measure(&plan)?;
     let markdown = table::markdown(&rows, &plan);
     println!("\n{markdown}");

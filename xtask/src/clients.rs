@@ -4,6 +4,7 @@ use std::process::Command;
 
 use crate::failure::Failure;
 use crate::form::Form;
+use crate::job::Job;
 use crate::setup::{debian, node, python};
 use crate::tally::{Tally, counted};
 use crate::world::{Region, World};
@@ -30,13 +31,17 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 }
 
 /// All clients. The short form leaves out redis-benchmark, and runs redis-py's tests under RESP3 only.
-pub fn check(form: Form) -> Result<Tally, Failure> {
-    if form == Form::Long {
-        return try_all(&[], &[]);
-    }
-    let all = CLIENTS.iter().map(|(name, _)| (*name).to_owned());
-    let others: Vec<String> = all.filter(|name| name != "redis-benchmark" && name != "redis-py").collect();
-    Ok(try_all(&others, &[])?.and(&try_all(&["redis-py".to_owned()], &["--short".to_owned()])?))
+pub fn jobs(form: Form) -> Result<Vec<Job>, Failure> {
+    debian::redis()?;
+    node::modules()?;
+    python::sources("redis")?;
+    let is_short = form == Form::Short;
+    let clients = CLIENTS.iter().rev().filter(|(name, _)| !is_short || *name != "redis-benchmark");
+    let job = |client: &'static Client| {
+        let passed_on = Vec::from_iter((is_short && client.0 == "redis-py").then(|| "--short".to_owned()));
+        Job::new(client.0, move || try_one(client, &passed_on))
+    };
+    Ok(clients.map(job).collect())
 }
 
 fn split(arguments: &[String]) -> (&[String], &[String]) {
@@ -50,9 +55,9 @@ fn try_all(named: &[String], passed_on: &[String]) -> Result<Tally, Failure> {
     }
     debian::redis()?;
     let mut tally = Tally::default();
-    for (client, command) in CLIENTS.iter().filter(|(name, _)| named.is_empty() || named.iter().any(|n| n == name)) {
-        println!("--- {client}");
-        let tried = try_one(*command, passed_on);
+    for client in CLIENTS.iter().filter(|(name, _)| named.is_empty() || named.iter().any(|n| n == name)) {
+        println!("--- {}", client.0);
+        let tried = try_one(client, passed_on);
         if let Err(failure) = &tried {
             println!("{failure}");
         }
@@ -62,8 +67,8 @@ fn try_all(named: &[String], passed_on: &[String]) -> Result<Tally, Failure> {
 }
 
 /// In a world of its own: one that an earlier client spoiled would blame the next one.
-fn try_one(command: fn(&Region) -> Result<Command, Failure>, passed_on: &[String]) -> Result<Tally, Failure> {
-    let world = World::start("clients", &["us-east"], &[])?;
+fn try_one((name, command): &Client, passed_on: &[String]) -> Result<Tally, Failure> {
+    let world = World::start(&format!("clients-{name}"), &["us-east"], &[])?;
     counted(command(&world.regions[0])?.args(passed_on))
 }
 

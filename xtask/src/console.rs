@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::failure::Failure;
+use crate::job::Job;
 use crate::setup::node;
 use crate::tally::{Tally, counted};
 use crate::world::{DEFAULT_REGIONS, World};
@@ -27,11 +28,13 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 }
 
 /// Types, lints, the committed files, and every page in a browser.
-pub fn check() -> Result<Tally, Failure> {
+pub fn jobs() -> Result<Vec<Job>, Failure> {
     let dir = node::console()?;
-    process::run(program("npm", &dir).args(["run", "--silent", "check"]))?;
-    process::run(program("node", &dir).args(["build.mjs", "--compare"]).arg(committed()))?;
-    Ok(Tally::passed(2).and(&in_browser(&dir, &[])?))
+    Ok(vec![Job::new("", move || {
+        process::run(program("npm", &dir).args(["run", "--silent", "check"]))?;
+        process::run(program("node", &dir).args(["build.mjs", "--compare"]).arg(committed()))?;
+        Ok(Tally::passed(2).and(&in_browser(&dir, &[])?))
+    })])
 }
 
 /// Plays the test program on a world of its own.

@@ -6,19 +6,36 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use crate::failure::Failure;
-use crate::{cargo, process, workspace};
+use crate::setup::debian;
+use crate::{cargo, process, programs, workspace};
 
 /// Builds the binary and turns this process into it, so that Ctrl-C and the exit status are its own.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    let binary = workspace::program("lightcone");
+    let (release, arguments): (Vec<&String>, Vec<&String>) = arguments.iter().partition(|it| *it == "--release");
+    if !release.is_empty() {
+        workspace::build_as("release");
+    }
+    let (binary, is_quick) = (programs::server(), workspace::profile() == cargo::QUICK_PROFILE);
     if !binary.exists() {
+        let minutes = if is_quick { 13 } else { 20 };
         eprintln!(
-            "Building Lightcone. The first build takes about 18 minutes on two 2 GHz cores; later starts take seconds."
+            "Building Lightcone. The first build takes about {minutes} minutes on two 2 GHz cores; later starts take seconds."
         );
     }
-    with_elapsed_time(cargo::build_server)?;
+    with_elapsed_time(|| build(arguments.iter().any(|it| it.starts_with("--bucket"))))?;
+    if is_quick {
+        eprintln!("This build compiles quickly and runs slowly. For measurements, use `cargo xtask dev --release`.");
+    }
     let error = process::command(&binary).arg("dev").args(arguments).exec();
     Err(Failure::new(format!("start {}: {error}", workspace::shown(&binary))))
+}
+
+/// Builds only the server, and object storage only if the cluster uses it.
+pub fn build(has_bucket: bool) -> Result<(), Failure> {
+    debian::cxx()?;
+    let mut build = cargo::command();
+    build.args(["build", "--profile", workspace::profile(), "--bins", "--package", "lightcone"]);
+    process::run(build.args(has_bucket.then_some("--features=bucket")).args(cargo::profile_options()))
 }
 
 /// Prints a line each minute, because cargo's progress bar stands still during a large crate, and logs lack the bar.

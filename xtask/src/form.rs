@@ -1,10 +1,12 @@
-//! The two forms of `cargo xtask check`. `tests/README.md` tells where a test belongs.
+//! The forms of `cargo xtask check`. `tests/README.md` tells where a test belongs.
 
 /// How much of everything is tried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// For every change: minutes.
+    /// For every change.
     Short,
-    /// Each night and before a release: all there is.
+    /// Before a release: every test that has a fixed input.
     Long,
+    /// The searches that have no natural end: fuzzing, new seeds and large models.
+    Soak,
 }

@@ -6,10 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
-use crate::failure::{Failure, While};
-use crate::{cargo, process};
+use crate::failure::Failure;
+use crate::{cargo, crates};
 
 /// How near to the world a crate is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -298,19 +296,7 @@ pub fn check() -> Result<usize, Vec<String>> {
 }
 
 fn imports() -> Result<Imports, Failure> {
-    let text = process::output(cargo::command().args(["metadata", "--no-deps", "--offline", "--format-version", "1"]))?;
-    let metadata: Value = serde_json::from_str(&text).during("read cargo metadata")?;
-    let packages = metadata["packages"].as_array().ok_or_else(|| Failure::new("cargo metadata lists no packages"))?;
-    Ok(packages.iter().map(|package| (word(&package["name"]), imports_of(package))).collect())
-}
-
-fn imports_of(package: &Value) -> Vec<String> {
-    let dependencies = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
-    dependencies.iter().filter(|each| each["kind"] != "dev").map(|each| word(&each["name"])).collect()
-}
-
-fn word(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
+    Ok(crates::all()?.into_iter().map(|it| (it.name, it.imports)).collect())
 }
 
 fn findings(imports: &Imports) -> Vec<String> {
@@ -321,7 +307,7 @@ fn findings(imports: &Imports) -> Vec<String> {
             Some(krate) => imported.iter().for_each(|other| findings.extend(edge(krate, other, imports))),
         }
     }
-    for name in imports.keys().filter(|name| *name != crate::cargo::FEATURES_CRATE) {
+    for name in imports.keys().filter(|name| *name != cargo::FEATURES_CRATE) {
         let steps = depth(name, imports);
         if steps > DEPTH_MAX {
             findings.push(format!("{name} is {steps} levels deep in the crate graph; the limit is {DEPTH_MAX}"));

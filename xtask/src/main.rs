@@ -14,22 +14,27 @@ mod cargo;
 mod check;
 mod clients;
 mod console;
+mod crates;
 mod dev;
 mod failure;
+mod features;
 mod form;
 mod fuzz;
 mod graph;
 mod house;
+mod job;
 mod kept;
 mod manual;
 mod optimize;
 mod package;
 mod process;
+mod programs;
 mod runnable_docs;
 mod setup;
 mod sim;
 mod suites;
 mod tally;
+mod test;
 mod workspace;
 mod world;
 
@@ -41,13 +46,20 @@ use failure::Failure;
 type Task = (&'static str, &'static str, fn(&[String]) -> Result<(), Failure>);
 
 const COMMANDS: &[Task] = &[
-    ("dev", "build and start a three-region dev cluster on this machine (arguments go to `lightcone dev`)", dev::run),
+    (
+        "dev",
+        "build and start a three-region dev cluster on this machine; --release optimises it, and other arguments go to \
+         `lightcone dev`",
+        dev::run,
+    ),
     (
         "check",
         "run the checks that every change must pass; `check STEP…` runs selected steps, --list lists them; \
-         --long runs all checks, in parts with --minutes N and --resume",
+         --changed runs those that a change affects; --long runs all tests, in parts with --minutes N and --resume; \
+         --soak searches for new faults",
         check::run,
     ),
+    ("test", "run one crate's Rust tests: `test CRATE [FILTER…]`", test::run),
     ("sim", "run the simulator (arguments go to lc-sim, e.g. --seeds 100)", sim::run),
     (
         "fuzz",

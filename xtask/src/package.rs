@@ -11,7 +11,7 @@ use self::tree::Tree;
 use crate::failure::{Failure, While};
 use crate::setup::{conda, debian, python};
 use crate::tally::{Tally, counted};
-use crate::{optimize, process, workspace};
+use crate::{optimize, process, programs, workspace};
 
 /// Builds one kind of package from the program's files, and returns its path.
 type Builder = fn(&Release) -> Result<PathBuf, Failure>;
@@ -60,7 +60,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 pub fn check() -> Result<Tally, Failure> {
     let out = workspace::target().join("worlds/packages-check");
     let _ = std::fs::remove_dir_all(&out);
-    build(&workspace::program("lightcone"), &out, KINDS)?;
+    build(&programs::server(), &out, KINDS)?;
     debian::redis()?;
     debian::package_test_tools()?;
     let mut command = process::command("unshare");
@@ -77,7 +77,7 @@ pub fn check() -> Result<Tally, Failure> {
 pub fn tarball_for_tests() -> Result<PathBuf, Failure> {
     let out = workspace::target().join("worlds/tarball");
     let _ = std::fs::remove_dir_all(&out);
-    tarball(&Release::of(&workspace::program("lightcone"), &out, &out.join("scratch"))?)
+    tarball(&Release::of(&programs::server(), &out, &out.join("scratch"))?)
 }
 
 fn absolute(path: &str) -> Result<PathBuf, Failure> {

@@ -16,9 +16,10 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use crate::failure::{Failure, While};
+use crate::job::Job;
 use crate::setup::{self, debian};
 use crate::tally::Tally;
-use crate::{cargo, process, workspace, world};
+use crate::{dev, process, workspace, world};
 
 /// How long a line has to print what it promises.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,7 +36,7 @@ struct Line {
 
 /// Runs all documents, or those that are named.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    cargo::build_server()?;
+    dev::build(false)?;
     let tally = run_documents(&documents(arguments)?)?;
     println!("total: {} passed, {} failed", tally.passed, tally.failed);
     if tally.failed == 0 {
@@ -45,9 +46,10 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// All documents.
-pub fn check() -> Result<Tally, Failure> {
-    run_documents(&documents(&[])?)
+/// All documents, with the build that a newcomer has. They use the same ports, so they are one job.
+pub fn jobs() -> Result<Vec<Job>, Failure> {
+    dev::build(false)?;
+    Ok(vec![Job::new("", || run_documents(&documents(&[])?))])
 }
 
 fn documents(named: &[String]) -> Result<Vec<PathBuf>, Failure> {
@@ -127,7 +129,7 @@ fn starts_a_world(command: &str) -> bool {
 /// Our programs come first, as the README tells its reader to have them, and `psql` and `pgbench` last.
 fn search_path() -> Result<OsString, Failure> {
     let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let ours = std::iter::once(workspace::programs()).chain(std::env::split_paths(&inherited));
+    let ours = std::iter::once(workspace::output_of(workspace::profile())).chain(std::env::split_paths(&inherited));
     let joined = std::env::join_paths(ours.chain([setup::postgresql()?]));
     Ok(joined.unwrap_or(inherited))
 }

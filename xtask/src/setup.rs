@@ -20,6 +20,7 @@ pub fn run(_arguments: &[String]) -> Result<(), Failure> {
     postgresql()?;
     node::modules()?;
     node::console()?;
+    node::applications()?;
     conda::cargo_deny()?;
     conda::mdbook()?;
     if conda::has_seaweedfs() {

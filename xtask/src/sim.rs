@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use crate::failure::Failure;
-use crate::{cargo, process, workspace};
+use crate::{cargo, process, programs};
 
 /// Builds, then turns this process into `lc-sim`.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
@@ -15,5 +15,5 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 
 /// The simulator that was built.
 pub fn simulator() -> Command {
-    process::command(workspace::program("lc-sim"))
+    process::command(programs::tool("lc-sim"))
 }

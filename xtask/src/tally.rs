@@ -99,6 +99,11 @@ pub fn counted(command: &mut Command) -> Result<Tally, Failure> {
     process::succeeded(status, &process::shown(command)).map(|()| tally)
 }
 
+/// For a command that only succeeds or fails.
+pub fn verdict(command: &mut Command) -> Result<Tally, Failure> {
+    process::run(command).map(|()| Tally::passed(1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::Tally;

@@ -7,7 +7,6 @@ use std::sync::OnceLock;
 pub const PROFILE_VARIABLE: &str = "LIGHTCONE_PROFILE";
 
 static PROFILE: OnceLock<String> = OnceLock::new();
-static SERVER: OnceLock<PathBuf> = OnceLock::new();
 
 /// The root of the workspace.
 pub fn root() -> &'static Path {
@@ -19,9 +18,9 @@ pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
-/// How the programs that tasks start are built: for release, as users have them, unless the whole run has chosen otherwise.
+/// How the programs that tasks start are built: with the quick profile, unless the whole run has chosen another.
 pub fn profile() -> &'static str {
-    PROFILE.get_or_init(|| std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| "release".to_owned()))
+    PROFILE.get_or_init(|| std::env::var(PROFILE_VARIABLE).unwrap_or_else(|_| crate::cargo::QUICK_PROFILE.to_owned()))
 }
 
 /// Chooses it for this process and all that it starts. Only before anything has asked.
@@ -30,24 +29,9 @@ pub fn build_as(profile: &str) {
     assert!(chosen.is_ok(), "a profile is chosen before anything is built");
 }
 
-/// Where all the programs are.
-pub fn programs() -> PathBuf {
-    target().join(profile())
-}
-
-/// A program of this workspace.
-pub fn program(name: &str) -> PathBuf {
-    SERVER.get().filter(|_| name == "lightcone").cloned().unwrap_or_else(|| programs().join(name))
-}
-
-/// The build of `lightcone` that [`use_server`] has chosen.
-pub fn chosen_server() -> Option<PathBuf> {
-    SERVER.get().cloned()
-}
-
-/// Makes this process run another build of `lightcone`.
-pub fn use_server(program: PathBuf) {
-    assert!(SERVER.set(program).is_ok(), "the program is chosen once");
+/// The folder in which cargo builds with this profile.
+pub fn output_of(profile: &str) -> PathBuf {
+    target().join(if profile == "dev" { "debug" } else { profile })
 }
 
 /// The project's own files with this extension in these folders, sorted.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::failure::{Failure, While};
-use crate::{process, workspace};
+use crate::{process, programs, workspace};
 
 /// Regions that `lightcone dev` starts when nobody chooses.
 pub const DEFAULT_REGIONS: &[&str] = &["us-east", "eu-west", "ap-northeast"];
@@ -48,7 +48,7 @@ impl World {
         std::fs::create_dir_all(&dir).during("create a directory for the dev cluster")?;
         let base = spare_ports(2 * regions.len() as u16 + 1)?;
         let (resp_base, http_base, control_port) = (base + 1, base + 1 + regions.len() as u16, base);
-        let mut command = process::command(workspace::program("lightcone"));
+        let mut command = process::command(programs::server());
         command.args(["dev", "--regions", &regions.join(",")]).arg("--data").arg(dir.join("data"));
         command.args(["--resp-base", &resp_base.to_string(), "--http-base", &http_base.to_string()]);
         command.args(["--control-port", &control_port.to_string(), "--sql-base", "off"]).args(extra);
@@ -67,7 +67,7 @@ impl World {
             serde_json::json!({ "name": region.name, "resp_port": region.resp_port, "http_port": region.http_port })
         });
         let text = serde_json::json!({
-            "lightcone": workspace::program("lightcone"),
+            "lightcone": programs::server(),
             "data": self.dir.join("data"),
             "control_port": self.control_port,
             "regions": regions.collect::<Vec<_>>(),
@@ -79,7 +79,7 @@ impl World {
 
     /// The answer of `lightcone fault list --json`: regions with their processes, and links.
     pub fn view(&self) -> Result<serde_json::Value, Failure> {
-        let mut command = process::command(workspace::program("lightcone"));
+        let mut command = process::command(programs::server());
         let told = process::output(command.args([
             "fault",
             "list",

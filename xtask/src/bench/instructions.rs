@@ -11,7 +11,7 @@ use super::{Load, redis_benchmark};
 use crate::failure::{Failure, While};
 use crate::setup::debian;
 use crate::world::{self, DEFAULT_REGIONS, World};
-use crate::{process, workspace};
+use crate::{process, programs};
 
 /// One row for each load. It counts the instructions of all threads in user space.
 pub fn instructions(plan: &Plan) -> Result<Vec<Row>, Failure> {
@@ -46,7 +46,7 @@ impl Server {
     fn start(dir: &Path, port: u16) -> Result<Server, Failure> {
         let mut command = process::command("valgrind");
         command.arg("--tool=callgrind").arg(format!("--callgrind-out-file={}", dir.join(DUMP).display()));
-        command.arg(workspace::program("lightcone")).args(["server", "--config"]);
+        command.arg(programs::server()).args(["server", "--config"]);
         command.arg(dir.join("data").join(DEFAULT_REGIONS[0]).join("node.toml"));
         let server = Server(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().during("start valgrind")?);
         let deadline = Instant::now() + Duration::from_secs(120);

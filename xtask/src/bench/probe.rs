@@ -9,14 +9,14 @@ use serde_json::Value;
 
 use crate::failure::{Failure, While};
 use crate::world::{Region, World};
-use crate::{process, workspace};
+use crate::{process, programs};
 
 /// How long regions may take to agree after a load.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs one load of `lc-bench` and returns what it measured.
 pub fn load(command: &str, options: &[(&str, u64)]) -> Result<Value, Failure> {
-    let mut program = process::command(workspace::program("lc-bench"));
+    let mut program = process::command(programs::tool("lc-bench"));
     program.arg(command);
     for (name, value) in options {
         program.arg(format!("--{name}")).arg(value.to_string());

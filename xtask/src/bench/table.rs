@@ -2,7 +2,7 @@
 
 use crate::bench::plan::Plan;
 use crate::failure::{Failure, While};
-use crate::{process, workspace};
+use crate::{process, programs, workspace};
 
 /// One line: a kind of work, what was measured, and what was promised.
 pub struct Row {
@@ -98,7 +98,7 @@ fn machine() -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let redis = said(process::command("redis-server").arg("--version"));
     let redis = redis.split("v=").nth(1).and_then(|rest| rest.split(' ').next()).unwrap_or("?").to_owned();
-    let version = said(process::command(workspace::program("lightcone")).arg("--version"));
+    let version = said(process::command(programs::server()).arg("--version"));
     let commit = version.split(['(', ')']).nth(1).unwrap_or("unknown");
     let today = said(process::command("date").arg("+%Y-%m-%d"));
     format!(

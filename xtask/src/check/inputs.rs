@@ -1,57 +1,161 @@
-//! The files on which a step's outcome depends, so that a fix to one suite does not discard the outcomes of the others.
+//! The files on which a step's outcome depends, for `--changed` and `--resume`.
 //!
-//! Every file is an input of every step, except the files of tests that the step does not run, import or lint.
+//! A step declares its inputs. A file that no rule here knows, such as `Cargo.lock`, is an input of every step.
 
+use super::step::Step;
 use super::steps;
+use crate::crates::{self, Crate};
+use crate::failure::Failure;
 use crate::kept;
+
+/// Something that a step reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Input {
+    Everything,
+    /// All files of all crates, with their tests.
+    Crates,
+    /// A crate and those that it depends on, without their `tests/` folders.
+    Sources(&'static str),
+    /// The same files, for a step that runs the crate's program.
+    Program(&'static str),
+    /// A folder or one file.
+    Folder(&'static str),
+}
+
+impl Input {
+    pub const SERVER: Input = Input::Program("lightcone");
+}
 
 /// The suites whose support modules other suites import.
 const IMPORTED_SUITES: &[&str] =
     &["backup", "bucket", "cluster", "compare", "crash", "machines", "presets", "shards", "sql"];
-/// The steps that run Rust code only.
-const RUST_STEPS: &[&str] = &["release", "clippy", "test-build", "sim", "model", "docs", "doctests", "tests", "fuzz"];
+/// These folders are inputs only of the steps that declare them. So are Markdown files outside the crates.
+const DECLARED_FOLDERS: &[&str] = &["console", "docs", "examples", "packaging"];
 
-/// A hash of the step's inputs. `tree` is the output of `git ls-tree -r`: a hash, a tab and a path on each line.
-pub(super) fn fingerprint(step: &str, tree: &str) -> String {
-    let is_input = |line: &&str| line.split_once('\t').is_none_or(|(_, path)| reads(step, path));
-    kept::hashed(tree.lines().filter(is_input).collect::<Vec<_>>())
+/// Determines which steps read a file.
+pub(super) struct Inputs {
+    crates: Vec<Crate>,
 }
 
-fn reads(step: &str, path: &str) -> bool {
-    if path.starts_with("crates/") && path.split('/').nth(2) == Some("tests") {
-        return steps::named(step).is_none_or(|step| !step.needs_programs);
+impl Inputs {
+    pub fn of_workspace() -> Result<Inputs, Failure> {
+        Ok(Inputs { crates: crates::all()? })
     }
-    if path.starts_with("tests/console/") {
-        return step == "console";
+
+    /// A hash of the step's inputs. `tree` is the output of `git ls-tree -r`: a hash, a tab and a path on each line.
+    pub fn fingerprint(&self, step: &Step, tree: &str) -> String {
+        let is_input = |line: &&str| line.split_once('\t').is_none_or(|(_, path)| self.reads(step, path));
+        kept::hashed(tree.lines().filter(is_input).collect::<Vec<_>>())
     }
-    let Some(python_file) = path.strip_prefix("tests/").filter(|path| path.ends_with(".py")) else { return true };
-    if RUST_STEPS.contains(&step) {
-        return false;
+
+    pub fn reads(&self, step: &Step, path: &str) -> bool {
+        if step.reads.iter().any(|input| self.contains(*input, path)) {
+            return true;
+        }
+        match path.strip_prefix("tests/") {
+            _ if self.crate_of(path).is_some() || path.ends_with(".md") => false,
+            Some(file) if is_black_box_test(file) => step.runs_server() && suite_reads(step.name, file),
+            _ => !DECLARED_FOLDERS.iter().any(|folder| is_in(path, folder)),
+        }
     }
-    let Some((suite, file)) = python_file.split_once('/').filter(|(folder, _)| steps::named(folder).is_some()) else {
+
+    /// The crate that has this file. The files of xtask belong to none, because they determine what every step does.
+    pub fn crate_of(&self, path: &str) -> Option<&Crate> {
+        let found =
+            self.crates.iter().find(|it| is_in(path, &it.folder) || (it.name == "lc-replay" && is_in(path, "fuzz")));
+        found.filter(|_| !is_in(path, "xtask"))
+    }
+
+    fn contains(&self, input: Input, path: &str) -> bool {
+        match input {
+            Input::Everything => true,
+            Input::Crates => self.crate_of(path).is_some(),
+            Input::Folder(folder) => is_in(path, folder),
+            Input::Sources(top) | Input::Program(top) => self.crate_of(path).is_some_and(|owner| {
+                !is_in(path, &format!("{}/tests", owner.folder)) && crates::needs(&self.crates, top, &owner.name)
+            }),
+        }
+    }
+}
+
+fn is_in(path: &str, folder: &str) -> bool {
+    path.strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// False for the files below `tests/` that Rust tests include.
+fn is_black_box_test(file: &str) -> bool {
+    !file.ends_with(".rs") && file != "sql/client_statements.json"
+}
+
+/// A suite reads its own folder, the shared files of `tests/`, and the modules and packages that other suites offer.
+fn suite_reads(suite: &str, file: &str) -> bool {
+    let Some((folder, file)) = file.split_once('/').filter(|(folder, _)| steps::named(folder).is_some()) else {
         return true;
     };
-    step == suite || step == "python" || (IMPORTED_SUITES.contains(&suite) && !file.starts_with("test_"))
+    let is_module = file.ends_with(".py") && !file.starts_with("test_") && !file.starts_with("measure_");
+    let is_shared = (folder == "clients" && file.starts_with("node/")) || (folder == "upgrade" && file == "previous");
+    suite == folder || is_shared || (IMPORTED_SUITES.contains(&folder) && is_module)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{IMPORTED_SUITES, reads, steps};
+    use super::{IMPORTED_SUITES, Inputs, steps};
     use crate::workspace;
 
+    fn readers(path: &str, steps: &str) -> String {
+        let inputs = Inputs::of_workspace().expect("the crates");
+        let reads = |step: &&str| inputs.reads(steps::named(step).expect("a step"), path);
+        steps.split(' ').filter(reads).collect::<Vec<_>>().join(" ")
+    }
+
     #[test]
-    fn a_step_reads_all_files_except_the_tests_of_other_steps() {
-        let readers = |path| ["python", "sim", "zones", "homes"].map(|step| reads(step, path));
-        assert_eq!(readers("crates/lc-db/src/lib.rs"), [true; 4]);
-        assert_eq!(readers("docs/reference/commands.md"), [true; 4]);
-        assert_eq!(readers("tests/harness/node.py"), [true, false, true, true]);
-        assert_eq!(readers("tests/crash/run.py"), [true, false, true, true]);
-        assert_eq!(readers("tests/zones/run.py"), [true, false, true, false]);
-        assert_eq!(readers("tests/shards/test_split.py"), [true, false, false, false]);
-        let readers = |path| ["clippy", "tests", "console", "zones"].map(|step| reads(step, path));
-        assert_eq!(readers("crates/lc-db/tests/it/main.rs"), [true, true, false, false]);
-        assert_eq!(readers("crates/lc-db/src/permissions/tests.rs"), [true; 4]);
-        assert_eq!(readers("tests/console/map.mjs"), [false, false, true, false]);
+    fn a_changelog_edit_affects_only_two_lints() {
+        let all: Vec<&str> = steps::STEPS.iter().map(|step| step.name).collect();
+        assert_eq!(readers("CHANGELOG.md", &all.join(" ")), "house manual");
+        assert_eq!(readers("Cargo.lock", &all.join(" ")), all.join(" "));
+        assert_eq!(readers("xtask/src/suites.rs", &all.join(" ")), all.join(" "));
+    }
+
+    #[test]
+    fn a_program_has_the_inputs_of_the_crates_that_it_needs() {
+        let readers = |path| readers(path, "python tests sim model zones");
+        assert_eq!(readers("crates/lc-db/src/lib.rs"), "tests sim zones");
+        assert_eq!(readers("crates/lc-db/tests/it/main.rs"), "tests");
+        assert_eq!(readers("crates/lc-http/src/lib.rs"), "tests zones");
+        assert_eq!(readers("crates/lc-model/src/main.rs"), "tests model");
+        assert_eq!(readers("fuzz/src/lib.rs"), "tests");
+    }
+
+    #[test]
+    fn a_suite_reads_no_other_suite_s_tests() {
+        let readers = |path| readers(path, "python tests sim compare sql zones");
+        assert_eq!(readers("tests/harness/node.py"), "python compare sql zones");
+        assert_eq!(readers("tests/crash/run.py"), "python compare sql zones");
+        assert_eq!(readers("tests/zones/conftest.py"), "python zones");
+        assert_eq!(readers("tests/shards/test_split.py"), "python");
+        assert_eq!(readers("tests/sql/cases/syntax.sql"), "python tests sql");
+        assert_eq!(readers("docs/reference/commands.md"), "tests compare");
+    }
+
+    #[test]
+    fn every_suite_that_names_a_page_an_example_or_a_packaged_file_declares_it() {
+        let inputs = Inputs::of_workspace().expect("the crates");
+        for step in steps::STEPS.iter().filter(|step| step.runs_server()) {
+            let folder = format!("tests/{}", step.name);
+            for file in ["py", "mjs"].iter().flat_map(|extension| workspace::files_under(&[&folder], extension)) {
+                let text = std::fs::read_to_string(&file).expect("read");
+                for (sign, input) in [
+                    ("\"docs/", "docs/a.md"),
+                    ("/ \"docs\"", "docs/a.md"),
+                    ("../docs/", "docs/a.md"),
+                    ("] / \"examples", "examples/a"),
+                    ("\"packaging", "packaging/a"),
+                ] {
+                    let is_named = text.lines().any(|line| line.contains(sign) && !line.contains("\"\"\""));
+                    assert!(!is_named || inputs.reads(step, input), "{} reads {input}", file.display());
+                }
+            }
+        }
     }
 
     #[test]

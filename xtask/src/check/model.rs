@@ -4,7 +4,7 @@
 use crate::failure::Failure;
 use crate::form::Form;
 use crate::tally::{Tally, counted};
-use crate::{process, workspace};
+use crate::{process, programs};
 
 /// The program's arguments, one run each. `check` tests the rules, and `break` leaves rules out.
 const SHORT: &[&[&str]] = &[
@@ -46,42 +46,44 @@ const SHORT: &[&[&str]] = &[
     &["--model=sql", "break", "all"],
 ];
 
-/// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.
+/// The long form adds these.
 const LONG: &[&[&str]] = &[
-    &["check", "heal=1"],
+    &["--model=locks", "check", "requests=XY,yx", "failovers=0", "attempts=2", "timeouts=1", "duplicates=1"],
+    &["--model=locks", "check", "requests=XY,YX", "wait_die=1"],
+    &["--model=sql", "check", "part=commit", "faults=12"],
+    &["--model=sql", "check", "part=hot-rows", "faults=4"],
+];
+
+/// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.
+const SOAK: &[&[&str]] = &[
     &["check", "epochs=3", "unfences=1", "seconds=1200"],
     &["check", "epochs=3", "reads=1", "seconds=1200"],
     &["break", "all", "seconds=1200"],
     &["--model=locks", "check", "requests=Xy,Yx", "timeouts=1", "duplicates=1", "seconds=1200"],
-    &["--model=locks", "check", "requests=XY,yx", "failovers=0", "attempts=2", "timeouts=1", "duplicates=1"],
-    &["--model=locks", "check", "requests=XY,YX", "wait_die=1"],
     &["--model=locks", "check", "requests=XY,YX", "failovers=2", "seconds=1200"],
     &["--model=locks", "check", "requests=XY,Y", "moves=1", "timeouts=1", "seconds=1200"],
     &["--model=locks", "check", "requests=XY,X,Y,xy", "failovers=0", "seconds=1200"],
-    &["--model=locks", "break", "all"],
     &["--model=read-leases", "check", "restarts=1", "slow=1", "seconds=1200"],
     &["--model=read-leases", "check", "moves=1", "seconds=1200"],
     &["--model=read-leases", "check", "alters=1", "seconds=1200"],
-    &["--model=read-leases", "break", "all"],
     &["--model=slot-moves", "check", "losses=2", "seconds=1200"],
     &["--model=shard-transactions", "check", "attempts=4", "locks=4", "seconds=1200"],
     &["--model=shard-transactions", "check", "attempts=2", "restores=1", "seconds=1200"],
-    &["--model=shard-transactions", "break", "all"],
     &["--model=split", "check", "seconds=1200"],
     &["--model=split", "check", "writes=1", "attempts=2", "seconds=1200"],
-    &["--model=split", "break", "all"],
-    &["--model=sql", "check", "part=commit", "faults=12"],
-    &["--model=sql", "check", "part=hot-rows", "faults=4"],
     &["--model=sql", "check", "part=validation", "requests=aB,Ab,A,B,ab", "seconds=1200"],
     &["--model=sql", "check", "part=validation", "requests=Ab,A,B,ab,ab", "global=true", "seconds=1200"],
-    &["--model=sql", "break", "all"],
 ];
 
 /// Runs the model; each search counts.
 pub(super) fn check(form: Form) -> Result<Tally, Failure> {
-    let runs = if form == Form::Short { SHORT } else { LONG };
+    let runs = match form {
+        Form::Short => SHORT,
+        Form::Long => &[SHORT, LONG].concat(),
+        Form::Soak => SOAK,
+    };
     runs.iter().try_fold(Tally::default(), |sum, arguments| {
-        let tally = counted(process::command(workspace::program("lc-model")).args(*arguments))?;
+        let tally = counted(process::command(programs::tool("lc-model")).args(*arguments))?;
         Ok(sum.and(&tally))
     })
 }

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::steps::{self, BUILD, Long, STEPS, Step};
+use super::step::Step;
+use super::steps::{self, BUILD, RELEASE, STEPS};
 use super::summary::Outcome;
 use crate::failure::Failure;
 use crate::form::Form;
 
-const USAGE: &str = "usage: check [--long [--resume] [--minutes N]] [--binary FILE] [--list] [STEP…]";
+const USAGE: &str =
+    "usage: check [--changed[=COMMIT]] [--long [--resume] [--minutes N] | --soak] [--binary FILE] [--list] [STEP…]";
 
 pub(super) struct Options {
     pub form: Form,
@@ -19,6 +21,10 @@ pub(super) struct Options {
     pub start_within: Option<Duration>,
     /// The suites test this `lightcone`. No build precedes them, and no outcome is saved.
     pub binary: Option<PathBuf>,
+    /// Set by `--changed`, with its commit if it has one.
+    pub changed: Option<Option<String>>,
+    /// The steps whose inputs have not changed. They run only if they are named.
+    pub unaffected: Vec<&'static str>,
     /// A named step runs even if the short form leaves it out.
     named: Vec<&'static str>,
 }
@@ -31,12 +37,20 @@ impl Options {
             resume: false,
             start_within: None,
             binary: None,
+            changed: None,
+            unaffected: Vec::new(),
             named: Vec::new(),
         };
         let mut words = arguments.iter().map(String::as_str);
         while let Some(word) = words.next() {
             match word {
+                "--long" | "--soak" if options.form != Form::Short => return Err(Failure::new(USAGE)),
                 "--long" => options.form = Form::Long,
+                "--soak" => options.form = Form::Soak,
+                "--changed" => options.changed = Some(None),
+                _ if word.starts_with("--changed=") => {
+                    options.changed = Some(word.split_once('=').map(|it| it.1.into()))
+                }
                 "--list" => options.list = true,
                 "--resume" => options.resume = true,
                 "--binary" => {
@@ -55,32 +69,49 @@ impl Options {
                 }
             }
         }
-        if options.form == Form::Short && (options.resume || options.start_within.is_some()) {
-            return Err(Failure::new("--resume and --minutes need --long"));
-        }
-        if options.resume && options.binary.is_some() {
-            return Err(Failure::new("--binary saves no outcomes, so it excludes --resume"));
-        }
-        Ok(options)
+        options.conflict().map_or(Ok(options), |conflict| Err(Failure::new(conflict)))
     }
 
-    /// The steps to start, given the outcomes of earlier runs. The build precedes every step that needs its programs.
+    fn conflict(&self) -> Option<&'static str> {
+        let has_soak = |name: &&str| steps::named(name).is_some_and(|step| step.is_in(Form::Soak));
+        if self.form != Form::Long && (self.resume || self.start_within.is_some()) {
+            Some("--resume and --minutes need --long")
+        } else if self.resume && !self.saves_outcomes() {
+            Some("--binary and --changed save no outcomes, so they exclude --resume")
+        } else if self.form == Form::Soak && !self.named.iter().all(has_soak) {
+            Some("--soak has only some steps; `cargo xtask check --list` lists them")
+        } else {
+            None
+        }
+    }
+
+    /// Whether the outcomes say something about the long check of a commit.
+    pub fn saves_outcomes(&self) -> bool {
+        self.form == Form::Long && self.binary.is_none() && self.changed.is_none()
+    }
+
+    /// The steps to start, given the outcomes of earlier runs. The builds precede every step that needs their programs.
     pub fn steps_to_run(&self, earlier: &[Outcome]) -> Vec<&'static Step> {
         let is_due = |step: &Step| match self.named.is_empty() {
-            true => self.is_in_form(step) && !earlier.iter().any(|outcome| outcome.step == step.name),
+            true => self.is_selected(step) && !earlier.iter().any(|outcome| outcome.step == step.name),
             false => self.named.contains(&step.name),
         };
-        let needs_build = self.binary.is_none() && STEPS.iter().any(|step| step.needs_programs && is_due(step));
-        STEPS.iter().filter(|step| is_due(step) || (needs_build && step.name == BUILD)).collect()
+        let due = || STEPS.iter().filter(|step| is_due(step));
+        let is_needed = |name| match name {
+            BUILD => due().any(|step| step.needs_programs() || step.name == RELEASE),
+            RELEASE => self.form == Form::Long && due().any(|step| step.runs_server() && !step.needs_assertions),
+            _ => false,
+        };
+        STEPS.iter().filter(|step| is_due(step) || (self.binary.is_none() && is_needed(step.name))).collect()
     }
 
     /// The steps that must have passed for this run to succeed.
     pub fn steps_to_report(&self) -> Vec<&'static Step> {
-        if self.resume { STEPS.iter().collect() } else { self.steps_to_run(&[]) }
+        if self.resume { STEPS.iter().filter(|step| step.is_in(self.form)).collect() } else { self.steps_to_run(&[]) }
     }
 
-    fn is_in_form(&self, step: &Step) -> bool {
-        self.form == Form::Long || step.long != Long::Only
+    fn is_selected(&self, step: &Step) -> bool {
+        step.is_in(self.form) && !self.unaffected.contains(&step.name)
     }
 }
 
@@ -112,15 +143,31 @@ mod tests {
 
     #[test]
     fn resuming_runs_the_missing_steps_and_repeats_a_failed_step_only_by_name() {
-        assert_eq!(to_run("--long --resume", &all_but("shards")), ["build", "shards"]);
+        assert_eq!(to_run("--long --resume", &all_but("shards")), ["build", "release", "shards"]);
+        assert_eq!(to_run("--long --resume", &all_but("crash")), ["build", "crash"]);
         assert_eq!(to_run("--long --resume", &all_but("")), [""; 0]);
         assert_eq!(to_run("--long --resume house", &all_but("")), ["house"]);
-        assert_eq!(parse("--long --resume house").expect("valid options").steps_to_report().len(), STEPS.len());
+        let reported = parse("--long --resume house").expect("valid options").steps_to_report();
+        assert_eq!(reported.len(), STEPS.len() - ["fuzz"].len());
+    }
+
+    #[test]
+    fn the_soak_has_only_the_searches() {
+        assert_eq!(to_run("--soak", &[]), ["build", "sim", "model", "fuzz"]);
+    }
+
+    #[test]
+    fn an_affected_suite_gets_its_build_although_no_crate_has_changed() {
+        let mut options = parse("--changed").expect("valid options");
+        options.unaffected = STEPS.iter().map(|step| step.name).filter(|name| *name != "homes").collect();
+        assert_eq!(options.steps_to_run(&[]).iter().map(|step| step.name).collect::<Vec<_>>(), ["build", "homes"]);
     }
 
     #[test]
     fn bad_options_are_refused() {
-        for line in ["--resume", "--minutes 5", "--long --minutes", "--long --minutes 0", "--lang", "nothing"] {
+        let malformed = ["--long --minutes", "--long --minutes 0", "--lang", "nothing"];
+        let conflicting = ["--resume", "--minutes 5", "--long --soak", "--soak homes", "--long --changed --resume"];
+        for line in malformed.into_iter().chain(conflicting) {
             assert!(parse(line).is_err(), "{line}");
         }
     }

@@ -9,12 +9,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::inputs;
+use super::inputs::Inputs;
 use super::options::Options;
 use super::steps;
 use super::summary::Outcome;
 use crate::failure::{Failure, While};
-use crate::form::Form;
 use crate::tally::Tally;
 use crate::{kept, process, workspace};
 
@@ -23,12 +22,13 @@ pub(super) struct Progress {
     /// The files of the commit, as `git ls-tree` lists them.
     tree: String,
     file: PathBuf,
+    inputs: Inputs,
 }
 
 impl Progress {
     /// `None` if the outcomes say nothing about the long check of a commit.
-    pub fn open(options: &Options) -> Result<Option<Progress>, Failure> {
-        if options.form == Form::Short {
+    pub fn open(options: &Options, inputs: Inputs) -> Result<Option<Progress>, Failure> {
+        if !options.saves_outcomes() {
             return Ok(None);
         }
         let Some(commit) = unmodified_commit() else {
@@ -40,7 +40,7 @@ impl Progress {
         let folder = kept::home().unwrap_or_else(workspace::target);
         std::fs::create_dir_all(&folder).during(format!("create {}", folder.display()))?;
         let tree = tree_of(&commit)?;
-        Ok(Some(Progress { commit, tree, file: folder.join("long-check.jsonl") }))
+        Ok(Some(Progress { commit, tree, file: folder.join("long-check.jsonl"), inputs }))
     }
 
     pub fn commit(&self) -> &str {
@@ -56,7 +56,7 @@ impl Progress {
     pub fn record(&self, outcome: &Outcome) {
         let step = outcome.step;
         let inputs_now = unmodified_commit().and_then(|commit| tree_of(&commit).ok());
-        if inputs_now.map(|tree| inputs::fingerprint(step, &tree)) != Some(inputs::fingerprint(step, &self.tree)) {
+        if inputs_now.map(|tree| self.fingerprint(step, &tree)) != Some(self.fingerprint(step, &self.tree)) {
             println!("warning: the checkout has changed, so the outcome of {} is not saved", outcome.step);
         } else if let Err(error) = self.append(outcome) {
             println!("warning: cannot save the outcome of {} in {}: {error}", outcome.step, self.file.display());
@@ -67,7 +67,7 @@ impl Progress {
     fn append(&self, outcome: &Outcome) -> std::io::Result<()> {
         let Outcome { step, took, tally: Tally { passed, failed, skipped, failures } } = outcome;
         let line = json!({
-            "step": step, "commit": self.commit, "inputs": inputs::fingerprint(step, &self.tree),
+            "step": step, "commit": self.commit, "inputs": self.fingerprint(step, &self.tree),
             "seconds": took.as_secs(),
             "passed": passed, "failed": failed, "skipped": skipped, "failures": failures,
         });
@@ -75,10 +75,14 @@ impl Progress {
         file.write_all(format!("\n{line}").as_bytes())
     }
 
+    fn fingerprint(&self, step: &str, tree: &str) -> String {
+        self.inputs.fingerprint(steps::named(step).expect("an outcome is of a step"), tree)
+    }
+
     fn decode(&self, line: &str) -> Option<Outcome> {
         let saved: Value = serde_json::from_str(line).ok()?;
         let step = steps::named(saved["step"].as_str()?)
-            .filter(|step| saved["inputs"] == inputs::fingerprint(step.name, &self.tree))?;
+            .filter(|step| saved["inputs"] == self.fingerprint(step.name, &self.tree))?;
         let count = |name: &str| saved[name].as_u64();
         let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
         Some(Outcome {
@@ -102,12 +106,14 @@ fn unmodified_commit() -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Outcome, Progress, Tally};
+    use super::{Duration, Inputs, Outcome, Progress, Tally};
 
     #[test]
     fn outcomes_are_read_back_around_a_cut_off_line_while_their_inputs_are_the_same() {
         let file = std::env::temp_dir().join(format!("lightcone-progress-{}", std::process::id()));
-        let at = |tree: &str| Progress { commit: String::new(), tree: tree.to_owned(), file: file.clone() };
+        let inputs = || Inputs::of_workspace().expect("the crates");
+        let at =
+            |tree: &str| Progress { commit: String::new(), tree: tree.into(), file: file.clone(), inputs: inputs() };
         let progress = at("1\ttests/crash/run.py");
         let tally = Tally { passed: 3, failed: 1, skipped: 2, failures: vec!["FAILED two\nlines".to_owned()] };
         let outcome = |step| Outcome { step, took: Duration::from_secs(7), tally: tally.clone() };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::steps::{Schedule, Step};
+use super::step::{Schedule, Step};
 use crate::failure::Failure;
 use crate::tally::Tally;
 
@@ -10,6 +10,7 @@ use crate::tally::Tally;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Outcome {
     pub step: &'static str,
+    /// The sum of its jobs' times.
     pub took: Duration,
     pub tally: Tally,
 }
@@ -41,7 +42,7 @@ pub(super) fn print(
         };
         let mark = match step.schedule {
             Schedule::Alone => "",
-            Schedule::Parallel => " *",
+            Schedule::Pool => " *",
             Schedule::Background => " **",
         };
         let (name, seconds) = (format!("{}{mark}", step.name), took.as_secs_f64());
@@ -53,12 +54,13 @@ pub(super) fn print(
             notes.push(format!("{}: an earlier run with the same inputs failed", step.name));
         }
     }
-    println!("* runs beside other steps; ** at the lowest priority\n");
+    println!("* the sum of its jobs, which run beside others; ** runs beside others at the lowest priority\n");
     notes.iter().for_each(|note| println!("{note}"));
     commit.iter().for_each(|commit| println!("commit {commit}"));
     println!(
-        "this run took {:.1} minutes\n\n{} passed, {} failed",
+        "this run took {:.1} minutes and {} processor seconds\n\n{} passed, {} failed",
         took.as_secs_f64() / 60.0,
+        processor_seconds().map_or("unknown".to_owned(), |seconds| seconds.to_string()),
         total.passed,
         total.failed
     );
@@ -68,6 +70,14 @@ pub(super) fn print(
         (failed, not_run) if not_run.is_empty() => Err(Failure::new(format!("{failed} failed"))),
         (failed, not_run) => Err(Failure::new(format!("{failed} failed; not run: {not_run}"))),
     }
+}
+
+/// The user and system time of all processes that this one has waited for.
+fn processor_seconds() -> Option<u64> {
+    const TICKS_PER_SECOND: u64 = 100;
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(13).take(2).map(|field| field.parse::<u64>().ok());
+    Some(ticks.sum::<Option<u64>>()? / TICKS_PER_SECOND)
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ impl Dependencies {
         let profiles = manifest.find("[profile.").map(|start| &manifest[start..]);
         let family = hashed((profile, profiles, compiler, std::env::var_os("RUSTFLAGS")));
         let archive = Archive::named(&format!("dependencies-{family}"), (&lock, &manifest))?;
-        Some(Dependencies { archive, lock, folder: workspace::target().join(profile) })
+        Some(Dependencies { archive, lock, folder: workspace::output_of(profile) })
     }
 
     /// Unpacks them into a checkout that has built nothing with this profile yet. If the dependencies have changed,

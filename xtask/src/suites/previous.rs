@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use crate::failure::{Failure, While};
 use crate::{cargo, kept, process, workspace};
@@ -10,14 +9,11 @@ use crate::{cargo, kept, process, workspace};
 /// A folder with programs that are built already, each named `lightcone-` and the first seven digits of its commit.
 const PREBUILT_VARIABLE: &str = "LIGHTCONE_RELEASES";
 
-/// Adds the programs of the earlier releases to the arguments, unless they name programs already or want none.
-pub(super) fn tell(arguments: &[String], suite: &mut Command) -> Result<(), Failure> {
-    if arguments.iter().any(|argument| argument == "--previous" || argument == "--golden") {
-        return Ok(());
-    }
-    let all = Previous::all()?;
-    for (previous, program) in all.iter().zip(programs(&all)?) {
-        suite.arg("--previous").arg(program).args(["--called", &previous.name]);
+/// Names the programs of the earlier releases, oldest first, unless the environment names some already.
+pub(super) fn tell(suite: &mut Command) -> Result<(), Failure> {
+    const VARIABLE: &str = "LIGHTCONE_PREVIOUS";
+    if std::env::var_os(VARIABLE).is_none() {
+        suite.env(VARIABLE, std::env::join_paths(programs(&Previous::all()?)?).during("list the earlier releases")?);
     }
     Ok(())
 }
@@ -33,9 +29,6 @@ pub(super) fn tell_latest(arguments: &[String], suite: &mut Command) -> Result<(
 }
 
 fn programs(releases: &[Previous]) -> Result<Vec<PathBuf>, Failure> {
-    // Parallel steps share the work tree and the target directory.
-    static BUILDING: Mutex<()> = Mutex::new(());
-    let _building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
     let programs = releases.iter().map(|release| release.prebuilt().map_or_else(|| release.built(), Ok));
     let programs = programs.collect::<Result<_, _>>()?;
     // The releases have shared their compiled dependencies.
@@ -85,7 +78,6 @@ impl Previous {
         let folder = home.join(&self.commit);
         let program = folder.join("lightcone");
         if program.exists() {
-            println!("release {} is built already", self.name);
             return Ok(program);
         }
         kept::or_made("previous", &self.commit, &folder, || {

@@ -1,110 +1,60 @@
-"""One region's writer, a process of its own. Each batch is one MULTI/EXEC that also adds the batch's number to a set.
+"""One region's writer. Each batch is one MULTI/EXEC that also adds the batch's number to a set.
 
-Adding to a counter twice is wrong, and so is not adding at all. When the connection breaks, nobody knows whether the
-batch was done; the set does. So after a break the writer asks before it repeats."""
+A batch must be applied exactly once. After a broken connection, the set tells the writer whether to repeat it."""
 
-import multiprocessing
-import time
-from dataclasses import dataclass
-from multiprocessing.sharedctypes import Synchronized
+import math
+import threading
 
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
-from world import Region
+from harness import Cluster, wait_until
 from writes import Command
 
 
-@dataclass
-class Progress:
-    """What a writer has done so far; the director reads it while the writer runs."""
+class Writer(threading.Thread):
+    """Writes its batches in order, as far as `allow` lets it."""
 
-    batches: Synchronized
-    breaks: Synchronized
-    found_done: Synchronized
-    repeated: Synchronized
-    # 1 while its region is unreachable, and after it has ended.
-    is_stopped: Synchronized
+    def __init__(self, cluster: Cluster, region: str, batches: list[list[Command]]) -> None:
+        super().__init__(daemon=True)
+        self.client, self.batches, self.marks_key = cluster.redis(region), batches, f"batches:{region}"
+        self.permits = threading.Semaphore(0)
+        self.allowed = self.done = self.broken_connections = 0
+        self.error: Exception | None = None
 
-    @staticmethod
-    def nothing() -> "Progress":
-        return Progress(*(multiprocessing.Value("q", 0) for _ in range(5)))
+    def allow(self, share: float) -> None:
+        more = self.count(share) - self.allowed
+        assert more > 0, f"the sample is too small: {self.marks_key} has only {len(self.batches)} batches"
+        self.allowed += more
+        self.permits.release(more)
 
+    def wait_done(self, share: float) -> None:
+        wait_until(lambda: self.error or self.done >= self.count(share), f"{share:.0%} of {self.marks_key}", timeout_s=600)
+        if self.error:
+            raise self.error
 
-@dataclass
-class Pace:
-    """How fast writers go: spread over some seconds (0: as fast as they are answered), and hardly ahead of the
-    busiest one, so that the year passes at about the same speed in every region."""
+    def count(self, share: float) -> int:
+        return math.ceil(share * len(self.batches))
 
-    seconds: float
-    busiest: Progress
-    busiest_total: int
-
-    def await_turn(self, start: float, part: float) -> None:
-        """Returns when a writer may go on that has done this part of its batches."""
-        time.sleep(max(0.0, start + self.seconds * part - time.monotonic()))
-        # The others go on, slowly, only while the busiest region is dead. If they overtook a region that is merely
-        # slow, they would have no batches left when it is killed.
-        gives_up = time.monotonic() + STEP_TIMEOUT_S
-        while part > self.busiest.batches.value / self.busiest_total + AHEAD_MAX:
-            if self.busiest.is_stopped.value and time.monotonic() > gives_up:
-                return
-            time.sleep(0.01)
-
-
-def marks_key(region: str) -> str:
-    """The set that remembers which batches of a region were done."""
-    return f"batches:{region}"
-
-
-def connect(region: Region) -> redis.Redis:
-    """A client that never repeats a command by itself."""
-    return redis.Redis(
-        port=region.resp_port, decode_responses=True, socket_timeout=30, retry=Retry(NoBackoff(), 0), retry_on_error=[]
-    )
-
-
-def write_all(region: Region, batches: list[list[Command]], pace: Pace, progress: Progress) -> None:
-    """Writes all batches in order."""
-    client = connect(region)
-    start = time.monotonic()
-    try:
-        for number, commands in enumerate(batches):
-            pace.await_turn(start, number / len(batches))
-            write_once(client, region, number, commands, progress)
-            progress.batches.value += 1
-            progress.is_stopped.value = 0
-    finally:
-        progress.is_stopped.value = 1
-
-
-def write_once(client: redis.Redis, region: Region, number: int, commands: list[Command], progress: Progress) -> None:
-    """Returns when the batch is known to be done, once."""
-    in_doubt = False
-    gives_up = time.monotonic() + TIMEOUT_S
-    while True:
+    def run(self) -> None:
         try:
-            if in_doubt and client.sismember(marks_key(region.name), str(number)):
-                progress.found_done.value += 1
+            for number in range(len(self.batches)):
+                self.permits.acquire()
+                self.write_once(number)
+                self.done += 1
+        except Exception as error:  # noqa: BLE001 - `wait_done` raises it
+            self.error = error
+
+    def write_once(self, number: int) -> None:
+        while True:
+            transaction = self.client.pipeline(transaction=True).sadd(self.marks_key, number)
+            for command in self.batches[number]:
+                transaction.execute_command(*command)
+            try:
+                transaction.execute()
                 return
-            if in_doubt:
-                progress.repeated.value += 1
-            pipeline = client.pipeline(transaction=True)
-            pipeline.sadd(marks_key(region.name), number)
-            for command in commands:
-                pipeline.execute_command(*command)
-            pipeline.execute()
-            return
-        except (redis.ConnectionError, redis.TimeoutError):
-            if not in_doubt:
-                progress.breaks.value += 1
-            in_doubt = True
-            progress.is_stopped.value = 1
-            if time.monotonic() > gives_up:
-                raise
-            time.sleep(0.05)
-
-
-TIMEOUT_S = 120
-AHEAD_MAX = 0.01
-STEP_TIMEOUT_S = 0.25
+            except (redis.ConnectionError, redis.TimeoutError):
+                self.broken_connections += 1
+            (is_applied,) = wait_until(
+                lambda: [self.client.sismember(self.marks_key, str(number))], "the region returns", timeout_s=600
+            )
+            if is_applied:
+                return

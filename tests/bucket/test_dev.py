@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-import pytest
 from harness import Cluster
 from harness.ports import port_block
 from seaweedfs import SeaweedFs
@@ -15,7 +14,6 @@ OPTIONS = {
 }
 
 
-@pytest.mark.long
 def test_a_node_and_a_spare_get_prefixes_of_their_own(program: Path, s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
     options = [f"{OPTIONS[name]}={value}" for name, value in s3.settings(prefix).items()]
     with port_block() as port:

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
 from harness import Node, wait_until
 from nodes import check, configure, fill, refusal, region_key, run_batch, status, traces
 from seaweedfs import SeaweedFs
@@ -101,7 +100,6 @@ def test_a_failed_restore_deletes_its_records(new_node: Callable[..., Node], s3:
     assert s3.objects(prefix) == set()
 
 
-@pytest.mark.long
 def test_a_second_restore_is_refused(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
     source, node, other, backup = new_node(), new_node(), new_node(), tmp_path / "backup"
     source.start()
@@ -127,7 +125,6 @@ def test_a_second_restore_is_refused(new_node: Callable[..., Node], s3: SeaweedF
             first.kill()
 
 
-@pytest.mark.long
 def test_a_forbidden_table_is_never_uploaded(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
     source, node, backup = new_node(), new_node(), tmp_path / "backup"
     source.start()
@@ -139,7 +136,6 @@ def test_a_forbidden_table_is_never_uploaded(new_node: Callable[..., Node], s3: 
     assert s3.objects(prefix) == set() and traces(node, s3, prefix, "Dublin") == []
 
 
-@pytest.mark.long
 def test_a_restore_that_fails_at_its_last_step_warns_and_can_be_repeated(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, tmp_path: Path
 ) -> None:

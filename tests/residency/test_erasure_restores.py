@@ -143,7 +143,6 @@ def test_backups_of_one_moment_agree_although_only_one_region_knows_an_erasure(n
     assert kept.replies(eu) == kept.replies(us) == [kept.secret, kept.secret, 3, 4]
 
 
-@pytest.mark.long
 def test_a_purge_waits_for_a_node_that_joined_after_the_deletion(nodes: Nodes) -> None:
     first, secret = nodes.init("us-east").start(), secrets.token_hex(8)
     first.redis.set("ann", secret)

@@ -10,7 +10,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from uuid import uuid4
 
-import pytest
 import redis
 from harness import wait_until
 from restoring import Node, Nodes, utc
@@ -112,7 +111,6 @@ class Bank:
             client.result()
 
 
-@pytest.mark.long
 def test_the_total_stays_exact_from_one_shard_to_three_to_two_and_through_a_restore(nodes: Nodes, tmp_path: Path) -> None:
     first = archiving(nodes.init(US), archive := tmp_path / "archive").start()
     bank = Bank([first, *(archiving(nodes.join(first, region), archive).start() for region in (EU, AP))])

@@ -101,7 +101,6 @@ def test_an_added_shard_survives_a_crash_and_needs_no_manual_step(first: Node, n
         new_spare(inviter=spare)
 
 
-@pytest.mark.long
 def test_spares_must_keep_the_encryption_and_the_zones(first: Node, new_spare: NewSpare, new_node: Callable[..., Node]) -> None:
     def encrypted(node: Any) -> Any:
         node.write_secret("region.key", "ab" * 32)
@@ -122,7 +121,6 @@ def test_spares_must_keep_the_encryption_and_the_zones(first: Node, new_spare: N
     fill(first.redis())
 
 
-@pytest.mark.long
 def test_no_operation_takes_records_to_a_node_that_lacks_a_setting(first: Node, new_spare: NewSpare) -> None:
     section = '[encryption]\nprovider = "file"\nkey_file = "region.key"'
     first.start()
@@ -145,7 +143,6 @@ def test_no_operation_takes_records_to_a_node_that_lacks_a_setting(first: Node, 
     assert shard(first, "add")["state"] == "done" and (spare.directory / "data" / "keys").exists()
 
 
-@pytest.mark.long
 def test_an_addition_whose_spare_cannot_start_is_cancelled(first: Node, new_spare: NewSpare) -> None:
     first.start()
     broken = new_spare().stand_by()
@@ -163,7 +160,6 @@ def test_an_addition_whose_spare_cannot_start_is_cancelled(first: Node, new_spar
     assert shard(first, "add")["state"] == "done" and read_all(first.redis(), KEYS) == KEYS
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("is_reachable", [True, False])
 def test_the_spare_of_a_cancelled_restore_never_starts(first: Node, new_spare: NewSpare, tmp_path: Path, is_reachable: bool) -> None:
     (archive := tmp_path / "archive").mkdir()
@@ -194,7 +190,6 @@ def test_the_spare_of_a_cancelled_restore_never_starts(first: Node, new_spare: N
     assert read_all(first.redis(), KEYS) == KEYS and (spare.directory / "role.restore").exists()
 
 
-@pytest.mark.long
 def test_a_spare_at_the_address_of_a_lost_node_is_not_taken_for_it(first: Node, new_spare: NewSpare) -> None:
     first.start()
     lost = new_spare().stand_by()
@@ -209,7 +204,6 @@ def test_a_spare_at_the_address_of_a_lost_node_is_not_taken_for_it(first: Node, 
         assert shard(first, "add")["state"] == "done"
 
 
-@pytest.mark.long
 def test_every_node_lists_the_new_layout_once_an_operation_is_done(first: Node, new_spare: NewSpare) -> None:
     """A shard that takes no part in a move learns of it only by polling."""
     first.start()
@@ -224,7 +218,6 @@ def test_every_node_lists_the_new_layout_once_an_operation_is_done(first: Node, 
         assert [slot_counts(node) for node in nodes] == [expected] * 3
 
 
-@pytest.mark.long
 def test_balance_auto_uses_all_spares_and_a_removed_number_stays_unused(first: Node, new_spare: NewSpare) -> None:
     first.start()
     fill(first.redis())
@@ -257,7 +250,6 @@ def test_balance_auto_uses_all_spares_and_a_removed_number_stays_unused(first: N
     assert read_all(first.redis(), KEYS) == KEYS and first.run("shard", "list").returncode == 0
 
 
-@pytest.mark.long
 def test_operations_wait_for_a_region_and_outlive_their_leader(tmp_path: Path) -> None:
     with with_spares(tmp_path, ("us-east", "eu-west", "ap-northeast"), spares=2) as cluster, ExitStack() as stack:
         client = cluster.redis("us-east")
@@ -291,7 +283,6 @@ def test_operations_wait_for_a_region_and_outlive_their_leader(tmp_path: Path) -
         assert read_all(client, KEYS) == KEYS and set(read_all(client, counts)) == {"1"}
 
 
-@pytest.mark.long
 def test_a_shard_with_conflicts_is_removed_only_on_request(tmp_path: Path) -> None:
     with with_spares(tmp_path) as cluster:
         cluster.create_table("key", "--placement", "eu-west")

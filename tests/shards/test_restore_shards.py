@@ -139,7 +139,6 @@ def test_a_lost_shard_is_restored_and_then_the_whole_cluster(nodes: Nodes, tmp_p
     alone.restore(*options, "--source-timeline", old.parent.name)
 
 
-@pytest.mark.long
 def test_every_layout_is_restored_also_in_the_middle_of_a_move(nodes: Nodes, tmp_path: Path) -> None:
     [first], _ = two_shards(nodes, archive := tmp_path / "archive")
     add_spares(nodes, first, archive, US)
@@ -164,7 +163,6 @@ def test_every_layout_is_restored_also_in_the_middle_of_a_move(nodes: Nodes, tmp
     assert "does not cover all shards" in nodes.init(US).refuses_restore("--from", archive, "--to-time", utc(10**12))
 
 
-@pytest.mark.long
 def test_restricted_tables_come_from_their_region_and_a_restored_cluster_is_restored_again(nodes: Nodes, tmp_path: Path) -> None:
     [first, eu], _ = two_shards(nodes, archive := tmp_path / "archive", EU)
     first.cli("table", "create", "patients", "--placement", EU)
@@ -193,7 +191,6 @@ def test_restricted_tables_come_from_their_region_and_a_restored_cluster_is_rest
     assert "table patients is placed in" in nodes.init(US).refuses_restore("--from", archive, "--to-time", utc(at))
 
 
-@pytest.mark.long
 def test_a_restored_shard_0_continues_in_the_archive_of_its_cluster(nodes: Nodes, tmp_path: Path) -> None:
     [lost], [survivor] = two_shards(nodes, archive := tmp_path / "archive")
     write(lost, "old")
@@ -206,7 +203,6 @@ def test_a_restored_shard_0_continues_in_the_archive_of_its_cluster(nodes: Nodes
     assert len({it["cluster"] for it in periods(archive)}) == 1
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("slots_moved", ["0-3999", "9000-12999"])
 def test_a_shard_that_is_lost_before_it_has_archived_a_move_loses_no_slot(nodes: Nodes, tmp_path: Path, slots_moved: str) -> None:
     [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
@@ -228,7 +224,6 @@ def test_a_shard_that_is_lost_before_it_has_archived_a_move_loses_no_slot(nodes:
     assert_keys(first, "old")
 
 
-@pytest.mark.long
 def test_a_region_that_was_down_at_the_time_copies_its_records(nodes: Nodes, tmp_path: Path) -> None:
     lower, upper = two_shards(nodes, archive := tmp_path / "archive", EU)
     for node in (lower[1], upper[1]):
@@ -269,7 +264,6 @@ def lose_entries(archive: Path, shard: int, from_ms: int, until_ms: int) -> None
         renamed.write_bytes(content + hashlib.sha256(str(renamed.relative_to(archive)).encode() + content).digest())
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("incomplete", [None, 0, 1])
 def test_no_transfer_is_divided(bank: tuple[Path, int, int], nodes: Nodes, tmp_path: Path, incomplete: int | None) -> None:
     original, at, after = bank
@@ -288,7 +282,6 @@ def test_no_transfer_is_divided(bank: tuple[Path, int, int], nodes: Nodes, tmp_p
     assert first.redis.get(ACCOUNTS[1]) == str(received + 1)
 
 
-@pytest.mark.long
 def test_a_one_time_backup_divides_no_transfer(nodes: Nodes, tmp_path: Path) -> None:
     [first, *_], _ = two_shards(nodes, tmp_path / "archive", EU, AP)
     first.cli("table", "create", "bank", "--writers", f"consensus({US})")
@@ -311,7 +304,6 @@ def test_a_one_time_backup_divides_no_transfer(nodes: Nodes, tmp_path: Path) -> 
     assert -paid == received >= 20
 
 
-@pytest.mark.long
 def test_a_one_time_backup_needs_the_latest_transactions_but_not_every_region(nodes: Nodes, tmp_path: Path) -> None:
     [first, *_], upper = two_shards(nodes, tmp_path / "archive", EU, AP)
     first.cli("table", "create", "bank", "--writers", f"consensus({EU})")
@@ -332,7 +324,6 @@ def test_a_one_time_backup_needs_the_latest_transactions_but_not_every_region(no
     assert "can be divided" in warnings()
 
 
-@pytest.mark.long
 def test_a_missing_archive_uses_no_spare(nodes: Nodes, tmp_path: Path) -> None:
     [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
     lost.stop(is_crash=True)
@@ -343,7 +334,6 @@ def test_a_missing_archive_uses_no_spare(nodes: Nodes, tmp_path: Path) -> None:
     assert [spare["state"] for spare in first.get("/v1/shards/growth")["spares"]] == ["idle"]
 
 
-@pytest.mark.long
 def test_no_shard_is_restored_from_a_node_that_was_cut_off(nodes: Nodes, tmp_path: Path) -> None:
     lower, upper = two_shards(nodes, archive := tmp_path / "archive", US)
     wait_until(lambda: len({it["node"] for it in lower[0].timelines() if it["shard"] is not None}) == 4, "all archive")
@@ -359,7 +349,6 @@ def test_no_shard_is_restored_from_a_node_that_was_cut_off(nodes: Nodes, tmp_pat
     assert_keys(restore(nodes, archive)[0], "later")
 
 
-@pytest.mark.long
 def test_the_timelines_of_replaced_and_removed_shards_expire(nodes: Nodes, tmp_path: Path) -> None:
     [first], [lost] = two_shards(nodes, archive := tmp_path / "archive")
     first.stop()
@@ -381,7 +370,6 @@ def test_the_timelines_of_replaced_and_removed_shards_expire(nodes: Nodes, tmp_p
     assert_keys(restore(nodes, archive)[0], "old")
 
 
-@pytest.mark.long
 def test_a_cancelled_restore_names_the_spares_that_run_as_nodes(nodes: Nodes, tmp_path: Path) -> None:
     [first, _], upper = two_shards(nodes, archive := tmp_path / "archive", EU)
     write(first, "old")
@@ -401,7 +389,6 @@ def test_a_cancelled_restore_names_the_spares_that_run_as_nodes(nodes: Nodes, tm
     assert_keys(first, "old")
 
 
-@pytest.mark.long
 def test_encrypted_shards_are_restored_from_an_encrypted_archive(nodes: Nodes, tmp_path: Path) -> None:
     archive, secret = tmp_path / "archive", secrets.token_hex(8)
 

@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-import pytest
 from harness import wait_until
 from restoring import Nodes, lightcone
 from splitting import Writer, wait_for_progress
@@ -12,7 +11,6 @@ from test_restore_shards import AP, EU, US, destroy, slots, two_shards
 PAIRS = [(f"bank:{EU}:{{bar}}{number}", f"bank:{US}:{{foo}}{number}") for number in range(16)]
 
 
-@pytest.mark.long
 def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes, tmp_path: Path) -> None:
     [first, *_], [second, *_] = two_shards(nodes, tmp_path / "archive", EU, AP)
     first.cli("table", "create", "bank", "--home", "segment(2)", "--ack", "regions(2)", "--failover", "auto")

@@ -182,7 +182,6 @@ def bank(cluster: Sharded, accounts: list[str], nodes: list[str]) -> Iterator[Ca
     wait_until(lambda: not any(cluster.metric("lightcone_locked_keys", it) for it in cluster.nodes), "no lock stays")
 
 
-@pytest.mark.long
 def test_many_keys_and_large_values(cluster: Sharded) -> None:
     client, values = cluster.redis(HERE), {f"bank:many{n}": str(n) for n in range(4096)}
     assert client.mset(values) and client.mget(list(values)) == list(values.values())
@@ -192,7 +191,6 @@ def test_many_keys_and_large_values(cluster: Sharded) -> None:
     assert (client.strlen(b), client.strlen(c), client.delete(c)) == (0, 7_000_000, 1)
 
 
-@pytest.mark.long
 def test_json_documents_take_part(cluster: Sharded) -> None:
     send, (a, b, c) = connect(cluster), keys(cluster, "json")
     assert multi(send, f"JSON.SET {b} $ [1,[2]]", f"JSON.SET {c} $ [5,6]") == ["OK", "OK"]
@@ -225,7 +223,6 @@ def increments(cluster: Sharded, counters: list[str]) -> Iterator[None]:
     wait_until(lambda: not any(cluster.metric("lightcone_locked_keys", it) for it in cluster.nodes), "no lock stays")
 
 
-@pytest.mark.long
 def test_a_key_is_erased_during_transactions(cluster: Sharded) -> None:
     client, (a, b, c) = cluster.redis(HERE), keys(cluster, "erased")
     client.set(b, 10**12)
@@ -235,7 +232,6 @@ def test_a_key_is_erased_during_transactions(cluster: Sharded) -> None:
     assert erased < first == last
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("table", "change"), [("former", "--writers any --failover manual"), ("named", "--home segment(2)")]
 )
@@ -247,7 +243,6 @@ def test_a_table_loses_its_home_during_transactions(cluster: Sharded, table: str
     wait_until(lambda: len(set(cluster.redis(HERE).mget(counters))) == 1, "every transaction is whole")
 
 
-@pytest.mark.long
 def test_every_transfer_counts_once_while_keys_change_their_table(tmp_path: Path) -> None:
     dials = ("--home", "us-east", "--ack", "majority", "--failover", "auto", "--read", "strong")
     with sharded(tmp_path, REGIONS, 2) as cluster:
@@ -259,7 +254,6 @@ def test_every_transfer_counts_once_while_keys_change_their_table(tmp_path: Path
                 progress()
 
 
-@pytest.mark.long
 def test_every_transfer_counts_once_while_hash_tags_take_keys_from_the_default_table(tmp_path: Path) -> None:
     dials, tables = ("--home", "us-east", "--ack", "majority", "--failover", "auto", "--read", "strong"), "abcd"
     with sharded(tmp_path, REGIONS, 2) as cluster:
@@ -273,7 +267,6 @@ def test_every_transfer_counts_once_while_hash_tags_take_keys_from_the_default_t
                 progress()
 
 
-@pytest.mark.long
 def test_a_placement_excludes_the_home_of_keys_during_transactions(cluster: Sharded) -> None:
     cluster.create_table("narrowed", "--home", "segment(2)", "--ack", "regions(2)", "--failover", "auto")
     counters = [cluster.key(shard, f"narrowed:{home}:") for shard, home in enumerate(["us-east", "eu-west", "eu-west"])]
@@ -282,7 +275,6 @@ def test_a_placement_excludes_the_home_of_keys_during_transactions(cluster: Shar
     wait_until(lambda: len(set(cluster.redis(HERE).mget(counters))) == 1, "every transaction is whole")
 
 
-@pytest.mark.long
 def test_a_read_lease_serves_no_old_value_after_a_later_write_in_another_shard(cluster: Sharded) -> None:
     cluster.create_table("leased", "--preset", "global", "--home", "us-east")
     read, written = cluster.key(1, "bank:before-lease"), cluster.key(0, "leased:")
@@ -304,7 +296,6 @@ def test_a_read_lease_serves_no_old_value_after_a_later_write_in_another_shard(c
     cluster.wait_ready()
 
 
-@pytest.mark.long
 def test_a_restricted_table_and_a_limited_user_take_part(cluster: Sharded) -> None:
     dials = ("--home", "us-east", "--ack", "regions(2)", "--failover", "auto", "--placement", "us-east,us-west")
     cluster.create_table("us", *dials)
@@ -327,7 +318,6 @@ def test_every_transfer_counts_once_while_a_primary_fails(cluster: Sharded) -> N
         cluster.wait_ready()
 
 
-@pytest.mark.long
 def test_every_transfer_counts_once_while_a_region_is_cut_off_and_homes_move(cluster: Sharded) -> None:
     accounts = [key for region in REGIONS for key in keys(cluster, f"{region}:", "spread")] + keys(cluster, "cut")
     with bank(cluster, accounts, [AWAY, "us-west/s1", "us-west/s2"]) as progress:
@@ -338,7 +328,6 @@ def test_every_transfer_counts_once_while_a_region_is_cut_off_and_homes_move(clu
         cluster.cli("home", "move", "bank", "--to", "us-west")
 
 
-@pytest.mark.long
 def test_transactions_bypass_a_primary_that_is_cut_off_from_its_own_shard(tmp_path: Path) -> None:
     with sharded(tmp_path, REGIONS, 2) as cluster:
         cluster.create_table("bank", "--preset", "external", "--home", "us-east")
@@ -351,7 +340,6 @@ def test_transactions_bypass_a_primary_that_is_cut_off_from_its_own_shard(tmp_pa
                 cluster.fault("heal")
 
 
-@pytest.mark.long
 def test_every_transfer_counts_once_while_slots_move(cluster: Sharded) -> None:
     with bank(cluster, keys(cluster, "moved"), [HERE, "eu-west/s1", "us-west/s2"]) as progress:
         slot = key_slot(cluster.key(1, "bank:moved").encode())

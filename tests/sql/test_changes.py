@@ -130,7 +130,6 @@ def test_a_late_consumer_gets_each_change_with_the_schema_of_its_time(feed):
     }
 
 
-@pytest.mark.long
 def test_loads_and_rewrites_are_snapshots_once_they_are_committed(feed):
     feed.read("CREATE TABLE t (id int PRIMARY KEY, n text)")
     with feed.sql.transaction():
@@ -193,7 +192,6 @@ def test_a_feed_has_the_partitions_that_its_region_stores(regional_cluster, regi
     assert "cursor_expired" in outside.refusal("--cursor", inside.cursor)
 
 
-@pytest.mark.long
 def test_a_write_that_a_failover_discards_is_never_shown(feed, tmp_path):
     feed.read("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
     cluster = feed.cluster
@@ -219,7 +217,6 @@ def test_a_write_that_a_failover_discards_is_never_shown(feed, tmp_path):
         cluster.fault("heal")
 
 
-@pytest.mark.long
 def test_a_new_snapshot_follows_the_loss_of_an_acknowledged_commit(start_cluster):
     cluster = start_cluster(options=NEARBY)
     create_shop(at(cluster, US, "postgres")).close()

@@ -157,7 +157,6 @@ def test_a_restore_to_a_time_undoes_drop_table_and_drop_database(nodes, tmp_path
     assert "does not exist" in refusal(Database(port, "other"))
 
 
-@pytest.mark.long
 def test_a_restore_around_drop_database_has_all_of_it_or_nothing(nodes, tmp_path):
     (archive := tmp_path / "archive").mkdir()
     server = start_with_sql(old := nodes.init(US).archive_to(url=archive, location=US))

@@ -8,8 +8,6 @@ from sessions import AP, EU, US, at, create_shop, refusal
 from sharded import sharded
 from spares import growth, wait_for_operation, with_spares
 
-pytestmark = pytest.mark.long
-
 TABLE = "sql@shop"
 SLOT = key_slot(TABLE.encode())
 SOURCE, TARGET = SLOT // 8192, 1 - SLOT // 8192

@@ -59,7 +59,7 @@ def test_rows_and_constraints_survive_every_change_of_locality(regional):
     assert failure(client, "CREATE TEMP TABLE mine (n int) LOCALITY GLOBAL") == "0A000"
 
 
-@pytest.mark.parametrize("is_restricted", [pytest.param(False, marks=pytest.mark.long), True])
+@pytest.mark.parametrize("is_restricted", [False, True])
 def test_ddl_covers_all_partitions_and_shows_no_restricted_value(regional, is_restricted):
     client, inside = regional[US].connect(), regional[EU].connect()
     client.execute(USERS)
@@ -81,7 +81,6 @@ def test_ddl_covers_all_partitions_and_shows_no_restricted_value(regional, is_re
     assert value(inside, "SELECT count(*) FROM users") == 0
 
 
-@pytest.mark.long
 def test_ddl_waits_for_a_writer_in_another_region(regional):
     client, writer = regional[US].connect(), regional[EU].connect()
     client.execute(USERS)
@@ -93,7 +92,6 @@ def test_ddl_waits_for_a_writer_in_another_region(regional):
     client.execute("ALTER TABLE users ADD nothing int UNIQUE DEFERRABLE")
 
 
-@pytest.mark.long
 def test_regions_are_added_and_dropped_and_the_primary_moves(regional_cluster):
     admin = at(regional_cluster, AP, "postgres").connect()
     assert failure(admin, "CREATE DATABASE shop PRIMARY REGION mars") == "42704"
@@ -125,7 +123,6 @@ def test_regions_are_added_and_dropped_and_the_primary_moves(regional_cluster):
     assert found[GLOBAL]["ack"] == "leases"
 
 
-@pytest.mark.long
 def test_no_order_of_statements_lets_a_constraint_leave_a_super_region(regional_cluster, regional, database_name):
     client, inside, restrict = regional[US].connect(), regional[EU].connect(), f"ALTER DATABASE {database_name} {RESTRICT}"
     client.execute(USERS)
@@ -153,7 +150,6 @@ def test_no_order_of_statements_lets_a_constraint_leave_a_super_region(regional_
     assert value(inside, "SELECT r FROM late WHERE n = 1") == EU
 
 
-@pytest.mark.long
 def test_a_super_region_is_widened_and_dropped_only_by_sql(regional_cluster, regional, database_name):
     client, count = regional[US].connect(), "SELECT count(*) FROM users"
     client.execute(USERS)
@@ -184,7 +180,6 @@ def test_a_super_region_is_widened_and_dropped_only_by_sql(regional_cluster, reg
     assert value(client, count) == 3 and failure(regional[AP].connect(), count) == "42501"
 
 
-@pytest.mark.long
 def test_a_zone_configuration_places_a_table(regional_cluster, regional, database_name):
     client, outside = regional[US].connect(), regional[AP].connect()
     client.execute("CREATE TABLE t (n int PRIMARY KEY); INSERT INTO t VALUES (1)")
@@ -205,7 +200,6 @@ def test_a_zone_configuration_places_a_table(regional_cluster, regional, databas
     assert value(outside, "TABLE t") == 2
 
 
-@pytest.mark.long
 def test_an_interrupted_change_can_be_repeated_and_a_drop_removes_all_partitions(start_cluster):
     cluster = start_cluster(options=NEARBY)
     admin = at(cluster, US, "postgres").connect()
@@ -238,7 +232,6 @@ def test_an_interrupted_change_can_be_repeated_and_a_drop_removes_all_partitions
     assert files and all(EU in str(path) for path in files)
 
 
-@pytest.mark.long
 def test_rows_of_a_removed_region_stay_until_it_is_dropped(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
@@ -251,7 +244,6 @@ def test_rows_of_a_removed_region_stay_until_it_is_dropped(start_cluster):
     assert value(client, "SELECT count(*) FROM t") == 1
 
 
-@pytest.mark.long
 def test_zone_survival_needs_no_other_region(start_cluster):
     cluster = start_cluster(regions=[US], nodes_per_region=3)
     at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}" SURVIVE ZONE FAILURE')
@@ -259,7 +251,6 @@ def test_zone_survival_needs_no_other_region(start_cluster):
     assert failure(at(cluster, US).connect(), "ALTER DATABASE shop SURVIVE REGION FAILURE") == "22023"
 
 
-@pytest.mark.long
 def test_a_restriction_that_only_the_catalogue_has_is_in_force(start_cluster, tmp_path):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     (admin := at(cluster, US, "postgres").connect()).execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
@@ -280,7 +271,6 @@ def test_a_restriction_that_only_the_catalogue_has_is_in_force(start_cluster, tm
     inside.execute(f"INSERT INTO t (n, crdb_region) VALUES (1, '{EU}')")
 
 
-@pytest.mark.long
 def test_a_drop_keeps_stranded_writes_in_their_placement(start_cluster):
     cluster, table = start_cluster(options=NEARBY), f"sql@shop:{IN_EU}"
     (admin := at(cluster, US, "postgres").connect()).execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
@@ -300,7 +290,6 @@ def test_a_drop_keeps_stranded_writes_in_their_placement(start_cluster):
     assert files and not any(US in str(path) for path in files)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("others", [[], [AP]], ids=["alone", "widened"])
 def test_a_region_that_joins_after_a_drop_gets_no_restricted_rows(nodes, others):
     server = serve_sql(inside := nodes.init(EU))

@@ -120,7 +120,6 @@ def test_a_statement_on_a_restricted_partition_is_one_access(regional_cluster, r
     assert "create user bob" in str(report["changes"]) and SECRET not in str(report)
 
 
-@pytest.mark.long
 def test_a_statement_without_a_primary_counts_as_failed(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     create_shop(at(cluster, US, "postgres"))

@@ -237,7 +237,6 @@ def test_with_a_token_only_an_admin_chooses_regions(node):
     assert [create("a", "ann:a"), create("a", "bob:b"), create("b", TOKEN)] == ["42501", None, None]
 
 
-@pytest.mark.long
 def test_a_restore_keeps_grants_and_a_new_table_inherits_none(nodes, tmp_path):
     (archive := tmp_path / "archive").mkdir()
     server = serve_sql(old := nodes.init(US).archive_to(url=archive, location=US))

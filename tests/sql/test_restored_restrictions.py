@@ -7,8 +7,6 @@ from redis.crc import key_slot
 from restoring import lightcone, moment, utc
 from sessions import US, create_shop, serve_sql
 
-pytestmark = pytest.mark.long
-
 MOVE = f"ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region={US}]'"
 
 

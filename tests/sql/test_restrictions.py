@@ -9,8 +9,6 @@ from harness import wait_until
 from restoring import moment, utc
 from sessions import AP, EU, NEARBY, US, at, create_shop, failure, serve_sql, value
 
-pytestmark = pytest.mark.long
-
 NORTH, CENTRAL = "eu-north", "eu-central"
 TABLES = f"""
     CREATE TABLE users (id uuid PRIMARY KEY DEFAULT gen_random_uuid()) LOCALITY REGIONAL BY ROW;

@@ -127,7 +127,6 @@ def test_a_database_moves_with_its_slot_there_and_back(shards):
     at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE moving WITH (FORCE)")
 
 
-@pytest.mark.long
 def test_a_move_never_denies_the_database_and_expires_its_cursor(shards, tmp_path):
     slot, nodes, cursor = key_slot(b"sql@fed"), (US, f"{US}/s1"), tmp_path / "cursor"
     source, target = slot // 8192, 1 - slot // 8192
@@ -146,7 +145,6 @@ def test_a_move_never_denies_the_database_and_expires_its_cursor(shards, tmp_pat
     at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE fed WITH (FORCE)")
 
 
-@pytest.mark.long
 def test_statements_on_a_moving_database_are_retryable_unless_their_connection_ends(shards):
     slot, states = key_slot(b"sql@busy"), {"TABLE t": [], INCREMENT: []}
     create_shop(at(shards, US, "postgres"), "busy").close()
@@ -176,7 +174,6 @@ def test_statements_on_a_moving_database_are_retryable_unless_their_connection_e
     at(shards, US, "postgres").run("psql", "-c", "DROP DATABASE busy WITH (FORCE)")
 
 
-@pytest.mark.long
 def test_one_cursor_follows_a_database_through_a_split_moves_and_a_removal(tmp_path, request):
     name, table, numbers = NAMES[1], f"sql@{NAMES[1]}", []
     slots = "{0}-{0}".format(key_slot(table.encode()))
@@ -215,7 +212,6 @@ def test_one_cursor_follows_a_database_through_a_split_moves_and_a_removal(tmp_p
         check(live.events())
 
 
-@pytest.mark.long
 def test_restricted_rows_change_shard_without_leaving_their_region(tmp_path, monkeypatch):
     name, secret, frames = NAMES[1], "Cnry7Qz", tmp_path / "frames"
     frames.mkdir()
@@ -239,7 +235,6 @@ def test_restricted_rows_change_shard_without_leaving_their_region(tmp_path, mon
     assert found and not [path for path in found if US in path]
 
 
-@pytest.mark.long
 def test_rows_of_a_database_dropped_in_another_shard_stay_restricted_when_its_slot_returns(tmp_path, monkeypatch):
     (frames := tmp_path / "frames").mkdir()
     monkeypatch.setenv("LIGHTCONE_TEST_FRAMES", str(frames))
@@ -260,7 +255,6 @@ def test_rows_of_a_database_dropped_in_another_shard_stay_restricted_when_its_sl
     assert found and not [path for path in found if US in path]
 
 
-@pytest.mark.long
 def test_a_purge_covers_the_shard_that_has_lost_all_its_databases(tmp_path):
     with with_spares(tmp_path, [US]) as cluster:
         with at(cluster, US, "postgres").connect() as client:

@@ -84,7 +84,6 @@ class Customer:
             self.orders.append(reference)
 
 
-@pytest.mark.long
 def test_orders_continue_without_a_region_and_eu_customers_stay_in_the_eu(ports, tmp_path):
     american, *europeans = customers = [Customer(region, ports["gateway-port"]) for region in (US, WEST, NORTH)]
     # This one is abroad.

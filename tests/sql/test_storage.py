@@ -55,7 +55,6 @@ def add_person(cluster: Cluster, region: str, name: str, node: str | None = None
         connection.execute("INSERT INTO people VALUES (%s, %s) RETURNING name", [region, name])
 
 
-@pytest.mark.long
 def test_a_purge_leaves_deleted_values_in_no_file(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     kept, deleted, replaced, truncated, dropped = texts = canaries(5)
@@ -79,7 +78,6 @@ def test_a_purge_leaves_deleted_values_in_no_file(start_cluster):
     assert value(client, "SELECT count(*) FROM people") == 2
 
 
-@pytest.mark.long
 def test_a_purge_covers_all_partitions_and_a_new_super_region(start_cluster):
     cluster = start_cluster(options=NEARBY)
     create_people(cluster)
@@ -109,7 +107,6 @@ def test_rows_indexes_and_the_schema_are_encrypted(node, tmp_path):
     assert value(database.connect(), f"""SELECT * FROM t WHERE "{column}" = '{text}'""") == text
 
 
-@pytest.mark.long
 def test_a_region_whose_disk_fails_hands_its_partitions_over(start_cluster, tmp_path):
     library, source = tmp_path / "failing_disk.so", Path(__file__).parents[1] / "cluster/failing_disk.c"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
@@ -132,7 +129,6 @@ def test_a_region_whose_disk_fails_hands_its_partitions_over(start_cluster, tmp_
     assert rows == [(US, "after"), (US, "before"), (EU, "lost")]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("source", ["backup", "archive"])
 def test_a_restore_undoes_drop_table_and_keeps_localities(start_cluster, tmp_path, source):
     cluster = start_cluster(options=[*NEARBY, "--archive", str(tmp_path)] if source == "archive" else NEARBY)
@@ -181,7 +177,6 @@ def wait_archived(configs: dict[str, Path], ms: int) -> None:
     wait_until(lambda: all(map(has_reached, configs)), "the archives are up to date", 60)
 
 
-@pytest.mark.long
 def test_a_full_disk_refuses_inserts_and_accepts_what_frees_space(node):
     server = serve_sql(node)
     node.start()

@@ -7,8 +7,6 @@ from harness import wait_until
 from restoring import lightcone, moment, utc, wait_agreeing
 from sessions import US, create_shop, serve_sql, value
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def archive(tmp_path):

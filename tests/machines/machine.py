@@ -2,34 +2,24 @@
 
 import fcntl
 import os
+import re
 import shlex
 import socket
 import struct
 import subprocess
 import sys
-import time
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-INSIDE = "LIGHTCONE_TEST_INSIDE"
+from harness import wait_until
+
 NAMES = ("db1", "db2", "db3")
 SHIMS = ("runuser", "systemctl", "useradd")
 # One network for three machines: each has its ports plus a hundred times its number.
 PORTS = (6379, 7379, 8379)
-TIMEOUT_S = 90
-
-
-def enter() -> None:
-    """Starts this program again where it may mount and has a network to itself; returns only there."""
-    if os.environ.get(INSIDE) == "yes":
-        set_up_loopback()
-        return
-    spaces = ["unshare", "-Urmnp", "--fork", "--kill-child", "--mount-proc"]
-    if subprocess.run([*spaces, "true"], capture_output=True, check=False).returncode != 0:
-        print("not checked: this machine lets nobody make namespaces; try as root, or allow them")
-        print("total: 0 passed, 0 failed, 1 skipped")
-        sys.exit(0)
-    os.execvpe("unshare", [*spaces, sys.executable, "-u", *sys.argv], {**os.environ, INSIDE: "yes"})
+BLOCK = re.compile(r"^```sh on ([a-z0-9 ]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+COMMAND = re.compile(r"[^\n]*<<END\n.*?\nEND|[^\n]+", re.DOTALL)
+TOKEN = re.compile(r"--token ([0-9a-f]{98})")
 
 
 def set_up_loopback() -> None:
@@ -37,15 +27,6 @@ def set_up_loopback() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         request = struct.pack("16sh", b"lo", IFF_UP)
         fcntl.ioctl(control, SIOCSIFFLAGS, request.ljust(40, b"\0"))
-
-
-@dataclass(frozen=True)
-class Said:
-    """What a command did, and whether that is what was promised."""
-
-    code: int
-    text: str
-    held: bool
 
 
 def replacing(folder: Path, own: Path, needed: list[Path]) -> list[str]:
@@ -59,9 +40,9 @@ def replacing(folder: Path, own: Path, needed: list[Path]) -> list[str]:
 
 
 class Machine:
-    """A shell of root that stays open, as its operator's. Without a program, it has an empty /usr/local of its own."""
+    """An operator's root shell in a `network`. Without a program, it has an empty /usr/local of its own."""
 
-    def __init__(self, name: str, data: Path, program: Path | None) -> None:
+    def __init__(self, network: Sequence[str], name: str, data: Path, program: Path | None) -> None:
         self.name, self.number = name, NAMES.index(name)
         home = data / name
         for folder in ("etc/systemd/system", "lib", "tmp", "bin", "local"):
@@ -79,22 +60,29 @@ class Machine:
         folders = (("etc", "/etc"), ("lib", "/var/lib"), ("tmp", "/tmp"), *([] if program else [("local", "/usr/local")]))
         mounts = [mount for source, at in folders for mount in replacing(Path(at), home / source, needed)]
         self.shell = subprocess.Popen(
-            ["unshare", "-m", "bash", "-c", " && ".join([*mounts, "exec bash --norc 2>&1"])],
+            [*network, "unshare", "-m", "bash", "-c", " && ".join([*mounts, "exec bash --norc 2>&1"])],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
             env={"PATH": f"{home / 'bin'}:/usr/local/bin:{os.environ['PATH']}", "HOME": "/root", "LANG": "C.UTF-8"},
         )
 
-    def told(self, command: str, promised: str = "") -> Said:
-        """Runs a line. Regions agree a moment later, so what was promised has some time to come true."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
-            code, text = self.run(command)
-            held = code == 0 and promised in ("", text.strip())
-            if held or not promised or time.monotonic() > deadline:
-                return Said(code, text, held)
-            time.sleep(0.1)
+    def must(self, command: str, promised: str = "") -> str:
+        """Returns the output of a command that must succeed. Regions agree only after a moment, so a command with a
+        promised output is repeated until it has that output."""
+
+        def has_promised_output() -> bool:
+            if (result := self.run(command))[0] != 0 or result[1].strip() != promised:
+                # `wait_until` retries after this error, and reports the last one.
+                raise OSError(result)
+            return True
+
+        if promised:
+            wait_until(has_promised_output, f"{self.name}# {command} prints {promised}")
+            return promised
+        code, text = self.run(command)
+        assert code == 0, f"{self.name}# {command}\n{text}"
+        return text.strip()
 
     def run(self, command: str) -> tuple[int, str]:
         # Nobody types: a command that reads its input finds the end of it, and not the next command.
@@ -113,6 +101,19 @@ class Machine:
             for number, name in enumerate(NAMES):
                 command = command.replace(f"{name}.example.org:{port}", f"{name}.example.org:{port + 100 * number}")
         return command
+
+
+def follow(page: str, machines: Mapping[str, Machine]) -> int:
+    """Runs each block that is fenced as `sh on NAMES` on those machines. Returns the number of commands."""
+    token, count = "TOKEN", 0
+    for names, block in BLOCK.findall(page):
+        for name in names.split():
+            for line in COMMAND.findall(block):
+                command, _, promised = line.replace("--token TOKEN", f"--token {token}").partition("# => ")
+                if found := TOKEN.search(machines[name].must(command, promised.strip())):
+                    token = found[1]
+                count += 1
+    return count
 
 
 END = "@end of the command@"

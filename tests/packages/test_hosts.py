@@ -8,10 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from checks import Checks
-from machine import NAMES, Machine
+from machine import NAMES, Machine, follow
 from manual import START, blocks
-from run import play
 
 CHECKOUT = Path(__file__).parents[2]
 
@@ -49,11 +47,6 @@ class Host(Machine):
             env={"PATH": path, "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"},
         )
 
-    def must(self, command: str) -> str:
-        code, text = self.run(command)
-        assert code == 0, f"{self.name}# {command}\n{text}"
-        return text.strip()
-
     def close(self) -> None:
         self.run("kill -KILL $(cat /tmp/pid) && while ps -o stat= -p $(cat /tmp/pid) | grep -q -v Z; do sleep 0.1; done")
         self.shell.communicate()
@@ -74,9 +67,7 @@ def install_and_form_a_cluster(hosts: dict[str, Host], kind: str, page: str) -> 
         for line in blocks("install.md", kind)[0].splitlines():
             printed = host.must(line)
         assert re.fullmatch(r"lightcone \d+\.\d+\.\d+ \(\w+\)", printed)
-    checks = Checks()
-    play(page, hosts, checks)
-    assert checks.failed == 0 and checks.passed > 10
+    assert follow(page, hosts) > 10
     first = hosts["db1"]
     assert first.must("ps -o user:20= -p $(cat /tmp/pid)") == "lightcone"
     assert "--preset" in first.must("man lightcone-table-create")

@@ -3,30 +3,18 @@ restores the cluster to the second before a FLUSHALL. Then the machine with the 
 
 The operator's commands come from the pages. Machines are shells on a network of their own: see tests/machines."""
 
-import argparse
 import json
 import os
-import re
 import shutil
-import signal
-import sys
 import time
-import traceback
 from datetime import UTC, datetime
 from pathlib import Path
 
-TESTS = Path(__file__).parents[1]
-sys.path[:0] = [str(TESTS), str(TESTS / "machines")]
-
-from checks import Checks
-from machine import NAMES, Machine, enter
-from polling import comes
+from harness import wait_until
+from machines.machine import BLOCK, NAMES, Machine, follow
 from seaweed import HOST, Seaweed
 
-DOCS = TESTS.parent / "docs"
-BLOCK = re.compile(r"^```sh on ([a-z0-9 ]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-COMMAND = re.compile(r"[^\n]*<<END\n.*?\nEND|[^\n]+", re.DOTALL)
-TOKEN = re.compile(r"--token ([0-9a-f]{98})")
+DOCS = Path(__file__).parents[2] / "docs"
 EXAMPLE_TIME = "2026-03-01 14:30:00"
 REGIONS = ("us-east", "eu-west", "ap-northeast")
 NODE = "/var/lib/lightcone/node"
@@ -43,11 +31,10 @@ def section(page: str, heading: str = "", until: str | None = None) -> str:
 class Site:
     """Three empty machines, each with the tarball in its working directory."""
 
-    def __init__(self, data: Path, tarball: Path, s3: Seaweed, checks: Checks) -> None:
-        self.checks, self.token = checks, "TOKEN"
-        self.machines = {name: Machine(name, data, None) for name in NAMES}
+    def __init__(self, network: list[str], data: Path, s3: Seaweed) -> None:
+        self.machines = {name: Machine(network, name, data, None) for name in NAMES}
         for name, machine in self.machines.items():
-            shutil.copy(tarball, data / name / "tmp")
+            shutil.copy(os.environ["LIGHTCONE_TARBALL"], data / name / "tmp")
             (data / name / "etc/ssl/certs").mkdir(parents=True)
             shutil.copy(s3.authority, data / name / "etc/ssl/certs/ca-certificates.crt")
             machine.run(f"cd /tmp; echo 127.0.0.1 {HOST} >> /etc/hosts")
@@ -55,19 +42,10 @@ class Site:
             machine.run(f'redis() {{ REDISCLI_AUTH=$(cat {NODE}/resp.password) {client} "$@"; }}')
 
     def follow(self, text: str) -> None:
-        for names, block in BLOCK.findall(text):
-            for name in names.split():
-                for line in COMMAND.findall(block):
-                    command, _, promised = line.replace("--token TOKEN", f"--token {self.token}").partition("# => ")
-                    if found := TOKEN.search(self.run(name, command, promised.strip())):
-                        self.token = found[1]
+        assert follow(text, self.machines) > 0
 
     def run(self, name: str, command: str, promised: str = "") -> str:
-        said = self.machines[name].told(command, promised)
-        self.checks.hold(said.held, f"{name}# {command.splitlines()[0][:110]}{f' => {promised}' if promised else ''}")
-        if not said.held:
-            raise RuntimeError(f"exit status {said.code}: {said.text}")
-        return said.text
+        return self.machines[name].must(command, promised)
 
     def redis(self, name: str, command: str, promised: str = "") -> str:
         return self.run(name, f"redis {command} | xargs", promised)
@@ -107,7 +85,7 @@ def wait_archived(site: Site, name: str, seconds: float) -> None:
         timelines = json.loads(site.machines[name].run(f"{ARCHIVE} --json")[1])["timelines"]
         return any((timeline["complete_ms"] or 0) >= seconds * 1000 for timeline in timelines)
 
-    site.checks.hold(comes(is_archived), f"the archive of {name} has every write")
+    wait_until(is_archived, f"the archive of {name} has every write")
 
 
 def check_restored(site: Site) -> None:
@@ -133,7 +111,7 @@ def check_refusals(site: Site) -> None:
         (f"sed s/KEY_ID/WRONG/ {NODE}/node.toml > {NODE}/wrong.toml; {ARCHIVE.replace('node.toml', 'wrong.toml')}", "403"),
     ):
         code, text = site.machines["db1"].run(command)
-        site.checks.hold(code != 0 and cause in text, f"refused with the cause: {text.strip()[:200]}")
+        assert code != 0 and cause in text
 
 
 def check_pruning(site: Site) -> None:
@@ -144,12 +122,12 @@ def check_pruning(site: Site) -> None:
         timelines = json.loads(site.machines["db3"].run(f"{ARCHIVE} --json")[1])["timelines"]
         return max(timeline["from_ms"] for timeline in timelines) > started_ms
 
-    site.checks.hold(comes(is_pruned), "old snapshots are deleted from the bucket")
+    wait_until(is_pruned, "old snapshots are deleted from the bucket")
 
 
 def lose_the_ca_key(site: Site) -> None:
     site.destroy("db1")
-    site.machines["db3"].run(f"echo {site.run('db2', f'cat {NODE}/http.token').strip()} > /tmp/db2.token")
+    site.machines["db3"].run(f"echo {site.run('db2', f'cat {NODE}/http.token')} > /tmp/db2.token")
     site.follow(section(RECOVERY, "## Recover from the loss of the CA key"))
     for name in ("db2", "db3"):
         site.run(name, f"grep -c BEGIN {NODE}/authority.pem", "1")
@@ -159,12 +137,11 @@ def lose_the_ca_key(site: Site) -> None:
     site.run("db2", f". {NODE}/operator.sh; lightcone region invite us-east | grep -c -m1 -e --token", "1")
 
 
-def play(options: argparse.Namespace, checks: Checks) -> None:
-    data, tarball = options.data.resolve(), options.tarball.resolve()
-    s3 = Seaweed(options.weed, data / "s3", [f"shop-{region}" for region in REGIONS])
-    old = Site(data / "old", tarball, s3, checks)
+def test_a_destroyed_cluster_is_restored_by_the_manual(network: list[str], tmp_path: Path) -> None:
+    s3 = Seaweed(network, os.path.abspath(os.environ["WEED"]), tmp_path / "s3", [f"shop-{region}" for region in REGIONS])
+    old = Site(network, tmp_path / "old", s3)
     install = BLOCK.search(section(RECOVERY))[2].splitlines()[0]
-    checks.hold(install in section("start/install.md"), "the recovery page installs as the install page does")
+    assert install in section("start/install.md")
     for name in NAMES:
         old.run(name, install)
     old.follow(section("start/first-cluster.md"))
@@ -173,7 +150,7 @@ def play(options: argparse.Namespace, checks: Checks) -> None:
     second = fill_and_flush(old)
     old.destroy(*NAMES)
 
-    new = Site(data / "new", tarball, s3, checks)
+    new = Site(network, tmp_path / "new", s3)
     new.follow(section(RECOVERY, "### 1.", "### 2."))
     new.follow(section("operate/backup.md", "### Write the archive settings", "### Turn it on"))
     new.follow(section(RECOVERY, "### 2.", "## What a restore contains").replace(EXAMPLE_TIME, second))
@@ -181,31 +158,3 @@ def play(options: argparse.Namespace, checks: Checks) -> None:
     check_refusals(new)
     check_pruning(new)
     lose_the_ca_key(new)
-
-
-def main() -> None:
-    enter()
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--tarball", type=Path, required=True, metavar="FILE", help="from `cargo xtask package`")
-    parser.add_argument("--weed", required=True, metavar="FILE", help="the SeaweedFS program")
-    parser.add_argument("--binary", metavar="FILE", help="ignored: the machines install the tarball")
-    parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="emptied first, and kept")
-    options = parser.parse_args()
-    shutil.rmtree(options.data, ignore_errors=True)
-    options.data.mkdir(parents=True)
-    checks = Checks()
-    # The pages have loops that wait for ever.
-    signal.signal(signal.SIGALRM, lambda *_: sys.exit("the test takes too long"))
-    signal.alarm(420)
-    try:
-        play(options, checks)
-    except (Exception, SystemExit) as error:  # noqa: BLE001 - every error is reported as a failure
-        traceback.print_exc(limit=-4, chain=False)
-        checks.hold(False, f"stopped by {type(error).__name__}: {error}")
-    print(checks.total(), flush=True)
-    # The kernel ends the shells and the servers with this process, the first of its namespace.
-    os._exit(1 if checks.failed else 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,49 +1,46 @@
-"""Clients that write everything there is, in every region, until they are told to stop."""
+"""Clients that write every data type in every region."""
 
 import random
 import threading
+from typing import Self
 
 import redis
-from cluster import Node
-from polling import TIMEOUT_S, comes
+from harness import wait_until
+from harness.servers import Server
 
 
 class Writers:
-    """One thread for each region."""
+    """One thread for each node, for the time of a `with` block."""
 
-    def __init__(self, nodes: list[Node], seed: int) -> None:
+    def __init__(self, nodes: list[Server], seed: int) -> None:
         self.stopping, self.counts = threading.Event(), [0] * len(nodes)
         self.threads = [
-            threading.Thread(target=self.write, args=(number, node, random.Random(seed * 100 + number)))
+            threading.Thread(target=self.write, args=(number, node.redis(), random.Random(seed * 100 + number)))
             for number, node in enumerate(nodes)
         ]
+
+    def __enter__(self) -> Self:
         for thread in self.threads:
             thread.start()
+        return self
 
-    def count(self) -> int:
-        """Writes that were acknowledged."""
-        return sum(self.counts)
-
-    def await_more(self, writes: int) -> None:
-        """Waits for so many more acknowledged writes, an equal share from each region."""
-        wanted = [count + writes // len(self.counts) for count in self.counts]
-        if not comes(lambda: all(count >= least for count, least in zip(self.counts, wanted, strict=True))):
-            self.stop()
-            raise RuntimeError(f"the writers are stuck at {self.counts} writes")
-
-    def stop(self) -> None:
+    def __exit__(self, *_: object) -> None:
         self.stopping.set()
         for thread in self.threads:
             thread.join()
 
-    def write(self, number: int, node: Node, choice: random.Random) -> None:
-        client = redis.Redis(port=node.region.resp_port, socket_timeout=TIMEOUT_S)
+    def wait_for_more(self, writes: int) -> None:
+        """Waits for so many more acknowledged writes, an equal share from each region."""
+        wanted = [count + writes // len(self.counts) for count in self.counts]
+        wait_until(lambda: all(count >= least for count, least in zip(self.counts, wanted, strict=True)), f"{writes} writes")
+
+    def write(self, number: int, client: redis.Redis, choice: random.Random) -> None:
         while not self.stopping.is_set():
             try:
                 one(client, choice)
                 self.counts[number] += 1
             except redis.RedisError:
-                # Refused or not answered, so nothing is claimed of it.
+                # Only acknowledged writes count.
                 self.stopping.wait(0.05)
 
 

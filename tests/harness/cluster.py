@@ -12,6 +12,7 @@ from typing import Any
 
 import redis
 
+from .logs import logged_errors
 from .waiting import wait_until
 
 THREE_REGIONS = ("us-east", "eu-west", "ap-northeast")
@@ -116,6 +117,12 @@ class Cluster:
             text = response.read().decode()
             return response.status, json.loads(text) if "json" in response.headers.get("Content-Type", "") else text
 
+    def status(self, node: str) -> dict[str, Any]:
+        return self.http("GET", "/status", node=node)[1]
+
+    def logged_errors(self) -> list[str]:
+        return logged_errors(sorted(self.data.glob("*/node.log")))
+
     def metric(self, name: str, node: str) -> float:
         """The sum of a metric's samples."""
         lines = self.http("GET", "/metrics", node=node)[1].splitlines()
@@ -150,6 +157,10 @@ class Cluster:
         done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, f"lightcone fault {' '.join(arguments)}: {done.stdout}{done.stderr}"
         return done.stdout
+
+    def wait_connected(self) -> None:
+        """Waits until every link is up. `fault heal` does not wait for a link that writes have gone around."""
+        wait_until(lambda: all(peer["up"] for node in self.nodes for peer in self.status(node)["peers"]), "all links are up")
 
     def pid(self, node: str) -> int:
         """The process of a node, among the children of this cluster's supervisor."""

@@ -31,6 +31,8 @@ class Node:
         self.url = f"http://127.0.0.1:{port + 1}"
         self.process: subprocess.Popen[bytes] | None = None
         self.environment: Mapping[str, str] | None = None
+        # A command such as `prlimit` that replaces itself with the server.
+        self.launcher: Sequence[str] = ()
         if inviter is None:
             command = ["cluster", "init", "--cluster", "shop", "--region", region]
         else:
@@ -38,6 +40,10 @@ class Node:
         command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]
         command += ["--resp", f"127.0.0.1:{port}", "--http", f"127.0.0.1:{port + 1}"]
         self.create_files(*command, *options)
+
+    @property
+    def data(self) -> Path:
+        return self.directory / "data"
 
     def create_files(self, *arguments: str) -> None:
         """Runs `cluster init` or `join`."""
@@ -55,17 +61,22 @@ class Node:
         (self.directory / name).touch(mode=0o600)
         (self.directory / name).write_text(f"{text}\n")
 
+    def spawn(self) -> None:
+        """Starts the node without waiting for it."""
+        command = [*self.launcher, self.program, "server", "--config", self.config]
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen(command, stderr=log, env=self.environment)
+
     def start(self, healthy: bool = True) -> None:
         """Starts the node and waits until it is healthy, or with `healthy=False` until it responds."""
-        command = [self.program, "server", "--config", self.config]
-        with self.log.open("a") as log:
-            self.process = process = subprocess.Popen(command, stderr=log, env=self.environment)
+        self.spawn()
+        process = self.process
 
         def is_up() -> bool:
             assert process.poll() is None, self.log.read_text()
             return self.http("GET", "/health")[0] == 200 or not healthy
 
-        wait_until(is_up, "the node starts", timeout_s=60)
+        wait_until(is_up, "the node starts")
 
     def stop(self) -> None:
         if self.process is not None:
@@ -76,9 +87,16 @@ class Node:
                 self.process.kill()
                 self.process = None
 
-    def redis(self) -> redis.Redis:
+    def kill(self) -> None:
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+            self.process = None
+
+    def redis(self, **options: Any) -> redis.Redis:
         """A client that never retries."""
-        return redis.Redis(host="127.0.0.1", port=self.port, decode_responses=True, socket_timeout=30, retry=None)
+        defaults = {"decode_responses": True, "socket_timeout": 30, "retry": None}
+        return redis.Redis(host="127.0.0.1", port=self.port, **{**defaults, **options})
 
     def http(
         self, method: str, path: str, headers: Mapping[str, str] | None = None, body: str = ""
@@ -94,6 +112,9 @@ class Node:
             text = response.read().decode()
             return response.status, json.loads(text) if "json" in response.headers.get("Content-Type", "") else text
 
+    def status(self) -> dict[str, Any]:
+        return self.http("GET", "/status")[1]
+
     def alarms(self) -> dict[str, str]:
         return {alarm["id"]: alarm["text"] for alarm in self.http("GET", "/v1/alarms")[1]["alarms"]}
 
@@ -108,3 +129,9 @@ class Node:
         """Runs `lightcone ARGUMENTS` against this node."""
         command = [self.program, *arguments, "--at", self.url]
         return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+
+    def cli(self, *arguments: str) -> str:
+        """Like `run`, for a command that must succeed. Returns its output."""
+        done = self.run(*arguments)
+        assert done.returncode == 0, f"lightcone {' '.join(arguments)}: {done.stdout}{done.stderr}"
+        return done.stdout

@@ -7,9 +7,11 @@ from typing import TypeVar
 import redis
 
 T = TypeVar("T")
+# Only a failing test waits this long.
+TIMEOUT_S = 90
 
 
-def wait_until(condition: Callable[[], T], what: str, timeout_s: float = 60) -> T:
+def wait_until(condition: Callable[[], T], what: str, timeout_s: float = TIMEOUT_S) -> T:
     """Returns the first true result of `condition`. Connection and Redis errors count as false."""
     deadline = time.monotonic() + timeout_s
     while True:

@@ -1,14 +1,11 @@
-"""What clients see: every key with its value."""
+"""Every key of a node with its value, as clients see them."""
 
 from typing import Any
 
 import redis
-from cluster import Node
 
 
-def contents(node: Node) -> dict[str, Any]:
-    """All of it, by key."""
-    client = redis.Redis(port=node.region.resp_port, socket_timeout=20, decode_responses=True)
+def contents(client: redis.Redis) -> dict[str, Any]:
     # Database 0 lists the keys of other databases, and the functions, only if the pattern names them.
     patterns = ["*", "lightcone:functions", *(f"db{number}:*" for number in range(1, 16))]
     return {key: value_of(client, key) for pattern in patterns for key in client.scan_iter(pattern, count=500)}

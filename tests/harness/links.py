@@ -2,27 +2,22 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
 
 from .cluster import Cluster
 from .waiting import wait_until
 
 
-def status(cluster: Cluster, node: str) -> dict[str, Any]:
-    return cluster.http("GET", "/status", node=node)[1]
-
-
 def heal(cluster: Cluster) -> None:
     """Ends all partitions. Waits until every link is up, and every node has the writes from before the heal."""
     cluster.fault("heal")
-    written = [item for node in cluster.nodes for item in status(cluster, node)["applied"].items()]
+    written = [item for node in cluster.nodes for item in cluster.status(node)["applied"].items()]
 
     def has_caught_up(node: str) -> bool:
-        state = status(cluster, node)
+        state = cluster.status(node)
         has_all = all(state["applied"].get(replica, 0) >= seq for replica, seq in written)
         return has_all and all(peer["up"] for peer in state["peers"])
 
-    wait_until(lambda: all(map(has_caught_up, cluster.nodes)), "every node hears every other", timeout_s=90)
+    wait_until(lambda: all(map(has_caught_up, cluster.nodes)), "every node hears every other")
 
 
 @contextmanager
@@ -31,6 +26,6 @@ def partitioned(cluster: Cluster, region: str, *other: str) -> Iterator[None]:
     region has given up its links. Each region must have one node."""
     cluster.fault("cut", region, *other)
     cut = len(other) or len(cluster.regions) - 1
-    wait_until(lambda: sum(not peer["up"] for peer in status(cluster, region)["peers"]) >= cut, f"{region} loses its links")
+    wait_until(lambda: sum(not peer["up"] for peer in cluster.status(region)["peers"]) >= cut, f"{region} loses its links")
     yield
     heal(cluster)

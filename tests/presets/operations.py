@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
 from harness import Cluster, wait_until
-from harness.links import heal, status
+from harness.links import heal
 
 # The round trips are 84 ms between US and EU, 164 ms between US and AP, and 234 ms between EU and AP.
 US, EU, AP = REGIONS = ["us-east", "eu-west", "ap-northeast"]
@@ -69,7 +69,7 @@ def leader(cluster: Cluster, among: list[str]) -> str:
     """Waits until the first of these regions knows that one of them leads the control plane."""
 
     def known() -> str | None:
-        name = status(cluster, among[0])["control_plane"]["leader"]
+        name = cluster.status(among[0])["control_plane"]["leader"]
         return name if name in among else None
 
     return wait_until(known, f"one of {among} leads the control plane")
@@ -79,7 +79,7 @@ def kill(cluster: Cluster, region: str) -> None:
     """Waits until the other regions have noticed the crash."""
     cluster.fault("kill", region)
     for other in others(region):
-        wait_until(lambda other=other: not all(peer["up"] for peer in status(cluster, other)["peers"]), f"{other} loses a link")
+        wait_until(lambda other=other: not all(peer["up"] for peer in cluster.status(other)["peers"]), f"{other} loses a link")
     leader(cluster, others(region))
 
 

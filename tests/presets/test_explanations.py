@@ -45,7 +45,7 @@ def assert_estimate(cluster: Cluster, region: str, table: str, kind: str, median
         assert median_ms >= max(least, emulated * (1 - SLACK_SHARE)), (table, kind, region)
         return estimate is not None and least <= estimate and abs(estimate - emulated) <= SLACK_MS + emulated * SLACK_SHARE
 
-    wait_until(is_right, f"{region} estimates a {kind} of {table}", timeout_s=90)
+    wait_until(is_right, f"{region} estimates a {kind} of {table}")
 
 
 def test_tables_survive_the_loss_of_as_many_regions_as_they_claim(cluster: Cluster) -> None:

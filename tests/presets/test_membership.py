@@ -12,7 +12,6 @@ import pytest
 import redis
 from harness import Cluster, Node, wait_converged, wait_until
 from harness.clients import Session, call, wait_reply
-from harness.links import status
 from harness.ports import port_block
 from latencies import TABLES
 from operations import EU, REGIONS, US, show
@@ -77,7 +76,7 @@ def assert_takes_part(cluster: Cluster, fourth: Node) -> None:
     wait_until(lambda: FOURTH in fourth.run("region", "list", "--json").stdout, "it lists itself")
     wait_until(lambda: FOURTH in state()["control_plane"]["voters"], "it knows of its vote")
     wait_converged(cluster)
-    wait_until(lambda: state()["applied"] == status(cluster, US)["applied"], "it has all writes")
+    wait_until(lambda: state()["applied"] == cluster.status(US)["applied"], "it has all writes")
     wait_until(lambda: fourth.redis().mget("geode:early", "orders:early", "sure:early") == ["1"] * 3, "it has all records")
     listings = [fourth.http("GET", "/v1/tables"), *(cluster.http("GET", "/v1/tables", node=region) for region in REGIONS)]
     versions = [{table["name"]: table["version"] for table in body["tables"]} for _, body in listings]
@@ -95,9 +94,9 @@ def assert_takes_part(cluster: Cluster, fourth: Node) -> None:
 def wait_members(cluster: Cluster, members: list[str]) -> None:
     def agrees(region: str) -> bool:
         listed = [each["name"] for each in cluster.json("region", "list", node=region)["regions"]]
-        return sorted(listed) == sorted(status(cluster, region)["control_plane"]["voters"]) == sorted(members)
+        return sorted(listed) == sorted(cluster.status(region)["control_plane"]["voters"]) == sorted(members)
 
-    wait_until(lambda: all(map(agrees, REGIONS)), f"{members} are the regions and the voters", timeout_s=90)
+    wait_until(lambda: all(map(agrees, REGIONS)), f"{members} are the regions and the voters")
 
 
 def copies_of_a_write(cluster: Cluster) -> int:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from background import inserter, running, wait_inserted
 from harness import Cluster, wait_converged, wait_until
 from harness.clients import Session, call, error, wait_reply
-from harness.links import heal, partitioned, status
+from harness.links import heal, partitioned
 from operations import (
     AP,
     EU,
@@ -83,7 +83,7 @@ def assert_nothing_has_left(cluster: Cluster) -> None:
     assert len(call(cluster, AP, "KEYS", "docs:*")) >= 5
     wait_converged(cluster)
     for region in REGIONS:
-        assert not status(cluster, region)["counters"]["alarms"]
+        assert not cluster.status(region)["counters"]["alarms"]
         contents = []
         for path in cluster.directory(region).rglob("*"):
             # The store replaces its files meanwhile.

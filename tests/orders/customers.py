@@ -7,8 +7,8 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Self
 
+from harness import Cluster
 from orders import Shop
-from three_regions import ThreeRegions
 
 
 @dataclass(frozen=True)
@@ -55,12 +55,12 @@ class Customer(threading.Thread):
 class Customers:
     """All of them; they leave with the `with` block."""
 
-    def __init__(self, world: ThreeRegions) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.all: list[Customer] = []
-        for region, endpoints in world.endpoints.items():
-            others = [each.region.resp_port for name, each in world.endpoints.items() if name != region]
+        for region in cluster.regions:
+            others = [cluster.resp_port(other) for other in cluster.regions if other != region]
             for number in range(CUSTOMERS):
-                shop = Shop([endpoints.region.resp_port, *others])
+                shop = Shop([cluster.resp_port(region), *others])
                 self.all.append(Customer(f"{region}-{number}", region, shop))
 
     def __enter__(self) -> Self:

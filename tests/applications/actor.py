@@ -14,7 +14,7 @@ from pathlib import Path
 from book import REGIONS, Book
 from cast import Application
 from faults import CLIENTS
-from three_regions import ThreeRegions
+from harness import Cluster
 
 
 class Actor:
@@ -27,14 +27,16 @@ class Actor:
         # The reason why nobody waits for this application any more.
         self.failure: str | None = None
 
-    def start(self, world: ThreeRegions, node: Path) -> None:
-        """`node` is the folder in which the programs of Node.js find their packages."""
+    def start(self, cluster: Cluster) -> None:
         application, program = self.application, self.application.program
-        command = ["node", node / program] if program.endswith(".mjs") else [sys.executable, Path(__file__).with_name("python") / program]
+        if program.endswith(".mjs"):
+            command = ["node", Path(os.environ["LIGHTCONE_APPLICATIONS"], program)]
+        else:
+            command = [sys.executable, Path(__file__).with_name("python") / program]
         part = {
             "library": application.library,
             "variant": application.variant,
-            "ports": [world.endpoints[region].region.resp_port for region in CLIENTS],
+            "ports": [cluster.resp_port(region) for region in CLIENTS],
             "database": application.database,
             "count": self.book.count,
             "book": str(self.book.path),

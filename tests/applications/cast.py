@@ -6,12 +6,11 @@ from functools import partial
 
 import promises
 from book import Book
-from faults import Outage
-from three_regions import BY_DEFAULT, WEST
+from faults import AT_HOME, WEST, Outage
 
 # A second region has every acknowledged write, and a write waits out a cut instead of failing. The next home is a region with clients,
 # so that clients at the home compete with clients far from it after the kill.
-DIALS = [*BY_DEFAULT, "--ack", "regions(2)", "--ack-timeout-ms", "10000", "--successors", WEST]
+DIALS = [*AT_HOME, "--ack", "regions(2)", "--ack-timeout-ms", "10000", "--successors", WEST]
 STRATEGIES = ["fixed-window", "moving-window", "sliding-window-counter"]
 
 
@@ -27,6 +26,9 @@ class Application:
     # Python's job libraries keep their connection in a global, so one process cannot be in two regions.
     has_process_per_region: bool = False
 
+    def __str__(self) -> str:
+        return self.name
+
     @property
     def library(self) -> str:
         return self.name.partition(":")[0]
@@ -40,7 +42,7 @@ class Application:
         return int(self.table[2:]) if self.table and self.table.startswith("db") else 0
 
 
-APPLICATIONS = [
+JOB_QUEUES = [
     Application("celery", "with_celery.py", "db1", promises.jobs, has_process_per_region=True),
     Application("huey", "with_huey.py", "db2", promises.jobs, has_process_per_region=True),
     Application("arq", "with_arq.py", "db3", promises.jobs, has_process_per_region=True),
@@ -52,6 +54,8 @@ APPLICATIONS = [
     Application("bullmq", "queues.mjs", "bull", promises.jobs),
     Application("bull", "queues.mjs", "bull", promises.jobs),
     Application("bee-queue", "queues.mjs", "bq", promises.jobs),
+]
+LOCKS_AND_LIMITS = [
     Application("redis-py:lock", "with_redis_py_lock.py", "turns", promises.locks),
     Application("django-redis:lock", "with_django_redis.py", "locked", promises.locks),
     Application("pottery", "with_pottery.py", "redlock", promises.locks),
@@ -60,6 +64,8 @@ APPLICATIONS = [
     *(Application(f"flask-limiter:{strategy}", "with_flask_limiter.py", "visits", promises.limits) for strategy in STRATEGIES),
     Application("rate-limiter-flexible", "limits.mjs", "rlflx", promises.limits),
     Application("express-rate-limit", "limits.mjs", "rl", promises.limits),
+]
+CACHES_AND_MESSAGES = [
     Application("django-redis:cache", "with_django_redis.py", None, promises.pages),
     Application("channels_redis:core", "with_channels.py", "asgi", promises.stored_messages),
     Application("channels_redis:pubsub", "with_channels.py", None, promises.published_messages),

@@ -10,24 +10,25 @@ from collections.abc import Callable
 from actor import Actor
 from book import REGIONS, Book
 from faults import FAULT_S, FAULTS, RETURN, Fault, Outage
-from polling import TIMEOUT_S
-from three_regions import ThreeRegions
+from harness import Cluster
+from harness.links import heal
 
-# A fault gets this share of the operations, or the minimum below. The calms divide the rest.
-FAULT_SHARE = 0.05
-FAULT_OPERATIONS_MIN = 8
+# A fault gets this share of the operations, within the limits below. The calms divide the rest.
+FAULT_SHARE = 0.1
+FAULT_OPERATIONS_MIN, FAULT_OPERATIONS_MAX = 8, 50
 OPERATIONS_MIN = FAULT_OPERATIONS_MIN * (2 * len(FAULTS) + 1)
 # Each application begins so many operations in a calm second. Two cores keep up with that for all applications at once.
 CALM_PER_S = 3
 # Operations follow each other so closely just before a fault: several fit into one round trip to the home.
 AHEAD_EACH_S = 0.05
 LOOK_S = 0.2
+TIMEOUT_S = 90
 
 
 class Director:
-    def __init__(self, world: ThreeRegions, actors: list[Actor], count: int) -> None:
-        self.world, self.actors, self.count = world, actors, count
-        self.per_fault = max(FAULT_OPERATIONS_MIN, in_pairs(count * FAULT_SHARE))
+    def __init__(self, cluster: Cluster, actors: list[Actor], count: int) -> None:
+        self.cluster, self.actors, self.count = cluster, actors, count
+        self.per_fault = min(max(FAULT_OPERATIONS_MIN, in_pairs(count * FAULT_SHARE)), FAULT_OPERATIONS_MAX)
         self.per_calm = in_pairs((count - self.per_fault * len(FAULTS)) / (len(FAULTS) + 1))
         self.allowed = self.calm_from = 0
         self.outages: list[Outage] = []
@@ -48,14 +49,14 @@ class Director:
         ahead, first = in_pairs(self.per_fault / 2), self.allowed
         self.spread(ahead, ahead * AHEAD_EACH_S)
         ordered = time.time()
-        self.world.fault(*fault.words)
+        self.cluster.fault(*fault.words)
         # A region is returning while the command runs; the other faults hold once the command has ended.
         start = ordered if fault == RETURN else time.time()
         self.spread(self.per_fault - ahead, FAULT_S)
         self.wait(lambda actor: all(actor.book.under_way(start, time.time())), f"had no work under way during {fault}")
         end = time.time()
         if fault.is_cut:
-            self.world.heal()
+            heal(self.cluster)
         self.outages.append(Outage(fault, ordered, start, end, range(first, self.allowed)))
 
     def finish(self) -> None:

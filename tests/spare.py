@@ -1,16 +1,13 @@
-"""Programs of our own beside the world under test: spare ports, servers that end with us, a second world."""
+"""Free ports and child processes, for the suites that have a `run.py`."""
 
 import socket
 import subprocess
-import tempfile
 import time
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from clients import Client, Endpoints
-from polling import TIMEOUT_S, comes
-from world import Region, World
+from polling import TIMEOUT_S
 
 
 def spare_ports(count: int) -> list[int]:
@@ -64,36 +61,6 @@ class Program:
                 return word in self.log.read_text()
             time.sleep(0.01)
         return True
-
-
-class OtherWorld:
-    """A cluster of one region, with its own authority and keys."""
-
-    def __init__(self, world: World) -> None:
-        self.world = world
-
-    def __enter__(self) -> Endpoints:
-        self.directory = tempfile.TemporaryDirectory(prefix="lightcone-other-")
-        control, resp, http = spare_ports(3)
-        ports = ["--control-port", str(control), "--resp-base", str(resp), "--http-base", str(http)]
-        home = Path(self.directory.name)
-        data = ["--data", str(home / "data")]
-        self.program = Program(home / "log.txt", self.world.lightcone, "dev", "--regions", "us-east", *ports, *data)
-        self.program.__enter__()
-        if not self.program.says("ready"):
-            raise RuntimeError(f"another world does not start: {(home / 'log.txt').read_text()}")
-        endpoints = Endpoints(self.world, Region("us-east", resp, http))
-        self.wait_for_sessions(endpoints.client())
-        return endpoints
-
-    def wait_for_sessions(self, client: Client) -> None:
-        """A cluster that has just begun has no key to sign with."""
-        comes(lambda: client.attempt("SESSION", "TOKEN").ok)
-        client.close()
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        self.program.__exit__(kind, error, trace)
-        self.directory.cleanup()
 
 
 # Below the range from which Linux takes ports for outgoing connections, above what `cargo xtask` takes for worlds.

@@ -3,31 +3,21 @@
 import threading
 import time
 from collections import Counter
-from dataclasses import dataclass, field
+from typing import Self
 
 import redis
-from clients import Endpoints
-from polling import TIMEOUT_S, comes
-from redis.backoff import NoBackoff
-from redis.retry import Retry
-
-
-@dataclass(frozen=True)
-class Move:
-    """A client went on at the neighbour of the node that did not answer any more."""
-
-    left: str
-    # From the broken connection to the neighbour's first answer.
-    took_s: float
+from harness import Cluster, wait_until
+from harness.waiting import TIMEOUT_S
 
 
 class Pair:
     """A connection to one node of a region, and the address of its neighbour. A request whose connection breaks is repeated once, there."""
 
-    def __init__(self, nodes: list[Endpoints], first: int) -> None:
-        self.nodes, self.at = nodes, first
-        self.clients = [client(node.region.resp_port) for node in nodes]
-        self.moves: list[Move] = []
+    def __init__(self, cluster: Cluster, nodes: list[str], first: int) -> None:
+        self.at = first
+        self.clients = [cluster.redis(node, socket_timeout=TIMEOUT_S) for node in nodes]
+        # From each broken connection to the neighbour's first answer.
+        self.moves_s: list[float] = []
         # Requests that a node may have carried out without an answer.
         self.unanswered = 0
 
@@ -36,7 +26,7 @@ class Pair:
         try:
             return self.clients[self.at].execute_command(*words)
         except (redis.ConnectionError, redis.TimeoutError):
-            broke, left = time.monotonic(), self.nodes[self.at].name
+            broke = time.monotonic()
             self.unanswered += 1
             self.at = 1 - self.at
         try:
@@ -45,21 +35,15 @@ class Pair:
             self.unanswered += 1
             raise
         finally:
-            self.moves.append(Move(left, time.monotonic() - broke))
-
-
-def client(port: int) -> redis.Redis:
-    """Repeats nothing by itself."""
-    retry = Retry(NoBackoff(), 0)
-    return redis.Redis(port=port, decode_responses=True, socket_timeout=TIMEOUT_S, retry=retry, retry_on_error=[])
+            self.moves_s.append(time.monotonic() - broke)
 
 
 class Writer(threading.Thread):
     """Writes new keys of a table, and counts in one that all writers share."""
 
-    def __init__(self, nodes: list[Endpoints], table: str, number: int) -> None:
+    def __init__(self, pair: Pair, table: str, number: int) -> None:
         super().__init__(name=f"writer {number}", daemon=True)
-        self.pair, self.table, self.number = Pair(nodes, number % 2), table, number
+        self.pair, self.table, self.number = pair, table, number
         self.ending = threading.Event()
         # Keys whose value must be there: acknowledged by both zones, or durable in one when the time was up.
         self.written: list[str] = []
@@ -103,9 +87,9 @@ class Writer(threading.Thread):
 class Bystander(threading.Thread):
     """A client of another region, and how long each of its writes takes."""
 
-    def __init__(self, node: Endpoints, table: str) -> None:
+    def __init__(self, client: redis.Redis, table: str) -> None:
         super().__init__(name="bystander", daemon=True)
-        self.client, self.table = client(node.region.resp_port), table
+        self.client, self.table = client, table
         self.ending = threading.Event()
         self.took_ms: list[float] = []
         self.errors: list[str] = []
@@ -120,36 +104,31 @@ class Bystander(threading.Thread):
             self.took_ms.append((time.monotonic() - start) * 1000)
 
 
-@dataclass
 class Load:
-    """Writers in one region, and a bystander in another."""
+    """Writers in one region and a bystander in another, for the time of a `with` block."""
 
-    home: list[Endpoints]
-    away: Endpoints
-    table: str
-    bystander_table: str
-    writers: list[Writer] = field(init=False)
-    bystander: Bystander = field(init=False)
+    def __init__(self, cluster: Cluster, home: list[str], away: str, table: str, bystander_table: str) -> None:
+        self.writers = [Writer(Pair(cluster, home, number % 2), table, number) for number in range(WRITERS)]
+        self.bystander = Bystander(cluster.redis(away, socket_timeout=TIMEOUT_S), bystander_table)
 
-    def __post_init__(self) -> None:
-        self.writers = [Writer(self.home, self.table, number) for number in range(WRITERS)]
-        self.bystander = Bystander(self.away, self.bystander_table)
+    def __enter__(self) -> Self:
         for thread in self.threads():
             thread.start()
+        return self
 
     def threads(self) -> list[Writer | Bystander]:
         return [*self.writers, self.bystander]
 
-    def await_writes(self, more: int) -> bool:
+    def wait_for_replies(self, more: int) -> None:
         """Waits until every client has so many more replies."""
 
         def counts() -> list[int]:
             return [len(self.bystander.took_ms), *(writer.replies for writer in self.writers)]
 
         before = counts()
-        return comes(lambda: all(now >= was + more for now, was in zip(counts(), before, strict=True)))
+        wait_until(lambda: all(now >= was + more for now, was in zip(counts(), before, strict=True)), "all clients get replies")
 
-    def end(self) -> None:
+    def __exit__(self, *_: object) -> None:
         for thread in self.threads():
             thread.ending.set()
         for thread in self.threads():
@@ -163,8 +142,8 @@ class Load:
         least = sum(writer.counted for writer in self.writers)
         return least, least + sum(writer.maybe_counted for writer in self.writers)
 
-    def moves(self) -> list[Move]:
-        return [move for writer in self.writers for move in writer.pair.moves]
+    def moves_s(self) -> list[float]:
+        return [move for writer in self.writers for move in writer.pair.moves_s]
 
     def answers(self) -> Counter[str]:
         return sum((writer.answers for writer in self.writers), Counter())

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import redis
-from cluster import Node
+from harness.servers import Server
 
 BATCH = 200
 SHARED_COUNTERS = 8
@@ -22,8 +22,8 @@ class Book:
     """What was written, by key. A write that was refused or not answered leaves its key in doubt: then it is only compared
     between regions."""
 
-    def __init__(self, node: Node, seed: int, resets: bool = True, part: str = "") -> None:
-        self.node, self.name, self.resets = node, f"{node.name}{part}", resets
+    def __init__(self, node: Server, seed: int, resets: bool = True, part: str = "") -> None:
+        self.node, self.name, self.resets = node, f"{node.region}{part}", resets
         self.choice = random.Random(f"{seed} {self.name}")
         self.texts: dict[str, str] = {}
         self.hashes: dict[str, dict[str, str]] = {}
@@ -39,14 +39,13 @@ class Book:
         self.shared: Counter[str] = Counter()
         self.written = 0
         self.refused = 0
-        self.last_refusal = ""
         self.stopping = threading.Event()
         self.thread: threading.Thread | None = None
 
     # Writing.
 
     def write(self, count: int) -> None:
-        client = redis.Redis(port=self.node.region.resp_port, decode_responses=True, socket_timeout=30, retry=None)
+        client = self.node.redis()
         for at in range(0, count, BATCH):
             self.batch(client, min(BATCH, count - at))
         client.close()
@@ -62,7 +61,6 @@ class Book:
             self.known.add(key)
             if isinstance(answer, Exception):
                 self.refused += 1
-                self.last_refusal = str(answer)
                 self.doubtful.add(key)
             else:
                 self.written += 1
@@ -158,7 +156,7 @@ class Book:
             while not self.stopping.wait(pause_s):
                 self.write(each)
 
-        self.thread = threading.Thread(target=run)
+        self.thread = threading.Thread(target=run, daemon=True)
         self.thread.start()
 
     def rest(self) -> None:
@@ -174,12 +172,9 @@ class Book:
         for key in keys:
             self.texts.pop(key, None)
 
-    def keys(self) -> int:
-        return sum(map(len, (self.texts, self.hashes, self.sets, self.scores, self.counts)))
-
-    def wrong(self, node: Node) -> list[str]:
+    def wrong(self, node: Server) -> list[str]:
         """Keys that are not what they must be there, each with what was seen."""
-        client = redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=30)
+        client = node.redis()
         time.sleep(max(0.0, self.mortal_until - time.monotonic()))
         found = []
         for kind, read, model, shape in self.kinds():

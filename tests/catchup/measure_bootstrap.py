@@ -1,11 +1,13 @@
-"""How fast an empty region gets a million records over a long fat line, and what clients of the others notice of it.
+"""How fast an empty region gets a million records over 1 Gbit/s and 80 ms, and what clients of the other regions notice.
 
-Besides: what it costs, and the same bytes as a few large values by the journal, between the same two processes. Both say
-something on a machine that has other work, too."""
+    LIGHTCONE=target/release/lightcone pytest -s tests/catchup/measure_bootstrap.py [--records 1000000]
+
+It also prints two figures that depend less on the machine's load: the processor time, and the time in relation to the same
+bytes as a few large values. No check runs this file.
+"""
 
 import mmap
 import os
-import random
 import shutil
 import statistics
 import subprocess
@@ -14,12 +16,10 @@ import time
 from pathlib import Path
 from typing import Any
 
-import redis
-from cluster import Node, Sizes, pass_for_the_first
-from regions import Scene, status
+import pytest
+from harness.servers import Server, storage_sizes
+from regions import Scene, entries_applied, write_records
 
-US, EU, AP = "us-east", "eu-west", "ap-northeast"
-SIZES = Sizes(dirty_mib=256, segment_mib=64, cache_mib=512)
 # A key of 15 and a value of 145 bytes.
 RECORD_BYTES = 160
 LINE_BYTES_PER_S = 125_000_000
@@ -36,26 +36,25 @@ CPUS = sorted(os.sched_getaffinity(0))
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
-def bootstrap(run: Any) -> None:
-    """An empty region gets a million records over 1 Gbit/s and 80 ms round trip, without and with clients writing elsewhere."""
-    scene = run.scene("bootstrap")
-    us, eu, ap = (scene.cluster.named(name) for name in (US, EU, AP))
+@pytest.mark.timeout(3600)
+def test_bootstrap(scene: Scene, pytestconfig: pytest.Config) -> None:
+    us, eu, ap = scene.nodes
+    shutil.copytree(ap.data, ap.directory / "empty")
     lines(scene)
+    scene.servers.set("storage", **storage_sizes(256, 64, 512))
     for node in (us, eu):
-        scene.tune(node, 4 << 30)
-        scene.cluster.start(node, SIZES)
-    for node in (us, eu):
-        scene.ready(node)
-    many = run.options.records
-    fill(us, many)
-    scene.wait(lambda: status(eu)["digest"] == status(us)["digest"], "both others have all records", 300, tell=False)
+        node.set("storage", journal_retain_bytes=4 << 30)
+    scene.start(us, eu)
+    many = pytestconfig.getoption("records") or 1_000_000
+    write_records(us, range(many))
+    scene.wait_until(lambda: eu.status()["digest"] == us.status()["digest"], "both others have all records", 300)
     # Regions have machines of their own; here they take each other's CPU, unless the one that writes has one for itself.
     rounds = {"alone": [], "writes_elsewhere": [], "writes_at_source": [], "writes_elsewhere_on_shared_cpus": []}
     for name, told in rounds.items():
         writes = {"alone": None, "writes_at_source": us}.get(name, eu)
         for _ in range(ROUNDS if writes else ROUNDS_ALONE):
             told.append(once(scene, many, writes, apart=not name.endswith("shared_cpus")))
-            print(f"       {name}: {told[-1]}", flush=True)
+            print(f"{name}: {told[-1]}", flush=True)
     figures = {"records": many, "record_bytes": RECORD_BYTES, "line_bytes_per_s": LINE_BYTES_PER_S, "rounds": rounds}
     share = statistics.median(each["share_of_line"] for each in rounds["alone"])
     figures["share_of_line"] = share
@@ -68,16 +67,14 @@ def bootstrap(run: Any) -> None:
     figures["plain_stream_seconds"] = round(by_journal(scene, us, ap, many * RECORD_BYTES), 2)
     figures["times_a_plain_stream"] = round(figures["seconds"] / figures["plain_stream_seconds"], 2)
     # Figures, not claims: they depend on what else this machine does.
-    print(f"       {many} records of {RECORD_BYTES} bytes took {share:.0%} of the line (median of {ROUNDS_ALONE}; 60 % is wanted)")
-    print(f"       a third region executed {figures['writes_elsewhere']:.0%} of its usual writes meanwhile, the one that sent the records")
-    print(f"       {figures['writes_at_source']:.0%} (medians of {ROUNDS}; 70 % are wanted), each with CPUs of its own, as on a machine of its own;")
-    print(f"       the third region {figures['writes_elsewhere_on_shared_cpus']:.0%} where all have to share {len(CPUS)}")
+    print(f"{many} records of {RECORD_BYTES} bytes took {share:.0%} of the line (median of {ROUNDS_ALONE}; 60 % is wanted)")
+    print(f"a third region executed {figures['writes_elsewhere']:.0%} of its usual writes meanwhile, the one that sent the records")
+    print(f"{figures['writes_at_source']:.0%} (medians of {ROUNDS}; 70 % are wanted), each with CPUs of its own, as on a machine of its own;")
+    print(f"the third region {figures['writes_elsewhere_on_shared_cpus']:.0%} where all have to share {len(CPUS)}")
     source, receiver = figures["cpu_s_per_million_source"], figures["cpu_s_per_million_receiver"]
-    print(f"       a million records cost the source {source} s and the receiver {receiver} s of CPU")
-    print(f"       it took {figures['times_a_plain_stream']} times as long as the same bytes as large values by the journal")
-    scene.nobody_complains("bootstrap")
-    run.figures["bootstrap"] = figures
-    scene.end()
+    print(f"a million records cost the source {source} s and the receiver {receiver} s of CPU")
+    print(f"it took {figures['times_a_plain_stream']} times as long as the same bytes as large values by the journal")
+    scene.assert_healthy()
 
 
 def lines(scene: Scene) -> None:
@@ -85,24 +82,27 @@ def lines(scene: Scene) -> None:
     for one in scene.nodes:
         for other in scene.nodes:
             if one is not other:
-                far = ONE_WAY_MS + (5 if {one.name, other.name} == {EU, AP} else 0)
+                far = ONE_WAY_MS + (5 if scene.nodes[0] not in (one, other) else 0)
                 line = {"one_way_ms": far, "jitter_ms": 0.0, "bandwidth_bytes_per_s": LINE_BYTES_PER_S}
-                scene.links.change(one, other, **line)
+                one.set_link(other, **line)
 
 
-def once(scene: Scene, many: int, writes: Node | None, apart: bool) -> dict[str, Any]:
+def once(scene: Scene, many: int, writes: Server | None, apart: bool) -> dict[str, Any]:
     """From nothing to everything, while clients write somewhere; `apart`: that node and its clients have half of the CPUs for themselves."""
-    us, eu, ap = (scene.cluster.named(name) for name in (US, EU, AP))
+    us, eu, ap = scene.nodes
     shutil.rmtree(ap.data)
-    shutil.copytree(scene.home.parent / "template" / ap.name / "data", ap.data)
-    pass_for_the_first(ap.data)
+    shutil.copytree(ap.directory / "empty", ap.data)
+    # A node that recognizes its directory as a copy accepts no writes.
+    instance = ap.data / "instance"
+    instance.write_text(instance.read_text().split()[0] + "\n")
+    (ap.data / "place").unlink(missing_ok=True)
     writer = Writer(writes) if writes else None
     if apart and writer:
         keep_to([process_of(writes), writer.process.pid], CPUS[: len(CPUS) // 2])
         keep_to([process_of(us if writes is eu else eu)], CPUS[len(CPUS) // 2 :])
     before = writer.rates(BEFORE_S) if writer else []
     memory = warm_memory()
-    scene.cluster.start(ap, SIZES)
+    ap.spawn()
     if apart and writer:
         keep_to([process_of(ap)], CPUS[len(CPUS) // 2 :])
     began, seen, rates, cost = None, [], [], (0.0, 0.0)
@@ -128,7 +128,7 @@ def once(scene: Scene, many: int, writes: Node | None, apart: bool) -> dict[str,
     if writer:
         writer.end()
     keep_to([process_of(us), process_of(eu)], CPUS)
-    scene.wait(lambda: status(ap)["digest"] == status(us)["digest"] == status(eu)["digest"], "all regions have the same digest", 120)
+    scene.wait_until(lambda: ap.status()["digest"] == us.status()["digest"] == eu.status()["digest"], "all regions have the same digest", 120)
     ap.stop()
     per_s = many * RECORD_BYTES / took
     told = {"seconds": round(took, 2), "mb_per_s": round(per_s / 1e6, 1), "share_of_line": round(per_s / LINE_BYTES_PER_S, 3)}
@@ -153,25 +153,25 @@ def warm_memory() -> mmap.mmap:
     return memory
 
 
-def by_journal(scene: Scene, source: Node, receiver: Node, many_bytes: int) -> float:
+def by_journal(scene: Scene, source: Server, receiver: Server, many_bytes: int) -> float:
     """Seconds for so many bytes as a few large values."""
-    to = redis.Redis(port=source.region.resp_port, socket_timeout=60)
+    to = source.redis(socket_timeout=60)
     value, many = os.urandom(LARGE_BYTES), many_bytes // LARGE_BYTES
-    wanted = int(status(receiver)["counters"]["entries_applied"]) + many
+    wanted = entries_applied(receiver) + many
     began = time.monotonic()
     for at in range(0, many, LARGE_KEYS):
         pipe = to.pipeline(transaction=False)
         for number in range(min(many - at, LARGE_KEYS)):
             pipe.set(f"large:{number}", value)
         pipe.execute()
-    scene.wait(lambda: int(status(receiver)["counters"]["entries_applied"]) >= wanted, "large values are there", 120, tell=False)
+    scene.wait_until(lambda: entries_applied(receiver) >= wanted, "large values are there", 120)
     took = time.monotonic() - began
     to.delete(*[f"large:{number}" for number in range(LARGE_KEYS)])
-    scene.wait(lambda: status(receiver)["digest"] == status(source)["digest"], "and gone again", tell=False)
+    scene.wait_until(lambda: receiver.status()["digest"] == source.status()["digest"], "and gone again")
     return took
 
 
-def process_of(node: Node) -> int:
+def process_of(node: Server) -> int:
     assert node.process is not None, "it runs"
     return node.process.pid
 
@@ -183,15 +183,15 @@ def keep_to(processes: list[int], cpus: list[int]) -> None:
             os.sched_setaffinity(int(thread.name), cpus)
 
 
-def cpu_s(node: Node) -> float:
+def cpu_s(node: Server) -> float:
     """CPU seconds that a node has used in this life."""
     fields = Path(f"/proc/{process_of(node)}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / TICKS_PER_S
 
 
-def keys_of(node: Node) -> int:
+def keys_of(node: Server) -> int:
     try:
-        return int(status(node)["keys"])
+        return int(node.status()["keys"])
     except OSError:
         return 0
 
@@ -199,9 +199,9 @@ def keys_of(node: Node) -> int:
 class Writer:
     """A few clients in a process of their own, each waiting for its answer."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Server) -> None:
         self.node = node
-        command = [sys.executable, str(Path(__file__).with_name("busy.py")), str(node.region.resp_port)]
+        command = [sys.executable, str(Path(__file__).with_name("busy.py")), str(node.port)]
         self.process = subprocess.Popen(command)
         time.sleep(1)
 
@@ -216,18 +216,8 @@ class Writer:
         return found
 
     def executed(self) -> int:
-        return int(status(self.node)["counters"]["entries_decided"])
+        return int(self.node.status()["counters"]["entries_decided"])
 
     def end(self) -> None:
         self.process.kill()
         self.process.wait()
-
-
-def fill(node: Node, many: int) -> None:
-    to, choice = redis.Redis(port=node.region.resp_port, socket_timeout=60), random.Random(1)
-    for at in range(0, many, 5000):
-        pipe = to.pipeline(transaction=False)
-        for number in range(at, min(many, at + 5000)):
-            # Nothing that could be compressed on the way.
-            pipe.set(f"record:{number:08}", choice.randbytes(145))
-        pipe.execute()

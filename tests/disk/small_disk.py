@@ -1,36 +1,24 @@
-"""A disk of a few megabytes of our own: tmpfs in a mount namespace that ends with us."""
+"""A disk of a few megabytes: a tmpfs in a user and mount namespace of its own."""
 
 import os
 import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-INSIDE = "LIGHTCONE_TEST_INSIDE"
-
-
-def enter() -> None:
-    """Starts this program again where it may mount; returns only there."""
-    if os.environ.get(INSIDE) == "yes":
-        return
-    if subprocess.run(["unshare", "-Urm", "true"], capture_output=True, check=False).returncode != 0:
-        print("not checked: this machine lets nobody make a user and mount namespace; try as root, or allow them")
-        print("total: 0 passed, 0 failed, 1 skipped")
-        sys.exit(0)
-    command = ["unshare", "-Urm", "--kill-child", sys.executable, "-u", *sys.argv]
-    os.execvpe("unshare", command, {**os.environ, INSIDE: "yes"})
+import pytest
 
 
 class SmallDisk:
-    """A mounted tmpfs with a file that takes the rest of the space."""
+    """A tmpfs with a file that takes the rest of the space. `launcher` runs a program that sees the disk at `mount_point`."""
 
-    def __init__(self, at: Path, mib: int) -> None:
-        at.mkdir(parents=True)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m", "lightcone-test", str(at)], check=True)
-        self.at = at
-        self.filler = at / "filler"
+    def __init__(self, mount_point: Path, holder_pid: int) -> None:
+        self.mount_point = mount_point
+        self.launcher = ["nsenter", "-t", str(holder_pid), "-U", "-m", "--preserve-credentials"]
+        # The disk's path for this process, which is outside of the namespace.
+        self.at = Path(f"/proc/{holder_pid}/root{mount_point}")
+        self.filler = self.at / "filler"
 
     @property
     def free(self) -> int:
@@ -71,8 +59,15 @@ class SmallDisk:
         """Frees the space."""
         self.filler.unlink(missing_ok=True)
 
-    def grow(self, mib: int) -> None:
-        subprocess.run(["mount", "-o", f"remount,size={mib}m", str(self.at)], check=True)
 
-    def unmount(self) -> None:
-        subprocess.run(["umount", "-l", str(self.at)], check=False)
+@contextmanager
+def small_disk(mount_point: Path, mib: int) -> Iterator[SmallDisk]:
+    if subprocess.run(["unshare", "-Urm", "true"], capture_output=True, check=False).returncode != 0:
+        pytest.skip("this machine allows no user namespaces")
+    mount_point.mkdir()
+    # The shell keeps the namespace alive until its input ends.
+    script = f'mount -t tmpfs -o size={mib}m lightcone-test "$0" && echo mounted && read -r _'
+    command = ["unshare", "-Urm", "sh", "-c", script, mount_point]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout.readline() == b"mounted\n"
+        yield SmallDisk(mount_point, holder.pid)

@@ -8,33 +8,23 @@ import subprocess
 import sys
 import threading
 import time
-from types import TracebackType
-from typing import Self
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 SILENCE_S_MAX = 90
 
 
-class Bystander:
-    """Asks until the `with` block ends; what it noticed is known afterwards."""
-
-    def __init__(self, port: int, writes: bool) -> None:
-        self.writes = writes
-        self.words = [sys.executable, __file__, str(port), "writes" if writes else "reads"]
-        self.process: subprocess.Popen[bytes] | None = None
-        self.failed, self.asked, self.median_s = "(it has not ended)", 0, float("inf")
-
-    def __enter__(self) -> Self:
-        self.process = subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        # It has begun.
-        self.process.stdout.readline()
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        told, _ = self.process.communicate(timeout=2 * SILENCE_S_MAX)
-        noticed = json.loads(told or b"{}")
-        self.failed = noticed.get("failed", f"(it ended with {self.process.returncode})")
-        self.asked = noticed.get("asked", 0)
-        self.median_s = noticed.get("median_s") or float("inf")
+@contextmanager
+def bystander(port: int, writes: bool) -> Iterator[None]:
+    """Sends small commands until the `with` block ends, and asserts that each got its reply. Latency is only printed."""
+    command = [sys.executable, __file__, str(port), "writes" if writes else "reads"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        # It has connected.
+        process.stdout.readline()
+        yield
+        result = json.loads(process.communicate(timeout=2 * SILENCE_S_MAX)[0])
+    assert result["failed"] == "" and result["asked"] > 0, result
+    print(f"a bystander sent {result['asked']} commands, median {result['median_s'] * 1000:.1f} ms")
 
 
 class Asking:

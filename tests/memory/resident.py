@@ -2,7 +2,6 @@
 
 import threading
 from pathlib import Path
-from types import TracebackType
 from typing import Self
 
 
@@ -15,9 +14,12 @@ class Watch:
         self.ended = threading.Event()
         self.thread = threading.Thread(target=self.look_on)
 
-    @property
-    def grown_bytes(self) -> int:
-        return self.most - self.before
+    def assert_growth_below(self, bound_mib: int, unbounded_mib: int) -> None:
+        """`unbounded_mib` is what the process would have taken without its limits."""
+        assert bound_mib < unbounded_mib, "this bound would notice nothing"
+        grown_mib = (self.most - self.before) >> 20
+        assert grown_mib < bound_mib, f"memory grew by {grown_mib} MiB, and the bound is {bound_mib}"
+        print(f"memory grew by {grown_mib} MiB; the bound is {bound_mib}")
 
     @property
     def now_bytes(self) -> int:
@@ -32,7 +34,7 @@ class Watch:
         self.thread.start()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(self, *_: object) -> None:
         self.ended.set()
         self.thread.join()
 

@@ -3,7 +3,7 @@
 import socket
 import threading
 
-from polling import TIMEOUT_S
+from harness.waiting import TIMEOUT_S
 
 
 class Rude:

@@ -1,10 +1,10 @@
 """Counters of fractions while nodes of two programs share them, and once all of them are new."""
 
+from contextlib import closing
 from typing import Any
 
-from checks import Checks
 from cluster import Node
-from polling import comes
+from harness import wait_until
 from wire import Wire
 
 # Above this level counters hold exact decimals.
@@ -14,9 +14,8 @@ FIRST_LEVEL = 4
 class Counters:
     """As long as one node knows no decimals, every node counts as that one does."""
 
-    def __init__(self, nodes: list[Node], checks: Checks) -> None:
-        self.nodes, self.checks = nodes, checks
-        self.tenths = 0
+    def __init__(self, nodes: list[Node]) -> None:
+        self.nodes, self.tenths = nodes, 0
         # The level of the cluster before any node is upgraded.
         self.old_level = FIRST_LEVEL
 
@@ -25,51 +24,40 @@ class Counters:
         if level(self.nodes[0]) is None:
             return
         self.old_level = link_version(self.nodes[0])
-        reached = comes(lambda: all(level(node) == self.old_level for node in self.nodes))
-        self.checks.hold(reached, f"the earlier release reaches level {self.old_level}")
+        wait_until(lambda: all(level(node) == self.old_level for node in self.nodes), f"the level is {self.old_level}")
 
-    def look(self, when: str, number: int, exact: bool) -> None:
-        """`exact`: every node runs the new program."""
-        levels = {level(node) for node in self.nodes} - {None}
-        if exact:
-            risen = comes(lambda: all(level(node) == link_version(node) >= self.old_level for node in self.nodes))
-            self.checks.hold(risen, f"{when}: every region reaches the newest level by itself: {level(self.nodes[0])}")
+    def verify(self, number: int, all_new: bool) -> None:
+        if all_new:
+            wait_until(lambda: all(level(node) == link_version(node) >= self.old_level for node in self.nodes), "the level rises")
         else:
-            self.checks.hold(levels <= {self.old_level}, f"{when}: the level stays where an earlier release reads all: {levels or ''}")
-        self.sums(when, number, "12345678901234.57" if exact or self.old_level > FIRST_LEVEL else "12345678901234.6")
-        self.across(when)
+            assert {level(node) for node in self.nodes} <= {self.old_level, None}
+        self.sums(number, "12345678901234.57" if all_new or self.old_level > FIRST_LEVEL else "12345678901234.6")
+        self.shared_counter()
 
-    def sums(self, when: str, number: int, right: str) -> None:
+    def sums(self, number: int, expected: str) -> None:
         """Each node adds to a counter of its own, which then reads the same in every region."""
-        wrong = []
         for node in self.nodes:
-            wire, key = Wire(node.region.resp_port), f"rent{number}:{node.name}"
-            wire.ask("SET", key, "12345678901234.56")
-            told = wire.ask("INCRBYFLOAT", key, "0.01").reply
-            wrong += [] if told == right else [f"{node.name} answers {told}"]
-            wire.close()
-            wrong += [f"{other.name} does not read it" for other in self.nodes if not comes(lambda o=other, k=key: read(o, k) == right)]
-        self.checks.hold(not wrong, f"{when}: 12345678901234.56 + 0.01 is {right} in every region {wrong or ''}".rstrip())
+            key = f"rent{number}:{node.name}"
+            ask(node, "SET", key, "12345678901234.56")
+            assert ask(node, "INCRBYFLOAT", key, "0.01") == expected, node.name
+            self.wait_for(key, expected)
 
-    def across(self, when: str) -> None:
-        """All nodes add tenths to one counter, from the first moment to the last: whatever they run, none is lost and none leaves a rest."""
+    def shared_counter(self) -> None:
+        """All nodes add tenths to one counter throughout the test. None is lost, and none leaves a rounding error."""
         for node in self.nodes:
-            wire = Wire(node.region.resp_port)
-            for _ in range(3):
-                self.tenths += wire.ask("INCRBYFLOAT", "tenths", "0.1").held
-            wire.close()
+            with closing(Wire(node.region.resp_port)) as wire:
+                self.tenths += sum(wire.ask("INCRBYFLOAT", "tenths", "0.1").held for _ in range(3))
         whole, tenth = divmod(self.tenths, 10)
-        right = f"{whole}.{tenth}" if tenth else f"{whole}"
-        agreed = comes(lambda: all(read(node, "tenths") == right for node in self.nodes))
-        found = {node.name: read(node, "tenths") for node in self.nodes}
-        self.checks.hold(agreed, f"{when}: {self.tenths} tenths are {right}" + ("" if agreed else f" {found}"))
+        self.wait_for("tenths", f"{whole}.{tenth}" if tenth else f"{whole}")
+
+    def wait_for(self, key: str, value: str) -> None:
+        wait_until(lambda: all(ask(node, "GET", key) == value for node in self.nodes), f"{key} is {value} in every region")
 
 
-def read(node: Node, key: str) -> Any:
-    wire = Wire(node.region.resp_port)
-    reply = wire.ask("GET", key).reply
-    wire.close()
-    return reply
+def ask(node: Node, *words: str) -> Any:
+    """The reply or the error of one command."""
+    with closing(Wire(node.region.resp_port)) as wire:
+        return wire.ask(*words).reply
 
 
 def link_version(node: Node) -> int:

@@ -109,9 +109,6 @@ class Dials:
     def home_increments(self) -> int:
         return sum(len(writer.replies) for writer in self.home_writers)
 
-    def kept(self) -> int:
-        return sum(len(writer.kept) for writer in self.writers)
-
     def fresh_reads(self) -> int:
         return sum(writer.fresh_reads for writer in self.writers)
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from cluster import Cluster, Node, Sizes
 from examination import Finding
+from harness import wait_until
 from journal import Dot, Record
-from polling import comes
 
 # For each table: the replica, its last valid write, and its last discarded write.
 Ranges = dict[str, list[list[int]]]
@@ -95,8 +95,7 @@ def discarded_ranges(cluster: Cluster, node: Node) -> Ranges:
     node.usual["archive"] = {"url": str(archive), "location": node.name}
     cluster.start(node, Sizes())
     del node.usual["archive"]
-    if not comes(lambda: table_objects(archive)):
-        raise RuntimeError(f"{node.name} does not archive its tables: {node.last_words()}")
+    wait_until(lambda: table_objects(archive), f"{node.name} archives its tables")
     node.stop()
     # docs/formats/archive.md
     content = decompress(table_objects(archive)[-1].read_bytes()[12:-32])

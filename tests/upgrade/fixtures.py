@@ -21,15 +21,14 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "backup", "bucket"))]
+sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "bucket"))]
 
 import redis
-from checks import Checks
 from cluster import pass_for_the_first
-from golden import GOLDEN, differing, pack, unpack
+from golden import GOLDEN, pack
 from harness import Cluster, Node, wait_until
 from harness.ports import port_block
-from polling import TIMEOUT_S
+from harness.waiting import TIMEOUT_S
 from seaweedfs import BUCKET, KEY_ID, SECRET, SeaweedFs
 
 REGION = "us-east"
@@ -86,19 +85,10 @@ def section(name: str, **settings: object) -> str:
     return f"\n[{name}]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
 
 
-def data_of(node: Node) -> Path:
-    return node.directory / "data"
-
-
 def start(node: Node) -> redis.Redis:
     node.start()
-    wait_until(lambda: node.http("GET", "/status")[1]["takes_writes"], "the node accepts writes", TIMEOUT_S)
+    wait_until(lambda: node.http("GET", "/status")[1]["takes_writes"], "the node accepts writes")
     return node.redis()
-
-
-def kill(node: Node) -> None:
-    node.process.kill()
-    node.stop()
 
 
 # The records of every fixture.
@@ -141,22 +131,11 @@ def records(client: redis.Redis) -> dict[str, Any]:
     return {**replies, "field expiry": client.execute_command("HPEXPIRETIME", "hash", "FIELDS", 2, "field 1", "field 2")}
 
 
-class Verifier:
-    """Compares a fixture's contents with the replies of the release that wrote it."""
-
-    def __init__(self, name: str, expected: dict[str, Any], checks: Checks) -> None:
-        self.name, self.expected, self.checks = name, expected, checks
-
-    def equal(self, found: Any, wanted: Any, claim: str) -> None:
-        difference = "" if found == wanted else differing(wanted, found)
-        self.checks.hold(found == wanted, f"{self.name}: {claim}{difference}")
-
-    def usable(self, client: redis.Redis, what: str, state: str = "records") -> None:
-        """Checks all records, and writes over them."""
-        wanted = self.expected[state]
-        self.equal(records(client), wanted, f"{what} has the same records")
-        written = [client.incrby("counter", 1), client.rpush("list", "new")]
-        self.equal(written, [int(wanted["GET counter"]) + 1, len(wanted["LRANGE list 0 -1"]) + 1], f"{what} accepts writes")
+def assert_usable(client: redis.Redis, expected: dict[str, Any]) -> None:
+    """Checks all records, and writes over them."""
+    assert records(client) == expected
+    assert client.incrby("counter", 1) == int(expected["GET counter"]) + 1
+    assert client.rpush("list", "new") == len(expected["LRANGE list 0 -1"]) + 1
 
 
 # One node, with its backups, its archive, a cursor of its change feed, and the queue of an edge.
@@ -185,33 +164,33 @@ def write_node(site: Site) -> dict[str, Any]:
     assert json.loads(site.run(*backup, "--incremental"))["kind"] == "increment"
     wait_archived(site, node)
     with edge(site, node) as client:
-        kill(node)
+        node.kill()
         wait_until(lambda: not client.info("edge")["upstream_connected"], "the edge loses its node")
         for key, value in [("seen:ann", "first"), *QUEUED.items()]:
             assert client.set(key, value)
-    site.save(data_of(node), "data")
+    site.save(node.data, "data")
     return expected
 
 
-def verify_node(site: Site, verifier: Verifier) -> None:
-    node, expected = site.node(), verifier.expected
-    site.load("data", data_of(node))
+def verify_node(site: Site, expected: dict[str, Any]) -> None:
+    node = site.node()
+    site.load("data", node.data)
     client = start(node)
-    verifier.equal(changes_after(site, node, expected["cursor"]), expected["changes"], "the feed resumes at the cursor")
-    verifier.usable(client, "the node")
-    verifier.equal(client.execute_command("QUOTA.RESERVE", "stock", 2), 88, "the node still has its share of a quota")
+    assert changes_after(site, node, expected["cursor"]) == expected["changes"]
+    assert_usable(client, expected["records"])
+    assert client.execute_command("QUOTA.RESERVE", "stock", 2) == 88, "the node still has its share of a quota"
     with edge(site, node):
-        wait_until(lambda: client.exists("seen:bob"), "the edge sends its queue", TIMEOUT_S)
-    verifier.equal(dict(zip(QUEUED, client.mget(*QUEUED), strict=True)), QUEUED, "the edge sends its queue in order")
+        wait_until(lambda: client.exists("seen:bob"), "the edge sends its queue")
+    assert client.mget(*QUEUED) == list(QUEUED.values()), "the edge sends its queue in order"
     node.stop()
-    for what, state, source, *options in (
-        ("a restored chain of backups", "records", "backups"),
-        ("a restored archive", "records", "archive"),
-        ("an archive restored to a time", "first records", "archive", "--to-time", expected["first time"]),
+    for state, source, *options in (
+        ("records", "backups"),
+        ("records", "archive"),
+        ("first records", "archive", "--to-time", expected["first time"]),
     ):
         node = site.node()
         site.run("restore", "--config", node.config, "--from", site.files / source, *options)
-        verifier.usable(start(node), what, state)
+        assert_usable(start(node), expected[state])
         node.stop()
 
 
@@ -231,7 +210,7 @@ def wait_archived(site: Site, node: Node) -> None:
         return done.returncode == 0 and any((it["until_ms"] or 0) > ms for it in json.loads(done.stdout)["timelines"])
 
     now_ms = time.time_ns() // 1_000_000
-    wait_until(lambda: reaches(now_ms), "the archive has all writes", TIMEOUT_S)
+    wait_until(lambda: reaches(now_ms), "the archive has all writes")
 
 
 @contextmanager
@@ -244,7 +223,7 @@ def edge(site: Site, node: Node) -> Iterator[redis.Redis]:
     with (site.directory / "edge.log").open("a") as log, subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log) as process:
         try:
             client = redis.Redis(host="127.0.0.1", port=port, decode_responses=True, socket_timeout=TIMEOUT_S, retry=None)
-            wait_until(lambda: "age_ms" in client.info("edge"), "the edge connects", TIMEOUT_S)
+            wait_until(lambda: "age_ms" in client.info("edge"), "the edge connects")
             yield client
         finally:
             process.kill()
@@ -257,9 +236,9 @@ def write_encrypted(site: Site) -> dict[str, Any]:
     return expected
 
 
-def verify_encrypted(site: Site, verifier: Verifier) -> None:
+def verify_encrypted(site: Site, expected: dict[str, Any]) -> None:
     site.encrypt()
-    verify_node(site, verifier)
+    verify_node(site, expected)
 
 
 # Three regions with two shards, and tables of the levels 12 and 13.
@@ -295,7 +274,7 @@ def write_shards(site: Site) -> dict[str, Any]:
     return expected
 
 
-def verify_shards(site: Site, verifier: Verifier) -> None:
+def verify_shards(site: Site, expected: dict[str, Any]) -> None:
     cluster, directories = sharded(site)
     cluster.stop()
     for data in directories:
@@ -303,16 +282,16 @@ def verify_shards(site: Site, verifier: Verifier) -> None:
     cluster.start()
     cluster.wait_ready()
     for region in cluster.regions:
-        found = wait_until(lambda region=region: records(cluster.redis(region)), "both shards respond", TIMEOUT_S)
-        verifier.equal(found, verifier.expected["records"], f"{region} has the same records")
-    verifier.usable(cluster.redis(REGION), "the cluster")
+        found = wait_until(lambda region=region: records(cluster.redis(region)), "both shards respond")
+        assert found == expected["records"], region
+    assert_usable(cluster.redis(REGION), expected["records"])
     client = cluster.redis("ap-northeast")
     # Primaries are elected again after the start. `GETSET` with an id can be retried until then.
-    old = [wait_until(lambda k=key: client.execute_command("WITH", "ID", "new", "GETSET", k, 1), key, TIMEOUT_S) for key in SHARDED_KEYS]
-    verifier.equal(old, SHARDED_KEYS, "consensus and home tables have their records and accept writes")
-    headers = {"Lightcone-Session": verifier.expected["session"]}
+    old = [wait_until(lambda k=key: client.execute_command("WITH", "ID", "new", "GETSET", k, 1), key) for key in SHARDED_KEYS]
+    assert old == SHARDED_KEYS, "consensus and home tables have their records and accept writes"
+    headers = {"Lightcone-Session": expected["session"]}
     status = cluster.http("GET", "/v1/tables/default/records/text:1", node="eu-west", headers=headers)[0]
-    verifier.equal(status, 200, "a session token is accepted")
+    assert status == 200, "a session token is accepted"
 
 
 # A node with its records in a bucket.
@@ -345,24 +324,24 @@ def write_bucket(site: Site) -> dict[str, Any]:
     node.stop()
     write_records(start(node), 2)
     expected = {"records": records(node.redis())}
-    kill(node)
+    node.kill()
     for key in re.findall("<Key>(.*?)</Key>", s3.request("GET", f"?list-type=2&prefix={PREFIX}%2F")[1]):
         copy_object(s3, key, "--output", site.files / "objects" / key)
-    shutil.rmtree(data_of(node) / "bucket-cache")
-    site.save(data_of(node), "data")
+    shutil.rmtree(node.data / "bucket-cache")
+    site.save(node.data, "data")
     return expected
 
 
-def verify_bucket(site: Site, verifier: Verifier) -> None:
+def verify_bucket(site: Site, expected: dict[str, Any]) -> None:
     s3, node = bucket_node(site)
     objects = site.files / "objects"
     for file in sorted(path for path in objects.rglob("*") if path.is_file()):
         copy_object(s3, file.relative_to(objects).as_posix(), "--upload-file", file)
-    site.load("data", data_of(node))
-    verifier.usable(start(node), "the node")
+    site.load("data", node.data)
+    assert_usable(start(node), expected["records"])
     written = records(node.redis())
     node.stop()
-    verifier.equal(records(start(node)), written, "the node has its new writes after a flush and a restart")
+    assert records(start(node)) == written, "the node has its new writes after a flush and a restart"
 
 
 # A region and a remote region, with a bundle on its way in each direction.
@@ -395,32 +374,32 @@ def write_bundles(site: Site) -> dict[str, Any]:
     expected["records"]["DBSIZE"] += 1
     for name, node in nodes.items():
         node.stop()
-        site.save(data_of(node), name)
+        site.save(node.data, name)
     shutil.copy(mars.directory / "bundle.key", site.files)
     shutil.copy(authority_of(earth), site.files / "authority.pem")
     return expected
 
 
-def verify_bundles(site: Site, verifier: Verifier) -> None:
+def verify_bundles(site: Site, expected: dict[str, Any]) -> None:
     nodes = earth_and_mars(site)
     earth, mars = nodes.values()
     newest_level = level(earth)
     earth.stop()
     mars.write_secret("bundle.key", (site.files / "bundle.key").read_text().strip())
     for name, node in nodes.items():
-        site.load(name, data_of(node))
+        site.load(name, node.data)
         # As during a replacement of the CA. A signature counts if its certificate was valid at the time of signing.
         authority_of(node).write_text(authority_of(node).read_text() + (site.files / "authority.pem").read_text())
         start(node)
         site.run("bundle", "import", *sorted(site.files.glob(f"{name}-*.bundle")), "--at", node.url)
-    verifier.equal(earth.redis().get("from-mars"), "rock", "a bundle of a remote region is imported")
-    verifier.usable(mars.redis(), "a remote region that has imported two bundles")
-    verifier.equal(level(earth), level(mars), "the level stays until the remote region is known to be upgraded")
+    assert earth.redis().get("from-mars") == "rock", "a bundle of a remote region is imported"
+    assert_usable(mars.redis(), expected["records"])
+    assert level(earth) == level(mars), "the level stays until the remote region is known to be upgraded"
     site.run("bundle", "import", export(site, mars, "earth"), "--at", earth.url)
-    verifier.equal(records(earth.redis()), records(mars.redis()), "a new bundle makes both regions equal")
-    wait_until(lambda: level(earth) == newest_level, "that bundle lets the level rise", TIMEOUT_S)
+    assert records(earth.redis()) == records(mars.redis()), "a new bundle makes both regions equal"
+    wait_until(lambda: level(earth) == newest_level, "that bundle lets the level rise")
     site.run("bundle", "import", export(site, earth, "mars"), "--at", mars.url)
-    verifier.equal(level(mars), newest_level, "the next bundle raises the remote region's level")
+    assert level(mars) == newest_level, "the next bundle raises the remote region's level"
 
 
 def level(node: Node) -> int:
@@ -431,31 +410,13 @@ def authority_of(node: Node) -> Path:
     return node.directory / re.search(r'^authority\w* = "(.*)"', node.config.read_text(), re.MULTILINE)[1]
 
 
-FIXTURES: dict[str, tuple[Callable[[Site], dict[str, Any]], Callable[[Site, Verifier], None]]] = {
+FIXTURES: dict[str, tuple[Callable[[Site], dict[str, Any]], Callable[[Site, dict[str, Any]], None]]] = {
     "plain": (write_node, verify_node),
     "encrypted": (write_encrypted, verify_encrypted),
     "shards": (write_shards, verify_shards),
     "bucket": (write_bucket, verify_bucket),
     "bundles": (write_bundles, verify_bundles),
 }
-
-
-def verify_all(program: str, home: Path, checks: Checks) -> None:
-    """Every release that has a folder must have every fixture."""
-    releases = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
-    checks.hold(bool(releases), f"there are fixtures of features: {', '.join(releases)}")
-    for release in releases:
-        for name, (_, verify) in FIXTURES.items():
-            if name == "bucket" and "WEED" not in os.environ:
-                print(f"skipped: {release} {name} needs SeaweedFS' program in the variable WEED", flush=True)
-                continue
-            try:
-                with ExitStack() as stack:
-                    site = Site(program, home / release / name, stack)
-                    unpack(GOLDEN / release / f"{name}.tar.xz", site.files)
-                    verify(site, Verifier(f"{release} {name}", json.loads((GOLDEN / release / f"{name}.json").read_text()), checks))
-            except Exception as error:  # noqa: BLE001 - any error is reported as a failure
-                checks.hold(False, f"{release} {name}: {type(error).__name__}: {error}")
 
 
 def write_all(program: str, release: str, home: Path, names: Sequence[str]) -> None:

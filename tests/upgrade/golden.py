@@ -6,8 +6,8 @@ ended, one in order, two with SIGKILL. `python golden.py --binary FILE --name NA
 import argparse
 import hashlib
 import json
+import os
 import shutil
-import subprocess
 import sys
 import tarfile
 import time
@@ -15,19 +15,17 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "backup"))]
+sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets"))]
 
 import cluster
 import golden_homes
-import redis
-from checks import Checks
-from cluster import Cluster, Node, Sizes, pass_for_the_first, template
-from contents import contents
-from discards import Journals, discarded_ranges
-from journal import Reader
-from mixture import asked, session, takes, url
-from polling import TIMEOUT_S, comes
-from rolling import Program
+from cluster import Cluster, Node, Sizes, template
+from golden_homes import client as client_of
+from harness import wait_until
+from harness.contents import contents
+from harness.ports import BLOCK, port_block
+from mixture import asked, session, url
+from programs import Program
 from rounds import equal, quiet
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -43,103 +41,6 @@ TABLES = [
 ]
 
 
-def all_opened(new: Program, home: Path, checks: Checks) -> None:
-    """Each pair in turn."""
-    names = sorted(path.stem for path in GOLDEN.glob("*.json"))
-    checks.hold(bool(names), f"there are golden data directories: {', '.join(names)}")
-    for name in names:
-        print(f"-- golden {name}: what an earlier release left is opened by this one", flush=True)
-        try:
-            Golden(name, new, home / name, checks).opened()
-        except Exception as error:  # noqa: BLE001 - whatever it is, it is told as a failure
-            checks.hold(False, f"{name} is opened: broke off with {type(error).__name__}: {error}")
-
-
-class Golden:
-    """One pair, and a cluster that is made of it."""
-
-    def __init__(self, name: str, new: Program, home: Path, checks: Checks) -> None:
-        cluster.TAKEN.clear()
-        self.name, self.checks = name, checks
-        self.told = json.loads((GOLDEN / f"{name}.json").read_text())
-        self.has_homes = "stranded" in self.told["us-east"]
-        home.parent.mkdir(parents=True, exist_ok=True)
-        # Certificates and configurations are generated for each run: none are stored in the repository.
-        template(new.binary, home, [])
-        for data in home.glob("*/data"):
-            shutil.rmtree(data)
-        unpack(GOLDEN / f"{name}.tar.xz", home)
-        for data in home.glob("*/data"):
-            pass_for_the_first(data)
-        self.cluster = Cluster(new.binary, home)
-        self.journals = Journals({table: ("eu-west", "us-east") for table in (PLACED, "bull")})
-        records = [(node.name, record) for node in self.cluster.nodes for record in Reader(node.data).new_records()]
-        findings = [finding for region, record in records for finding in self.journals.add(region, record)]
-        self.hold(not findings, f"its {len(records)} journal records agree {findings[:1] or ''}".rstrip())
-
-    def opened(self) -> None:
-        try:
-            # One alone first: what it has, nobody can have told it again.
-            first = self.cluster.nodes[-1]
-            self.cluster.start(first, Sizes(), alone=True)
-            if not self.hold(comes(lambda: answers(first)), f"{first.name} opens it {first.ended_by_itself()}".rstrip()):
-                return
-            self.compare(first, "alone")
-            first.stop()
-            for node in self.cluster.nodes:
-                self.cluster.start(node, Sizes())
-            ready = all(comes(lambda n=node: answers(n) and node_is_ready(n)) for node in self.cluster.nodes)
-            self.hold(ready, "all regions open theirs and take writes")
-            self.hold(comes(lambda: agreed(self.cluster.nodes)), "and agree")
-            for node in self.cluster.nodes:
-                self.compare(node, "with the others")
-            self.goes_on()
-            if self.has_homes:
-                self.emptied_entries()
-        finally:
-            self.cluster.end()
-
-    def compare(self, node: Node, when: str) -> None:
-        """Everything that was told of this region."""
-        wanted, found = self.told[node.name], json.loads(json.dumps(seen(node, self.has_homes)))
-        if self.has_homes and when != "alone":
-            # Once the regions hear each other, they remove expired stored replies, and may fail over.
-            wanted = {what: right for what, right in wanted.items() if what not in ("digest", "keys", "vector")}
-        for what, right in wanted.items():
-            now = known(right, found.get(what)) if what == "tables" else found.get(what)
-            told = "" if now == right else differing(right, now)
-            self.hold(now == right, f"{node.name} {when}: {what} as {self.name} had it{told}")
-        self.hold(takes(node, self.told["session"]), f"{node.name} {when}: takes the session token of then")
-
-    def goes_on(self) -> None:
-        """New writes over old records."""
-        if self.has_homes:
-            golden_homes.continues(self.cluster, self.hold)
-        for node in self.cluster.nodes:
-            client_of(node).incr("counter")
-            client_of(node).sadd("set", f"new in {node.name}")
-        right = int(self.told[self.cluster.nodes[0].name]["contents"]["counter"][0]) + len(self.cluster.nodes)
-        counted = all(comes(lambda n=node: client_of(n).get("counter") == str(right)) for node in self.cluster.nodes)
-        self.hold(counted, f"counters go on from there, to {right}")
-        self.hold(comes(lambda: agreed(self.cluster.nodes)), "regions are equal afterwards")
-        alarms = [node.region.status()["counters"]["alarms"] for node in self.cluster.nodes]
-        self.hold(not any(alarms), "nobody raised an alarm")
-        said = [line for node in self.cluster.nodes for line in node.complaints()]
-        self.hold(not said, f"and no log has an error {said[:1] or ''}".rstrip())
-
-    def emptied_entries(self) -> None:
-        """The directory has a failover, so it also tests the rule that the rolling upgrade applies to emptied entries."""
-        ranges = discarded_ranges(self.cluster, self.cluster.nodes[0])
-        emptied, unexplained = len(self.journals.emptied), self.journals.unexplained(ranges)
-        self.hold(emptied > 0 and not unexplained, f"the catalogue lists all {emptied} emptied entries as discarded")
-        of_another_table = {"other": [each for listed in ranges.values() for each in listed]}
-        self.hold(len(self.journals.unexplained(of_another_table)) == emptied, "another table's failover would explain none")
-
-    def hold(self, held: bool, claim: str) -> bool:
-        self.checks.hold(held, claim)
-        return held
-
-
 def seen(node: Node, has_homes: bool) -> dict[str, Any]:
     """What of a region must be the same for ever."""
     status = node.region.status()
@@ -150,7 +51,7 @@ def seen(node: Node, has_homes: bool) -> dict[str, Any]:
         "keys": status["keys"],
         "vector": status["applied"],
         "replica": status["replica"],
-        "contents": {key: short(value) for key, value in contents(node).items()},
+        "contents": {key: short(value) for key, value in contents(client_of(node)).items()},
         "siblings": {key: client_of(node).execute_command("SIBLINGS", key) for key in SIBLINGS},
         "conflicts": losses(node),
         "tables": {table["name"]: {"version": table["version"], "policy": table["policy"]} for table in tables},
@@ -177,35 +78,6 @@ def losses(node: Node) -> list[Any]:
     return sorted(found, key=str)
 
 
-def known(right: Any, found: Any) -> Any:
-    """Without members that the release of then did not have."""
-    if isinstance(right, dict) and isinstance(found, dict):
-        return {name: known(right[name], value) for name, value in found.items() if name in right}
-    return found
-
-
-def differing(right: Any, found: Any) -> str:
-    if isinstance(right, dict) and isinstance(found, dict):
-        keys = [key for key in right.keys() | found.keys() if right.get(key) != found.get(key)]
-        return f": {[(key, right.get(key), found.get(key)) for key in sorted(keys)[:3]]}"
-    return f": {str(right)[:200]} and now {str(found)[:200]}"
-
-
-def client_of(node: Node) -> redis.Redis:
-    return redis.Redis(port=node.region.resp_port, decode_responses=True, socket_timeout=TIMEOUT_S)
-
-
-def answers(node: Node) -> bool:
-    try:
-        return bool(node.region.status())
-    except OSError:
-        return False
-
-
-def node_is_ready(node: Node) -> bool:
-    return bool(node.region.status()["takes_writes"])
-
-
 def agreed(nodes: list[Node]) -> bool:
     """All have heard everything; who may not have one table differs from the others, and is compared by them."""
     states = {node.name: node.region.status() for node in nodes}
@@ -214,31 +86,28 @@ def agreed(nodes: list[Node]) -> bool:
     return len(vectors) == 1 and equal(holders) and all(quiet(state) for state in states.values())
 
 
-# Making one.
-
-
 def make(binary: str, name: str, home: Path) -> None:
     """A world with something of every format, ended: one node in order, two with SIGKILL."""
     shutil.rmtree(home, ignore_errors=True)
     home.parent.mkdir(parents=True, exist_ok=True)
     # Releases from level 12 on would give the keys `{bull}:…` to the table `bull`.
-    untagged = ["--hash-tags", "off"] if has_handovers(binary) else []
+    untagged = ["--hash-tags", "off"] if Program("new", binary).has_handovers() else []
     template(binary, home, TABLES + [[*table, *untagged] for table in golden_homes.TABLES])
     world = Cluster(binary, home)
     try:
         begin(world, alone=False)
         together(world)
-        wait(lambda: agreed(world.nodes), "the regions agree")
+        wait_until(lambda: agreed(world.nodes), "the regions agree")
         for node in world.nodes:
             node.stop()
         begin(world, alone=True)
         apart(world)
         for node in world.nodes:
             node.hear_others()
-        wait(lambda: agreed(world.nodes), "the regions agree again")
+        wait_until(lambda: agreed(world.nodes), "the regions agree again")
         after(world)
-        wait(lambda: agreed(world.nodes), "and once more")
-        golden_homes.write(world, lambda: wait(lambda: agreed(world.nodes), "the regions agree on the home tables"))
+        wait_until(lambda: agreed(world.nodes), "and once more")
+        golden_homes.write(world, lambda: wait_until(lambda: agreed(world.nodes), "the regions agree on the home tables"))
         told: dict[str, Any] = {node.name: seen(node, has_homes=True) for node in world.nodes}
         told["session"] = session(world.nodes[0])
         world.nodes[0].stop()
@@ -251,17 +120,12 @@ def make(binary: str, name: str, home: Path) -> None:
     pack(home, GOLDEN / f"{name}.tar.xz", "*/data/**/*")
 
 
-def has_handovers(binary: str) -> bool:
-    """Whether a release has level 12 or higher."""
-    return b"--failback" in subprocess.run([binary, "table", "create", "--help"], capture_output=True, timeout=60, check=True).stdout
-
-
 def begin(world: Cluster, alone: bool) -> None:
     for node in world.nodes:
         # Small, so that records are written and segments are begun.
         world.start(node, Sizes(1, 1, 1), alone=alone)
     for node in world.nodes:
-        wait(lambda n=node: answers(n) and node_is_ready(n), f"{node.name} takes writes")
+        wait_until(lambda n=node: n.region.status()["takes_writes"], f"{node.name} takes writes")
 
 
 def together(world: Cluster) -> None:
@@ -313,11 +177,6 @@ def after(world: Cluster) -> None:
     client.zrem("sorted", "member 2 of us-east")
 
 
-def wait(true: Any, what: str) -> None:
-    if not comes(true):
-        raise RuntimeError(f"not in time: {what}")
-
-
 def pack(home: Path, archive: Path, pattern: str) -> None:
     """The files that match the pattern, sorted, without times and owners."""
 
@@ -354,9 +213,11 @@ def main() -> None:
     parser.add_argument("--name", required=True, help="of the pair")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR", help="recreated")
     options = parser.parse_args()
-    cluster.BASES = list(range(9400, 9500, 20))
+    os.environ["LIGHTCONE_DEV_SQL_BASE"] = "off"
     began = time.monotonic()
-    make(options.binary, options.name, options.data.resolve())
+    with port_block() as first:
+        cluster.BASES = list(range(first, first + BLOCK, 20))
+        make(options.binary, options.name, options.data.resolve())
     size = (GOLDEN / f"{options.name}.tar.xz").stat().st_size
     print(f"{options.name}: {size} bytes, {time.monotonic() - began:.1f} s")
 

@@ -1,14 +1,14 @@
 """The part of a golden directory that needs release 9eb22f9 or later: home tables, failovers, queues and functions."""
 
-import json
-import subprocess
 from collections.abc import Callable
 from typing import Any
 
 import redis
 from cluster import Cluster, Node, Sizes
+from harness import wait_until
+from harness.waiting import TIMEOUT_S
 from mixture import asked, url
-from polling import TIMEOUT_S, comes
+from programs import Program
 
 HOME = "eu-west"
 TABLES = [
@@ -36,7 +36,7 @@ def client(node: Node, database: int = 0) -> redis.Redis:
 def write(world: Cluster, settle: Callable[[], None]) -> None:
     """Writes one of everything. `settle` waits until all regions agree."""
     us = client(world.named("us-east"))
-    eventually(lambda: us.set("jobs:probe", 1) and us.set("orders:probe", 1), "home tables take writes")
+    wait_until(lambda: us.set("jobs:probe", 1) and us.set("orders:probe", 1), "home tables take writes")
     for key in LISTS:
         us.rpush(key, "one", "two", "three")
         us.lpop(key)
@@ -67,13 +67,13 @@ def fail_over(world: Cluster) -> None:
     home, us = world.named(HOME), world.named("us-east")
     home.stop()
     world.start(home, Sizes(1, 1, 1), alone=True)
-    eventually(lambda: client(home).incr("orders:stranded"), "the isolated home takes writes")
+    wait_until(lambda: client(home).incr("orders:stranded"), "the isolated home takes writes")
     client(home).rpush("orders:queue", "stranded")
     client(home).xadd("orders:log", {"job": "stranded"})
-    eventually(lambda: client(us).set("jobs:probe", 2), "the automatic failover completes")
+    wait_until(lambda: client(us).set("jobs:probe", 2), "the automatic failover completes")
     operate(world, "home", "take", "orders", "--to", "us-east", "--accept-loss")
     home.hear_others()
-    eventually(lambda: all(len(stranded(node)) == 3 for node in world.nodes), "the stranded writes are listed")
+    wait_until(lambda: all(len(stranded(node)) == 3 for node in world.nodes), "the stranded writes are listed")
     operate(world, "home", "move", "jobs", "--to", HOME)
 
 
@@ -92,22 +92,21 @@ def seen(node: Node) -> dict[str, Any]:
     }
 
 
-def continues(world: Cluster, hold: Callable[[bool, str], Any]) -> None:
+def continues(world: Cluster) -> None:
     """Uses the old state with the new program."""
     us, ap = client(world.named("us-east")), client(world.named("ap-northeast"))
     tables = ("orders", "jobs", "moved", "users:eu-west")
-    eventually(lambda: all(ap.set(f"{table}:probe", 3) for table in tables), "home tables take writes")
-    hold(ap.execute_command(*REQUEST) == 1 and ap.get("orders:number") == "1", "a stored reply answers a retry")
+    wait_until(lambda: all(ap.set(f"{table}:probe", 3) for table in tables), "home tables take writes")
+    assert ap.execute_command(*REQUEST) == 1 and ap.get("orders:number") == "1", "a stored reply answers a retry"
     for key in STREAMS:
         jobs = [fields["job"] for _, fields in us.xreadgroup("workers", "bob", {key: ">"})[0][1]]
-        hold(jobs == ["4"], f"the group of {key} delivers only the entry that it had not delivered: {jobs}")
-    hold(len(ap.xautoclaim("jobs:log", "workers", "eve", 0)[1]) == 3, "pending entries can be claimed")
-    hold(ap.fcall("add", 1, "jobs:sum", 5) == 5, "a stored function runs")
-    hold(ap.lpop("{bull}:mail:wait") == "two", "keys with braces stay in their table")
-    hold(client(world.named("ap-northeast"), 1).lpop("celery") == "task", "a database with a home takes writes")
+        assert jobs == ["4"], f"the group of {key} delivers only the entry that it had not delivered"
+    assert len(ap.xautoclaim("jobs:log", "workers", "eve", 0)[1]) == 3
+    assert ap.fcall("add", 1, "jobs:sum", 5) == 5
+    assert ap.lpop("{bull}:mail:wait") == "two", "keys with braces stay in their table"
+    assert client(world.named("ap-northeast"), 1).lpop("celery") == "task"
     operate(world, "stranded", "replay")
-    replayed = (us.get("orders:stranded"), us.lrange("orders:queue", -1, -1), us.xlen("orders:log"))
-    hold(replayed == ("1", ["stranded"], 1), f"stranded writes are replayed: {replayed}")
+    assert (us.get("orders:stranded"), us.lrange("orders:queue", -1, -1), us.xlen("orders:log")) == ("1", ["stranded"], 1)
 
 
 def stranded(node: Node) -> list[Any]:
@@ -116,19 +115,4 @@ def stranded(node: Node) -> list[Any]:
 
 def operate(world: Cluster, *words: str) -> None:
     """Runs a command of the cluster's program at us-east until it succeeds."""
-    command = [world.binary, *words, "--at", url(world.named("us-east"))]
-    eventually(lambda: subprocess.run(command, capture_output=True, timeout=60, check=True), json.dumps(words))
-
-
-def eventually(action: Callable[[], Any], what: str) -> None:
-    errors: list[Any] = [None]
-
-    def succeeds() -> bool:
-        try:
-            return bool(action())
-        except (redis.RedisError, OSError, subprocess.CalledProcessError) as error:
-            errors.append(getattr(error, "stderr", error))
-            return False
-
-    if not comes(succeeds):
-        raise RuntimeError(f"not in time: {what}: {errors[-1]}")
+    Program("new", world.binary).commit(*words, "--at", url(world.named("us-east")))

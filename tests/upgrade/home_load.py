@@ -6,7 +6,7 @@ import time
 
 from cluster import Node
 from examination import Finding
-from polling import TIMEOUT_S
+from harness.waiting import TIMEOUT_S
 from wire import Wire
 
 KEY = "homed:count"

@@ -13,15 +13,14 @@ from dials import HOLDERS, RESTRICTED, Dials
 from discards import Journals
 from examination import Examiner, Finding
 from load import Load
+from programs import Program
 from rounds import Play
 
 
 @dataclass
 class Step:
-    """One node's change of program, for the table at the end."""
+    """One node's change of program."""
 
-    region: str
-    to: str
     # From its end until it was running again, and until it had taken a write.
     down_ms: float = 0.0
     # Until all regions were equal, from the end of the load.
@@ -30,7 +29,7 @@ class Step:
 
 
 class Witness(Examiner):
-    """Allows for placeholders where a table is not placed, and collects the emptied entries for `World.everything`."""
+    """Allows for placeholders where a table is not placed, and collects the emptied entries for the check at the end."""
 
     def __init__(self, cluster: Cluster, load: Load) -> None:
         super().__init__(cluster, load)
@@ -50,9 +49,9 @@ class Rolling(Play):
 
     dials: Dials
 
-    def change(self, number: int, nodes: list[Node], to: "Program", kill: bool = False) -> Step:
+    def change(self, number: int, nodes: list[Node], to: Program, kill: bool = False) -> Step:
         """Writes everywhere while these nodes get another program; then everything is looked at."""
-        step = Step(", ".join(node.name for node in nodes), to.name)
+        step = Step()
         self.choice, self.kind, self.findings = random.Random(f"{self.seed} {number}"), "rolling", []
         self.told_about.clear()
         self.begin_load(number)
@@ -86,7 +85,7 @@ class Rolling(Play):
         self.dials.rest()
         self.load.rest_for_good()
 
-    def swap(self, nodes: list[Node], to: "Program", kill: bool) -> float:
+    def swap(self, nodes: list[Node], to: Program, kill: bool) -> float:
         """In order, or with SIGKILL, under load. How long the last of them took no writes, ms."""
         began = time.monotonic()
         for node in nodes:
@@ -98,7 +97,7 @@ class Rolling(Play):
         self.await_ok(nodes)
         return (time.monotonic() - began) * 1000
 
-    def stop_in_order(self, node: Node, to: "Program") -> None:
+    def stop_in_order(self, node: Node, to: Program) -> None:
         """Reports every logged error, except the one that a released program logs for a proposal during its stop."""
         errors = node.complaints()
         node.stop()
@@ -120,14 +119,6 @@ class Rolling(Play):
             lines = [line for line in node.log.read_text(errors="replace").splitlines() if UNREADABLE.search(line)]
             told += [Finding("unhealthy", f"{node.name} was sent what it cannot read: {line}") for line in lines[:3]]
         return told
-
-
-@dataclass(frozen=True)
-class Program:
-    """A build of lightcone: what it is called here, and where it is."""
-
-    name: str
-    binary: str
 
 
 # Earlier releases log "unreadable".

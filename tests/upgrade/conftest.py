@@ -13,7 +13,7 @@ import pytest
 from harness.ports import BLOCK, port_block
 
 # These tests use the crash test's cluster, writers and checks, and the bucket tests' SeaweedFS.
-sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", "presets", "bucket")]
+sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", "bucket")]
 pytest.register_assert_rewrite("counters", "fixtures", "golden_homes", "mixture", "programs", "rolling_cluster")
 
 

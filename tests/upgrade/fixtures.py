@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets", "bucket"))]
+sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "bucket"))]
 
 import redis
 from cluster import pass_for_the_first

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 TESTS = Path(__file__).parents[1]
-sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "presets"))]
+sys.path[:0] = [str(TESTS), str(TESTS / "crash")]
 
 import cluster
 import golden_homes

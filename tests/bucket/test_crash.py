@@ -13,7 +13,7 @@ import pytest
 from harness.ports import BLOCK, port_block
 from seaweedfs import VOLUMES, SeaweedFs
 
-sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", "presets")]
+sys.path[:0] = [str(Path(__file__).parents[1] / "crash")]
 
 import rounds
 import wire

@@ -11,7 +11,7 @@ from collections import Counter
 from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
-sys.path[:0] = [str(TESTS), str(TESTS / "presets"), str(Path(__file__).parent)]
+sys.path[:0] = [str(TESTS), str(Path(__file__).parent)]
 
 import grammar
 from cases import cases

@@ -15,7 +15,7 @@ from typing import Any
 
 TESTS = Path(__file__).parents[1]
 # Shared with the preset tests: free ports, child processes, and the description of a region.
-sys.path[:0] = [str(TESTS), str(TESTS / "presets")]
+sys.path[:0] = [str(TESTS)]
 
 import report
 from breaking import SPOILERS, notices

@@ -9,7 +9,7 @@ from pathlib import Path
 
 # A region's second and third node use the ports of its first one + 100 and + 200.
 BLOCK = 300
-FIRST, END = 24_000, 30_000
+FIRST, END = 18_000, 30_000
 
 
 @contextmanager

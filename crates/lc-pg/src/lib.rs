@@ -3,7 +3,7 @@
 //! In:    the bytes of a client, or the messages of a node that forwards one.
 //! Out:   calls of an `lc_sql::Session`, and the replies.
 //! Never: opens a socket, starts a thread, or reads a clock.
-//! Proof: tests/pg, and the real drivers in tests/sql.
+//! Proof: tests/it, and the real drivers in tests/sql.
 //! Start: [`serve`], then `backend.rs`.
 
 mod backend;

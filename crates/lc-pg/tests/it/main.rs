@@ -1,0 +1,4 @@
+//! SQL over the protocol, on a server without a cluster.
+
+mod cases;
+mod connection;

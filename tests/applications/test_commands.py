@@ -44,8 +44,6 @@ def test_a_script_is_one_write(cluster: Cluster) -> None:
 
 def test_a_watched_key_that_the_home_sets_and_deletes_aborts_a_distant_transaction(cluster: Cluster) -> None:
     cluster.create_table("watched", *AT_HOME)
-    # The primary takes a node that has seen no write at all for an earlier release, and then compares only values.
-    call(cluster, WEST, "SET", "earlier", 1)
     with cluster.redis(WEST) as distant, cluster.redis(HOME) as near:
         for key in (f"watched:{turn}" for turn in range(10)):
             with distant.pipeline() as transaction:

@@ -242,13 +242,26 @@ fn a_watched_key_that_has_changed_at_home_stops_the_transaction() {
     cluster.set(HOME, "orders:1", "5").unwrap();
     cluster.pass(100);
     let key = Bytes::from_static(b"orders:1");
-    let seen = read_key(&cluster.members[AFAR], cluster.true_ms(), str::from_utf8(&key).unwrap(), |view, key| {
+    let state = read_key(&cluster.members[AFAR], cluster.true_ms(), str::from_utf8(&key).unwrap(), |view, key| {
         view.key_state(key)
     });
-    let write = ForwardedWrite { is_transaction: true, watched: vec![(key, seen)], ..forwarded("INCR orders:1") };
+    let (watched, seen) = (vec![(key, state)], cluster.members[AFAR].session_vector(&Default::default()).0);
+    let write = ForwardedWrite { is_transaction: true, watched, seen, ..forwarded("INCR orders:1") };
     let counted = Reply::Array(vec![Reply::Int(6)]);
     assert_eq!(reply(&mut cluster, AFAR, write.clone(), 200), Ok((counted, 1)));
     assert_eq!(reply(&mut cluster, AFAR, write, 200), Ok((Reply::NilArray, 0)), "it has changed since");
+}
+
+#[test]
+fn a_node_that_has_seen_no_write_notices_that_its_watched_key_was_set_and_deleted() {
+    let mut cluster = three_regions();
+    let absent = read_key(&cluster.members[AFAR], cluster.true_ms(), "orders:1", |view, key| view.key_state(key));
+    for command in ["SET orders:1 begun", "DEL orders:1"] {
+        reply(&mut cluster, AFAR, forwarded(command), 200).unwrap();
+    }
+    let watched = vec![(Bytes::from_static(b"orders:1"), absent)];
+    let write = ForwardedWrite { is_transaction: true, watched, ..forwarded("INCR orders:2") };
+    assert_eq!(reply(&mut cluster, AFAR, write, 200), Ok((Reply::NilArray, 0)));
 }
 
 #[test]

@@ -388,7 +388,8 @@ fn a_watched_key_of_another_primary_aborts_the_transaction_if_it_changed() {
     let mut cluster = three_regions();
     let key = Bytes::from_static(BOB.as_bytes());
     let watched = vec![(key, read_key(&cluster.members[0], 0, BOB, |view, key| view.key_state(key)))];
-    let write = ForwardedWrite { watched, ..transaction(&[&format!("INCR {ANN}")]) };
+    let seen = cluster.members[0].session_vector(&Default::default()).0;
+    let write = ForwardedWrite { watched, seen, ..transaction(&[&format!("INCR {ANN}")]) };
     assert_eq!(reply(&mut cluster, 0, write.clone(), 400).map(|it| it.0), Ok(ints(&[1])));
     cluster.pass(100);
     cluster.set(1, BOB, "5").unwrap();

@@ -536,8 +536,9 @@ impl Member {
     /// Whether a watched key has been written since `WATCH`, even if it has its old value again.
     fn has_written_watched(&self, request: &WriteRequest) -> bool {
         let mut watched = request.write.watched_here(Some(&self.tables));
-        // A sender of an earlier release does not report which writes it has seen.
-        watched.any(|(key, _, seen)| !seen.is_empty() && self.exchange.recently.is_changed(key_hash(key), seen))
+        // A sender of an earlier release does not report which writes it has seen. Any other may have seen none.
+        let is_reported = |seen: &VersionVector| self.tables.level() >= Level::LIFECYCLE || !seen.is_empty();
+        watched.any(|(key, _, seen)| is_reported(seen) && self.exchange.recently.is_changed(key_hash(key), seen))
     }
 
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {

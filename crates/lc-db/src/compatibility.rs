@@ -116,8 +116,8 @@ have an owner in each region, and a rate limiter admits too many requests.
 | socket.io's streams adapter | `db1` | no message lost | 6.8 s |
 | channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | none | 26 messages lost, all during the partition between their regions; none twice or out of order | 0.7 s |
 
-`cargo xtask applications` measures this on two cores. All applications run at once in us-east and ap-northeast. Each
-performs three operations per second, and more around each fault. First us-east is partitioned from the home region for
+`tests/applications/measure_libraries.py` measures this on two cores. All applications run at once in us-east and
+ap-northeast. Each performs three operations per second, and more around each fault. First us-east is partitioned from the home region for
 5 s, then from ap-northeast. Then the home is killed, the table fails over to us-east (`--successors`), and the home is
 restarted. A tenth of the jobs fail on their first attempt, and a tenth are delayed. No library reports an error.
 

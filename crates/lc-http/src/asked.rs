@@ -137,29 +137,29 @@ impl Asked {
         Ok(self.flag("raw")? || named)
     }
 
-    /// Executes a command.
-    pub(crate) async fn call(
+    /// Executes a command. Not `async`, so that all callers share one future, whatever the type of their arguments.
+    pub(crate) fn call(
         &mut self,
         name: &'static str,
         arguments: impl IntoIterator<Item = Bytes>,
-    ) -> Result<Reply, Problem> {
-        self.exchange.call(words(name, arguments)).await
+    ) -> impl Future<Output = Result<Reply, Problem>> {
+        self.exchange.call(words(name, arguments))
     }
 
     /// The body as JSON, within the bound for a record.
     pub(crate) async fn record_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
-        self.json(RECORD_JSON_BYTES_MAX).await
+        parse(&self.json_body(RECORD_JSON_BYTES_MAX).await?)
     }
 
     /// The body as JSON, within the bound for requests to the control plane.
     pub(crate) async fn order_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
-        self.json(ORDER_BYTES_MAX).await
+        parse(&self.json_body(ORDER_BYTES_MAX).await?)
     }
 
     /// The body as JSON, within the small bounds of size and time for callers without the node's token.
     pub(crate) async fn stranger_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
-        let body = tokio::time::timeout(STRANGER_MAX, self.json(STRANGER_BYTES_MAX)).await;
-        body.unwrap_or_else(|_| Err(Problem::slow()))
+        let body = tokio::time::timeout(STRANGER_MAX, self.json_body(STRANGER_BYTES_MAX)).await;
+        parse(&body.unwrap_or_else(|_| Err(Problem::slow()))?)
     }
 
     /// Like [`Asked::order_json`], but a missing body gives the default.
@@ -190,30 +190,11 @@ impl Asked {
         Ok(body)
     }
 
-    async fn json<T: DeserializeOwned>(&mut self, bytes_max: usize) -> Result<T, Problem> {
+    async fn json_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
         if !self.content_is("application/json") {
             return Err(Problem::new(Kind::NOT_JSON, "send the body with 'Content-Type: application/json'"));
         }
-        let body = self.read_body(bytes_max).await?;
-        let wrong = |what: &dyn std::fmt::Display| Problem::invalid(format!("invalid body: {what}"));
-        // The parser's message alone shows a line that seems well.
-        let unread = |text: &str, error: &serde_json::Error| {
-            let before = text.lines().take(error.line().saturating_sub(1)).map(|line| line.len() + 1).sum();
-            match lc_env::look_alike(text, before) {
-                None => wrong(error),
-                Some(what) => wrong(&format!("{error}: {what}")),
-            }
-        };
-        serde_json::from_slice(&body).or_else(|error| {
-            // The body may be a file that was sent unchanged: with a byte-order mark, or in an encoding that JSON does not allow.
-            let text = lc_env::text_of(&body).map_err(|what| wrong(&what))?;
-            let is_other = text.as_bytes() != &body[..];
-            if is_other {
-                serde_json::from_str(&text).map_err(|error| unread(&text, &error))
-            } else {
-                Err(unread(&text, &error))
-            }
-        })
+        self.read_body(bytes_max).await
     }
 
     async fn read_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
@@ -273,6 +254,30 @@ pub(crate) fn word(text: &'static str) -> Bytes {
 /// Any text or number as an argument of a command.
 pub(crate) fn said(text: impl ToString) -> Bytes {
     Bytes::from(text.to_string())
+}
+
+/// Parses a body. Both attempts read a slice, so that the parser is compiled once for each type.
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
+    serde_json::from_slice(body).or_else(|error| {
+        let text = other_text(body, &error)?;
+        serde_json::from_slice(text.as_bytes()).map_err(|error| unreadable(&text, &error))
+    })
+}
+
+/// The text of a file that was sent unchanged: with a byte-order mark, or in an encoding that JSON does not allow.
+/// For any other body, the parser's error stands.
+fn other_text(body: &[u8], error: &serde_json::Error) -> Result<String, Problem> {
+    let text = lc_env::text_of(body).map_err(|what| Problem::invalid(format!("invalid body: {what}")))?;
+    if text.as_bytes() == body { Err(unreadable(&text, error)) } else { Ok(text) }
+}
+
+/// Names a character that only looks right, because the parser's message alone shows a line that seems well.
+fn unreadable(text: &str, error: &serde_json::Error) -> Problem {
+    let before = text.lines().take(error.line().saturating_sub(1)).map(|line| line.len() + 1).sum();
+    match lc_env::look_alike(text, before) {
+        None => Problem::invalid(format!("invalid body: {error}")),
+        Some(what) => Problem::invalid(format!("invalid body: {error}: {what}")),
+    }
 }
 
 fn query(known: &[Parameter], text: &str) -> Result<Vec<(String, String)>, Problem> {

@@ -35,6 +35,7 @@ mod shard_scope;
 mod siblings;
 mod stall_limit;
 mod watching;
+mod work;
 
 pub use api_page::api_page;
 pub use control::{Control, control_router};

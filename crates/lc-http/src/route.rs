@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use lc_node::admin::long_requests;
@@ -270,10 +270,12 @@ impl Route {
 pub(crate) fn router(routes: impl Iterator<Item = &'static Route>, behind: &Arc<Behind>) -> Router {
     let mut router = Router::new();
     for route in routes {
-        let handler = move |State(behind): State<Arc<Behind>>, request: Request| handle(route, behind, request);
+        let behind = behind.clone();
+        let handler = move |request: Request| handle(route, behind, request);
         router = router.route(route.path, on(route.verb.filter(), handler));
     }
-    router.with_state(behind.clone())
+    // Builds each handler's service now, instead of for each request.
+    router.with_state(())
 }
 
 pub(crate) async fn handle(route: &'static Route, behind: Arc<Behind>, request: Request) -> Response {

@@ -11,7 +11,7 @@ use lc_api::to_json;
 use lc_node::admin::Declaration;
 use lc_route::{Latencies, Location, Request};
 
-use super::actions::{carry_out, change, look};
+use super::actions::{change, look};
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
@@ -19,6 +19,7 @@ use crate::parameter::{Parameter, ParameterKind};
 use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::{Merge, Scope};
+use crate::work::{self, carry_out};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
@@ -260,7 +261,8 @@ async fn import_latencies(asked: &mut Asked) -> Result<Response, Problem> {
 }
 
 async fn set_latencies(asked: &mut Asked, latencies: Option<Latencies>) -> Result<Response, Problem> {
-    carry_out(asked, async move |node| node.set_latencies(latencies).await).await?;
+    let node = asked.exchange.node()?;
+    carry_out(work::boxed(async move { node.set_latencies(latencies).await })).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -5,7 +5,7 @@ use axum::response::Response;
 use lc_acl::Right;
 use lc_api::sessions::SessionWait;
 
-use super::actions::{carry_out, change};
+use super::actions::change;
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
@@ -13,6 +13,7 @@ use crate::parameter::{Parameter, ParameterKind};
 use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::{Merge, Scope};
+use crate::work::{self, carry_out};
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
@@ -77,7 +78,8 @@ async fn start(asked: &mut Asked) -> Result<Response, Problem> {
         Some("region") => true,
         Some(other) => return Err(Problem::invalid(format!("scope={other}: must be node or region"))),
     };
-    let session = carry_out(asked, async move |node| node.new_session(covers_region).await).await?;
+    let node = asked.exchange.node()?;
+    let session = carry_out(work::boxed(async move { node.new_session(covers_region).await })).await?;
     if let Some(token) = session["session"].as_str() {
         asked.exchange.resume(token);
     }

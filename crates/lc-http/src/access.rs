@@ -6,7 +6,7 @@ use axum::http::Method;
 
 /// The rights that a request's credential gives.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Access {
+pub enum Access {
     /// Everything.
     #[default]
     Full,
@@ -16,7 +16,7 @@ pub(crate) enum Access {
 
 /// The address of a request's client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Caller(pub SocketAddr);
+pub struct Caller(pub SocketAddr);
 
 /// The user whose password a request has shown.
 #[derive(Clone, Debug)]
@@ -28,7 +28,8 @@ impl Access {
         self == Access::Full || method == Method::GET || method == Method::HEAD || CHANGE_NOTHING.contains(&path)
     }
 
-    pub(crate) fn name(self) -> &'static str {
+    /// The name in the API.
+    pub fn name(self) -> &'static str {
         match self {
             Access::Full => "full",
             Access::Read => "read",

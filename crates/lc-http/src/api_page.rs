@@ -7,14 +7,14 @@ use serde_json::Value;
 
 use crate::parameter::{ParameterKind, places};
 use crate::route::{Body, Group, Route, Takes};
-use crate::{openapi, routes};
+use crate::{API, openapi};
 
 /// Renders `docs/reference/http-api.md`.
 pub fn api_page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for group in Group::ALL {
         let _ = write!(page, "\n## {}\n", group.title());
-        for route in routes::all().filter(|route| route.group == group) {
+        for route in API.routes().filter(|route| route.group == group) {
             push_route(&mut page, route);
         }
     }

@@ -21,21 +21,26 @@ use crate::body_memory::{BodyMemory, Share, held};
 use crate::errors::Kind;
 use crate::exchange::Exchange;
 use crate::parameter::{Parameter, places};
+use crate::route::Api;
 use crate::{Database, Inside, Problem, percent};
 
 /// The services behind the HTTP API.
-pub(crate) struct Behind {
+pub struct Behind {
+    /// The node's state.
     pub inside: Arc<dyn Inside>,
-    pub database: Option<Arc<dyn Database>>,
-    pub body_memory: BodyMemory,
-    /// The description of every route.
-    pub description: fn() -> Value,
+    pub(crate) database: Option<Arc<dyn Database>>,
+    pub(crate) body_memory: BodyMemory,
+    /// The routes.
+    pub api: &'static Api,
 }
 
 /// One request.
-pub(crate) struct Asked {
+pub struct Asked {
+    /// The services behind the HTTP API.
     pub behind: Arc<Behind>,
+    /// The request's session, and its way to the node.
     pub exchange: Exchange,
+    /// The request's headers.
     pub headers: HeaderMap,
     /// The rights of the caller.
     pub access: Access,
@@ -48,7 +53,7 @@ pub(crate) struct Asked {
     /// Present if a node of another shard has relayed the request.
     pub relayed: Option<crate::shard_scope::Relayed>,
     /// Present if the response may outlive the request's credential.
-    pub readmission: Option<crate::admission::Readmission>,
+    pub(crate) readmission: Option<crate::admission::Readmission>,
     places: Vec<(&'static str, Vec<u8>)>,
     query: Vec<(String, String)>,
     body: Option<Body>,
@@ -92,17 +97,17 @@ impl Asked {
     }
 
     /// The text of a named path segment.
-    pub(crate) fn place_text(&self, name: &str) -> Result<String, Problem> {
+    pub fn place_text(&self, name: &str) -> Result<String, Problem> {
         String::from_utf8(self.place(name).into()).map_err(|_| Problem::invalid(format!("the {name} is not UTF-8")))
     }
 
     /// A query parameter; empty if it has no value.
-    pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
+    pub fn parameter(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 
     /// A numeric parameter within bounds.
-    pub(crate) fn number<T>(&self, name: &str, min: T, max: T) -> Result<Option<T>, Problem>
+    pub fn number<T>(&self, name: &str, min: T, max: T) -> Result<Option<T>, Problem>
     where
         T: FromStr + PartialOrd + std::fmt::Display,
     {
@@ -114,7 +119,7 @@ impl Asked {
     }
 
     /// A boolean parameter: true if present, unless its value is `false`.
-    pub(crate) fn flag(&self, name: &str) -> Result<bool, Problem> {
+    pub fn flag(&self, name: &str) -> Result<bool, Problem> {
         match self.parameter(name) {
             None | Some("false") => Ok(false),
             Some("" | "true") => Ok(true),
@@ -147,23 +152,23 @@ impl Asked {
     }
 
     /// The body as JSON, within the bound for a record.
-    pub(crate) async fn record_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+    pub async fn record_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         parse(&self.json_body(RECORD_JSON_BYTES_MAX).await?)
     }
 
     /// The body as JSON, within the bound for requests to the control plane.
-    pub(crate) async fn order_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+    pub async fn order_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         parse(&self.json_body(ORDER_BYTES_MAX).await?)
     }
 
     /// The body as JSON, within the small bounds of size and time for callers without the node's token.
-    pub(crate) async fn stranger_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+    pub async fn stranger_json<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         let body = tokio::time::timeout(STRANGER_MAX, self.json_body(STRANGER_BYTES_MAX)).await;
         parse(&body.unwrap_or_else(|_| Err(Problem::slow()))?)
     }
 
     /// Like [`Asked::order_json`], but a missing body gives the default.
-    pub(crate) async fn json_or_default<T: DeserializeOwned + Default>(&mut self) -> Result<T, Problem> {
+    pub async fn json_or_default<T: DeserializeOwned + Default>(&mut self) -> Result<T, Problem> {
         if self.body.as_ref().is_none_or(HttpBody::is_end_stream) { Ok(T::default()) } else { self.order_json().await }
     }
 
@@ -173,7 +178,7 @@ impl Asked {
     }
 
     /// A body of raw bytes, of up to 16 MiB.
-    pub(crate) async fn large_bytes(&mut self) -> Result<Bytes, Problem> {
+    pub async fn large_bytes(&mut self) -> Result<Bytes, Problem> {
         if !self.content_is(OCTETS) {
             return Err(Problem::invalid("send the body with 'Content-Type: application/octet-stream'"));
         }
@@ -181,7 +186,7 @@ impl Asked {
     }
 
     /// The body, which stays available to the route's handler. It must be JSON or empty.
-    pub(crate) async fn copy_of_body(&mut self) -> Result<Bytes, Problem> {
+    pub async fn copy_of_body(&mut self) -> Result<Bytes, Problem> {
         let body = self.read_body(RECORD_JSON_BYTES_MAX).await?;
         if !body.is_empty() && !self.content_is("application/json") {
             return Err(Problem::new(Kind::NOT_JSON, "send the body with 'Content-Type: application/json'"));
@@ -214,21 +219,17 @@ impl Asked {
     }
 
     /// Answers with JSON.
-    pub(crate) fn answer(&self, status: StatusCode, value: &Value) -> Result<Response, Problem> {
+    pub fn answer(&self, status: StatusCode, value: &Value) -> Result<Response, Problem> {
         self.answer_bytes(status, HeaderValue::from_static("application/json"), value.to_string().into())
     }
 
     /// Answers with a value's bytes.
-    pub(crate) fn answer_octets(&self, bytes: Bytes) -> Result<Response, Problem> {
+    pub fn answer_octets(&self, bytes: Bytes) -> Result<Response, Problem> {
         self.answer_bytes(StatusCode::OK, HeaderValue::from_static(OCTETS), bytes)
     }
 
-    pub(crate) fn answer_bytes(
-        &self,
-        status: StatusCode,
-        kind: HeaderValue,
-        bytes: Bytes,
-    ) -> Result<Response, Problem> {
+    /// Answers with a body of this media type.
+    pub fn answer_bytes(&self, status: StatusCode, kind: HeaderValue, bytes: Bytes) -> Result<Response, Problem> {
         let mut share = self.behind.body_memory.share();
         share.grow(bytes.len())?;
         // Clients choose the stored content, so a browser must not interpret it as a page from this origin.
@@ -300,7 +301,7 @@ fn query(known: &[Parameter], text: &str) -> Result<Vec<(String, String)>, Probl
 }
 
 /// The media type for values whose format the HTTP API does not know.
-pub(crate) const OCTETS: &str = "application/octet-stream";
+pub const OCTETS: &str = "application/octet-stream";
 /// JSON of the largest value: base64 takes 4/3 of its size, and text with some escapes fits too.
 const RECORD_JSON_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
 /// A certificate request takes about 600 bytes, and the names of 16 jurisdictions as much again.

@@ -72,7 +72,7 @@ pub struct Call {
 
 impl Call {
     /// The command's words, and its options as a node takes them.
-    pub(crate) fn parse(self) -> Result<(Vec<Bytes>, Asked), lc_db::Error> {
+    pub fn parse(self) -> Result<(Vec<Bytes>, Asked), lc_db::Error> {
         let overrides = ConsistencyOverride { ack: dial(self.ack.as_deref())?, read: dial(self.read.as_deref())? };
         let Call { words, session, parent, user, has_same_key, .. } = self;
         Ok((words, Asked { session, overrides, parent, user, has_same_key }))

@@ -11,7 +11,7 @@ use lc_core::Fault;
 use lc_node::admin::{Refusal, RefusalKind};
 use serde::Serialize;
 
-pub(crate) use self::kind::Kind;
+pub use self::kind::Kind;
 
 mod kind;
 #[cfg(test)]
@@ -107,7 +107,8 @@ impl Problem {
         Problem::new(kind, detail)
     }
 
-    pub(crate) fn new(kind: Kind, detail: impl Into<String>) -> Problem {
+    /// A problem of this kind.
+    pub fn new(kind: Kind, detail: impl Into<String>) -> Problem {
         let Kind { status, code, title, meaning: _, retry_after_s } = kind;
         Problem { title, status: status.as_u16(), code, detail: detail.into(), context: None, retry_after_s }
     }

@@ -10,20 +10,20 @@ use lc_node::Node;
 use crate::{Call, Database, Problem, Receipt};
 
 /// The session's token, in requests and responses.
-pub(crate) const SESSION: HeaderName = HeaderName::from_static("lightcone-session");
+pub const SESSION: HeaderName = HeaderName::from_static("lightcone-session");
 /// Replaces the table's `ack` for this request.
 pub(crate) const ACK: HeaderName = HeaderName::from_static("lightcone-ack");
 /// Replaces the table's `read` for this request.
 pub(crate) const READ: HeaderName = HeaderName::from_static("lightcone-read");
 /// A request with the same key is carried out once.
-pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// The caller's span.
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// The guarantees that the request got.
-pub(crate) const RECEIPT: HeaderName = HeaderName::from_static("lightcone-receipt");
+pub const RECEIPT: HeaderName = HeaderName::from_static("lightcone-receipt");
 
 /// The options that a request sets for all its commands, and their receipts so far.
-pub(crate) struct Exchange {
+pub struct Exchange {
     database: Option<Arc<dyn Database>>,
     session: Option<String>,
     ack: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Exchange {
     /// The signed-in user; `None` for a caller with a token.
     pub user: Option<String>,
     /// Set if the caller's permissions are checked only for commands, so that it must not reach the node otherwise.
-    pub only_runs_commands: bool,
+    pub(crate) only_runs_commands: bool,
     /// How many writes the request has made, each of which has an id of its own.
     writes: usize,
     /// The first argument of the previous command.
@@ -74,7 +74,7 @@ impl Exchange {
     }
 
     /// The node behind the HTTP API, for operators' actions.
-    pub(crate) fn node(&self) -> Result<Arc<Node>, Problem> {
+    pub fn node(&self) -> Result<Arc<Node>, Problem> {
         if self.only_runs_commands {
             return Err(lc_db::Error::NoPerm("this request needs the node's token".to_owned()).into());
         }
@@ -82,7 +82,7 @@ impl Exchange {
     }
 
     /// The caller's name in the audit log.
-    pub(crate) fn caller(&self) -> &str {
+    pub fn caller(&self) -> &str {
         self.user.as_deref().unwrap_or(lc_node::OPERATOR)
     }
 

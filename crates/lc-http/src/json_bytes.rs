@@ -46,7 +46,7 @@ pub(crate) fn show_number(text: &str) -> Value {
 
 /// Bytes in a request's body: a string, `{"base64": ...}`, or a number, which stands for its digits.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Sent(pub Bytes);
+pub struct Sent(pub Bytes);
 
 impl<'de> Deserialize<'de> for Sent {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Sent, D::Error> {

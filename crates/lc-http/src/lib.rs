@@ -4,38 +4,40 @@
 //! Out:   typed records, policies, health, status as JSON, metrics as text; a description of itself; problems with stable codes.
 //! Never: the effect of a command (lc-db), the meaning of a policy (lc-policy), certificates (lc-net), another client protocol.
 //! Proof: unit tests beside each file; tests/api/ over real TCP, with each answer checked against the description.
-//! Start: `all` in routes.rs, the list of routes; then `handle` in route.rs.
+//! Start: `API` in routes.rs, the list of routes; then `handle` in route.rs.
 
-mod access;
+pub mod access;
 mod admission;
 mod api_page;
-mod asked;
+pub mod asked;
 mod body_memory;
 mod condition;
 mod console;
 mod control;
 mod database;
-mod errors;
-mod exchange;
+pub mod errors;
+pub mod exchange;
 mod inside;
-mod json_bytes;
+pub mod json_bytes;
 mod keep_alive;
 mod listener;
 mod openapi;
-mod parameter;
+pub mod parameter;
 mod percent;
 mod prometheus;
 mod rate_limit;
 mod record_key;
 mod reply_shape;
-mod rights;
-mod route;
-mod routes;
-mod shard_scope;
+pub mod rights;
+pub mod route;
+mod router;
+pub mod routes;
+pub mod shard_scope;
+mod shards;
 mod siblings;
 mod stall_limit;
 mod watching;
-mod work;
+pub mod work;
 
 pub use api_page::api_page;
 pub use control::{Control, control_router};
@@ -43,5 +45,6 @@ pub use database::{BoxFuture, Call, Database, Done, Receipt};
 pub use errors::{Error, Problem};
 pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation, SqlRequest};
 pub use listener::{InMemoryEndpoint, Listener, Settings, serve_router};
-pub use routes::guard;
+pub use router::guard;
+pub use routes::API;
 pub use watching::WatchRequest;

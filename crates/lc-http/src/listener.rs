@@ -14,7 +14,6 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use lc_db::Credential;
 use lc_net::ListenerTls;
-use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -24,9 +23,10 @@ use crate::admission::Tokens;
 use crate::asked::Behind;
 use crate::body_memory::BodyMemory;
 use crate::keep_alive::{HEAD_MAX, KeepAlive, Turns};
-use crate::routes::{self, router};
+use crate::route::Api;
+use crate::router::router;
 use crate::stall_limit::{StallLimited, is_unread};
-use crate::{Database, Error, Inside, openapi};
+use crate::{Database, Error, Inside};
 
 /// The settings of a listener.
 #[derive(Clone)]
@@ -60,6 +60,7 @@ impl Default for Settings {
 
 /// A listening listener.
 pub struct Listener {
+    api: &'static Api,
     listener: TcpListener,
     settings: Settings,
     tokens: Tokens,
@@ -69,11 +70,11 @@ pub struct Listener {
 
 impl Listener {
     /// Starts to listen. Connections wait in the backlog until [`Listener::serve`] runs.
-    pub async fn open(address: SocketAddr, settings: Settings) -> Result<Listener, Error> {
+    pub async fn open(api: &'static Api, address: SocketAddr, settings: Settings) -> Result<Listener, Error> {
         let listener = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
         let tokens = [&settings.token, &settings.read_token, &settings.metrics_token];
         let [full, read, metrics] = tokens.map(|token| token.clone().map(Credential::new));
-        Ok(Listener { listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
+        Ok(Listener { api, listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
     }
 
     /// The address on which the listener listens.
@@ -111,17 +112,12 @@ impl Listener {
         let settings = self.settings;
         let told = inside.clone();
         let body_memory = BodyMemory::new(settings.bodies_bytes_max);
-        let behind = Behind { inside, database: self.database, body_memory, description };
+        let behind = Behind { inside, database: self.database, body_memory, api: self.api };
         let router = router(behind, &self.tokens);
         let stall_limit = StallLimit { limit: settings.stall_timeout, told: Some(told) };
         let connections_max = settings.connections_max.max(1);
         Served { listener: self.listener, tls: self.tls, connections_max, router, stall_limit }.until(stop).await;
     }
-}
-
-/// The description of all routes, including those that need a database where there is none.
-fn description() -> Value {
-    openapi::description(routes::all())
 }
 
 /// A server without a listener, for connections opened elsewhere, such as in-memory ones.
@@ -131,8 +127,13 @@ pub struct InMemoryEndpoint {
 
 impl InMemoryEndpoint {
     /// Takes the services behind the server, and the token that every request except `/health` must present.
-    pub fn new(inside: Arc<dyn Inside>, database: Option<Arc<dyn Database>>, token: Option<&str>) -> InMemoryEndpoint {
-        let behind = Behind { inside, database, body_memory: BodyMemory::new(BODIES_BYTES_MAX), description };
+    pub fn new(
+        api: &'static Api,
+        inside: Arc<dyn Inside>,
+        database: Option<Arc<dyn Database>>,
+        token: Option<&str>,
+    ) -> InMemoryEndpoint {
+        let behind = Behind { inside, database, body_memory: BodyMemory::new(BODIES_BYTES_MAX), api };
         let full = token.map(|token| Credential::new(token.to_owned()));
         InMemoryEndpoint { router: router(behind, &Tokens { full, ..Tokens::default() }) }
     }

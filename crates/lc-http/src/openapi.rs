@@ -205,8 +205,8 @@ mod tests {
     use serde_json::Value;
 
     use super::{description, operation_id, place_meaning};
+    use crate::API;
     use crate::parameter::places;
-    use crate::routes;
 
     /// Every `$ref` anywhere in a value.
     fn references(value: &Value, found: &mut BTreeSet<String>) {
@@ -222,9 +222,9 @@ mod tests {
 
     #[test]
     fn every_route_is_described_once() {
-        let description = description(routes::all());
+        let description = description(API.routes());
         let mut ids = BTreeSet::new();
-        for route in routes::all() {
+        for route in API.routes() {
             let operation = &description["paths"][route.path][route.verb.name().to_ascii_lowercase()];
             assert_eq!(operation["summary"], route.summary, "{} {}", route.verb.name(), route.path);
             assert!(ids.insert(operation_id(route)), "{} twice", operation_id(route));
@@ -234,12 +234,12 @@ mod tests {
         }
         let described = description["paths"].as_object().expect("paths").values();
         let methods: usize = described.map(|path| path.as_object().expect("operations").len() - 1).sum();
-        assert_eq!(methods, routes::all().count());
+        assert_eq!(methods, API.routes().count());
     }
 
     #[test]
     fn every_schema_that_is_named_is_there_and_none_is_left_over() {
-        let description = description(routes::all());
+        let description = description(API.routes());
         let (mut named, mut there) = (BTreeSet::new(), BTreeSet::new());
         references(&description, &mut named);
         for kind in ["schemas", "headers"] {

@@ -14,11 +14,12 @@ use crate::route::Route;
 
 /// The right that a signed-in user needs for a route. Tokens are checked before, in `admission.rs`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Needs {
+pub enum Needs {
     /// None: the route only runs commands on records, which are checked one by one.
     Commands,
     /// None: the route shows no data, or its handler checks the user's rules.
     AnyUser,
+    /// This right.
     Right(Right),
     /// One of the two. A refusal names the first.
     Either(Right, Right),
@@ -40,7 +41,7 @@ pub(crate) fn check(route: &Route, asked: &mut Asked) -> Result<(), Problem> {
 }
 
 /// Refuses a user who lacks a right. `action` must not contain text of the request.
-pub(crate) fn require(asked: &Asked, right: Right, action: &str) -> Result<(), Problem> {
+pub fn require(asked: &Asked, right: Right, action: &str) -> Result<(), Problem> {
     let Some(user) = &asked.exchange.user else { return Ok(()) };
     let node = asked.exchange.node()?;
     if node.has_right(user, right) {
@@ -94,32 +95,5 @@ pub(crate) fn record(route: &Route, asked: &Asked, is_change: bool) {
         node.audit(
             AuditEvent::new("request", format!("{} {path}{from}", route.verb.name())).user(asked.exchange.caller()),
         );
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use lc_acl::Right;
-
-    use super::Needs;
-    use crate::route::Verb;
-
-    /// Paths whose `GET` shows keys or values of any table.
-    const WITH_DATA: &[&str] = &["/v1/conflicts", "/v1/stranded", "/v1/stamps", "/v1/rpo", "/v1/backups"];
-
-    #[test]
-    fn only_an_admin_changes_the_cluster_or_lists_data_outside_commands() {
-        for route in crate::routes::all() {
-            let shows_data = WITH_DATA.iter().any(|prefix| route.path.starts_with(prefix));
-            let is_users = route.path.starts_with("/v1/users") || route.path.starts_with("/v1/roles");
-            let is_get = route.verb == Verb::Get;
-            let admin = if shows_data && is_get { Needs::AllData } else { Needs::Right(Right::Admin) };
-            assert!(!(shows_data || is_users) || route.right == admin, "{}", route.path);
-            let allows_monitor = matches!(
-                route.right,
-                Needs::Right(Right::Monitor) | Needs::Either(Right::Monitor, _) | Needs::Either(_, Right::Monitor)
-            );
-            assert!(is_get || !allows_monitor, "{}", route.path);
-        }
     }
 }

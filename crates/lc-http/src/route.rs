@@ -7,6 +7,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
+use lc_node::Node;
 use lc_node::admin::long_requests;
 
 use crate::access::{CHANGE_NOTHING, Caller};
@@ -17,28 +18,55 @@ use crate::rights::Needs;
 use crate::shard_scope::Scope;
 use crate::{BoxFuture, Problem};
 
+/// What a listener serves.
+pub struct Api {
+    /// All routes, in the order of the description.
+    pub lists: &'static [&'static [Route]],
+    /// Answers a request that may concern other shards.
+    pub among_shards: AmongShards,
+}
+
+/// Answers a request in the shards that its route's [`Scope`] names.
+pub type AmongShards = for<'a> fn(&'static Route, &'a mut Asked, Arc<Node>) -> BoxFuture<'a, Result<Response, Problem>>;
+
+impl Api {
+    /// Every route, in the order of the description.
+    pub fn routes(&self) -> impl Iterator<Item = &'static Route> + use<> {
+        self.lists.iter().copied().flatten()
+    }
+}
+
 /// One operation of the HTTP API. Router, description and page are generated from these definitions, so they cannot diverge.
-pub(crate) struct Route {
+pub struct Route {
+    /// The HTTP method.
     pub verb: Verb,
     /// The path, with named segments such as `{table}`.
     pub path: &'static str,
+    /// The section of the description.
     pub group: Group,
+    /// The right that a user needs.
     pub right: Needs,
+    /// The shards that the route concerns.
     pub scope: Scope,
     /// The operation's effect, as a sentence.
     pub summary: &'static str,
+    /// The parameters of the query. Any other one is refused.
     pub query: &'static [Parameter],
+    /// The request headers that the route reads.
     pub headers: &'static [Parameter],
+    /// The request's body.
     pub takes: Takes,
+    /// The successful answers.
     pub gives: &'static [Gives],
     /// Kinds of problems, in addition to those of every route in the group.
     pub problems: &'static [Kind],
+    /// The handler.
     pub answer: Answer,
 }
 
 /// The credential that a caller must present.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Guard {
+pub enum Guard {
     /// No credential: a load balancer has no token, and a node's health is no secret.
     Nothing,
     /// The body contains an invitation's token, which is sufficient.
@@ -48,10 +76,12 @@ pub(crate) enum Guard {
 }
 
 /// The handler of a route.
-pub(crate) type Answer = for<'a> fn(&'a mut Asked) -> BoxFuture<'a, Result<Response, Problem>>;
+pub type Answer = for<'a> fn(&'a mut Asked) -> BoxFuture<'a, Result<Response, Problem>>;
 
+/// An HTTP method.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Verb {
+#[allow(missing_docs, reason = "named as in HTTP")]
+pub enum Verb {
     Get,
     Put,
     Post,
@@ -61,7 +91,8 @@ pub(crate) enum Verb {
 
 /// The route's section in the description, which also determines whether the route needs a database.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Group {
+#[allow(missing_docs, reason = "each has a title")]
+pub enum Group {
     Operations,
     Records,
     Fields,
@@ -85,8 +116,10 @@ pub(crate) enum Group {
 
 /// The body that a route expects. The names refer to schemas in `lc_api::schemas`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Takes {
+pub enum Takes {
+    /// No body.
     Nothing,
+    /// JSON.
     Json(&'static str),
     /// The body may be missing.
     MaybeJson(&'static str),
@@ -97,25 +130,35 @@ pub(crate) enum Takes {
 }
 
 /// A successful answer.
-pub(crate) struct Gives {
+pub struct Gives {
+    /// The HTTP status.
     pub status: u16,
+    /// What the status means for this route, as a sentence.
     pub meaning: &'static str,
+    /// The answer's body.
     pub body: Body,
 }
 
+/// The body of an answer. The names refer to schemas in `lc_api::schemas`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Body {
+pub enum Body {
+    /// No body.
     Nothing,
+    /// JSON.
     Json(&'static str),
+    /// JSON, or the bytes of the value itself.
     JsonOrBytes(&'static str),
+    /// Raw bytes.
     Bytes,
+    /// Plain text.
     Text,
     /// Server-sent events.
     Events,
 }
 
 impl Verb {
-    pub(crate) fn name(self) -> &'static str {
+    /// The name in a request line.
+    pub fn name(self) -> &'static str {
         match self {
             Verb::Get => "GET",
             Verb::Put => "PUT",
@@ -137,7 +180,8 @@ impl Verb {
 }
 
 impl Group {
-    pub(crate) const ALL: [Group; 19] = [
+    /// Every group, in the order of the description.
+    pub const ALL: [Group; 19] = [
         Group::Records,
         Group::Fields,
         Group::Members,
@@ -159,7 +203,8 @@ impl Group {
         Group::Operations,
     ];
 
-    pub(crate) fn title(self) -> &'static str {
+    /// The heading in the description.
+    pub fn title(self) -> &'static str {
         match self {
             Group::Operations => "Operations",
             Group::Records => "Records",
@@ -184,14 +229,14 @@ impl Group {
     }
 
     /// Whether the group's routes run commands on records, so that they return a session token and a receipt.
-    pub(crate) fn of_records(self) -> bool {
+    pub fn of_records(self) -> bool {
         matches!(self, Group::Records | Group::Fields | Group::Members | Group::Scores | Group::Json | Group::Quotas)
     }
 }
 
 impl Route {
     /// The credential that the route's caller must present.
-    pub(crate) fn guard(&self) -> Guard {
+    pub fn guard(&self) -> Guard {
         match self.path {
             "/health" => Guard::Nothing,
             "/v1/join" => Guard::Invitation,
@@ -205,7 +250,7 @@ impl Route {
     }
 
     /// All kinds of problems that the route may return, in the order of the list of kinds.
-    pub(crate) fn every_problem(&self) -> impl Iterator<Item = &'static Kind> {
+    pub fn every_problem(&self) -> impl Iterator<Item = &'static Kind> {
         let guarded: &[Kind] = match self.guard() {
             Guard::Nothing => &[],
             Guard::Invitation => &[Kind::FOREIGN_HOST, Kind::FOREIGN_ORIGIN, Kind::TOO_MANY_TRIES],
@@ -253,7 +298,7 @@ impl Route {
     }
 
     /// Whether the request's duration grows with the number of keys.
-    pub(crate) fn is_long(&self) -> bool {
+    pub fn is_long(&self) -> bool {
         self.group == Group::Tables && long_requests::is_long(self.verb.name(), self.path)
     }
 

@@ -1,59 +1,52 @@
-//! The list of all routes, and the router made from it.
+//! The list of all routes.
 
-use std::sync::Arc;
-
-use axum::Router;
-use axum::extract::DefaultBodyLimit;
-use axum::middleware;
-use lc_db::Credential;
-
-use crate::Problem;
-use crate::admission::{Admission, Tokens, admit};
-use crate::asked::Behind;
-use crate::console;
-use crate::route::{self, Guard, Route};
+use crate::route::Api;
 
 mod actions;
 mod backups;
-mod bdbs;
+pub mod bdbs;
 mod bundles;
-pub(crate) mod changes;
+pub mod changes;
 mod collections;
 mod conflicts;
 mod dns;
 mod erasures;
-mod fields;
+pub mod fields;
 mod growth;
+pub mod health;
 mod homes;
 mod increment;
-mod json;
+pub mod json;
 mod key_pages;
 mod keys;
-mod members;
+pub mod members;
 mod operations;
-mod parameters;
-mod quotas;
-mod records;
+pub mod parameters;
+pub mod quotas;
+pub mod records;
 mod regions;
 mod repairs;
 mod reports;
 mod residency;
+pub mod route_map;
 mod routing;
-mod scores;
-mod sessions;
+pub mod scores;
+mod session_keys;
+pub mod sessions;
 mod shards;
 mod splits;
 mod sql;
 mod stamps;
 mod tables;
 mod traffic;
-mod transactions;
+pub mod transactions;
 mod users;
 mod watching;
 
-/// Every route, in the order of the description.
-pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    let lists: [&[Route]; _] = [
+/// The whole HTTP API.
+pub static API: Api = Api {
+    among_shards: |route, asked, node| Box::pin(crate::shards::among_shards(route, asked, node)),
+    lists: &[
         records::ROUTES,
         transactions::ROUTES,
         fields::ROUTES,
@@ -62,6 +55,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         json::ROUTES,
         quotas::ROUTES,
         sessions::ROUTES,
+        session_keys::ROUTES,
         sql::ROUTES,
         tables::ROUTES,
         changes::ROUTES,
@@ -73,6 +67,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         shards::ROUTES,
         homes::ROUTES,
         users::ROUTES,
+        route_map::ROUTES,
         routing::ROUTES,
         dns::ROUTES,
         traffic::ROUTES,
@@ -85,39 +80,35 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
         keys::ROUTES,
         repairs::ROUTES,
         watching::ROUTES,
+        health::ROUTES,
         operations::ROUTES,
-    ];
-    lists.into_iter().flatten()
-}
+    ],
+};
 
-/// The router for all routes, with authorization. Routes that need a database are left out if there is none.
-pub(crate) fn router(behind: Behind, tokens: &Tokens) -> Router {
-    let (behind, token) = (Arc::new(behind), tokens.full.as_ref());
-    crate::shard_scope::accept_relayed(&behind);
-    let offered = |route: &&Route| behind.database.is_some() || !route.needs_database();
-    let behind_guard = |guard: Guard| {
-        let routes = all().filter(offered).filter(move |route| route.guard() == guard);
-        route::router(routes, &behind).method_not_allowed_fallback(|| async { Problem::method() })
-    };
-    let guarded = behind_guard(Guard::Token)
-        .fallback(|| async { Problem::not_found("no such path; GET /v1/openapi.json lists all paths") });
-    let invited =
-        behind_guard(Guard::Invitation).layer(middleware::from_fn_with_state(Admission::of_invited(token), admit));
-    let admission = Admission::of_all(tokens, behind.database.as_ref().and_then(|database| database.node()));
-    behind_guard(Guard::Nothing).merge(console::router()).merge(invited).merge(guarded_by(guarded, admission))
-}
+#[cfg(test)]
+mod tests {
+    use lc_acl::Right;
 
-/// Requires the token. Without a configured token, rejects requests that a web page could have forged. Also bounds the size of bodies.
-pub fn guard(router: Router, token: Option<&Credential>) -> Router {
-    guarded_by(router, Admission::new(token))
-}
+    use super::API;
+    use crate::rights::Needs;
+    use crate::route::Verb;
 
-fn guarded_by(router: Router, admission: Admission) -> Router {
-    router
-        .method_not_allowed_fallback(|| async { Problem::method() })
-        .layer(middleware::from_fn_with_state(admission, admit))
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-}
+    /// Paths whose `GET` shows keys or values of any table.
+    const WITH_DATA: &[&str] = &["/v1/conflicts", "/v1/stranded", "/v1/stamps", "/v1/rpo", "/v1/backups"];
 
-/// Enough for an order, which is a name or two.
-const BODY_BYTES_MAX: usize = 64 * 1024;
+    #[test]
+    fn only_an_admin_changes_the_cluster_or_lists_data_outside_commands() {
+        for route in API.routes() {
+            let shows_data = WITH_DATA.iter().any(|prefix| route.path.starts_with(prefix));
+            let is_users = route.path.starts_with("/v1/users") || route.path.starts_with("/v1/roles");
+            let is_get = route.verb == Verb::Get;
+            let admin = if shows_data && is_get { Needs::AllData } else { Needs::Right(Right::Admin) };
+            assert!(!(shows_data || is_users) || route.right == admin, "{}", route.path);
+            let allows_monitor = matches!(
+                route.right,
+                Needs::Right(Right::Monitor) | Needs::Either(Right::Monitor, _) | Needs::Either(_, Right::Monitor)
+            );
+            assert!(is_get || !allows_monitor, "{}", route.path);
+        }
+    }
+}

@@ -8,15 +8,15 @@ use crate::errors::Kind;
 use crate::{BoxFuture, Problem};
 
 /// A call of the node, with its result as JSON.
-pub(crate) type Work = BoxFuture<'static, Result<Value, Refusal>>;
+pub type Work = BoxFuture<'static, Result<Value, Refusal>>;
 
 /// Boxes a call of the node without starting it.
-pub(crate) fn boxed<T: Serialize + 'static>(call: impl Future<Output = Result<T, Refusal>> + Send + 'static) -> Work {
+pub fn boxed<T: Serialize + 'static>(call: impl Future<Output = Result<T, Refusal>> + Send + 'static) -> Work {
     Box::pin(async move { Ok(lc_api::to_json(&call.await?)) })
 }
 
 /// Starts the work in a task of its own. Dropping the future gives up the wait, never the work.
-pub(crate) fn carry_out(work: Work) -> BoxFuture<'static, Result<Value, Problem>> {
+pub fn carry_out(work: Work) -> BoxFuture<'static, Result<Value, Problem>> {
     let task = tokio::spawn(work);
     Box::pin(async move {
         let failed = |error| Problem::new(Kind::INTERNAL, format!("the request's task failed: {error}"));

@@ -4,9 +4,12 @@ use axum::http::StatusCode;
 
 /// A kind of problem. Its code is stable; its texts may change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Kind {
+pub struct Kind {
+    /// The HTTP status.
     pub status: StatusCode,
+    /// The name that programs match on.
     pub code: &'static str,
+    /// A short description.
     pub title: &'static str,
     /// The meaning for the caller, for the description.
     pub meaning: &'static str,
@@ -24,6 +27,7 @@ const fn passing(status: StatusCode, code: &'static str, title: &'static str, me
 }
 
 /// The request is wrong, or an object that it names does not exist.
+#[allow(missing_docs, reason = "each has a meaning")]
 impl Kind {
     pub const INVALID: Kind = kind(
         StatusCode::BAD_REQUEST,
@@ -166,6 +170,7 @@ impl Kind {
 }
 
 /// The request may be right, but the node or the cluster cannot carry it out, at least not at the moment.
+#[allow(missing_docs, reason = "each has a meaning")]
 impl Kind {
     pub const STOPPED: Kind = kind(
         StatusCode::INTERNAL_SERVER_ERROR,

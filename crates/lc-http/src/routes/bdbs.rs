@@ -13,7 +13,8 @@ use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
 
-pub(super) static ROUTES: &[Route] = &[
+/// Routes for the health checks of Redis clients.
+pub static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/bdbs",

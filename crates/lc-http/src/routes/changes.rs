@@ -27,7 +27,8 @@ use crate::shard_scope::Scope;
 
 pub(crate) use events::of_shard;
 
-pub(super) static ROUTES: &[Route] = &[Route {
+/// The route for change feeds.
+pub static ROUTES: &[Route] = &[Route {
     verb: Verb::Get,
     path: "/v1/tables/{table}/changes",
     group: Group::Tables,
@@ -114,7 +115,7 @@ fn cursor_of(asked: &Asked) -> Option<String> {
 }
 
 /// Whether a request is for a feed over all shards, which every node serves.
-pub(crate) fn covers_all_shards(asked: &Asked) -> Result<bool, Problem> {
+pub fn covers_all_shards(asked: &Asked) -> Result<bool, Problem> {
     Ok(asked.flag("all_shards")? || cursor_of(asked).as_deref().is_some_and(MergedFeed::has_issued))
 }
 

@@ -14,7 +14,8 @@ use crate::errors::Kind;
 use crate::parameter::{Parameter, ParameterKind};
 use crate::rights::Needs;
 use crate::route::{Body, Gives, Group, Route, Takes, Verb};
-use crate::shard_scope::{Merge, Scope, add_source};
+use crate::shard_scope::{Merge, Scope};
+use crate::shards::add_source;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {

@@ -18,7 +18,8 @@ use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
 use crate::{Problem, reply_shape};
 
-pub(super) static ROUTES: &[Route] = &[
+/// Routes for JSON documents.
+pub static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         summary: "Reads a document. With `path`, reads the array of the values that match it.",

@@ -69,7 +69,8 @@ pub(super) const LIMIT: Parameter = Parameter {
     kind: ParameterKind::Whole,
     meaning: "How many items to examine, 1 to 1000. Default: 100. A page may hold a few more.",
 };
-pub(super) const DRY_RUN: Parameter = Parameter {
+/// Asks for the preview of a change.
+pub const DRY_RUN: Parameter = Parameter {
     name: "dry_run",
     kind: ParameterKind::Flag,
     meaning: "Validates the request and reports what would happen, without changing anything.",
@@ -78,6 +79,6 @@ pub(super) const DRY_RUN: Parameter = Parameter {
 /// A page of names.
 pub(super) const PAGE: &[Parameter] = &[CURSOR, MATCH, LIMIT];
 /// Bound for the number of elements that a page scans.
-pub(super) const LIMIT_MAX: usize = 1000;
+pub const LIMIT_MAX: usize = 1000;
 /// Number of elements that a page scans by default.
-pub(super) const LIMIT_DEFAULT: usize = 100;
+pub const LIMIT_DEFAULT: usize = 100;

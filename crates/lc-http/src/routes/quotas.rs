@@ -16,7 +16,8 @@ use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
 use crate::{Problem, reply_shape};
 
-pub(super) static ROUTES: &[Route] = &[
+/// Routes for bounded counters and rate limits.
+pub static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Put,
         path: "/v1/tables/{table}/records/{key}/quota",

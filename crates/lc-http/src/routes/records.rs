@@ -28,7 +28,8 @@ use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
 use crate::siblings::{Siblings, StringRecord};
 
-pub(super) static ROUTES: &[Route] = &[
+/// Routes for records.
+pub static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Get,
         path: "/v1/tables/{table}/records",

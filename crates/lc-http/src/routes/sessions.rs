@@ -2,10 +2,8 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use lc_acl::Right;
 use lc_api::sessions::SessionWait;
 
-use super::actions::change;
 use crate::Problem;
 use crate::asked::Asked;
 use crate::errors::Kind;
@@ -15,7 +13,8 @@ use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::{Merge, Scope};
 use crate::work::{self, carry_out};
 
-pub(super) static ROUTES: &[Route] = &[
+/// Routes for sessions.
+pub static ROUTES: &[Route] = &[
     Route {
         verb: Verb::Post,
         path: "/v1/sessions",
@@ -52,24 +51,6 @@ pub(super) static ROUTES: &[Route] = &[
         problems: &[Kind::BAD_TOKEN],
         answer: |asked| Box::pin(wait(asked)),
     },
-    Route {
-        verb: Verb::Post,
-        path: "/v1/session-keys",
-        group: Group::Sessions,
-        right: Needs::Right(Right::Admin),
-        scope: Scope::Definition,
-        summary: "Creates a new signing key for session tokens. Tokens signed with the previous key stay valid until the next key is created. Older tokens become invalid.",
-        query: &[],
-        headers: &[],
-        takes: Takes::Nothing,
-        gives: &[Gives {
-            status: 201,
-            meaning: "The new key is in use. It is not shown.",
-            body: Body::Json("SessionKey"),
-        }],
-        problems: &[Kind::CONFLICT],
-        answer: |asked| Box::pin(rotate(asked)),
-    },
 ];
 
 async fn start(asked: &mut Asked) -> Result<Response, Problem> {
@@ -90,10 +71,6 @@ async fn wait(asked: &mut Asked) -> Result<Response, Problem> {
     let request: SessionWait = asked.order_json().await?;
     let waited = asked.exchange.node()?.wait_for_session(&request).await?;
     asked.answer(StatusCode::OK, &lc_api::to_json(&waited))
-}
-
-async fn rotate(asked: &mut Asked) -> Result<Response, Problem> {
-    change(asked, StatusCode::CREATED, async |node| node.rotate_session_key().await).await
 }
 
 const SCOPE: Parameter = Parameter {

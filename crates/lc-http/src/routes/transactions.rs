@@ -16,7 +16,8 @@ use crate::route::{Body, Gives, Group, Route, Takes, Verb};
 use crate::shard_scope::Scope;
 use crate::{Problem, reply_shape};
 
-pub(super) static ROUTES: &[Route] = &[Route {
+/// The route for transactions.
+pub static ROUTES: &[Route] = &[Route {
     verb: Verb::Post,
     path: "/v1/transactions",
     group: Group::Records,

@@ -53,7 +53,9 @@ impl Client {
     pub async fn with(node: Node, settings: Settings) -> Client {
         let node = Arc::new(node);
         let bearer = format!("Bearer {}", settings.token.as_deref().unwrap_or("none is needed"));
-        let listener = Listener::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
+        let listener = Listener::open(&lc_http::API, "127.0.0.1:0".parse().expect("an address"), settings)
+            .await
+            .expect("a free port");
         let listener = listener.with_database(node.clone());
         let address = listener.address().expect("it listens");
         tokio::spawn(listener.serve(node.clone(), std::future::pending()));

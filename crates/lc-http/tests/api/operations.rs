@@ -13,7 +13,8 @@ use crate::node::Node;
 async fn open(node: Node, token: Option<&str>) -> (SocketAddr, Arc<Node>) {
     let node = Arc::new(node);
     let settings = Settings { token: token.map(str::to_owned), ..Settings::default() };
-    let listener = Listener::open("127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
+    let listener =
+        Listener::open(&lc_http::API, "127.0.0.1:0".parse().expect("an address"), settings).await.expect("a free port");
     let address = listener.address().expect("it listens");
     let inside = node.clone();
     tokio::spawn(listener.serve(inside, std::future::pending()));

@@ -98,7 +98,7 @@ thread_local! {
     static WORLD: World = {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
         let node = Arc::new(Node { replica: Mutex::new(Replica::new(1)) });
-        let endpoint = InMemoryEndpoint::new(&lc_http::API, node.clone(), Some(node.clone()), None);
+        let endpoint = InMemoryEndpoint::new(&lc_admin::API, node.clone(), Some(node.clone()), None);
         World { runtime, node, endpoint }
     };
 }

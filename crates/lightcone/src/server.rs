@@ -178,7 +178,7 @@ async fn open_http(config: &HttpConfig, tls: Option<ListenerTls>) -> Result<lc_h
         bodies_bytes_max: config.bodies_bytes_max,
         stall_timeout: config.stall_timeout,
     };
-    Ok(lc_http::Listener::open(&lc_http::API, config.listen, settings).await?.with_tls(tls))
+    Ok(lc_http::Listener::open(&lc_admin::API, config.listen, settings).await?.with_tls(tls))
 }
 
 fn certificate(name: &'static str, files: Option<&TlsFiles>, tls: Option<&ListenerTls>) -> Option<Box<dyn Source>> {

@@ -42,7 +42,7 @@ pub use crate::commands::stamps::options::{StampsAction, StampsOptions};
 pub use crate::commands::stranded::options::{StrandedAction, StrandedOptions};
 pub use crate::commands::table::options::{DialOptions, TableAction, TableOptions};
 
-/// Lightcone: a multi-region, Redis-compatible database.
+/// Lightcone: a multi-region database for PostgreSQL and Redis clients.
 #[derive(Parser, Debug)]
 #[command(name = "lightcone", version, long_version = LONG_VERSION, about)]
 pub struct Cli {
@@ -73,6 +73,11 @@ fn without_variables(command: clap::Command, named: &dyn Fn(&OsStr) -> bool) -> 
 /// The command. Each one is listed in [`groups::GROUPS`]. An alias is the name that an earlier release used.
 #[derive(Subcommand, Debug)]
 pub enum Command {
+    /// Run a single server that needs no configuration.
+    ///
+    /// It serves SQL, the Redis protocol and the console. The first start creates the directory. Options are saved
+    /// there, so a later start needs only --data. `lightcone cluster init` makes it the first node of a cluster.
+    Start(Box<crate::commands::start::options::StartOptions>),
     /// Create a production cluster and its first node.
     Cluster(ClusterOptions),
     /// Run one node.

@@ -38,6 +38,7 @@ pub(crate) mod session;
 pub(crate) mod shard;
 pub(crate) mod shell_help;
 pub(crate) mod stamps;
+pub(crate) mod start;
 pub(crate) mod status;
 pub(crate) mod stranded;
 pub(crate) mod table;

@@ -51,6 +51,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Cluster(options) => cluster::run(&options),
         // One thread for each core that the process may use.
         Command::Server(options) => on(Builder::new_multi_thread(), server::run(&options)),
+        Command::Start(options) => on(Builder::new_multi_thread(), commands::start::run(*options)),
         Command::Gateway(options) => on(Builder::new_multi_thread(), commands::gateway::run(*options)),
         Command::Dev(options) => on(Builder::new_current_thread(), dev::run(options)),
         Command::Edge(options) => on(Builder::new_multi_thread(), commands::edge::run(options)),

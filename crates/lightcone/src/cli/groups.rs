@@ -18,8 +18,8 @@ pub struct Group {
 pub const GROUPS: [Group; 9] = [
     Group {
         heading: "Get started",
-        introduction: Some("Run `lightcone dev`, then `redis-cli -p 7001` in another terminal."),
-        commands: &["dev", "status", "table", "fault", "plan"],
+        introduction: Some("Run `lightcone start --data DIR`, or `lightcone dev` for three regions."),
+        commands: &["start", "dev", "status", "table", "fault", "plan"],
     },
     Group::of("Run a cluster", &["cluster", "server", "config", "join", "region", "shard", "bundle", "bucket"]),
     Group::of("Work with data", &["import", "export", "changes", "conflicts", "record", "report", "documents"]),

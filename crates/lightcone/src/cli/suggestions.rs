@@ -24,8 +24,8 @@ pub(super) fn improve(mut error: Error, root: &Command, words: &[String]) -> Err
 
 /// The commands that start a node, or else the commands one level down that have this name.
 fn by_meaning(parent: &Command, unknown: &str) -> Vec<String> {
-    if ["start", "run", "serve"].contains(&unknown) && parent.find_subcommand("dev").is_some() {
-        return vec!["dev".to_owned(), "server".to_owned()];
+    if ["run", "serve"].contains(&unknown) && parent.find_subcommand("dev").is_some() {
+        return ["start", "dev", "server"].map(str::to_owned).to_vec();
     }
     let nested = |outer: &Command| Some(format!("{} {}", outer.get_name(), outer.find_subcommand(unknown)?.get_name()));
     parent.get_subcommands().filter_map(nested).collect()
@@ -53,6 +53,6 @@ mod tests {
     fn a_word_of_a_longer_command_suggests_that_command() {
         assert_eq!(suggested("init"), "cluster init");
         assert!(suggested("failover").contains("home failover"));
-        assert_eq!(suggested("start"), "dev, server");
+        assert_eq!(suggested("run"), "start, dev, server");
     }
 }

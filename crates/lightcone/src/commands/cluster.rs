@@ -25,7 +25,7 @@ pub fn run(options: &ClusterOptions) -> Result<(), Error> {
     terminal::print(&init(options)?)
 }
 
-fn init(options: &InitOptions) -> Result<String, Error> {
+pub(super) fn init(options: &InitOptions) -> Result<String, Error> {
     // Other nodes join through the HTTP API, so by default it accepts connections from other machines.
     let http = options.node.http.unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, HTTP_PORT)));
     let settings = Settings::of(&NewNodeOptions { http: Some(http), ..options.node.clone() })?;

@@ -1,12 +1,16 @@
-//! For tests: an HTTP endpoint with prepared answers, served by lc-http, that records the requests.
+//! For tests: an HTTP endpoint with prepared answers, that records the requests.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use axum::Router;
-use axum::extract::Request;
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::header::CONTENT_TYPE;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -26,18 +30,22 @@ impl TestEndpoint {
         let address = listener.local_addr().expect("it listens");
         let asked: Arc<Mutex<Vec<Asked>>> = Arc::default();
         let (remembered, answer) = (asked.clone(), Arc::new(answer));
-        let router = Router::new().fallback(move |request: Request| {
+        let service = service_fn(move |request: Request<Incoming>| {
             let (remembered, answer) = (remembered.clone(), answer.clone());
             async move {
                 let question = format!("{} {}", request.method(), request.uri());
-                let bytes = axum::body::to_bytes(request.into_body(), 1 << 20).await.expect("a short body");
+                let bytes = request.into_body().collect().await.expect("a whole body").to_bytes();
                 let body = serde_json::from_slice(&bytes).unwrap_or_default();
                 let said = answer(&question, &body);
                 remembered.lock().expect("no test panics inside").push((question, body));
-                respond(said)
+                Ok::<_, Infallible>(respond(said))
             }
         });
-        tokio::spawn(lc_http::serve_router(listener, router, std::future::pending()));
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone()));
+            }
+        });
         TestEndpoint { address, asked }
     }
 
@@ -57,9 +65,8 @@ pub fn problem(status: u16, code: &str, detail: &str) -> (u16, Value) {
     (status, json!({ "title": "A problem", "status": status, "code": code, "detail": detail }))
 }
 
-fn respond((status, body): (u16, Value)) -> Response {
+fn respond((status, body): (u16, Value)) -> Response<String> {
     let kind = if status < 300 { "application/json" } else { "application/problem+json" };
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    let status = StatusCode::from_u16(status).expect("a status");
-    (status, [(header::CONTENT_TYPE, kind)], body).into_response()
+    Response::builder().status(status).header(CONTENT_TYPE, kind).body(body).expect("a status")
 }

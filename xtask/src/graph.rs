@@ -151,6 +151,11 @@ const CRATES: &[Crate] = &[
         below: &["lc-acl", "lc-api", "lc-db", "lc-env", "lc-http", "lc-node", "lc-route"],
     },
     Crate {
+        name: "lc-cli",
+        ring: Ring::World,
+        below: &["lc-api", "lc-audit", "lc-bundle", "lc-core", "lc-env", "lc-net", "lc-plan", "lc-route", "lc-watch"],
+    },
+    Crate {
         name: "lc-sim",
         ring: Ring::World,
         below: &[
@@ -200,6 +205,7 @@ const CRATES: &[Crate] = &[
             "lc-edge",
             "lc-http",
             "lc-admin",
+            "lc-cli",
             "lc-plan",
             "lc-route",
             "lc-dns",

@@ -13,34 +13,18 @@ use clap::{Arg, Args, FromArgMatches, Parser, Subcommand};
 pub use crate::client::options::{DEFAULT_AT, EndpointOptions};
 pub use crate::commands::archive::ArchiveOptions;
 pub use crate::commands::backup::options::{BackupOptions, RestoreOptions, RestoreTablesOptions};
-pub use crate::commands::canary::options::CanaryOptions;
 pub use crate::commands::certificate::options::{CertificateAction, CertificateOptions};
 pub use crate::commands::cluster::options::{ClusterAction, ClusterOptions, InitOptions};
-pub use crate::commands::conflicts::options::{ConflictsAction, ConflictsOptions};
 pub use crate::commands::docs::options::DocsOptions;
-pub use crate::commands::drill::options::{DrillAction, DrillOptions};
 pub use crate::commands::edge::options::EdgeOptions;
 pub use crate::commands::erase::options::EraseOptions;
 pub use crate::commands::gateway::options::GatewayOptions;
-pub use crate::commands::home::options::{HomeAction, HomeOptions};
 pub use crate::commands::join::options::JoinOptions;
 pub use crate::commands::keys::KeysOptions;
-pub use crate::commands::monitoring_options::{
-    AlarmsAction, AlarmsOptions, AvailabilityOptions, CostOptions, DashboardsOptions, TopOptions,
-};
+pub use crate::commands::monitoring_options::{AlarmsAction, AlarmsOptions, DashboardsOptions};
 pub use crate::commands::new_node::options::NewNodeOptions;
-pub use crate::commands::plan::options::PlanOptions;
-pub use crate::commands::record::options::RecordOptions;
 pub use crate::commands::region::options::{RegionAction, RegionOptions};
-pub use crate::commands::repair::options::RepairOptions;
-pub use crate::commands::report::options::ReportOptions;
-pub use crate::commands::route::options::RouteOptions;
-pub use crate::commands::rpo::options::RpoOptions;
-pub use crate::commands::session::options::{SessionAction, SessionOptions};
 pub use crate::commands::shell_help::{CompletionsOptions, ManOptions};
-pub use crate::commands::stamps::options::{StampsAction, StampsOptions};
-pub use crate::commands::stranded::options::{StrandedAction, StrandedOptions};
-pub use crate::commands::table::options::{DialOptions, TableAction, TableOptions};
 
 /// Lightcone: a multi-region database for PostgreSQL and Redis clients.
 #[derive(Parser, Debug)]
@@ -95,87 +79,24 @@ pub enum Command {
     /// The subcommands create the editors' tickets, and show or delete a document.
     #[command(alias = "docs")]
     Documents(Box<DocsOptions>),
-    /// Estimate the latency, capacity and cost of a deployment.
-    ///
-    /// For planned regions and tables, it also suggests dials, estimates failovers, and shows its calculations.
-    Plan(PlanOptions),
     /// Inject partitions, delays and crashes into the dev cluster.
     Fault(FaultOptions),
-    /// Show a node's health and replication lag.
-    Status(StatusOptions),
-    /// Show live metrics of regions and links.
-    Top(TopOptions),
     /// List or silence alarms, and test webhooks.
     Alarms(AlarmsOptions),
-    /// Show each table's success rate.
-    ///
-    /// Covers all nodes. Exits with status 1 if a table is below the target.
-    Availability(AvailabilityOptions),
-    /// Show a node's cross-region traffic and its cost, by table.
-    Cost(CostOptions),
     /// Generate a Grafana dashboard and Prometheus alert rules.
     Dashboards(DashboardsOptions),
-    /// Create and change tables, and show their guarantees.
-    Table(TableOptions),
-    /// Move records between the partitions of a table.
-    Record(RecordOptions),
-    /// Move a table's home region, or fail over manually.
-    Home(HomeOptions),
-    /// List and restore writes that lost to a concurrent write.
-    Conflicts(ConflictsOptions),
-    /// List and rewrite values with timestamps in the future.
-    #[command(alias = "stamps")]
-    Timestamps(StampsOptions),
-    /// Replace a node's divergent records from another region.
-    ///
-    /// Writes continue meanwhile.
-    Repair(RepairOptions),
     /// List, invite, drain and remove regions and nodes.
     Region(RegionOptions),
-    /// Replicate with remote regions through files.
-    ///
-    /// The files are signed and encrypted.
-    Bundle(crate::commands::bundle::BundleOptions),
     /// List shards, or split the keys among more of them.
     ///
     /// Each shard has its own nodes in every region.
     Shard(crate::commands::shard::ShardOptions),
     /// Delete a replaced node's records from object storage.
     Bucket(crate::commands::bucket::BucketOptions),
-    /// Declare services, and show where clients are routed.
-    Route(RouteOptions),
-    /// Return traffic to a region in steps, with automatic rollback.
-    Canary(CanaryOptions),
-    /// Simulate a region failure and measure the failover.
-    Drill(DrillOptions),
-    /// Show the writes that a region failure would lose now.
-    ///
-    /// RPO stands for recovery point objective.
-    Rpo(RpoOptions),
-    /// List, replay or drop writes that a failover discarded.
-    ///
-    /// It also exports the writes that only a removed region has.
-    Stranded(StrandedOptions),
     /// Erase keys permanently from all nodes and from restores.
     ///
     /// Covers every node's records, journal, conflict ledger and stranded writes.
     Erase(EraseOptions),
-    /// Count records across regions without moving them.
-    ///
-    /// Only rounded figures of large groups leave a region.
-    Report(ReportOptions),
-    /// Print a table's changes as JSON lines.
-    ///
-    /// The changes can follow a snapshot of the table.
-    Changes(crate::commands::changes::options::ChangesOptions),
-    /// List, create, change and delete users.
-    User(crate::commands::user::options::UserOptions),
-    /// List, create, change and delete shared sets of permissions.
-    Role(crate::commands::user::options::RoleOptions),
-    /// Enable, verify and read the audit log.
-    Audit(crate::commands::audit::options::AuditOptions),
-    /// Rotate the key that signs session tokens.
-    Session(SessionOptions),
     /// Add this machine to a cluster with an invitation token.
     Join(JoinOptions),
     /// Show or renew TLS certificates, or rotate their CA.
@@ -212,6 +133,9 @@ pub enum Command {
     Completions(CompletionsOptions),
     /// Print the man page, or write all man pages to a directory.
     Man(ManOptions),
+    /// The commands that only speak HTTP.
+    #[command(flatten)]
+    Client(lc_cli::Command),
 }
 
 /// `lightcone server`.
@@ -372,14 +296,6 @@ pub enum Fault {
         #[arg(long)]
         json: bool,
     },
-}
-
-/// `lightcone status`.
-#[derive(Args, Debug)]
-pub struct StatusOptions {
-    /// The node to connect to.
-    #[command(flatten)]
-    pub endpoint: EndpointOptions,
 }
 
 /// `lightcone config`.

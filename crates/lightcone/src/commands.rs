@@ -1,46 +1,24 @@
-//! The operator's commands. Each has a module of its name, with its command-line options in `options.rs`.
+//! The commands that need more than `lc-cli` has. Each has a module of its name, with its command-line options in `options.rs`.
 
 pub(crate) mod alarms;
 pub(crate) mod archive;
-pub(crate) mod audit;
-pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod bucket;
-pub(crate) mod bundle;
-pub(crate) mod canary;
 pub(crate) mod certificate;
-pub(crate) mod changes;
 pub(crate) mod cluster;
-pub(crate) mod conflicts;
-pub(crate) mod cost;
 pub(crate) mod dashboards;
 pub(crate) mod docs;
-pub(crate) mod drill;
 pub(crate) mod edge;
 pub(crate) mod erase;
 pub(crate) mod gateway;
-pub(crate) mod home;
 pub(crate) mod join;
 pub(crate) mod keys;
 pub(crate) mod migration;
 pub(crate) mod monitoring_options;
 pub(crate) mod new_node;
-pub(crate) mod plan;
-pub(crate) mod record;
 pub(crate) mod region;
-pub(crate) mod repair;
-pub(crate) mod report;
 pub(crate) mod restore;
-pub(crate) mod route;
-pub(crate) mod rpo;
 pub(crate) mod serving_options;
-pub(crate) mod session;
 pub(crate) mod shard;
 pub(crate) mod shell_help;
-pub(crate) mod stamps;
 pub(crate) mod start;
-pub(crate) mod status;
-pub(crate) mod stranded;
-pub(crate) mod table;
-pub(crate) mod top;
-pub(crate) mod user;

@@ -55,16 +55,24 @@ pub enum Error {
     Usage(String),
 }
 
+impl From<lc_cli::Error> for Error {
+    fn from(error: lc_cli::Error) -> Error {
+        match error {
+            lc_cli::Error::Plan(error) => Error::Plan(error),
+            lc_cli::Error::Certificates(error) => Error::Certificates(error),
+            lc_cli::Error::System { what, source } => Error::System { what, source },
+            lc_cli::Error::Asked(text) => Error::Asked(text),
+            lc_cli::Error::Refused { code, text } => Error::Refused { code, text },
+            lc_cli::Error::Usage(text) => Error::Usage(text),
+        }
+    }
+}
+
 impl Error {
     /// Adds the failed operation to an error of the operating system.
     pub fn system(what: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
         let what = what.into();
         move |source| Error::System { what, source }
-    }
-
-    /// Whether a node refused the request with this problem code.
-    pub fn has_code(&self, wanted: &str) -> bool {
-        matches!(self, Error::Refused { code, .. } if code == wanted)
     }
 
     /// The caller's options.

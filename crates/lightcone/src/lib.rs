@@ -3,8 +3,8 @@
 //! The release build does not optimise this crate. Code that runs for each request or each key belongs in another one.
 //!
 //! In:    arguments, node.toml, signals.
-//! Out:   a running node; a dev world on one machine, and faults in it; requests to nodes for operators; a node that joins.
-//! Never: the meaning of a command, the content of a record, the frames on a link.
+//! Out:   a running node; a dev world on one machine, and faults in it; backups and restores; a node that joins.
+//! Never: a command that only speaks HTTP (lc-cli), the meaning of a command, the content of a record, the frames on a link.
 //! Proof: config/tests.rs, unit tests beside each file; the black-box tests start this binary.
 //! Start: `main` below, then server.rs for a node and dev.rs for a world.
 
@@ -27,10 +27,7 @@ use tokio::runtime::Builder;
 
 use crate::cli::{Cli, Command, ConfigAction};
 use crate::error::Error;
-use commands::{
-    alarms, availability, backup, certificate, cluster, conflicts, cost, dashboards, drill, home, join, plan, region,
-    repair, restore, rpo, session, shell_help, stamps, status, stranded, table, top,
-};
+use commands::{alarms, backup, certificate, cluster, dashboards, join, region, restore, shell_help};
 use dev::fault;
 use server::config;
 
@@ -56,36 +53,13 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Dev(options) => on(Builder::new_current_thread(), dev::run(options)),
         Command::Edge(options) => on(Builder::new_multi_thread(), commands::edge::run(options)),
         Command::Documents(options) => on(Builder::new_multi_thread(), commands::docs::run(*options)),
-        Command::Plan(options) => on(Builder::new_current_thread(), plan::run(options)),
         Command::Fault(options) => on(Builder::new_current_thread(), fault::run(options)),
-        Command::Status(options) => on(Builder::new_current_thread(), status::run(options)),
-        Command::Top(options) => on(Builder::new_current_thread(), top::run(options)),
         Command::Alarms(options) => on(Builder::new_current_thread(), alarms::run(options)),
-        Command::Availability(options) => on(Builder::new_current_thread(), availability::run(options)),
-        Command::Cost(options) => on(Builder::new_current_thread(), cost::run(options)),
         Command::Dashboards(options) => dashboards::run(&options),
-        Command::Table(options) => on(Builder::new_current_thread(), table::run(options)),
-        Command::Home(options) => on(Builder::new_current_thread(), home::run(options)),
-        Command::Drill(options) => on(Builder::new_current_thread(), drill::run(options)),
-        Command::Rpo(options) => on(Builder::new_current_thread(), rpo::run(options)),
-        Command::Conflicts(options) => on(Builder::new_current_thread(), conflicts::run(options)),
-        Command::Timestamps(options) => on(Builder::new_current_thread(), stamps::run(options)),
-        Command::Repair(options) => on(Builder::new_current_thread(), repair::run(options)),
-        Command::Record(options) => on(Builder::new_current_thread(), commands::record::run(options)),
         Command::Region(options) => on(Builder::new_current_thread(), region::run(options)),
-        Command::Bundle(options) => on(Builder::new_current_thread(), commands::bundle::run(options)),
         Command::Shard(options) => on(Builder::new_current_thread(), commands::shard::run(options)),
         Command::Bucket(options) => on(Builder::new_current_thread(), commands::bucket::run(options)),
-        Command::Route(options) => on(Builder::new_current_thread(), commands::route::run(options)),
-        Command::Canary(options) => on(Builder::new_current_thread(), commands::canary::run(options)),
-        Command::Stranded(options) => on(Builder::new_current_thread(), stranded::run(options)),
         Command::Erase(options) => on(Builder::new_current_thread(), commands::erase::run(options)),
-        Command::Report(options) => on(Builder::new_current_thread(), commands::report::run(options)),
-        Command::Changes(options) => on(Builder::new_current_thread(), commands::changes::run(options)),
-        Command::User(options) => on(Builder::new_current_thread(), commands::user::run(options)),
-        Command::Role(options) => on(Builder::new_current_thread(), commands::user::run_role(options)),
-        Command::Audit(options) => on(Builder::new_current_thread(), commands::audit::run(options)),
-        Command::Session(options) => on(Builder::new_current_thread(), session::run(options)),
         Command::Certificate(options) => on(Builder::new_current_thread(), certificate::run(options)),
         Command::Encryption(options) => on(Builder::new_current_thread(), commands::keys::run(options)),
         Command::Backup(options) => on(Builder::new_current_thread(), backup::run(options)),
@@ -98,6 +72,7 @@ fn run(command: Command) -> Result<(), Error> {
         Command::Config(options) => config_action(&options.action),
         Command::Completions(options) => shell_help::completions(&options),
         Command::Man(options) => shell_help::man(&options),
+        Command::Client(command) => on(Builder::new_current_thread(), async { Ok(lc_cli::run(command).await?) }),
     }
 }
 

@@ -1,7 +1,16 @@
-//! Formatting for the terminal.
+//! Formatting for the terminal, from `lc-cli`.
 
-pub(crate) mod names;
-pub(crate) mod shown;
-pub(crate) mod terminal;
-pub(crate) mod text_table;
-pub(crate) mod utc;
+pub(crate) use lc_cli::output::{names, progress, shown, text_table, utc};
+
+/// The terminal, with this crate's errors.
+pub(crate) mod terminal {
+    use lc_cli::output::terminal;
+    pub use lc_cli::output::terminal::{ask, bold, is_styled};
+
+    use crate::Error;
+
+    /// See [`terminal::print`].
+    pub fn print(text: &str) -> Result<(), Error> {
+        Ok(terminal::print(text)?)
+    }
+}

@@ -7,7 +7,6 @@ use lc_api::to_json;
 use lc_api::webhooks::WebhookTests;
 use lc_env::{Clock, RealClock};
 
-use super::status::duration;
 use crate::Error;
 use crate::cli::{AlarmsAction, AlarmsOptions, EndpointOptions};
 use crate::client::endpoint::NodeEndpoint;
@@ -96,20 +95,12 @@ fn text(alarms: &[Alarm], bold: bool) -> String {
 /// The length of `2026-12-21 10:15`.
 const MINUTE: usize = 16;
 
-/// For the first line of other pages: the most severe alarm, and how many more there are.
-pub fn headline(alarms: &[Alarm], now_ms: u64) -> String {
-    let active: Vec<&Alarm> = alarms.iter().filter(|alarm| alarm.silenced_until_ms.is_none()).collect();
-    let Some(first) = active.first() else { return "no alarms".to_owned() };
-    let since = duration(&(now_ms.saturating_sub(first.since_ms) / 1000).into());
-    let more = if active.len() > 1 { format!("; {} more: lightcone alarms", active.len() - 1) } else { String::new() };
-    format!("{} for {since}: {}{more}", printable(&first.severity).to_uppercase(), printable(&first.text))
-}
-
 #[cfg(test)]
 mod tests {
+    use lc_cli::commands::top::headline;
     use serde_json::json;
 
-    use super::{Alarm, headline, text};
+    use super::{Alarm, text};
 
     #[test]
     fn alarms_are_listed_with_the_next_step() {

@@ -6,7 +6,6 @@ pub mod data_files;
 mod golden;
 pub mod manifest;
 pub(crate) mod options;
-pub(crate) mod progress;
 mod retire;
 pub(crate) mod shards;
 mod together;
@@ -28,11 +27,11 @@ use self::chain_keys::NewKey;
 use self::data_files::Writer;
 use self::manifest::{Backup, MANIFEST, Manifest, Parent, format_of, hex, names, newest, number};
 use self::options::BackupAction;
-use self::progress::Progress;
 use crate::Error;
 use crate::cli::BackupOptions;
 use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::segment;
+use crate::output::progress::Progress;
 
 /// Takes a backup. If the future is dropped half-way, a draft is left, which the next backup removes.
 pub async fn run(options: BackupOptions) -> Result<(), Error> {

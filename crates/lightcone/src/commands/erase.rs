@@ -125,7 +125,7 @@ async fn export(node: &NodeEndpoint, places: &[Place]) -> Result<(), Error> {
 }
 
 async fn ask(node: &NodeEndpoint, id: &str) -> Result<Body, Error> {
-    node.ask("GET", &format!("/v1/erasures/{}", segment(id)), None, &[]).await
+    Ok(node.ask("GET", &format!("/v1/erasures/{}", segment(id)), None, &[]).await?)
 }
 
 /// Shows the progress until the erasure is far enough, a node stays unreachable, or the time is up.

@@ -36,7 +36,7 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     // All checks that this machine can make are done by now: the next request uses up the token.
     let attempt = Attempt::open(directory.path())?;
     let body = asked(options, &invitation, &request, &attempt.instance);
-    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await;
+    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await.map_err(Error::from);
     let answer = answer.inspect_err(|error| attempt.failed(error))?.json()?;
     let admitted = Admitted::read(&answer, &endpoint.shown())
         .and_then(|admitted| admitted.check(&invitation, &request, RealClock::default().wall_ms()).map(|()| admitted))
@@ -71,7 +71,7 @@ fn invitation(token: &str) -> Result<Invitation, Error> {
 /// The endpoint of the inviting node. Unless an authority file is given, the invitation determines which certificate to trust.
 fn endpoint(options: &JoinOptions, invitation: &Invitation) -> Result<NodeEndpoint, Error> {
     let trust = options.authority.as_deref().map_or(Trust::Invitation(invitation.authority_bytes()), Trust::Signer);
-    NodeEndpoint::at("--to", &options.to, trust, options.token_file.as_deref())
+    Ok(NodeEndpoint::at("--to", &options.to, trust, options.token_file.as_deref())?)
 }
 
 /// A hint for endpoints whose certificate is not valid for this machine's name.

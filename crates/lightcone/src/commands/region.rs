@@ -217,7 +217,7 @@ async fn invite(
     if let Some(expires_s) = expires_s {
         wish["expires_s"] = json!(expires_s);
     }
-    endpoint.ask("POST", "/v1/invitations", Some(&wish), NEXT_STEPS).await
+    Ok(endpoint.ask("POST", "/v1/invitations", Some(&wish), NEXT_STEPS).await?)
 }
 
 /// Advice for an operator whose region will have another node, or whose cluster will have two regions.

@@ -9,7 +9,6 @@ mod latest;
 mod report;
 mod shards;
 pub mod tables;
-pub mod time;
 mod timeline_choice;
 mod timeline_slots;
 

@@ -104,7 +104,7 @@ impl Control {
                 "{error}\nno dev cluster on this port; start one with `lightcone dev`, or pass its --control-port"
             ))
         })?;
-        answer.ok()
+        Ok(answer.ok()?)
     }
 }
 

@@ -134,7 +134,8 @@ async fn declare_service(plan: &Plan, probe: Option<String>) -> Result<(), Error
     let endpoints = plan.regions().into_iter().enumerate().map(endpoint).collect();
     let service = Service { dns_name: Some(format!("{SERVICE}.{ZONE}")), endpoints, probe, ..Service::default() };
     let (node, body) = (Target::local(plan.members[0].http_port), lc_api::to_json(&service).to_string());
-    node.ask("PUT", &format!("/v1/services/{SERVICE}"), Some(&body), DECLARE_MAX).await?.ok().map(drop)
+    node.ask("PUT", &format!("/v1/services/{SERVICE}"), Some(&body), DECLARE_MAX).await?.ok()?;
+    Ok(())
 }
 
 fn gateways(plan: &Plan) -> Result<Vec<Frontend>, Error> {

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use lc_api::bundles::{NewExport, RemoteRegions};
+use lc_cli::commands::bundle::transfer;
 use lc_env::{Clock, RealClock};
 use serde_json::json;
 use tokio::process::{Child, Command};
@@ -17,7 +18,6 @@ use crate::Error;
 use crate::cli::DevOptions;
 use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::Trust;
-use crate::commands::bundle::transfer;
 use crate::commands::join::answer::remote_toml;
 
 /// The remote regions of a dev cluster. Their processes end when this is dropped.
@@ -193,11 +193,11 @@ impl Remote {
 }
 
 pub(super) fn endpoint(port: u16) -> Result<NodeEndpoint, Error> {
-    NodeEndpoint::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)
+    Ok(NodeEndpoint::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)?)
 }
 
 async fn remote_regions(port: u16) -> Result<RemoteRegions, Error> {
-    endpoint(port)?.ask("GET", "/v1/remote-regions", None, &[]).await?.parse()
+    Ok(endpoint(port)?.ask("GET", "/v1/remote-regions", None, &[]).await?.parse()?)
 }
 
 /// Waits until a node answers a route with success. After a timeout its log tells why it does not.

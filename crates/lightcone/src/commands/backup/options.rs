@@ -59,7 +59,7 @@ pub struct RestoreOptions {
     pub from: Option<String>,
     /// Restore only the writes from before this time, such as '2026-03-01 14:30:00' (UTC) or 2026-03-01T15:30:00+01:00.
     /// Needs an archive. Default: everything in the archive.
-    #[arg(long, value_name = "TIME", value_parser = crate::commands::restore::time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = lc_cli::time_argument::parse)]
     pub to_time: Option<u64>,
     /// The region whose archive is read. Default: the region that this node replaces.
     #[arg(long, value_name = "REGION")]

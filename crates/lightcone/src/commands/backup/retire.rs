@@ -26,7 +26,7 @@ pub struct RetireOptions {
     #[arg(long, value_name = "TIME", default_value = "30d", value_parser = duration_ms)]
     pub older_than: u64,
     /// Instead, retire the chains whose full backup began before this time, such as '2026-03-01 14:30:00' (UTC).
-    #[arg(long, value_name = "TIME", conflicts_with = "older_than", value_parser = crate::commands::restore::time::parse)]
+    #[arg(long, value_name = "TIME", conflicts_with = "older_than", value_parser = lc_cli::time_argument::parse)]
     pub started_before: Option<u64>,
     /// Also retire a region's newest chain, which leaves the region without a readable backup.
     #[arg(long)]

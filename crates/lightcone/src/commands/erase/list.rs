@@ -52,8 +52,8 @@ pub async fn update(node: &NodeEndpoint, directory: &Path) -> Result<(), Error> 
 pub async fn for_region(node: &NodeEndpoint, region: &str) -> Result<ErasureList, Error> {
     match node.ask("GET", &format!("{ROUTE}?for={}", segment(region)), None, &[]).await {
         // Release 7458f05 has one list for all regions.
-        Err(error) if error.has_code("invalid_request") => node.ask("GET", ROUTE, None, &[]).await?.parse(),
-        answer => answer?.parse(),
+        Err(error) if error.has_code("invalid_request") => Ok(node.ask("GET", ROUTE, None, &[]).await?.parse()?),
+        answer => Ok(answer?.parse()?),
     }
 }
 

@@ -57,7 +57,7 @@ async fn declare(endpoint: &NodeEndpoint, name: &str, table: &Value) -> Result<S
             Ok(done.to_owned() + &body.cluster().map_or(String::new(), |cluster| format!(" in cluster {cluster}")))
         }
         Err(error) if error.has_code("already_exists") => Ok(EXISTS.to_owned()),
-        Err(error) => Err(error),
+        Err(error) => Err(error.into()),
     }
 }
 

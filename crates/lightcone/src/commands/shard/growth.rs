@@ -207,7 +207,7 @@ async fn fetch(node: &NodeEndpoint, id: u64) -> Result<(Operation, Value), Error
 }
 
 async fn shards(node: &NodeEndpoint) -> Result<Shards, Error> {
-    node.ask("GET", "/v1/shards", None, &[]).await?.parse()
+    Ok(node.ask("GET", "/v1/shards", None, &[]).await?.parse()?)
 }
 
 fn print_status(body: &Body, json: bool) -> Result<(), Error> {

@@ -1,0 +1,9 @@
+//! How commands call a node's HTTP API.
+
+pub mod endpoint;
+mod exchange;
+pub mod http;
+pub mod long_requests;
+pub mod options;
+#[cfg(test)]
+pub(crate) mod test_endpoint;

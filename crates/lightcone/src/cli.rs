@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, Args, FromArgMatches, Parser, Subcommand};
 
-pub use crate::client::options::{DEFAULT_AT, EndpointOptions};
+pub use crate::client::options::EndpointOptions;
 pub use crate::commands::archive::ArchiveOptions;
 pub use crate::commands::backup::options::{BackupOptions, RestoreOptions, RestoreTablesOptions};
 pub use crate::commands::certificate::options::{CertificateAction, CertificateOptions};

@@ -33,7 +33,6 @@ const NEXT_STEPS: NextSteps<'static> =
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
     use serde_json::{Value, json};
 
     use super::said;

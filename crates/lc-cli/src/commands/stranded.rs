@@ -281,7 +281,6 @@ fn summary(count: usize, unsure: usize, complete: bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
     use serde_json::{Value, json};
 
     use super::{NodeEndpoint, export, list, summary};

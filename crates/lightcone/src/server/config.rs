@@ -34,7 +34,7 @@ pub use files::{absent_archive, troubles};
 use memory::Memory;
 pub use monitoring::{AlarmsConfig, Format, TracesConfig, WebhookConfig};
 use reading::{File, Reading};
-pub use reading::{is_label, syntax_error};
+pub use reading::is_label;
 pub use role::load_with_role;
 
 /// The configuration of `lightcone server`.

@@ -40,6 +40,11 @@ use traces::Exporter;
 
 /// Runs a node. Dropping the future half-way is like killing the process: no acknowledged write is lost.
 pub async fn run(options: &ServerOptions) -> Result<(), Error> {
+    run_and_announce(options, None).await
+}
+
+/// Like [`run`], and prints the announcement once the node serves clients.
+pub async fn run_and_announce(options: &ServerOptions, announcement: Option<String>) -> Result<(), Error> {
     lc_alloc::release_in_background();
     // Installed first, so that SIGHUP does not end a node that is still starting.
     let hangups = stop_signal::hangups()?;
@@ -55,7 +60,8 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     let encryption = encryption::Encryption::start(&options.config, &mut config).await?;
     let Config { node, resp, http, sql, alarms, archive, archive_settings, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
-    let node = lc_node::Config { only_copy: options.only_copy, has_archive: archive.target.is_some(), ..node };
+    let only_copy = options.only_copy || node.only_copy;
+    let node = lc_node::Config { only_copy, has_archive: archive.target.is_some(), ..node };
     let certificates = [
         certificate("resp certificate", resp.tls.as_ref(), resp_tls.as_ref()),
         certificate("http certificate", http.tls.as_ref(), http_tls.as_ref()),
@@ -80,6 +86,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
     tokio::spawn(reloads.clone().run(hangups));
     logging::tell_of_start(&node, resp.listen, http.listen);
     readiness::tell();
+    tokio::spawn(readiness::announce(node.clone(), announcement));
     let archiver = archive.target.map(|target| Archiver::start(node.clone(), target));
     let watcher = Watcher::new(node.clone(), reloads.clone(), archiver.clone(), budgets, alarms, webhooks);
     tokio::spawn(watcher.clone().run());

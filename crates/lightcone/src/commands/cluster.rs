@@ -1,11 +1,12 @@
 //! `lightcone cluster init`: creates the first node of a new cluster, and the authority that signs the certificates of all nodes.
 //! Either completely or not at all.
 
+mod conversion;
 pub(crate) mod options;
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use lc_env::{Clock, Random, RealClock, RealRandom};
 use lc_net::{Authority, Identity, NodeName, SigningRequest};
@@ -25,7 +26,15 @@ pub fn run(options: &ClusterOptions) -> Result<(), Error> {
     terminal::print(&init(options)?)
 }
 
-pub(super) fn init(options: &InitOptions) -> Result<String, Error> {
+fn init(options: &InitOptions) -> Result<String, Error> {
+    let describe = |path: &Path, cluster: &str, settings: &Settings| {
+        let member = first_member(&options.region, cluster);
+        if options.json { json(path, &member, settings) } else { text(path, &member, settings, &options.node) }
+    };
+    if conversion::is_standalone(&options.node.data) {
+        let (node, settings) = conversion::convert(options)?;
+        return Ok(describe(&node.path, &node.config.node.cluster, &settings));
+    }
     // Other nodes join through the HTTP API, so by default it accepts connections from other machines.
     let http = options.node.http.unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, HTTP_PORT)));
     let settings = Settings::of(&NewNodeOptions { http: Some(http), ..options.node.clone() })?;
@@ -34,19 +43,30 @@ pub(super) fn init(options: &InitOptions) -> Result<String, Error> {
     settings.can_listen()?;
     let cluster = options.cluster.clone().unwrap_or_else(any_name);
     let authority = options.shard_of.as_deref().map_or_else(|| Ok(Authority::generate(&cluster)?), authority_in)?;
-    let credentials = sign(&authority, &NodeName::new(&options.region, FIRST_NODE)?, &settings.host())?;
-    let member = Member {
-        node_id: FIRST_NODE,
-        region: &options.region,
-        cluster: &cluster,
-        joined: false,
-        from: "the command line",
-        peers: Vec::new(),
-    };
+    let path = create(directory, &settings, &first_member(&options.region, &cluster), &authority)?;
+    Ok(describe(&path, &cluster, &settings))
+}
+
+/// Creates the node of `lightcone start`, as the only node of a cluster with a generated name.
+pub(super) fn create_standalone(directory: NewDirectory, settings: &Settings, region: &str) -> Result<(), Error> {
+    let cluster = any_name();
+    create(directory, settings, &first_member(region, &cluster), &Authority::generate(&cluster)?).map(drop)
+}
+
+fn first_member<'a>(region: &'a str, cluster: &'a str) -> Member<'a> {
+    Member { node_id: FIRST_NODE, region, cluster, joined: false, from: "the command line", peers: Vec::new() }
+}
+
+fn create(
+    directory: NewDirectory,
+    settings: &Settings,
+    member: &Member<'_>,
+    authority: &Authority,
+) -> Result<PathBuf, Error> {
+    let credentials = sign(authority, &NodeName::new(member.region, FIRST_NODE)?, &settings.host())?;
     let (key, begins) = (authority.key_pem(), format!("{DATA}/{}", lc_node::BEGINS_CLUSTER));
     let more = [(AUTHORITY_KEY, key.as_str()), (begins.as_str(), BEGINS_TEXT)];
-    let path = new_node::fill(directory, &settings, &member, &credentials, &more)?;
-    Ok(if options.json { json(&path, &member, &settings) } else { text(&path, &member, &settings, &options.node) })
+    new_node::fill(directory, settings, member, &credentials, &more)
 }
 
 /// The authority of the node in this directory.
@@ -78,21 +98,21 @@ fn any_name() -> String {
 }
 
 fn text(path: &Path, member: &Member<'_>, settings: &Settings, asked: &NewNodeOptions) -> String {
+    let has = |name: &str| path.join(name).exists();
     let (Member { region, cluster, .. }, path, host) = (member, path.display(), settings.host());
     let mut text =
         format!("created cluster {cluster} with its first node, {FIRST_NODE} in {region}. Files in {path}:\n\n");
-    let secrets = [
+    let files = [
         (
-            true,
             AUTHORITY_KEY,
             "the CA key, which signs node certificates. It can impersonate any node: keep a copy in a safe place",
         ),
-        (settings.http_is_open(), HTTP_TOKEN, "for operators"),
-        (settings.http_is_open(), METRICS_TOKEN, "for Prometheus"),
-        (settings.resp_is_open(), RESP_PASSWORD, "for Redis clients"),
-        (true, "node.toml", "the node's settings"),
+        (HTTP_TOKEN, "for operators and the console"),
+        (METRICS_TOKEN, "for Prometheus"),
+        (RESP_PASSWORD, "for Redis and SQL clients"),
+        ("node.toml", "the node's settings"),
     ];
-    for (_, name, what) in secrets.into_iter().filter(|(is_there, ..)| *is_there) {
+    for (name, what) in files.into_iter().filter(|(name, _)| has(name)) {
         // Writing to a String cannot fail, here and below.
         let _ = writeln!(text, "  {name:<14} {what}");
     }
@@ -105,7 +125,8 @@ fn text(path: &Path, member: &Member<'_>, settings: &Settings, asked: &NewNodeOp
          3. Invite a node in another region. This prints the command to run on its machine:\n\n    lightcone \
          region invite REGION\n"
     );
-    if settings.http_is_open() {
+    let _ = write!(text, "\n{}", settings.endpoints());
+    if settings.listeners.http_is_open() {
         let _ = writeln!(
             text,
             "\nOther machines reach this node at {host}: {} (UDP) and {} (TCP).",
@@ -120,6 +141,7 @@ fn text(path: &Path, member: &Member<'_>, settings: &Settings, asked: &NewNodeOp
 
 fn json(path: &Path, member: &Member<'_>, settings: &Settings) -> String {
     let file = |name: &str| path.join(name).display().to_string();
+    let if_present = |name: &str| path.join(name).exists().then(|| file(name));
     let said = json!({
         "node_id": member.node_id,
         "region": member.region,
@@ -127,10 +149,12 @@ fn json(path: &Path, member: &Member<'_>, settings: &Settings) -> String {
         "config": file("node.toml"),
         "service": file("lightcone.service"),
         "at": settings.url(),
+        "console": settings.url(),
+        "sql": settings.sql_address(),
         "authority": file("authority.pem"),
         "authority_key": file(AUTHORITY_KEY),
-        "token_file": settings.http_is_open().then(|| file(HTTP_TOKEN)),
-        "password_file": settings.resp_is_open().then(|| file(RESP_PASSWORD)),
+        "token_file": if_present(HTTP_TOKEN),
+        "password_file": if_present(RESP_PASSWORD),
     });
     format!("{said}\n")
 }
@@ -204,6 +228,7 @@ mod tests {
             format!("    lightcone server --config {}/node.toml", path.display()),
             format!("    . {}/operator.sh", path.display()),
             "    lightcone region invite REGION".to_owned(),
+            "Console: http://127.0.0.1:0".to_owned(),
             "Other machines cannot join through this node, because --http is a loopback address.".to_owned(),
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");

@@ -32,6 +32,7 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     let mut settings = Settings::of(&options.node)?;
     let directory = NewDirectory::prepare(&options.node.data)?;
     settings.can_link()?;
+    settings.can_listen_for_sql()?;
     let request = SigningRequest::generate()?;
     // All checks that this machine can make are done by now: the next request uses up the token.
     let attempt = Attempt::open(directory.path())?;
@@ -57,7 +58,7 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     if let Some(warning) = unnamed(&settings, &admitted.certificate)? {
         eprintln!("{warning}");
     }
-    Ok(if options.json { admitted.json(&path) } else { admitted.text(&path) })
+    Ok(if options.json { admitted.json(&path, &settings) } else { admitted.text(&path, &settings) })
 }
 
 fn invitation(token: &str) -> Result<Invitation, Error> {
@@ -77,7 +78,7 @@ fn endpoint(options: &JoinOptions, invitation: &Invitation) -> Result<NodeEndpoi
 /// A hint for endpoints whose certificate is not valid for this machine's name.
 fn unnamed(settings: &Settings, certificate: &str) -> Result<Option<String>, Error> {
     let host = settings.host();
-    let is_open = settings.http_is_open() || settings.resp_is_open();
+    let is_open = settings.listeners.http_is_open() || settings.listeners.clients_are_remote();
     let is_named = CertificateFacts::of_each(certificate)?.iter().any(|facts| facts.names.contains(&host));
     Ok((is_open && !is_named).then(|| {
         format!(

@@ -1,17 +1,19 @@
 //! Creates the directory of a new node, which founds a cluster or joins one. Either completely or not at all.
 
 mod directory;
-mod operator;
+pub mod listeners;
+pub mod operator;
 pub(crate) mod options;
 mod service;
 mod settings;
+mod stopped;
 
 use std::path::PathBuf;
 
-use lc_env::{Random, RealRandom};
-
 pub use self::directory::NewDirectory;
-pub use self::settings::{AUTHORITY_KEY, DATA, HTTP_TOKEN, METRICS_TOKEN, Member, RESP_PASSWORD, ROLE, Settings};
+pub use self::listeners::{HTTP_TOKEN, METRICS_TOKEN, RESP_PASSWORD};
+pub use self::settings::{AUTHORITY_KEY, CONFIG, DATA, Member, ROLE, Settings};
+pub use self::stopped::{StoppedNode, check_owner};
 use crate::Error;
 
 /// The node's credentials, PEM.
@@ -32,37 +34,32 @@ pub fn fill(
     credentials: &Credentials,
     more: &[(&str, &str)],
 ) -> Result<PathBuf, Error> {
-    let node_toml = settings.node_toml(member)? + &settings.more_toml;
-    let service = service::unit(directory.path(), member)?;
-    let operator = operator::script(directory.path(), settings);
+    let (path, document) = (directory.path(), settings.node_toml(member)?);
+    let node_toml = document.text()? + &settings.more_toml;
+    let service = service::unit(path, member)?;
+    let mut secrets = listeners::generate_secrets(&document);
+    if let Some(password) = &settings.password {
+        secrets.retain(|(name, _)| *name != RESP_PASSWORD);
+        secrets.push((RESP_PASSWORD, format!("{password}\n")));
+    }
+    let authority = settings.listeners.http_is_open().then(|| path.join("authority.pem"));
+    let token = document.has("http", "token_file", HTTP_TOKEN).then(|| path.join(HTTP_TOKEN));
+    let operator = operator::script(&settings.url(), authority.as_deref(), token.as_deref());
     // Invited machines know only the authority's fingerprint, so the listeners present the authority's certificate along with the node's own.
     let shown = format!("{}{}", credentials.certificate, credentials.authority);
-    let (password, token, metrics_token) = (secret(), secret(), secret());
     let mut files = vec![
-        ("node.toml", node_toml.as_str()),
-        ("node.pem", &shown),
+        ("node.pem", shown.as_str()),
         ("node.key", &credentials.key),
         ("authority.pem", &credentials.authority),
         ("lightcone.service", &service),
-        ("operator.sh", &operator),
+        (operator::NAME, &operator),
     ];
-    if settings.resp_is_open() {
-        files.push((RESP_PASSWORD, &password));
-    }
-    if settings.http_is_open() {
-        files.extend([(HTTP_TOKEN, token.as_str()), (METRICS_TOKEN, &metrics_token)]);
-    }
-    directory.fill(&[files.as_slice(), more].concat())
+    files.extend(secrets.iter().map(|(name, secret)| (*name, secret.as_str())));
+    // The configuration comes last, so that a directory that has it is complete.
+    directory.fill(&[files.as_slice(), more, &[(CONFIG, node_toml.as_str())]].concat())
 }
 
 /// `node 3`, or `spare`.
 pub fn title(node_id: u16) -> String {
     if node_id == lc_catalogue::growth::Spare::NODE_ID { "spare".to_owned() } else { format!("node {node_id}") }
-}
-
-/// 256 random bits as a line of text.
-fn secret() -> String {
-    let mut bytes = [0; 32];
-    RealRandom.fill(&mut bytes);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>() + "\n"
 }

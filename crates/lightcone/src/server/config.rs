@@ -3,6 +3,7 @@
 mod archive;
 mod bucket;
 mod dns;
+mod document;
 mod encryption;
 mod error;
 mod files;
@@ -28,6 +29,7 @@ use lc_node::{LinkConfig, Peer, Queues};
 pub use archive::{ArchiveConfig, ArchiveTarget, load_archive_access};
 pub use bucket::load_other_bucket;
 pub use dns::DnsConfig;
+pub use document::Document;
 pub use encryption::load_provider;
 pub use error::Error;
 pub use files::{absent_archive, troubles};
@@ -42,6 +44,8 @@ pub use role::load_with_role;
 pub struct Config {
     /// The node's configuration; its password is that of the RESP listener.
     pub node: lc_node::Config,
+    /// Whether the node is a single server, which no other node can join.
+    pub standalone: bool,
     /// The listener for Redis clients.
     pub resp: RespConfig,
     /// The HTTP listener.
@@ -195,6 +199,7 @@ fn of_file(file: &File) -> Result<Config, Error> {
     let log_filter = file.section("log").text("filter")?;
     Ok(Config {
         sql: sql::sql(&file.section("sql"), &resp, &http, memory)?,
+        standalone: standalone(&file.section(""), &node)?,
         node,
         resp,
         http,
@@ -270,6 +275,14 @@ fn node(
         bucket: bucket::bucket(file)?,
         keys: None,
     })
+}
+
+fn standalone(top: &Reading<'_>, node: &lc_node::Config) -> Result<bool, Error> {
+    let standalone = top.flag("standalone")?;
+    if standalone && (node.joined || !node.peers.is_empty()) {
+        return Err(top.together("standalone", "excludes `joined` and [[peers]]; use `lightcone cluster init`"));
+    }
+    Ok(standalone)
 }
 
 fn remote(section: &Reading<'_>) -> Result<Option<lc_node::RemoteConfig>, Error> {

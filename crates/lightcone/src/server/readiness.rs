@@ -1,12 +1,35 @@
-//! Tells systemd that the node is ready, if its unit says `Type=notify`, so that dependent services find open listeners.
+//! Tells systemd and the user that the node is ready, so that whoever waits for it finds open listeners.
 
 use std::ffi::OsStr;
-use std::io;
+use std::io::{self, Write};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::Arc;
+use std::time::Duration;
 
-/// Has no effect if no service manager started the process.
+use lc_node::Node;
+
+/// How often a starting node is asked whether it accepts writes.
+const POLL: Duration = Duration::from_millis(20);
+
+/// Prints the text once the node accepts writes, or only lacks disk space for them. Prints nothing if it is cancelled.
+pub async fn announce(node: Arc<Node>, text: Option<String>) {
+    let Some(text) = text else { return };
+    loop {
+        let status = node.status();
+        if status.takes_writes || status.disk.refuses.is_some() {
+            break;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    // The node keeps running if nobody reads its output.
+    if let Err(error) = io::stdout().write_all(text.as_bytes()) {
+        tracing::warn!(%error, "cannot print how to connect");
+    }
+}
+
+/// For a unit with `Type=notify`. Has no effect if no service manager started the process.
 pub fn tell() {
     if let Some(place) = std::env::var_os("NOTIFY_SOCKET")
         && let Err(error) = tell_at(&place)

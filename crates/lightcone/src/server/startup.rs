@@ -34,10 +34,12 @@ pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
     logging::parse_filter(&config.log_filter)?;
     open_files::fit(config)?;
     super::encryption::check(config)?;
-    let (resp, http) = (("resp", config.resp.listen), ("http", config.http.listen));
-    check_ports(resp, http)?;
-    if let Some(sql) = config.sql.listen {
-        [resp, http].into_iter().try_for_each(|other| check_ports(other, ("sql", sql)))?;
+    check_listeners(config.resp.listen, config.http.listen, config.sql.listen)?;
+    if config.standalone {
+        // A node with the key admits others, which could not reach this one and would cost it its majority.
+        config.node.authority_key_file = None;
+        // A copy of its directory is a server of its own, unless both would write to the same storage elsewhere.
+        config.node.only_copy = config.node.bucket.is_none() && config.archive.target.is_none();
     }
     let link = &config.node.link;
     let identity = Identity::load(&link.certificate_file, &link.key_file, &link.authority_file)?;
@@ -72,6 +74,13 @@ pub fn check_machine(config: &Config) -> Result<(), Error> {
     }
     check_directory(&config.node.data_dir)?;
     Ok(lc_node::check_data_owner(&config.node)?)
+}
+
+/// Checks that no two listeners have the same port.
+pub fn check_listeners(resp: SocketAddr, http: SocketAddr, sql: Option<SocketAddr>) -> Result<(), Error> {
+    let (resp, http) = (("resp", resp), ("http", http));
+    check_ports(resp, http)?;
+    sql.map_or(Ok(()), |sql| [resp, http].into_iter().try_for_each(|other| check_ports(other, ("sql", sql))))
 }
 
 fn check_ports((first, one): (&str, SocketAddr), (second, other): (&str, SocketAddr)) -> Result<(), Error> {

@@ -18,6 +18,8 @@ pub struct ClusterOptions {
 pub enum ClusterAction {
     /// Initialize the first node of a new cluster, and the CA that signs all nodes' certificates. Does not start the
     /// node.
+    ///
+    /// --data can also be the directory of a stopped `lightcone start`, which keeps its data, region, ports and password.
     Init(InitOptions),
 }
 
@@ -43,7 +45,8 @@ pub struct InitOptions {
     pub json: bool,
 }
 
-fn label(text: &str) -> Result<String, String> {
+/// Parses the name of a region or a cluster.
+pub fn label(text: &str) -> Result<String, String> {
     let right = "must be 1 to 40 of a-z, 0-9 and '-', not beginning or ending with '-'";
     if is_label(text) { Ok(text.to_owned()) } else { Err(right.to_owned()) }
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::commands::new_node::{Member, title};
+use crate::commands::new_node::{Member, Settings, title};
 use crate::commands::region::overlap_lost;
 
 /// The answer to `POST /v1/join`.
@@ -124,13 +124,14 @@ impl Admitted {
     }
 
     /// The node's identity and the command that starts it, for people.
-    pub fn text(&self, path: &Path) -> String {
+    pub fn text(&self, path: &Path, settings: &Settings) -> String {
         let mut text = format!("{} of cluster {}, in region {}\n", title(self.node_id), self.cluster, self.region);
         for peer in &self.peers {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "  peer {} in {} at {}", peer.node_id, peer.region, peer.place());
         }
         text += &self.beside();
+        text += &settings.endpoints();
         let path = path.display();
         let _ = write!(
             text,
@@ -180,12 +181,12 @@ impl Admitted {
     }
 
     /// The same details for programs.
-    pub fn json(&self, path: &Path) -> String {
+    pub fn json(&self, path: &Path, settings: &Settings) -> String {
         let config = path.join("node.toml").display().to_string();
         let said = json!({
             "node_id": self.node_id, "region": self.region, "cluster": self.cluster, "config": config,
             "neighbours": self.neighbours(), "overlap_lost": self.overlap_lost,
-            "tables_to_restore": self.tables_to_restore,
+            "tables_to_restore": self.tables_to_restore, "console": settings.url(), "sql": settings.sql_address(),
         });
         format!("{said}\n")
     }

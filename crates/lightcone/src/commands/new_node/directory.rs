@@ -1,4 +1,5 @@
-//! A directory that appears with all its files, or not at all. A mount point gets its files one by one.
+//! A directory that appears with all its files, or not at all. One that cannot be replaced, such as a mount point,
+//! gets its files one by one.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -13,36 +14,55 @@ use crate::Error;
 #[derive(Debug)]
 pub struct NewDirectory {
     path: PathBuf,
-    beside: TempDir,
+    /// `None` if the directory exists and must stay.
+    beside: Option<TempDir>,
 }
 
 impl NewDirectory {
+    /// Checks that `path` does not exist or is empty. Returns whether it has the `lost+found` of a file system's root.
+    pub fn check_vacant(path: &Path) -> Result<bool, Error> {
+        let names: Vec<_> = match fs::read_dir(path) {
+            Ok(entries) => entries.take(2).map(|entry| entry.map(|it| it.file_name()).unwrap_or_default()).collect(),
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(taken(path, "the path is a file")),
+            Err(error) => return Err(unusable(path)(error)),
+        };
+        if names.iter().any(|name| name != "lost+found") {
+            return Err(taken(path, "the directory is not empty"));
+        }
+        Ok(!names.is_empty())
+    }
+
     /// Checks that `path` does not exist or is empty, and that a directory can be created there.
     pub fn prepare(path: &Path) -> Result<NewDirectory, Error> {
-        let taken = |what: &str| {
-            Error::Usage(format!("--data {}: {what}; use a directory that is empty or does not exist", path.display()))
-        };
-        match fs::read_dir(path) {
-            Ok(mut entries) => match entries.next() {
-                None => {}
-                Some(_) => return Err(taken("the directory is not empty")),
-            },
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(taken("the path is a file")),
-            Err(error) => return Err(unusable(path)(error)),
+        let is_volume = NewDirectory::check_vacant(path)?;
+        if let Ok(existing) = path.canonicalize() {
+            // Replacing the working directory would leave the user's shell in a deleted one.
+            let must_stay = is_volume || std::env::current_dir().is_ok_and(|current| current == existing);
+            let beside = existing.parent().filter(|_| !must_stay).and_then(|parent| temporary_in(parent).ok());
+            if beside.is_none() {
+                tempfile::tempfile_in(&existing).map_err(unusable(path))?;
+            }
+            return Ok(NewDirectory { path: existing, beside });
         }
-        let name = path.file_name().ok_or_else(|| taken("the path is not a valid directory name"))?;
+        let name = path.file_name().ok_or_else(|| taken(path, "the path is not a valid directory name"))?;
         let parent = match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
         let parent = parent.canonicalize().map_err(unusable(path))?;
-        let beside = tempfile::Builder::new()
-            .prefix(".lightcone-new-")
-            .permissions(fs::Permissions::from_mode(0o700))
-            .tempdir_in(&parent)
-            .map_err(unusable(path))?;
-        Ok(NewDirectory { path: parent.join(name), beside })
+        let beside = temporary_in(&parent).map_err(unusable(path))?;
+        Ok(NewDirectory { path: parent.join(name), beside: Some(beside) })
+    }
+
+    /// Like [`NewDirectory::prepare`], and first creates the missing parents durably.
+    pub fn prepare_with_parents(path: &Path) -> Result<NewDirectory, Error> {
+        let absolute = std::path::absolute(path).map_err(unusable(path))?;
+        let missing: Vec<&Path> = absolute.ancestors().skip(1).take_while(|parent| !parent.exists()).collect();
+        for parent in missing.into_iter().rev() {
+            fs::create_dir_all(parent).and_then(|()| sync(&parent.join(".."))).map_err(unusable(path))?;
+        }
+        NewDirectory::prepare(path)
     }
 
     /// The directory's absolute path.
@@ -52,11 +72,12 @@ impl NewDirectory {
 
     /// Writes the files, which may be in directories of their own, readable only by their owner, and moves the directory to its path. Returns the absolute path.
     pub fn fill(self, files: &[(&str, &str)]) -> Result<PathBuf, Error> {
-        write_all(self.beside.path(), files)?;
+        let Some(beside) = &self.beside else { return fill_in_place(self.path, files) };
+        write_all(beside.path(), files)?;
         // `rename` replaces an empty directory and nothing else, in one step.
-        match fs::rename(self.beside.path(), &self.path) {
+        match fs::rename(beside.path(), &self.path) {
             // A mount point cannot be replaced.
-            Err(error) if error.kind() == ErrorKind::ResourceBusy => write_all(&self.path, files)?,
+            Err(error) if error.kind() == ErrorKind::ResourceBusy => return fill_in_place(self.path, files),
             renamed => renamed.map_err(unusable(&self.path))?,
         }
         if let Some(parent) = self.path.parent() {
@@ -64,6 +85,33 @@ impl NewDirectory {
         }
         Ok(self.path)
     }
+}
+
+fn temporary_in(parent: &Path) -> io::Result<TempDir> {
+    tempfile::Builder::new().prefix(".lightcone-new-").permissions(fs::Permissions::from_mode(0o700)).tempdir_in(parent)
+}
+
+/// Writes the files into a temporary directory inside, so that a full disk leaves nothing, and moves them up in order.
+fn fill_in_place(path: PathBuf, files: &[(&str, &str)]) -> Result<PathBuf, Error> {
+    NewDirectory::check_vacant(&path)?;
+    let inside = temporary_in(&path).map_err(unusable(&path))?;
+    // Of two commands that fill the same directory, at least one sees the other here.
+    let entries = fs::read_dir(&path).map_err(unusable(&path))?.flatten();
+    if entries.filter(|entry| entry.file_name() != "lost+found").count() > 1 {
+        return Err(taken(&path, "the directory is not empty"));
+    }
+    write_all(inside.path(), files)?;
+    for name in files.iter().filter_map(|(name, _)| name.split('/').next()) {
+        let from = inside.path().join(name);
+        if from.exists() {
+            fs::rename(from, path.join(name)).and_then(|()| sync(&path)).map_err(unusable(&path))?;
+        }
+    }
+    Ok(path)
+}
+
+fn taken(path: &Path, what: &str) -> Error {
+    Error::Usage(format!("--data {}: {what}; use a directory that is empty or does not exist", path.display()))
 }
 
 fn write_all(directory: &Path, files: &[(&str, &str)]) -> Result<(), Error> {
@@ -118,6 +166,21 @@ mod tests {
             assert_eq!((mode(made.join("data")), mode(made)), (0o700, 0o700));
         }
         assert_eq!(entries(world.path()), 2);
+    }
+
+    #[test]
+    fn the_root_of_a_file_system_and_the_target_of_a_link_are_filled() {
+        let world = tempfile::tempdir().expect("a directory");
+        let [volume, target, link] = ["volume", "target", "link"].map(|name| world.path().join(name));
+        fs::create_dir_all(volume.join("lost+found")).expect("made");
+        fs::create_dir(&target).expect("made");
+        std::os::unix::fs::symlink(&target, &link).expect("linked");
+        for path in [&volume, &link] {
+            let files = [("data/a", ""), ("data/b", ""), ("node.toml", "")];
+            NewDirectory::prepare(path).expect("vacant").fill(&files).expect("space for it");
+            assert_eq!(entries(&path.join("data")), 2);
+        }
+        assert_eq!((entries(&volume), entries(&target), link.is_symlink()), (3, 2, true));
     }
 
     #[test]

@@ -2,24 +2,41 @@
 
 use std::path::Path;
 
-use super::settings::{HTTP_TOKEN, Settings};
+use super::listeners::{advertised, http_url};
+use crate::server::config::Config;
 
-/// The script, to be read with `.`; `path` is the node's directory.
-pub fn script(path: &Path, settings: &Settings) -> String {
-    let mut text = "# Source this file to point `lightcone` at this node: . operator.sh\n".to_owned();
-    let mut set = |name: &str, value: &str| text += &format!("export {name}={}\n", quoted(value));
-    set("LIGHTCONE_AT", &settings.url());
-    if settings.http_is_open() {
-        set("LIGHTCONE_AUTHORITY", &path.join("authority.pem").display().to_string());
-        set("LIGHTCONE_TOKEN_FILE", &path.join(HTTP_TOKEN).display().to_string());
-    } else {
-        text += "unset LIGHTCONE_AUTHORITY LIGHTCONE_TOKEN_FILE\n";
+/// The script's name in the node's directory.
+pub const NAME: &str = "operator.sh";
+
+/// The script, to be read with `.`.
+pub fn script(url: &str, authority: Option<&Path>, token: Option<&Path>) -> String {
+    let mut text = format!(
+        "# Source this file to point `lightcone` at this node: . {NAME}\nexport LIGHTCONE_AT={}\n",
+        quoted(url)
+    );
+    let mut unset = String::new();
+    for (name, file) in [("LIGHTCONE_AUTHORITY", authority), ("LIGHTCONE_TOKEN_FILE", token)] {
+        match file {
+            Some(file) => text += &format!("export {name}={}\n", quoted(&file.display().to_string())),
+            None => unset += &format!(" {name}"),
+        }
     }
-    text
+    if unset.is_empty() { text } else { format!("{text}unset{unset}\n") }
+}
+
+/// The script for a configuration that was loaded by an absolute path.
+pub fn script_of(config: &Config) -> String {
+    let authority = config.http.tls.as_ref().map(|_| config.node.link.authority_file.as_path());
+    script(&url_of(config), authority, config.http.token_file.as_deref())
+}
+
+/// The URL of a node's HTTP API and console.
+pub fn url_of(config: &Config) -> String {
+    http_url(config.http.listen, advertised(config), config.http.tls.is_some())
 }
 
 /// Quotes a text as one word for the shell.
-fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-:".contains(c);
     if text.chars().all(plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

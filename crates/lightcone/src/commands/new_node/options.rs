@@ -28,6 +28,10 @@ pub struct NewNodeOptions {
     /// otherwise 127.0.0.1:8379. On a non-loopback address, requests need TLS and the generated token.
     #[arg(long, value_name = "IP:PORT")]
     pub http: Option<SocketAddr>,
+    /// Address to listen on for PostgreSQL clients, such as 127.0.0.1:5432. Default: none. On a non-loopback address,
+    /// SQL and Redis clients need TLS and the generated password.
+    #[arg(long, value_name = "IP:PORT")]
+    pub sql: Option<SocketAddr>,
     /// The region's latitude, in degrees north. Requires --longitude.
     #[arg(long, value_name = "DEGREES", requires = "longitude", allow_negative_numbers = true)]
     pub latitude: Option<f64>,

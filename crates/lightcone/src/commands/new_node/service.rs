@@ -11,9 +11,17 @@ use crate::Error;
 pub fn unit(path: &Path, member: &Member<'_>) -> Result<String, Error> {
     let program = std::env::current_exe().map_err(Error::system("find the path of this program"))?;
     // This process writes the files, so they belong to its user.
-    let owner = fs::metadata("/proc/self").map_err(Error::system("find the current user"))?.uid();
-    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
-    Ok(text(path, &program, &user(owner, &users), member))
+    Ok(text(path, &program, &user_name(own_user_id()?), member))
+}
+
+/// The user that this process runs as.
+pub fn own_user_id() -> Result<u32, Error> {
+    Ok(fs::metadata("/proc/self").map_err(Error::system("find the current user"))?.uid())
+}
+
+/// The name of a user of this machine, or else its number.
+pub fn user_name(id: u32) -> String {
+    user(id, &fs::read_to_string("/etc/passwd").unwrap_or_default())
 }
 
 fn text(path: &Path, program: &Path, user: &str, member: &Member<'_>) -> String {

@@ -1,20 +1,25 @@
 //! The node.toml of a new node. It is checked in the same way as by the server, both before and after the cluster is contacted.
 
-use std::fmt::Write;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
 use lc_net::Address;
 
+use super::listeners::{self, Listeners, Unbound};
 use crate::Error;
 use crate::cli::NewNodeOptions;
-use crate::server::config;
+use crate::server::config::{self, Document};
 
 /// The settings from the command line.
 pub struct Settings {
     link: SocketAddr,
-    advertise: Address,
-    resp: Option<SocketAddr>,
-    http: Option<SocketAddr>,
+    /// `None` for a standalone node.
+    advertise: Option<Address>,
+    /// The listeners for clients.
+    pub listeners: Listeners,
+    /// The addresses that the command line names, by section. They are written even if they are the defaults.
+    named: Vec<(&'static str, SocketAddr)>,
+    /// The clients' password. Without one, a listener beyond loopback gets a generated one.
+    pub(super) password: Option<String>,
     place: Option<(f64, f64)>,
     jurisdictions: Option<String>,
     zone: Option<String>,
@@ -48,22 +53,44 @@ impl Settings {
                  address or hostname and a port, and use --link-listen to listen on a different address"
             )));
         }
+        let named = [("resp", options.resp), ("http", options.http)];
         let settings = Settings {
             link: options.link_listen.unwrap_or(match &address {
                 Address::Ip(address) => *address,
                 // The host name may have another address after a restart, so listen on all addresses.
                 Address::Name { port, .. } => (Ipv4Addr::UNSPECIFIED, *port).into(),
             }),
-            advertise: address,
-            resp: options.resp,
-            http: options.http,
+            advertise: Some(address),
+            listeners: Listeners {
+                resp: options.resp.unwrap_or(Listeners::DEFAULT.resp),
+                http: options.http.unwrap_or(Listeners::DEFAULT.http),
+                sql: options.sql,
+            },
+            named: named.into_iter().filter_map(|(section, address)| Some((section, address?))).collect(),
+            password: None,
             place: options.latitude.zip(options.longitude),
             jurisdictions: options.jurisdictions.clone(),
             zone: options.zone.clone(),
             more_toml: String::new(),
         };
-        settings.checked(&settings.text("node_id = 1\nregion = \"here\"\ncluster = \"here\"\n", ""))?;
+        settings.listeners.check_distinct()?;
+        settings.checked("node_id = 1\nregion = \"here\"\ncluster = \"here\"\n", "")?;
         Ok(settings)
+    }
+
+    /// The settings of a node without peers. Its links get any free port, so that several such nodes fit on one machine.
+    pub fn standalone(listeners: Listeners, password: Option<&str>) -> Settings {
+        Settings {
+            link: listeners::loopback(0),
+            advertise: None,
+            listeners,
+            named: vec![("resp", listeners.resp), ("http", listeners.http)],
+            password: password.map(str::to_owned),
+            place: None,
+            jurisdictions: None,
+            zone: None,
+            more_toml: String::new(),
+        }
     }
 
     /// Checks that the link address is free, before anything is written or requested. The socket is closed again; the node binds it when it starts.
@@ -79,47 +106,38 @@ impl Settings {
 
     /// Checks that the listeners' addresses are free.
     pub fn can_listen(&self) -> Result<(), Error> {
-        let listeners = [("--resp", self.resp.unwrap_or(RESP_USUAL)), ("--http", self.http())];
-        listeners.into_iter().try_for_each(|(option, address)| {
-            TcpListener::bind(address).map(drop).map_err(|error| {
-                Error::Usage(format!(
-                    "{option} {address}: this machine cannot listen on this address ({error}); stop the \
-                     process that uses it, or pass another {option}"
-                ))
-            })
-        })
+        self.listeners.unbound().next().map_or(Ok(()), |unbound| Err(cannot_listen(unbound)))
+    }
+
+    /// Checks that the address of `--sql` is free.
+    pub fn can_listen_for_sql(&self) -> Result<(), Error> {
+        self.listeners.sql.and_then(|sql| Unbound::of("sql", sql)).map_or(Ok(()), |it| Err(cannot_listen(it)))
     }
 
     /// The host name or IP address under which other machines know this one.
     pub fn host(&self) -> String {
-        match &self.advertise {
-            Address::Ip(address) => address.ip().to_string(),
-            Address::Name { host, .. } => host.clone(),
-        }
+        self.advertise.as_ref().map_or_else(|| listeners::client_host(self.listeners.http, None), listeners::host_of)
     }
 
-    /// The HTTP endpoint's URL for operators. It uses the name for which the node's certificate is valid.
+    /// The URL of the HTTP API and the console. It uses the name for which the node's certificate is valid.
     pub fn url(&self) -> String {
-        let http = self.http();
-        match (self.http_is_open(), &self.advertise) {
-            (false, _) => format!("http://{http}"),
-            (true, Address::Ip(address)) => format!("https://{}", SocketAddr::new(address.ip(), http.port())),
-            (true, Address::Name { host, .. }) => format!("https://{host}:{}", http.port()),
-        }
+        listeners::http_url(self.listeners.http, self.advertise.as_ref(), self.listeners.http_is_open())
     }
 
-    /// Whether Redis clients on other machines can connect, so that they need a password.
-    pub fn resp_is_open(&self) -> bool {
-        self.resp.is_some_and(|address| !address.ip().is_loopback())
+    /// The address at which SQL clients connect, if they can.
+    pub fn sql_address(&self) -> Option<String> {
+        let sql = self.listeners.sql?;
+        Some(listeners::url_authority(&listeners::client_host(sql, self.advertise.as_ref()), sql.port()))
     }
 
-    /// Whether operators on other machines can connect, so that they need a token.
-    pub fn http_is_open(&self) -> bool {
-        !self.http().ip().is_loopback()
+    /// Lines that tell people where the console and SQL will be.
+    pub fn endpoints(&self) -> String {
+        let sql = self.sql_address().map(|address| format!("SQL: postgresql://default@{address}/postgres\n"));
+        format!("Console: {}\n{}", self.url(), sql.unwrap_or_default())
     }
 
-    /// The complete configuration file.
-    pub fn node_toml(&self, member: &Member<'_>) -> Result<String, Error> {
+    /// The complete configuration file, except for `more_toml`.
+    pub fn node_toml(&self, member: &Member<'_>) -> Result<Document, Error> {
         let from = member.from;
         // A name that is no valid label could inject other settings, and the check below would come too late.
         let names =
@@ -129,106 +147,79 @@ impl Settings {
                 return Err(Error::Asked(format!("{from} sent the invalid name {name:?}")));
             }
         }
-        let head = match member.joined {
-            true => format!("# Written by `lightcone join`; admitted by {from}.\n"),
-            false => "# Written by `lightcone cluster init`.\n".to_owned(),
+        // The first node of a cluster is `joined` too: it begins the cluster by a file in its data directory, so that a later, empty one does not begin a second cluster.
+        let (head, kind) = match (member.joined, &self.advertise) {
+            (true, _) => (format!("`lightcone join`; admitted by {from}"), "joined"),
+            (false, Some(_)) => ("`lightcone cluster init`".to_owned(), "joined"),
+            (false, None) => ("`lightcone start`, which saves its options here".to_owned(), "standalone"),
         };
         let id = match member.node_id {
             lc_catalogue::growth::Spare::NODE_ID => format!("role_file = \"{ROLE}\""),
             id => format!("node_id = {id}"),
         };
-        // The first node, too: it begins the cluster by a file in its data directory, so that a later, empty one does not begin a second cluster.
-        let who = format!("{id}\nregion = \"{}\"\ncluster = \"{}\"\njoined = true\n", member.region, member.cluster);
+        let Member { region, cluster, .. } = member;
+        let who =
+            format!("# Written by {head}.\n{id}\nregion = \"{region}\"\ncluster = \"{cluster}\"\n{kind} = true\n");
         let peer = |(node_id, region, place): &(u16, &str, &str)| {
             format!("\n[[peers]]\nnode_id = {node_id}\nregion = \"{region}\"\naddress = \"{place}\"\n")
         };
-        let mut text = head + &self.text(&who, &member.peers.iter().map(peer).collect::<String>());
-        self.checked(&text)?;
+        let mut file = self.checked(&who, &member.peers.iter().map(peer).collect::<String>())?;
         // Settings that name files with secrets are added after the check, because those files do not exist yet.
         if !member.joined {
-            let _ = writeln!(text, "authority_key_file = \"{AUTHORITY_KEY}\"");
+            file.set("link", "authority_key_file", AUTHORITY_KEY);
         }
-        Ok(text + &self.listeners())
+        for (section, address) in &self.named {
+            file.set(section, "listen", address.to_string());
+        }
+        self.listeners.write(&Listeners::DEFAULT, &mut file);
+        if self.password.is_some() {
+            listeners::require_password(&mut file);
+        }
+        Ok(file)
     }
 
-    /// The file without the listeners, with the section of links at the end.
-    fn text(&self, who: &str, peers: &str) -> String {
-        let mut text = format!("{who}data_dir = \"{DATA}\"\n");
-        // Writing to a String cannot fail, here and below.
+    /// Sets where the node is, and where other nodes reach it.
+    pub fn write_location(&self, file: &mut Document) {
         if let Some((latitude, longitude)) = self.place {
-            let _ = write!(text, "latitude = {latitude:?}\nlongitude = {longitude:?}\n");
+            file.set("", "latitude", latitude);
+            file.set("", "longitude", longitude);
         }
         if let Some(zone) = &self.zone {
-            let _ = writeln!(text, "zone = {}", toml::Value::from(zone.as_str()));
+            file.set("", "zone", zone.as_str());
         }
         if let Some(names) = &self.jurisdictions {
-            let _ = writeln!(text, "jurisdictions = {}", toml::Value::from(names.as_str()));
+            file.set("", "jurisdictions", names.as_str());
         }
-        let _ = write!(
-            text,
-            "{peers}\n[link]\nlisten = \"{}\"\nadvertise = \"{}\"\ncertificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"authority.pem\"\n",
-            self.link, self.advertise
-        );
-        text
+        file.set("link", "listen", self.link.to_string());
+        // The catalogue requires an address with a port, although nobody dials a standalone node.
+        let advertise = self.advertise.clone().unwrap_or(Address::Ip(listeners::loopback(7379)));
+        file.set("link", "advertise", advertise.to_string());
     }
 
-    fn listeners(&self) -> String {
-        let listeners = [
-            ("resp", self.resp, self.resp_is_open(), "password_file", RESP_PASSWORD),
-            ("http", self.http, self.http_is_open(), "token_file", HTTP_TOKEN),
-        ];
-        let mut text = String::new();
-        for (section, listen, is_open, setting, secret) in listeners {
-            let Some(address) = listen else { continue };
-            let _ = write!(text, "\n[{section}]\nlisten = \"{address}\"\n");
-            if is_open {
-                let _ = write!(
-                    text,
-                    "certificate_file = \"node.pem\"\nkey_file = \"node.key\"\n{setting} = \"{secret}\"\n"
-                );
-            }
-            if is_open && section == "http" {
-                let _ = writeln!(text, "metrics_token_file = \"{METRICS_TOKEN}\"");
-            }
-        }
-        text
-    }
-
-    fn http(&self) -> SocketAddr {
-        self.http.unwrap_or(HTTP_USUAL)
-    }
-
-    fn checked(&self, text: &str) -> Result<(), Error> {
-        config::parse("node.toml".as_ref(), text)?;
-        Ok(())
+    /// The file without the listeners, if the server would accept it.
+    fn checked(&self, who: &str, peers: &str) -> Result<Document, Error> {
+        let mut file = Document::parse(CONFIG.as_ref(), &format!("{who}data_dir = \"{DATA}\"\n{peers}"))?;
+        self.write_location(&mut file);
+        file.set("link", "certificate_file", "node.pem");
+        file.set("link", "key_file", "node.key");
+        file.set("link", "authority_file", "authority.pem");
+        config::parse(CONFIG.as_ref(), &file.text()?)?;
+        Ok(file)
     }
 }
 
+fn cannot_listen(Unbound { section, address, error }: Unbound) -> Error {
+    Error::Usage(format!(
+        "--{section} {address}: this machine cannot listen on this address ({error}); stop the process that uses it, \
+         or pass another --{section}"
+    ))
+}
+
+/// The configuration, in the node's directory.
+pub const CONFIG: &str = "node.toml";
 /// The data directory, in the node's directory.
 pub const DATA: &str = "data";
 /// The file in which a spare stores its role.
 pub const ROLE: &str = "role.toml";
 /// The file with the authority's own key, where a cluster begins.
 pub const AUTHORITY_KEY: &str = "authority.key";
-/// The file with the token of the HTTP API, in the node's directory.
-pub const HTTP_TOKEN: &str = "http.token";
-/// The file with the token that is valid only for `/metrics`.
-pub const METRICS_TOKEN: &str = "metrics.token";
-/// The file with the password of the RESP listener.
-pub const RESP_PASSWORD: &str = "resp.password";
-/// Default addresses of the listeners; a test compares them with the list of settings.
-const RESP_USUAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 6379);
-const HTTP_USUAL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 8379);
-
-#[cfg(test)]
-mod tests {
-    use super::{HTTP_USUAL, RESP_USUAL};
-    use crate::server::config;
-
-    #[test]
-    fn listeners_that_nobody_placed_are_where_the_configuration_has_them() {
-        let text = "node_id = 1\nregion = \"a\"\ncluster = \"a\"\ndata_dir = \"d\"\n[link]\nlisten = \"127.0.0.1:1\"\ncertificate_file = \"a\"\nkey_file = \"a\"\nauthority_file = \"a\"\n";
-        let config = config::parse("node.toml".as_ref(), text).expect("right");
-        assert_eq!((config.resp.listen, config.http.listen), (RESP_USUAL, HTTP_USUAL));
-    }
-}

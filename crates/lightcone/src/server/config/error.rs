@@ -24,6 +24,12 @@ pub enum Error {
         /// Where and why.
         what: String,
     },
+    /// A command cannot save its options in the file.
+    #[error("{}: cannot save the options here; write each setting as `key = value` below its `[section]`", file.display())]
+    Uneditable {
+        /// Which file.
+        file: PathBuf,
+    },
     /// A setting that does not exist.
     #[error("{}: unknown setting '{key}'{suggestion}", file.display())]
     Unknown {

@@ -29,11 +29,7 @@ pub struct Reading<'a> {
 impl File {
     /// Parses `text` and refuses every key that is not a setting.
     pub fn parse(path: &Path, text: &str) -> Result<File, Error> {
-        let table: Table = text.parse().map_err(|error: toml::de::Error| Error::Syntax {
-            file: path.to_owned(),
-            what: without_urls(&syntax_error(&error, text)),
-        })?;
-        let file = File { path: path.to_owned(), table };
+        let file = File { path: path.to_owned(), table: parse_table(path, text)? };
         file.check_names()?;
         Ok(file)
     }
@@ -264,6 +260,12 @@ impl Reading<'_> {
     fn setting(&self, name: &str) -> &'static Setting {
         find(self.section, name).expect("only settings of the list are read")
     }
+}
+
+/// Parses the TOML of the file at `path`.
+pub fn parse_table(path: &Path, text: &str) -> Result<Table, Error> {
+    text.parse()
+        .map_err(|error| Error::Syntax { file: path.to_owned(), what: without_urls(&syntax_error(&error, text)) })
 }
 
 /// The defect of a text as TOML, with any character of that line that looks right and is not.

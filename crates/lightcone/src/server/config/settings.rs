@@ -239,6 +239,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "",
+        name: "standalone",
+        kind: Kind::Flag,
+        absent: Absent::Default("false"),
+        example: "false",
+        text: "Whether the node is a single server, which invites no other nodes. Written by `lightcone start`, and removed by `lightcone cluster init`.",
+    },
+    Setting {
+        section: "",
         name: "emulation_allowed",
         kind: Kind::Flag,
         absent: Absent::Default("false"),

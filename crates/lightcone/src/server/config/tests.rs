@@ -45,6 +45,13 @@ fn the_least_configuration_gets_defaults_and_paths_beside_its_file() {
 }
 
 #[test]
+fn a_standalone_node_has_no_cluster_to_wait_for() {
+    assert!(read(&format!("standalone = true\n{LEAST}")).expect("a right configuration").standalone);
+    let error = read(&format!("standalone = true\njoined = true\n{LEAST}")).expect_err("a contradiction");
+    assert!(error.contains("standalone = true: excludes `joined`"), "{error}");
+}
+
+#[test]
 fn the_example_is_a_right_configuration() {
     let config = read(&page::example()).expect("the example is right");
     assert_eq!((config.node.region.as_str(), config.node.peers.len()), ("us-east", 1));

@@ -1,0 +1,100 @@
+//! How clients connect to a started node. The commands read the password from its file, so they never show it.
+
+use std::net::SocketAddr;
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::commands::new_node::listeners::{advertised, client_host, url_authority};
+use crate::commands::new_node::operator::{self, quoted};
+use crate::server::config::Config;
+
+/// What a client needs for one protocol.
+struct Connection {
+    url: String,
+    /// For a shell.
+    command: String,
+}
+
+/// For people; `path` is the node's directory.
+pub fn text(path: &Path, config: &Config) -> String {
+    let token = config.http.token_file.as_ref().map(|file| format!(" (the token is in {})", file.display()));
+    let lines = [
+        ("SQL", sql(config).map(|sql| sql.command)),
+        ("Redis", Some(redis(config).command)),
+        ("Console", Some(operator::url_of(config) + &token.unwrap_or_default())),
+        ("CLI", Some(format!(". {} && lightcone status", word(&path.join(operator::NAME))))),
+    ];
+    let lines: String = lines.into_iter().filter_map(|(name, how)| Some(format!("  {name:<8} {}\n", how?))).collect();
+    let reach = match config.resp.listen.ip() {
+        ip if !ip.is_loopback() => format!("The server listens on {ip}, and requires TLS."),
+        _ if config.node.password.is_some() => "The server listens on loopback only; --listen changes that.".to_owned(),
+        _ => {
+            "The server has no password, so it listens on loopback only. Set LIGHTCONE_PASSWORD to add one.".to_owned()
+        }
+    };
+    format!(
+        "Lightcone is ready in region {}, with its data in {}\n\n{lines}\n{reach}\n",
+        config.node.region,
+        path.display()
+    )
+}
+
+/// For programs, as one line.
+pub fn json(path: &Path, config: &Config) -> String {
+    let connection = |Connection { url, command }| json!({ "url": url, "command": command });
+    let file = |path: Option<&Path>| path.map(|path| path.display().to_string());
+    let said = json!({
+        "node_id": config.node.node_id,
+        "region": config.node.region,
+        "cluster": config.node.cluster,
+        "data": file(Some(path)),
+        "sql": sql(config).map(connection),
+        "redis": connection(redis(config)),
+        "console": operator::url_of(config),
+        "authority": file(authority(config)),
+        "password_file": file(config.resp.password_file.as_deref()),
+        "token_file": file(config.http.token_file.as_deref()),
+    });
+    format!("{said}\n")
+}
+
+fn sql(config: &Config) -> Option<Connection> {
+    let (host, port) = endpoint(config, config.sql.listen?);
+    let query = if config.resp.tls.is_some() { "?sslmode=require" } else { "" };
+    // The CA signs only this cluster's nodes, so `verify-ca` suffices under any host name.
+    let tls = authority(config).map(|file| format!("PGSSLMODE=verify-ca PGSSLROOTCERT={} ", word(file)));
+    let variables = password(config, "PGPASSWORD") + &tls.unwrap_or_default();
+    Some(Connection {
+        url: format!("postgresql://default@{}/postgres{query}", url_authority(&host, port)),
+        command: format!("{variables}psql -h {host} -p {port} -U default -d postgres"),
+    })
+}
+
+fn redis(config: &Config) -> Connection {
+    let (host, port) = endpoint(config, config.resp.listen);
+    let (scheme, tls) = if config.resp.tls.is_some() { ("rediss", " --tls") } else { ("redis", "") };
+    let authority = authority(config).map(|file| format!(" --cacert {}", word(file))).unwrap_or_default();
+    Connection {
+        url: format!("{scheme}://{}", url_authority(&host, port)),
+        command: format!("{}redis-cli -h {host} -p {port}{tls}{authority}", password(config, "REDISCLI_AUTH")),
+    }
+}
+
+fn endpoint(config: &Config, listen: SocketAddr) -> (String, u16) {
+    (client_host(listen, advertised(config)), listen.port())
+}
+
+/// The CA that clients must trust, if the listeners present the node's own certificate.
+fn authority(config: &Config) -> Option<&Path> {
+    let link = &config.node.link;
+    (config.resp.tls.as_ref()?.certificate == link.certificate_file).then_some(link.authority_file.as_path())
+}
+
+fn password(config: &Config, variable: &str) -> String {
+    config.resp.password_file.as_ref().map(|file| format!("{variable}=\"$(cat {})\" ", word(file))).unwrap_or_default()
+}
+
+fn word(path: &Path) -> String {
+    quoted(&path.display().to_string())
+}

@@ -49,7 +49,8 @@ def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Pa
     assert "belongs to an existing cluster" in containers["us-east"].log()
 
 
-def test_a_container_without_a_region_says_what_is_missing(runtime: Runtime) -> None:
-    container = runtime.run("bare", {}, [Mount(runtime.volume("bare", "/var/lib/lightcone"), "/var/lib/lightcone")])
+def test_a_node_of_a_cluster_without_a_region_says_what_is_missing(runtime: Runtime) -> None:
+    volume = Mount(runtime.volume("bare", "/var/lib/lightcone"), "/var/lib/lightcone")
+    container = runtime.run("bare", {"LIGHTCONE_LINK_ADDRESS": "localhost:7379"}, [volume])
     assert container.process.wait(timeout=30) == 2
     assert "set LIGHTCONE_REGION" in container.log()

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: lightcone
-description: One node of Lightcone, a multi-region, Redis-compatible database
+description: One node of Lightcone, a multi-region database for PostgreSQL and Redis clients
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

@@ -100,7 +100,7 @@ fn config(release: &Release, layer_sha256: &str) -> Result<Value, Failure> {
             ],
             "WorkingDir": "/var/lib/lightcone",
             "Volumes": { "/var/lib/lightcone": {} },
-            "ExposedPorts": { "6379/tcp": {}, "7379/udp": {}, "8379/tcp": {} },
+            "ExposedPorts": { "5432/tcp": {}, "6379/tcp": {}, "7379/udp": {}, "8379/tcp": {} },
             "Labels": {
                 "org.opencontainers.image.title": "Lightcone",
                 "org.opencontainers.image.version": release.version,

@@ -1,123 +1,18 @@
-//! The list of all routes, and the router made from it.
+//! The routes that applications and load balancers call. `lc-admin` has the others, and the list of all.
 
-use std::sync::Arc;
-
-use axum::Router;
-use axum::extract::DefaultBodyLimit;
-use axum::middleware;
-use lc_db::Credential;
-
-use crate::Problem;
-use crate::admission::{Admission, Tokens, admit};
-use crate::asked::Behind;
-use crate::console;
-use crate::route::{self, Guard, Route};
-
-mod actions;
-mod backups;
-mod bdbs;
-mod bundles;
-pub(crate) mod changes;
+pub mod bdbs;
+pub mod changes;
 mod collections;
-mod conflicts;
-mod dns;
-mod erasures;
-mod fields;
-mod growth;
-mod homes;
+pub mod fields;
+pub mod health;
 mod increment;
-mod json;
+pub mod json;
 mod key_pages;
-mod keys;
-mod members;
-mod operations;
-mod parameters;
-mod quotas;
-mod records;
-mod regions;
-mod repairs;
-mod reports;
-mod residency;
-mod routing;
-mod scores;
-mod sessions;
-mod shards;
-mod splits;
-mod sql;
-mod stamps;
-mod tables;
-mod traffic;
-mod transactions;
-mod users;
-mod watching;
-
-/// Every route, in the order of the description.
-pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    let lists: [&[Route]; _] = [
-        records::ROUTES,
-        transactions::ROUTES,
-        fields::ROUTES,
-        members::ROUTES,
-        scores::ROUTES,
-        json::ROUTES,
-        quotas::ROUTES,
-        sessions::ROUTES,
-        sql::ROUTES,
-        tables::ROUTES,
-        changes::ROUTES,
-        residency::ROUTES,
-        conflicts::ROUTES,
-        stamps::ROUTES,
-        regions::ROUTES,
-        bundles::ROUTES,
-        shards::ROUTES,
-        homes::ROUTES,
-        users::ROUTES,
-        routing::ROUTES,
-        dns::ROUTES,
-        traffic::ROUTES,
-        bdbs::ROUTES,
-        backups::ROUTES,
-        erasures::ROUTES,
-        splits::ROUTES,
-        growth::ROUTES,
-        reports::ROUTES,
-        keys::ROUTES,
-        repairs::ROUTES,
-        watching::ROUTES,
-        operations::ROUTES,
-    ];
-    lists.into_iter().flatten()
-}
-
-/// The router for all routes, with authorization. Routes that need a database are left out if there is none.
-pub(crate) fn router(behind: Behind, tokens: &Tokens) -> Router {
-    let (behind, token) = (Arc::new(behind), tokens.full.as_ref());
-    crate::shard_scope::accept_relayed(&behind);
-    let offered = |route: &&Route| behind.database.is_some() || !route.needs_database();
-    let behind_guard = |guard: Guard| {
-        let routes = all().filter(offered).filter(move |route| route.guard() == guard);
-        route::router(routes, &behind).method_not_allowed_fallback(|| async { Problem::method() })
-    };
-    let guarded = behind_guard(Guard::Token)
-        .fallback(|| async { Problem::not_found("no such path; GET /v1/openapi.json lists all paths") });
-    let invited =
-        behind_guard(Guard::Invitation).layer(middleware::from_fn_with_state(Admission::of_invited(token), admit));
-    let admission = Admission::of_all(tokens, behind.database.as_ref().and_then(|database| database.node()));
-    behind_guard(Guard::Nothing).merge(console::router()).merge(invited).merge(guarded_by(guarded, admission))
-}
-
-/// Requires the token. Without a configured token, rejects requests that a web page could have forged. Also bounds the size of bodies.
-pub fn guard(router: Router, token: Option<&Credential>) -> Router {
-    guarded_by(router, Admission::new(token))
-}
-
-fn guarded_by(router: Router, admission: Admission) -> Router {
-    router
-        .method_not_allowed_fallback(|| async { Problem::method() })
-        .layer(middleware::from_fn_with_state(admission, admit))
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-}
-
-/// Enough for an order, which is a name or two.
-const BODY_BYTES_MAX: usize = 64 * 1024;
+pub mod members;
+pub mod parameters;
+pub mod quotas;
+pub mod records;
+pub mod route_map;
+pub mod scores;
+pub mod sessions;
+pub mod transactions;

@@ -32,11 +32,12 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     let mut settings = Settings::of(&options.node)?;
     let directory = NewDirectory::prepare(&options.node.data)?;
     settings.can_link()?;
+    settings.can_listen_for_sql()?;
     let request = SigningRequest::generate()?;
     // All checks that this machine can make are done by now: the next request uses up the token.
     let attempt = Attempt::open(directory.path())?;
     let body = asked(options, &invitation, &request, &attempt.instance);
-    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await;
+    let answer = endpoint.ask("POST", "/v1/join", Some(&body), NEXT_STEPS).await.map_err(Error::from);
     let answer = answer.inspect_err(|error| attempt.failed(error))?.json()?;
     let admitted = Admitted::read(&answer, &endpoint.shown())
         .and_then(|admitted| admitted.check(&invitation, &request, RealClock::default().wall_ms()).map(|()| admitted))
@@ -57,7 +58,7 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     if let Some(warning) = unnamed(&settings, &admitted.certificate)? {
         eprintln!("{warning}");
     }
-    Ok(if options.json { admitted.json(&path) } else { admitted.text(&path) })
+    Ok(if options.json { admitted.json(&path, &settings) } else { admitted.text(&path, &settings) })
 }
 
 fn invitation(token: &str) -> Result<Invitation, Error> {
@@ -71,13 +72,13 @@ fn invitation(token: &str) -> Result<Invitation, Error> {
 /// The endpoint of the inviting node. Unless an authority file is given, the invitation determines which certificate to trust.
 fn endpoint(options: &JoinOptions, invitation: &Invitation) -> Result<NodeEndpoint, Error> {
     let trust = options.authority.as_deref().map_or(Trust::Invitation(invitation.authority_bytes()), Trust::Signer);
-    NodeEndpoint::at("--to", &options.to, trust, options.token_file.as_deref())
+    Ok(NodeEndpoint::at("--to", &options.to, trust, options.token_file.as_deref())?)
 }
 
 /// A hint for endpoints whose certificate is not valid for this machine's name.
 fn unnamed(settings: &Settings, certificate: &str) -> Result<Option<String>, Error> {
     let host = settings.host();
-    let is_open = settings.http_is_open() || settings.resp_is_open();
+    let is_open = settings.listeners.http_is_open() || settings.listeners.clients_are_remote();
     let is_named = CertificateFacts::of_each(certificate)?.iter().any(|facts| facts.names.contains(&host));
     Ok((is_open && !is_named).then(|| {
         format!(

@@ -1,5 +1,5 @@
 import { useAsked } from "../api/asked.ts";
-import type { Archive, LatestBackups, NodeName, RegionBackups } from "../api/bodies.ts";
+import type { ArchiveStatus, LatestBackups, RegionBackups, SilentNode } from "../api/bodies.ts";
 import { about, bytes, duration, listed } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Empty, Refusal } from "../parts/notices.tsx";
@@ -37,7 +37,7 @@ export function BackupsPage() {
 
 function Archives({ backups: { now_ms, nodes } }: { backups: LatestBackups }) {
   const rows = nodes.flatMap((node) => (node.archive === null ? [] : [{ ...node, ...node.archive }]));
-  const columns: Column<NodeName & Archive>[] = [
+  const columns: Column<SilentNode & ArchiveStatus>[] = [
     { title: "Node", show: (row) => <b>{nodeName(row)}</b> },
     { title: "Archive", show: ({ url }) => <code>{url}</code> },
     { title: "Lag", number: true, show: ({ lag_ms }) => about(lag_ms) },

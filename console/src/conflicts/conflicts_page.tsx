@@ -1,6 +1,6 @@
 import { ask, path } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
-import type { Conflict, Side, Table } from "../api/bodies.ts";
+import type { Conflict, ListedTable, Side } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
 import { bytes, count, duration, moment } from "../format.ts";
 import { link } from "../page.ts";
@@ -12,7 +12,7 @@ import { useLedger } from "./ledger.ts";
 export function ConflictsPage({ rest: [table] }: { rest: string[] }) {
   const { region } = useOverview();
   const { conflicts, seen, problem } = useLedger(table ?? null);
-  const tables = useAsked<{ tables: Table[] }>("/v1/tables", 10_000).answer?.tables ?? [];
+  const tables = useAsked<{ tables: ListedTable[] }>("/v1/tables", 10_000).answer?.tables ?? [];
   const choose = (name: string) => {
     location.hash = name === "" ? link("conflicts") : link("conflicts", name);
   };

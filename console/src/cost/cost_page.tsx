@@ -1,5 +1,5 @@
 import { useAsked } from "../api/asked.ts";
-import type { Cost, SentOfTable } from "../api/bodies.ts";
+import type { Cost, TableTraffic } from "../api/bodies.ts";
 import { useOverview } from "../api/live.ts";
 import { bytes, count, duration, money } from "../format.ts";
 import { link } from "../page.ts";
@@ -95,7 +95,7 @@ function linkColumns(cost: Cost, prices: Prices, set: (to: string, price: number
   ];
 }
 
-function tableColumns(dollarsPerByte: number): Column<SentOfTable>[] {
+function tableColumns(dollarsPerByte: number): Column<TableTraffic>[] {
   return [
     { title: "Table", show: ({ table }) => <a href={link("tables", table)}>{table}</a> },
     { title: "Writes", number: true, show: ({ writes }) => count(writes) },
@@ -106,12 +106,12 @@ function tableColumns(dollarsPerByte: number): Column<SentOfTable>[] {
   ];
 }
 
-function budget({ bytes: sent, budget_bytes_per_month: budget }: SentOfTable): string {
+function budget({ bytes: sent, budget_bytes_per_month: budget }: TableTraffic): string {
   return budget === null ? "none set" : `${Math.round((100 * sent) / budget)} % of ${bytes(budget)}`;
 }
 
 /** Null while nothing was written. */
-function perMillion(tables: SentOfTable[], dollarsPerByte: number): number | null {
+function perMillion(tables: TableTraffic[], dollarsPerByte: number): number | null {
   const writes = sum(tables.map((table) => table.writes));
   return writes === 0 ? null : (sum(tables.map((table) => table.bytes)) / writes) * dollarsPerByte * 1e6;
 }

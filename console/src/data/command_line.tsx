@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { ask } from "../api/ask.ts";
 import { useDoing } from "../api/asked.ts";
-import type { Answered } from "../api/bodies.ts";
+import type { CommandDone } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
 import { Refusal } from "../parts/notices.tsx";
 import { spoken } from "./receipt.ts";
@@ -14,7 +14,7 @@ export function CommandLine({ changed }: { changed: () => void }) {
   const [region, setRegion] = useState(overview.region);
   const run = useDoing(async () => {
     const elsewhere = region === overview.region ? {} : { region };
-    const answered = await ask<Answered>("POST", "/v1/commands", { words: words(line), ...elsewhere });
+    const answered = await ask<CommandDone>("POST", "/v1/commands", { words: words(line), ...elsewhere });
     changed();
     return answered;
   });

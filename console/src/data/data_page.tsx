@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { useAsked } from "../api/asked.ts";
-import type { Table, Value } from "../api/bodies.ts";
+import type { ListedTable, Value } from "../api/bodies.ts";
 import { link } from "../page.ts";
 import { text } from "../value.ts";
 import { CommandLine } from "./command_line.tsx";
@@ -9,7 +9,7 @@ import { RecordView } from "./record_view.tsx";
 
 /** Finds records, shows one, and runs commands. The address is `data/TABLE/KEY`, or `data/TABLE/base64/BYTES` if the key is no text. */
 export function DataPage({ rest: [table = "default", ...names] }: { rest: string[] }) {
-  const tables = useAsked<{ tables: Table[] }>("/v1/tables", 10_000).answer?.tables ?? [];
+  const tables = useAsked<{ tables: ListedTable[] }>("/v1/tables", 10_000).answer?.tables ?? [];
   const [changes, setChanges] = useState(0);
   const key = keyOf(names);
   const changed = () => setChanges((count) => count + 1);

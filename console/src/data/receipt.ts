@@ -1,9 +1,9 @@
-import type { Answered, Receipt } from "../api/bodies.ts";
+import type { CommandDone, Receipt } from "../api/bodies.ts";
 import { bytes, duration, listed } from "../format.ts";
 
 /** A command's receipt in a line: where it was answered, how safe and how fresh that is, and how long it took. */
-export function spoken({ region, receipt }: Answered): string {
-  if (receipt === null) return `Served in ${region}.`;
+export function spoken({ region, receipt }: CommandDone): string {
+  if (receipt === null || receipt === undefined) return `Served in ${region}.`;
   const { regions, waited_ms, wan_bytes, fallback } = receipt;
   const parts = [
     ...(receipt.level === "" ? read(receipt, region) : written(receipt, region)),

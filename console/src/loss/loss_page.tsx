@@ -1,6 +1,6 @@
 import { path } from "../api/ask.ts";
 import { useAsked } from "../api/asked.ts";
-import type { Loss, LostTable, Value } from "../api/bodies.ts";
+import type { RegionRpo, TableRpo, Value } from "../api/bodies.ts";
 import { useOverview } from "../api/live.ts";
 import { count, counted, duration } from "../format.ts";
 import { link } from "../page.ts";
@@ -11,7 +11,7 @@ import { text, withinTable } from "../value.ts";
 export function LossPage({ rest: [chosen] }: { rest: string[] }) {
   const overview = useOverview();
   const region = chosen ?? overview.region;
-  const { answer, problem } = useAsked<{ regions: Loss[] }>(path`/v1/rpo?region=${region}&keys=true`, 1000);
+  const { answer, problem } = useAsked<{ regions: RegionRpo[] }>(path`/v1/rpo?region=${region}&keys=true`, 1000);
   const loss = answer?.regions[0];
   return (
     <>
@@ -34,7 +34,7 @@ export function LossPage({ rest: [chosen] }: { rest: string[] }) {
   );
 }
 
-function Lost({ loss }: { loss: Loss }) {
+function Lost({ loss }: { loss: RegionRpo }) {
   const { region, known, said_ms, now_ms, writes, tables } = loss;
   const lost = tables.filter((table) => table.whole_table || table.writes !== 0);
   return (
@@ -69,7 +69,7 @@ function Lost({ loss }: { loss: Loss }) {
   );
 }
 
-function total({ writes }: Loss, lost: LostTable[]): string {
+function total({ writes }: RegionRpo, lost: TableRpo[]): string {
   const whole = lost.filter((table) => table.whole_table).length;
   if (writes === null) return "The loss is unknown";
   const least = lost.some((table) => table.at_least) ? "At least " : "";
@@ -80,7 +80,7 @@ function total({ writes }: Loss, lost: LostTable[]): string {
     : `${some} and ${counted(whole, "table")} would be lost`;
 }
 
-function LostOfTable({ table }: { table: LostTable }) {
+function LostOfTable({ table }: { table: TableRpo }) {
   const names = table.names ?? [];
   return (
     <section class="card">
@@ -100,7 +100,7 @@ function LostOfTable({ table }: { table: LostTable }) {
   );
 }
 
-function part({ writes, keys }: LostTable): string {
+function part({ writes, keys }: TableRpo): string {
   return `${writes === null ? "an unknown number of writes" : counted(writes, "write")} of ${counted(keys, "key")}`;
 }
 

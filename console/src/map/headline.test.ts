@@ -40,7 +40,8 @@ function routes(regions: Record<string, Partial<RegionRoute>>): RouteMap {
   const services = { shop: { health: "down", why: "", failing: [], weight: 100 } };
   const usual = { health: "healthy", why: "", drained: false, weight: 100, nodes: [], services };
   const entries = Object.entries(regions).map(([name, change]) => [name, { ...usual, ...change }]);
-  return { regions: Object.fromEntries(entries), services: {} };
+  const rest = { version: 1, catalogue_version: 1, region: "oslo", isolated: false, tables: {}, latencies: {} };
+  return { ...rest, regions: Object.fromEntries(entries), services: {} };
 }
 
 test("a dead application and a drained region are both in the headline", () => {

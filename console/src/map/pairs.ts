@@ -1,5 +1,5 @@
 // Links between nodes, joined to one for each two regions.
-import type { Link, Overview, Region } from "../api/bodies.ts";
+import type { Link, Overview, SeenRegion } from "../api/bodies.ts";
 
 export interface Pair {
   a: string;
@@ -110,8 +110,8 @@ function sum(numbers: (number | null)[]): number | null {
 }
 
 /** Regions that have a place on the map. */
-export type Placed = Region & { latitude: number; longitude: number };
+export type Placed = SeenRegion & { latitude: number; longitude: number };
 
-export function placed(regions: Region[]): Placed[] {
+export function placed(regions: SeenRegion[]): Placed[] {
   return regions.filter((region): region is Placed => region.latitude !== null && region.longitude !== null);
 }

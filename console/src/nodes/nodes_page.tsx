@@ -1,5 +1,5 @@
 import { useAsked } from "../api/asked.ts";
-import type { Overview, RegionList, RegionNode, RouteMap } from "../api/bodies.ts";
+import type { Overview, Regions, RouteMap, SeenNode } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
 import { about, counted, duration, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
@@ -10,13 +10,13 @@ import { GrowthView } from "./growth.tsx";
 import { Invite } from "./invite.tsx";
 import { ShardList } from "./shards.tsx";
 
-type Row = RegionNode & { region: string };
+type Row = SeenNode & { region: string };
 
 /** Every node of the cluster, as the node that served the page sees it. */
 export function NodesPage() {
   const overview = useOverview();
   const mayChange = useMayChange();
-  const { answer, problem } = useAsked<RegionList>("/v1/regions", 5000);
+  const { answer, problem } = useAsked<Regions>("/v1/regions", 5000);
   const routes = useRoutes().answer;
   const rows = overview.regions.flatMap(({ name, nodes }) => nodes.map((node) => ({ ...node, region: name })));
   rows.sort((one, other) => one.node - other.node);
@@ -42,7 +42,7 @@ export function NodesPage() {
   );
 }
 
-function columns(overview: Overview, regions: RegionList | null, routes: RouteMap | null): Column<Row>[] {
+function columns(overview: Overview, regions: Regions | null, routes: RouteMap | null): Column<Row>[] {
   const listed = regions?.regions.flatMap(({ nodes }) => nodes) ?? [];
   const measured = (row: Row, figure: "rtt_ms" | "lag_ms") => {
     if (row.node === overview.node) return "–";

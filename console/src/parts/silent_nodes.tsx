@@ -1,8 +1,8 @@
-import type { NodeName } from "../api/bodies.ts";
+import type { SilentNode } from "../api/bodies.ts";
 import { listed } from "../format.ts";
 
 /** Names the nodes whose part of a list is missing. Shows nothing if all nodes responded. */
-export function SilentNodes({ nodes, missing }: { nodes: NodeName[]; missing: string }) {
+export function SilentNodes({ nodes, missing }: { nodes: SilentNode[]; missing: string }) {
   if (nodes.length === 0) return null;
   return (
     <p class="notice warn" role="status">
@@ -11,7 +11,7 @@ export function SilentNodes({ nodes, missing }: { nodes: NodeName[]; missing: st
   );
 }
 
-export function nodeName({ node, region, shard }: NodeName): string {
+export function nodeName({ node, region, shard }: SilentNode): string {
   return `node ${node} in ${region}${ofShard(shard)}`;
 }
 

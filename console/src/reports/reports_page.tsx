@@ -1,12 +1,12 @@
 import { useAsked } from "../api/asked.ts";
-import type { Report, ReportGroup } from "../api/bodies.ts";
+import type { AggregateReport, ReportGroup } from "../api/bodies.ts";
 import { count, listed, moment, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Empty, Refusal } from "../parts/notices.tsx";
 
 /** The latest results of every aggregate report. */
 export function ReportsPage() {
-  const { answer, problem } = useAsked<{ reports: Report[] }>("/v1/reports");
+  const { answer, problem } = useAsked<{ reports: AggregateReport[] }>("/v1/reports");
   return (
     <>
       <div class="headline">
@@ -30,7 +30,7 @@ export function ReportsPage() {
   );
 }
 
-function ReportCard({ report }: { report: Report }) {
+function ReportCard({ report }: { report: AggregateReport }) {
   const { name, sources, groups, min_group, round_to } = report;
   return (
     <section class="card">
@@ -55,7 +55,7 @@ function ReportCard({ report }: { report: Report }) {
   );
 }
 
-function columns({ group_by, sum, sources, min_group }: Report): Column<ReportGroup>[] {
+function columns({ group_by, sum, sources, min_group }: AggregateReport): Column<ReportGroup>[] {
   const sums: Column<ReportGroup> = {
     title: `Sum of ${sum}`,
     number: true,

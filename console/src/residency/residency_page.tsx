@@ -1,5 +1,5 @@
 import { useAsked } from "../api/asked.ts";
-import type { RegionList, Table } from "../api/bodies.ts";
+import type { ListedTable, Regions } from "../api/bodies.ts";
 import { link } from "../page.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
@@ -8,8 +8,8 @@ import { hasRecords, shareOf } from "./location.ts";
 
 /** Which data lies where, and what has crossed a border. */
 export function ResidencyPage() {
-  const tables = useAsked<{ tables: Table[] }>("/v1/tables");
-  const regions = useAsked<RegionList>("/v1/regions", 5000);
+  const tables = useAsked<{ tables: ListedTable[] }>("/v1/tables");
+  const regions = useAsked<Regions>("/v1/regions", 5000);
   return (
     <>
       <div class="headline">
@@ -36,18 +36,18 @@ export function ResidencyPage() {
   );
 }
 
-function columns({ regions }: RegionList): Column<Table>[] {
+function columns({ regions }: Regions): Column<ListedTable>[] {
   return [
     { title: "Table", show: ({ name }) => <a href={link("tables", name)}>{name}</a> },
     { title: "Must stay within", show: ({ policy }) => policy.within ?? "–" },
     ...regions.map(({ name, jurisdictions }) => ({
       title: jurisdictions.length === 0 ? name : `${name} (${jurisdictions.join(", ")})`,
-      show: (table: Table) => stored(table, name),
+      show: (table: ListedTable) => stored(table, name),
     })),
   ];
 }
 
-function stored(table: Table, region: string) {
+function stored(table: ListedTable, region: string) {
   switch (shareOf(table, region)) {
     case "all":
       return <b>{table.leaving.includes(region) ? "everything, until it has moved" : "everything"}</b>;

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { ask, path } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
-import type { Replayed, StrandedWrite, StrandedWrites } from "../api/bodies.ts";
+import type { Replayed, WriteOfLostHome, WritesOfLostHomes } from "../api/bodies.ts";
 import { useMayChange } from "../api/live.ts";
 import { listed, moment } from "../format.ts";
 import { link } from "../page.ts";
@@ -14,9 +14,9 @@ import { Sure } from "../parts/sure.tsx";
 export function StrandedPage() {
   const paging = usePaging();
   const after = paging.cursor === null ? "" : path`&after=${paging.cursor}`;
-  const { answer, problem, again } = useAsked<StrandedWrites>(`/v1/stranded-writes?limit=${PAGE_WRITES}${after}`);
+  const { answer, problem, again } = useAsked<WritesOfLostHomes>(`/v1/stranded-writes?limit=${PAGE_WRITES}${after}`);
   const [skipped, setSkipped] = useState<string | null>(null);
-  const act = useDoing(async (write: StrandedWrite, action: "replay" | "overwrite" | "drop") => {
+  const act = useDoing(async (write: WriteOfLostHome, action: "replay" | "overwrite" | "drop") => {
     const { left_out = [] } = await (action === "drop"
       ? ask<Partial<Replayed>>("DELETE", place(write))
       : ask<Replayed>("POST", `${place(write)}/replay`, { over: action === "overwrite" }));
@@ -24,7 +24,7 @@ export function StrandedPage() {
     again();
     return left_out.length > 0 ? null : `Write ${write.id} was ${action === "drop" ? "dropped" : "replayed"}.`;
   });
-  const actions: Column<StrandedWrite> = {
+  const actions: Column<WriteOfLostHome> = {
     title: "",
     number: true,
     show: (write) => (
@@ -89,11 +89,11 @@ export function StrandedPage() {
   );
 }
 
-function place({ table, id }: StrandedWrite): string {
+function place({ table, id }: WriteOfLostHome): string {
   return path`/v1/stranded-writes/${table}/${id}`;
 }
 
-const COLUMNS: Column<StrandedWrite>[] = [
+const COLUMNS: Column<WriteOfLostHome>[] = [
   { title: "Write", show: ({ id }) => id },
   { title: "Table", show: ({ table }) => <a href={link("tables", table)}>{table}</a> },
   { title: "Acknowledged", show: ({ decided_ms }) => moment(decided_ms) },

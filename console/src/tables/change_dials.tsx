@@ -1,14 +1,14 @@
 import { useState } from "preact/hooks";
 import { ask, LONG, path } from "../api/ask.ts";
 import { useDoing } from "../api/asked.ts";
-import type { ExplainedTable } from "../api/bodies.ts";
+import type { Table } from "../api/bodies.ts";
 import { Refusal } from "../parts/notices.tsx";
 import { DialChoices, type Wish } from "./dial_choices.tsx";
 import { DIALS, type DialName, sent, setting } from "./dials.ts";
 import { collapse, Preview } from "./preview.tsx";
 
 interface Properties {
-  table: ExplainedTable;
+  table: Table;
   /** Called with what was done, or null. */
   finish: (outcome: string | null) => void;
 }
@@ -17,7 +17,7 @@ interface Properties {
 export function ChangeDials({ table, finish }: Properties) {
   const [wish, setWish] = useState<Wish>({});
   const place = path`/v1/tables/${table.name}`;
-  const dry = useDoing(() => ask<ExplainedTable>("PATCH", `${place}?dry_run=true`, body(wish), LONG));
+  const dry = useDoing(() => ask<Table>("PATCH", `${place}?dry_run=true`, body(wish), LONG));
   const change = useDoing(async () => {
     const agreed = dry.result !== null && collapse(dry.result) !== null;
     // Somebody else may have turned a dial since the dry run.
@@ -59,7 +59,7 @@ export function ChangeDials({ table, finish }: Properties) {
   );
 }
 
-function settings(table: ExplainedTable): Record<DialName, string> {
+function settings(table: Table): Record<DialName, string> {
   const entries = DIALS.map(({ name }) => [name, setting(table.policy, name)]);
   return Object.fromEntries(entries) as Record<DialName, string>;
 }

@@ -1,4 +1,4 @@
-import type { ExplainedTable, Latency, Measured } from "../api/bodies.ts";
+import type { Latency, Measured, Table } from "../api/bodies.ts";
 import { bytes, count, duration } from "../format.ts";
 import { Facts } from "../parts/fact.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
@@ -27,7 +27,7 @@ function locks({ locked_keys, lock_waits, lock_wait_ms = 0 }: Measured): [string
 }
 
 /** The times for which clients wait for other regions, beside the least that light in fibre allows. */
-export function Measurements({ table: { name, explanation, measured } }: { table: ExplainedTable }) {
+export function Measurements({ table: { name, explanation, measured } }: { table: Table }) {
   const { unheld_writes, unheld_at_least, unheld_ms, entry_bytes } = measured;
   const sizes = useSizes();
   const held =

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { ask, LONG } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
-import type { ExplainedTable, Preset } from "../api/bodies.ts";
+import type { Preset, Table } from "../api/bodies.ts";
 import { link } from "../page.ts";
 import { Refusal } from "../parts/notices.tsx";
 import { collapse, Preview } from "./preview.tsx";
@@ -12,7 +12,7 @@ export function NewTable() {
   const [name, setName] = useState("");
   const [preset, setPreset] = useState("crdt");
   const wish = { name: name.trim(), preset };
-  const dry = useDoing(() => ask<ExplainedTable>("POST", "/v1/tables?dry_run=true", wish, LONG));
+  const dry = useDoing(() => ask<Table>("POST", "/v1/tables?dry_run=true", wish, LONG));
   const create = useDoing(async () => {
     const agreed = dry.result !== null && collapse(dry.result) !== null;
     await ask("POST", "/v1/tables", { ...wish, collapse: agreed }, LONG);

@@ -1,10 +1,10 @@
-import type { ExplainedTable, Explanation } from "../api/bodies.ts";
+import type { Explanation, Table } from "../api/bodies.ts";
 import { counted, listed } from "../format.ts";
 import { Prose } from "../parts/prose.tsx";
 import { Promises } from "./promises.tsx";
 
 /** The result of a dry run: the promises that change, and the values and copies that would be given up. */
-export function Preview({ table, before }: { table: ExplainedTable; before?: Explanation }) {
+export function Preview({ table, before }: { table: Table; before?: Explanation }) {
   const collapsed = collapse(table);
   const removed = table.would_remove_copies_in ?? [];
   return (
@@ -22,7 +22,7 @@ export function Preview({ table, before }: { table: ExplainedTable; before?: Exp
 }
 
 /** The fate of concurrent values that readers see now; null: nothing is lost. */
-export function collapse({ would_collapse }: ExplainedTable): string | null {
+export function collapse({ would_collapse }: Table): string | null {
   const counts = Object.entries(would_collapse ?? {}).filter(([, number]) => number > 0);
   if (counts.length === 0) return null;
   const parts = counts.map(([name, number]) => counted(number, name.replace(/s$/, "")));

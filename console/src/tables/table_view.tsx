@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { path } from "../api/ask.ts";
 import { useAsked } from "../api/asked.ts";
-import type { ExplainedTable } from "../api/bodies.ts";
+import type { Table } from "../api/bodies.ts";
 import { useMayChange } from "../api/live.ts";
 import { counted, listed } from "../format.ts";
 import { link } from "../page.ts";
@@ -16,7 +16,7 @@ import { TemporaryPrimaries } from "./temporary_primaries.tsx";
 import { Versions } from "./versions.tsx";
 
 export function TableView({ name }: { name: string }) {
-  const { answer: table, problem, again } = useAsked<ExplainedTable>(path`/v1/tables/${name}`);
+  const { answer: table, problem, again } = useAsked<Table>(path`/v1/tables/${name}`);
   const [changing, setChanging] = useState(false);
   const [changed, setChanged] = useState<string | null>(null);
   const mayChange = useMayChange();
@@ -71,7 +71,7 @@ export function TableView({ name }: { name: string }) {
 }
 
 /** A change of placement takes as long as the records need for their way. */
-function Moving({ table: { arriving, leaving } }: { table: ExplainedTable }) {
+function Moving({ table: { arriving, leaving } }: { table: Table }) {
   if (arriving.length + leaving.length === 0) return null;
   return (
     <p class="notice warn" role="status">
@@ -82,7 +82,7 @@ function Moving({ table: { arriving, leaving } }: { table: ExplainedTable }) {
   );
 }
 
-function Eviction({ table }: { table: ExplainedTable }) {
+function Eviction({ table }: { table: Table }) {
   const cache = cacheOf(table.policy);
   if (cache === null) return null;
   return (
@@ -93,7 +93,7 @@ function Eviction({ table }: { table: ExplainedTable }) {
   );
 }
 
-function Dials({ table }: { table: ExplainedTable }) {
+function Dials({ table }: { table: Table }) {
   const excluded = (name: string) => table.explanation.excludes.find((line) => line.dial === name)?.excludes;
   return (
     <>

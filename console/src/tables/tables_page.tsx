@@ -1,5 +1,5 @@
 import { useAsked } from "../api/asked.ts";
-import type { Table } from "../api/bodies.ts";
+import type { ListedTable } from "../api/bodies.ts";
 import { useMayChange } from "../api/live.ts";
 import { link } from "../page.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
@@ -16,25 +16,25 @@ export function TablesPage({ rest: [name] }: { rest: string[] }) {
   return name === undefined ? <TableList /> : <TableView key={name} name={name} />;
 }
 
-const COLUMNS: Column<Table>[] = [
+const COLUMNS: Column<ListedTable>[] = [
   { title: "Table", show: ({ name }) => <a href={link("tables", name)}>{name}</a> },
   ...DIALS.map(({ name, title, words }) => ({
     title,
-    show: ({ policy }: Table) => words(setting(policy, name)),
+    show: ({ policy }: ListedTable) => words(setting(policy, name)),
   })),
 ];
 
-const CACHE_LIMIT: Column<Table> = {
+const CACHE_LIMIT: Column<ListedTable> = {
   title: "Cache limit",
   number: true,
   show: ({ policy }) => cacheOf(policy)?.limit ?? "–",
 };
 
 function TableList() {
-  const { answer, problem } = useAsked<{ tables: Table[] }>("/v1/tables");
+  const { answer, problem } = useAsked<{ tables: ListedTable[] }>("/v1/tables");
   const mayChange = useMayChange();
   const sizes = useSizes();
-  const columns: Column<Table>[] = [
+  const columns: Column<ListedTable>[] = [
     ...COLUMNS,
     { title: "Records", number: true, show: ({ name }) => sizes.records(name) },
     { title: "Size", number: true, show: ({ name }) => sizes.bytes(name) },

@@ -1,7 +1,7 @@
-import type { Table } from "../api/bodies.ts";
+import type { ListedTable } from "../api/bodies.ts";
 
 /** A notice for each node that stands in for the usual primary of a home. */
-export function TemporaryPrimaries({ tables }: { tables: Table[] }) {
+export function TemporaryPrimaries({ tables }: { tables: ListedTable[] }) {
   const all = tables.flatMap((table) => table.temporary_primaries ?? []);
   return (
     <>

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/alarms`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Alarms {
     /// The active alarms, the most severe first.
     pub alarms: Vec<Alarm>,
@@ -11,14 +12,17 @@ pub struct Alarms {
 
 /// A condition that needs an operator's attention.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Alarm {
     /// Kind and subject. Every node that raises this alarm uses the same id.
     pub id: String,
     /// Such as `region-lost` or `disk`.
     pub kind: String,
     /// `warning` or `critical`.
+    #[cfg_attr(test, schemars(extend("enum" = ["warning", "critical"])))]
     pub severity: String,
     /// `firing`, or `unknown` if the node cannot evaluate the condition.
+    #[cfg_attr(test, schemars(extend("enum" = ["firing", "unknown"])))]
     pub state: String,
     /// The affected region, table, file or node; empty for the node itself.
     pub subject: String,
@@ -34,6 +38,7 @@ pub struct Alarm {
 
 /// The request of `POST /v1/alarms/{alarm}/silence`. Without a body, the alarm is silenced for an hour.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Silence {
     /// The duration of the silence.
@@ -48,6 +53,7 @@ impl Default for Silence {
 
 /// The response of `POST` and `DELETE /v1/alarms/{alarm}/silence`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Silenced {
     /// The alarm's id.
     pub id: String,

@@ -5,10 +5,11 @@ use serde_json::Value;
 
 /// The body of `PUT /v1/audit`, and the response to it and to `GET /v1/audit`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditSettings {
     /// Whether the nodes write the log.
     pub enabled: bool,
-    /// How long records are kept. In a request, `None` keeps the present value.
+    /// How long records are kept: 1 to 36500; at first 400. In a request, `None` keeps the present value.
     #[serde(default)]
     pub retain_days: Option<u32>,
     /// Whether records of access have the fingerprints of their keys. In a request, `None` keeps the present value.
@@ -18,6 +19,7 @@ pub struct AuditSettings {
 
 /// The response to `GET /v1/audit/report`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditReport"))]
 pub struct Report {
     /// Whether the log is being written now; `None` in a report from files.
     pub enabled: Option<bool>,
@@ -44,6 +46,7 @@ pub struct Report {
 
 /// The verification of one node's log.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeLog {
     /// The node's id.
     pub node: u16,
@@ -63,6 +66,7 @@ pub struct NodeLog {
 
 /// The frames of one kind from one region to another.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Flow {
     /// The sending region.
     pub from: String,
@@ -82,6 +86,7 @@ pub struct Flow {
 
 /// The commands of one user on one table in one region.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditAccess"))]
 pub struct Access {
     /// The region of the node.
     pub region: String,
@@ -99,6 +104,7 @@ pub struct Access {
 
 /// Refusals of one kind.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditRefusal"))]
 pub struct Refusal {
     /// The region of the node.
     pub region: String,
@@ -114,6 +120,7 @@ pub struct Refusal {
 
 /// A change of policy, or another event.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditChange"))]
 pub struct Change {
     /// When it happened, Unix ms.
     pub at_ms: u64,
@@ -132,9 +139,10 @@ pub struct Change {
 
 /// The body of `POST /v1/audit/search`. It is a body, so that no proxy logs the key.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditSearch"))]
 #[serde(deny_unknown_fields, default)]
 pub struct Search {
-    /// Only records after this number.
+    /// Only records after this number: `next` of the previous page.
     pub after: u64,
     /// Only records from this time on, Unix ms.
     pub from_ms: u64,
@@ -148,8 +156,10 @@ pub struct Search {
 
 /// A page of one node's records.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditRecords"))]
 pub struct Records {
     /// The records, as in docs/formats/audit-log.md.
+    #[cfg_attr(test, schemars(with = "Vec<crate::values::Object>"))]
     pub records: Vec<Value>,
     /// The `after` of the next page; `None` on the last page.
     pub next: Option<u64>,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/availability`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Availability {
     /// The start of the counted time, Unix ms.
     pub since_ms: u64,
@@ -17,6 +18,7 @@ pub struct Availability {
 
 /// A node whose commands are counted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CountedNode {
     /// The node's id.
     pub node: u16,
@@ -28,6 +30,7 @@ pub struct CountedNode {
 
 /// The commands of one table, without those that were refused because of a client's error.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TableOutcomes {
     /// The table's name.
     pub table: String,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/latest-backups`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LatestBackups {
     /// The node's time, Unix ms.
     pub now_ms: u64,
@@ -15,6 +16,7 @@ pub struct LatestBackups {
 
 /// The newest backups that `lightcone backup` has reported for a region.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RegionBackups {
     /// The region's name.
     pub region: String,
@@ -26,6 +28,7 @@ pub struct RegionBackups {
 
 /// A complete backup. Backups are ordered by their time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FinishedBackup {
     /// When it was reported, Unix ms.
     pub finished_ms: u64,
@@ -39,6 +42,7 @@ pub struct FinishedBackup {
 
 /// The body of `POST /v1/latest-backups`: a backup of the node's region that has just been stored.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BackupReport {
     /// False for an increment.
@@ -51,6 +55,7 @@ pub struct BackupReport {
 
 /// The continuous backup of one node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeArchive {
     /// The node's id.
     pub node: u16,
@@ -64,6 +69,7 @@ pub struct NodeArchive {
 
 /// The state of continuous backup.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ArchiveStatus {
     /// Where the archive is stored.
     pub url: String,

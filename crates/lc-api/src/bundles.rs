@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The part of `POST /v1/invitations` that makes the region a remote one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewRemote {
     /// The one-way delay of its links; absent if it replicates only through bundles.
@@ -16,6 +17,7 @@ pub struct NewRemote {
 
 /// The response of `GET /v1/remote-regions`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RemoteRegions {
     /// Whether the responding node is remote itself. It then lists all other nodes.
     pub is_remote: bool,
@@ -31,6 +33,7 @@ pub struct RemoteRegions {
 
 /// A problem with a remote region's clock or records.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RemoteProblem {
     /// The remote region.
     pub region: String,
@@ -42,6 +45,7 @@ pub struct RemoteProblem {
 
 /// The response of `POST /v1/bundles/accept-clock`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AcceptedClock {
     /// The node's time, Unix ms.
     pub now_ms: u64,
@@ -49,6 +53,7 @@ pub struct AcceptedClock {
 
 /// A write that a remote region made before it learned of a narrower placement. Its later writes wait for this one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BlockedWrite {
     /// The remote region.
     pub region: String,
@@ -88,6 +93,7 @@ impl fmt::Display for BlockedWrite {
 
 /// A node at the other end of a long link or of bundles.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DistantNode {
     /// Its id.
     pub node: u16,
@@ -107,6 +113,7 @@ pub struct DistantNode {
 
 /// The body of `POST /v1/bundles/exports`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewExport {
     /// The recipient.
@@ -121,6 +128,7 @@ pub struct NewExport {
 
 /// An export or an import that has begun.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "BundleTransfer"))]
 pub struct Transfer {
     /// Its id.
     pub id: String,
@@ -134,6 +142,7 @@ pub struct Transfer {
 
 /// A finished export.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Exported {
     /// The recipient.
     pub region: String,
@@ -147,6 +156,7 @@ pub struct Exported {
 
 /// The progress of an import, or its result.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Imported {
     /// The sender.
     pub region: String,

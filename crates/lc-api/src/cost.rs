@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/cost`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Cost {
     /// The node's region.
     pub region: String,
@@ -23,6 +24,7 @@ pub struct Cost {
 
 /// The traffic to one node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LinkTraffic {
     /// The receiver's region.
     pub to: String,
@@ -34,6 +36,7 @@ pub struct LinkTraffic {
 
 /// The traffic of one table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TableTraffic {
     /// The table's name.
     pub table: String,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `/v1/dns/challenges/{name}/{value}`. The lists have the ids of the name's name servers.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "DnsChallenge"))]
 pub struct Challenge {
     /// Whether some name server serves the value, and no reachable one lacks it.
     pub served: bool,

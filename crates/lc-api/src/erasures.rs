@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The body of `POST /v1/erasures`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewErasure {
     /// The whole keys, with their tables' prefixes.
@@ -14,20 +15,11 @@ pub struct NewErasure {
 }
 
 /// A key.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum Key {
-    /// A key that is valid UTF-8.
-    Text(String),
-    /// Any key.
-    Bytes {
-        /// Its bytes.
-        base64: String,
-    },
-}
+pub type Key = crate::values::ByteString;
 
 /// The response of `GET /v1/erasures`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Erasures {
     /// The unfinished erasures and the latest finished ones, oldest first.
     pub erasures: Vec<Erasure>,
@@ -35,10 +27,12 @@ pub struct Erasures {
 
 /// The progress of one erasure.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Erasure {
     /// 16 hexadecimal digits.
     pub id: String,
     /// `deleting`, `deleted` (the purge is not due yet), `purging`, `purged` or `failed`.
+    #[cfg_attr(test, schemars(extend("enum" = ["deleting", "deleted", "purging", "purged", "failed"])))]
     pub state: String,
     /// The tables of its keys.
     pub tables: Vec<String>,
@@ -62,6 +56,7 @@ pub struct Erasure {
 
 /// One node's part in an erasure.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeProgress {
     /// The node's shard, if the cluster has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,6 +84,7 @@ pub const AWAITS_REMOTE: &str = "for the report of this remote region";
 
 /// The response of `GET /v1/erased-keys`, and the content of `erasures.json`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErasureList {
     /// One item for each erasure and table.
     pub erased: Vec<ErasedKeys>,
@@ -96,6 +92,7 @@ pub struct ErasureList {
 
 /// The keys of one table that one erasure has removed.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErasedKeys {
     /// The erasure's id.
     pub id: String,

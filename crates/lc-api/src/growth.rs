@@ -4,8 +4,10 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/shards/growth`, and of the changes of its parts.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Growth {
     /// `manual` or `auto`.
+    #[cfg_attr(test, schemars(extend("enum" = ["manual", "auto"])))]
     pub balance: String,
     /// The spares, in the order in which they joined.
     pub spares: Vec<Spare>,
@@ -17,6 +19,7 @@ pub struct Growth {
 
 /// A machine that waits to become a node of a shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Spare {
     /// Its link address.
     pub address: String,
@@ -32,14 +35,17 @@ pub struct Spare {
 
 /// The body of `PATCH /v1/shards/growth`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct GrowthSettings {
     /// `manual` or `auto`.
+    #[cfg_attr(test, schemars(extend("enum" = ["manual", "auto"])))]
     pub balance: String,
 }
 
 /// The body of `POST /v1/shards/operations`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "NewShardOperation"))]
 #[serde(deny_unknown_fields, tag = "kind", rename_all = "lowercase")]
 pub enum NewOperation {
     /// Turns spares into a shard.
@@ -80,6 +86,7 @@ pub enum NewOperation {
 
 /// An operation on shards.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ShardOperation"))]
 pub struct Operation {
     /// Counts from 1.
     pub id: u64,
@@ -101,8 +108,9 @@ pub struct Operation {
     pub warnings: Vec<String>,
 }
 
-/// A step of an [`Operation`].
+/// A step of an operation on shards.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ShardStep"))]
 pub struct Step {
     /// The step in words.
     pub text: String,

@@ -5,12 +5,14 @@ use serde_json::Value;
 
 /// The response of `GET /v1/keys` and `POST /v1/keys/rotate`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct KeyStatus {
     /// The node's id.
     pub node: u16,
     /// The node's region.
     pub region: String,
     /// `off`; `encrypting` while plaintext is left; `rotating` while data under an earlier key is left; `encrypted`.
+    #[cfg_attr(test, schemars(extend("enum" = ["off", "encrypting", "rotating", "encrypted"])))]
     pub state: String,
     /// `file`, `transit` or `aws-kms`.
     pub provider: Option<String>,
@@ -28,6 +30,7 @@ pub struct KeyStatus {
 
 /// A data key, and the size of the files that it protects.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DataKey {
     /// Its number, from 1.
     pub id: u32,
@@ -45,6 +48,7 @@ pub struct DataKey {
 
 /// The body of `POST /v1/keys/rotate`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "KeyRotation"))]
 #[serde(deny_unknown_fields)]
 pub struct Rotation {
     /// Whether a new data key is created, with which all data is encrypted again.
@@ -52,11 +56,14 @@ pub struct Rotation {
     pub data: bool,
 }
 
-/// The response of `POST /v1/keys/backup`. It has no `Debug`, because it contains a secret.
+/// The response of `POST /v1/keys/backup`.
+// It has no `Debug`, because it contains a secret.
 #[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BackupKey {
     /// A new key, in hexadecimal. The node does not keep it.
     pub key: String,
     /// The same key, encrypted with the region key.
+    #[cfg_attr(test, schemars(with = "crate::values::Object"))]
     pub wrapped: Value,
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// What a merge function would return for the conflicts that a node has now.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MergePreview {
     /// The keys with different concurrent values for which the function ran.
     pub conflicts: u64,
@@ -19,6 +20,7 @@ pub struct MergePreview {
 
 /// One key of a dry run. Texts are shortened, and bytes that are not UTF-8 are replaced.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MergeExample {
     /// The key.
     pub key: String,

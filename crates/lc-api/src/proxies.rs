@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/proxies`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Proxies {
     /// The gateways that have polled a node of their region in the last ten minutes.
     pub gateways: Vec<Gateway>,
@@ -17,6 +18,7 @@ pub struct Proxies {
 
 /// A `lightcone gateway` process.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Gateway {
     /// Its service.
     pub service: String,
@@ -34,6 +36,7 @@ pub struct Gateway {
 
 /// A `lightcone edge` process.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Edge {
     /// The IP address from which it connects to the node.
     pub host: String,
@@ -51,6 +54,7 @@ pub struct Edge {
 
 /// A node that did not respond.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SilentNode {
     /// The node's id.
     pub node: u16,

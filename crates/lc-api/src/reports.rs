@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The body of `PUT /v1/reports/{report}`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "NewAggregateReport"))]
 #[serde(deny_unknown_fields)]
 pub struct NewReport {
     /// The tables. Each includes its partitions.
@@ -29,6 +30,7 @@ pub struct NewReport {
 
 /// The response of `GET /v1/reports`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AggregateReports"))]
 pub struct Reports {
     /// By name.
     pub reports: Vec<Report>,
@@ -36,25 +38,26 @@ pub struct Reports {
 
 /// A report with its latest results.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AggregateReport"))]
 pub struct Report {
     /// Its name.
     pub name: String,
-    /// See [`NewReport::tables`].
+    /// The tables. Each includes its partitions.
     pub tables: Vec<String>,
-    /// See [`NewReport::group_by`].
+    /// The field whose values name the groups.
     pub group_by: Option<String>,
-    /// See [`NewReport::sum`].
+    /// The field that is added up.
     pub sum: Option<String>,
-    /// See [`NewReport::clamp`].
+    /// The most that one record adds to a sum, or subtracts from it.
     pub clamp: Option<u64>,
-    /// See [`NewReport::person`].
+    /// The field that identifies a record's person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
-    /// See [`NewReport::min_group`].
+    /// Groups with fewer people in a table are withheld.
     pub min_group: u32,
-    /// See [`NewReport::round_to`].
+    /// Counts are rounded to a multiple of this.
     pub round_to: u32,
-    /// See [`NewReport::every_ms`].
+    /// The interval between two computations.
     pub every_ms: u64,
     /// False if the groups leave out a source that has no result.
     pub complete: bool,
@@ -66,12 +69,14 @@ pub struct Report {
 
 /// The state of one table or partition in a report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ReportSource"))]
 pub struct Source {
     /// Its name.
     pub table: String,
     /// The regions that hold it.
     pub regions: Vec<String>,
     /// `current`, `outdated` (a newer result is overdue), `missing` or `failed`.
+    #[cfg_attr(test, schemars(extend("enum" = ["current", "outdated", "missing", "failed"])))]
     pub state: String,
     /// Why it has no result.
     pub why: String,
@@ -85,6 +90,7 @@ pub struct Source {
 
 /// One group, over the sources that have released it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ReportGroup"))]
 pub struct Group {
     /// The value of the field `group_by`; `None` for records without it.
     pub value: Option<String>,

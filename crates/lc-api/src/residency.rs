@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The body of `PUT /v1/regions/{region}/jurisdictions`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewJurisdictions {
     /// All jurisdictions of the region.
@@ -12,6 +13,7 @@ pub struct NewJurisdictions {
 
 /// The response to `PUT /v1/regions/{region}/jurisdictions`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RegionJurisdictions {
     /// The region.
     pub region: String,
@@ -21,6 +23,7 @@ pub struct RegionJurisdictions {
 
 /// The body of `POST /v1/record-moves`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewRecordMove {
     /// The record's key.
@@ -34,6 +37,7 @@ pub struct NewRecordMove {
 
 /// The response to `POST /v1/record-moves`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordMove {
     /// The old key.
     pub from: String,

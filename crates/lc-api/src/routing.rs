@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/routes/explain`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RouteExplanation"))]
 pub struct Explanation {
     /// The client's latitude and longitude, if they are known.
     pub location: Option<[f64; 2]>,
@@ -19,6 +20,7 @@ pub struct Explanation {
 
 /// A permitted region.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Choice {
     /// The region's name.
     pub region: String,
@@ -36,6 +38,7 @@ pub struct Choice {
 
 /// A forbidden region.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Excluded {
     /// The region's name.
     pub region: String,
@@ -45,17 +48,19 @@ pub struct Excluded {
 
 /// The body of `POST /v1/routes/latencies`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LatencyReport {
     /// The client's network or address. The default is the caller's address.
     #[serde(default)]
     pub network: Option<String>,
-    /// The measured round trips, by region.
+    /// The measured round trips, by region: from 0 to 60000.
     pub rtt_ms: BTreeMap<String, f64>,
 }
 
 /// The body of `POST /v1/routes/requests`: an application's requests since its previous report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RequestReport {
     /// Requests that succeeded, or failed because of the client.
@@ -66,13 +71,14 @@ pub struct RequestReport {
 
 /// The body of `POST /v1/routes/certificate`: a gateway's problem with its certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CertificateReport {
     /// The gateway's service.
     pub service: String,
     /// The gateway's region.
     pub region: String,
-    /// The text of the alarm. A report without it only checks the caller's right.
+    /// The text of the alarm: one line of up to 1,000 characters. Without it, only the caller's right is checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// Whether the alarm is critical.
@@ -80,16 +86,28 @@ pub struct CertificateReport {
     pub critical: bool,
 }
 
-/// The body of `PUT /v1/regions/{region}/weight`, and its response.
+/// The body of `PUT /v1/regions/{region}/weight`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Weight {
     /// From 0 to 100.
+    #[cfg_attr(test, schemars(range(max = 100)))]
+    pub weight: u32,
+}
+
+/// The response of `PUT /v1/regions/{region}/weight`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RegionWeight {
+    /// From 0 to 100.
+    #[cfg_attr(test, schemars(range(max = 100)))]
     pub weight: u32,
 }
 
 /// The response of `/v1/regions/{region}/drain`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Drain"))]
 pub struct DrainStatus {
     /// The region's name.
     pub region: String,
@@ -115,9 +133,11 @@ pub struct DrainStatus {
 
 /// The body of `POST /v1/regions/{region}/canary`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct NewCanary {
     /// The region's weight in each step.
+    #[cfg_attr(test, schemars(inner(range(max = 100))))]
     pub steps: Vec<u32>,
     /// The shortest duration of a step.
     pub step_ms: u64,
@@ -133,14 +153,17 @@ impl Default for NewCanary {
 
 /// The running or last canary of a region.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Canary"))]
 pub struct CanaryStatus {
     /// The region's name.
     pub region: String,
     /// `running`, `promoted`, `rolled back` or `aborted`.
+    #[cfg_attr(test, schemars(extend("enum" = ["running", "promoted", "rolled back", "aborted"])))]
     pub state: String,
     /// The reason for a rollback.
     pub why: String,
     /// The region's weight now.
+    #[cfg_attr(test, schemars(range(max = 100)))]
     pub weight: u32,
     /// The current or last step, from 1.
     pub step: usize,
@@ -156,6 +179,7 @@ pub struct CanaryStatus {
 
 /// The response of `GET /v1/canaries`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Canaries {
     /// The running or last canary of each region that has had one.
     pub canaries: Vec<CanaryStatus>,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/shards` and `POST /v1/shards`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Shards {
     /// The shard of the responding node; `None` while shards are not enabled.
     pub own: Option<u16>,
@@ -17,6 +18,7 @@ pub struct Shards {
 
 /// One shard. A value is `None` if no node of the shard responds.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Shard {
     /// Its number.
     pub shard: u16,
@@ -34,6 +36,7 @@ pub struct Shard {
 
 /// A node of a shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ShardNode {
     /// Its id within the shard.
     pub node: u16,

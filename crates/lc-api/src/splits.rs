@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The body of `POST /v1/shards/split`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewSplit {
     /// The nodes of the new shard. If empty, the newer half of each region's nodes.
@@ -16,6 +17,7 @@ pub struct NewSplit {
 
 /// The response of `POST /v1/shards/split`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SplitResult {
     /// Whether nothing was changed.
     pub dry_run: bool,
@@ -29,6 +31,7 @@ pub struct SplitResult {
 
 /// One of the two shards after a split.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ShardHalf {
     /// The shard's number.
     pub number: u16,

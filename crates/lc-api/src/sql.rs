@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/sql/databases`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlDatabases {
     /// Their names.
     pub databases: Vec<String>,
@@ -11,6 +12,7 @@ pub struct SqlDatabases {
 
 /// The body of `POST /v1/sql/queries`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SqlQuery {
     /// The database to connect to.
@@ -19,8 +21,9 @@ pub struct SqlQuery {
     pub sql: String,
 }
 
-/// Its response.
+/// The response of `POST /v1/sql/queries`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlResults {
     /// One for each statement before the error.
     pub results: Vec<SqlResult>,
@@ -36,6 +39,7 @@ pub struct SqlResults {
 
 /// The result of one statement.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlResult {
     /// Such as `UPDATE 3`.
     pub tag: String,
@@ -49,6 +53,7 @@ pub struct SqlResult {
 
 /// An error or a notice.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlMessage {
     /// The SQLSTATE.
     pub code: String,
@@ -64,6 +69,7 @@ pub struct SqlMessage {
 
 /// The response of `GET /v1/sql/databases/NAME/statements`.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlStatements {
     /// The longest mean time first.
     pub statements: Vec<SqlStatement>,
@@ -73,6 +79,7 @@ pub struct SqlStatements {
 
 /// The executions of one statement.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlStatement {
     /// The clients' database.
     pub database: String,

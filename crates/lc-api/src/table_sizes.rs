@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/table-sizes`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TableSizes {
     /// When the last count ended, Unix ms; `None` until the first count ends.
     pub counted_ms: Option<u64>,
@@ -15,6 +16,7 @@ pub struct TableSizes {
 
 /// The size of one table.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TableSize {
     /// The table's name.
     pub table: String,

@@ -99,6 +99,7 @@ fn kind(schema: &Value) -> String {
     }
     match &schema["type"] {
         _ if schema["oneOf"].is_array() => any_of(&schema["oneOf"]),
+        _ if schema["anyOf"].is_array() => any_of(&schema["anyOf"]),
         _ if schema["enum"].is_array() => {
             let words: Vec<&str> = schema["enum"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
             format!("`{}`", words.join("`, `"))

@@ -1,4 +1,4 @@
-//! Operators' requests about tables, conflicts and regions. Requests and answers are JSON, as `docs/reference/http-api.md` says.
+//! Operators' requests about tables, conflicts and regions. The responses are types of `lc-api`.
 
 mod admission;
 mod aggregates;

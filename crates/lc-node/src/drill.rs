@@ -10,12 +10,11 @@ mod course;
 mod failures;
 mod plan;
 mod probe;
-mod report;
 
+use lc_api::drills::Drill;
 use parking_lot::Mutex;
 
 pub(crate) use away::{Away, on_frame};
-pub(crate) use report::Drill;
 
 /// This node's part in drills.
 #[derive(Default)]

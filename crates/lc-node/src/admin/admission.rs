@@ -1,58 +1,26 @@
 //! The cluster's side of joining: creating invitations, and admitting the nodes that present them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use lc_api::invitations::{
+    self as api, Join, Joined, JoinedRemote, NewInvitation, NodeCertificate, Peer, SigningRequest,
+};
 use lc_catalogue::growth::{GrowthChange, Spare};
 use lc_catalogue::{Change, Outcome, TokenHash};
 use lc_env::{Random, RealRandom};
 use lc_net::Address;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::invitation::Invitation;
-use super::regions::{Neighbour, Newcomer};
+use super::regions::Newcomer;
 use super::{Refusal, RefusalKind};
 use crate::Node;
 use crate::growth::signer::{Signer, Subject, check_csr};
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Invite {
-    region: String,
-    #[serde(default = "a_day")]
-    expires_s: u64,
-    remote: Option<lc_api::bundles::NewRemote>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Join {
-    token: String,
-    csr: String,
-    link_address: String,
-    instance: String,
-    latitude: Option<f64>,
-    longitude: Option<f64>,
-    #[serde(default)]
-    jurisdictions: BTreeSet<String>,
-    #[serde(default)]
-    spare: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Certify {
-    csr: String,
-    /// The node's region and link address tell it from nodes of other shards that have the same id.
-    region: Option<String>,
-    link_address: Option<String>,
-}
-
 impl Node {
-    /// Creates a one-time token for a node of a region: `{"region", "expires_s"?}`.
+    /// Creates a one-time token for a node of a region. `body` is a `NewInvitation`, and the result an `Invitation`.
     pub async fn invite(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
-        let Invite { region, expires_s, remote } = read_body(body)?;
+        let NewInvitation { region, expires_s, remote } = body.try_into().map_err(Refusal::invalid)?;
         let fingerprint = Signer::find(self).await?.fingerprint()?;
         let mut secret = [0; 32];
         RealRandom.fill(&mut secret);
@@ -63,22 +31,22 @@ impl Node {
         }
         let remote = remote.map(crate::remote::with_new_key);
         let invited = self.add_invitation(invitation.hash(), region.clone(), lasts_ms, remote).await?;
-        let overlap_lost = if is_remote { json!([]) } else { json!(self.overlap_lost(&region, invited.node_id)) };
-        Ok(json!({
-            "token": invitation.text(),
-            "id": invited.id,
-            "region": region,
-            "node_id": invited.node_id,
-            "cluster": self.config.cluster,
-            "expires_s": expires_s,
-            "expires_ms": invited.expires_ms,
-            "overlap_lost": overlap_lost,
+        let overlap_lost = if is_remote { Vec::new() } else { self.overlap_lost(&region, invited.node_id) };
+        Ok(Value::from(api::Invitation {
+            token: invitation.text(),
+            id: invited.id,
+            region,
+            node_id: invited.node_id,
+            cluster: self.config.cluster.clone(),
+            expires_s,
+            expires_ms: invited.expires_ms,
+            overlap_lost,
         }))
     }
 
     /// Admits a newcomer. After a failure it may repeat its request, with the same `instance`.
-    pub async fn join(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
-        let join: Join = read_body(body)?;
+    pub async fn join(self: &Arc<Node>, body: &Value) -> Result<Joined, Refusal> {
+        let join: Join = body.try_into().map_err(Refusal::invalid)?;
         let signer = Signer::find(self).await?;
         let invitation = Invitation::parse(&join.token)?;
         if !invitation.is_of(&signer.fingerprint()?) {
@@ -108,28 +76,33 @@ impl Node {
         let host = host_alone(&address, &peers);
         let subject = Subject { csr: join.csr, region: admitted.region.clone(), node_id: admitted.node_id, host };
         let signed = signer.sign(self.shard_number(), subject).await?;
-        let peers: Vec<Value> = peers.into_iter().map(neighbour).collect();
-        let mut joined = json!({
-            "node_id": admitted.node_id,
-            "region": admitted.region,
-            "cluster": self.config.cluster,
-            "certificate": signed,
-            "authority": signer.certificates.authority,
-            "peers": peers,
-            "tables_to_restore": self.control_plane.catalogue().tables_to_restore_in(&admitted.region),
-            "overlap_lost": self.overlap_lost(&admitted.region, admitted.node_id),
-        });
         let catalogue = self.control_plane.catalogue();
-        if let Some((_, remote)) = catalogue.remote_region(&admitted.region) {
-            joined["remote"] = json!({ "delay_ms": remote.delay_ms, "key": crate::remote::key_text(remote) });
-            (joined["overlap_lost"], joined["tables_to_restore"]) = (json!([]), json!([]));
-        }
-        Ok(joined)
+        let remote = catalogue
+            .remote_region(&admitted.region)
+            .map(|(_, remote)| JoinedRemote { delay_ms: remote.delay_ms, key: crate::remote::key_text(remote) });
+        let (tables_to_restore, overlap_lost) = match remote {
+            Some(_) => (Vec::new(), Vec::new()),
+            None => (
+                catalogue.tables_to_restore_in(&admitted.region),
+                self.overlap_lost(&admitted.region, admitted.node_id),
+            ),
+        };
+        Ok(Joined {
+            node_id: admitted.node_id,
+            region: admitted.region,
+            cluster: self.config.cluster.clone(),
+            certificate: signed,
+            authority: signer.certificates.authority.clone(),
+            peers,
+            tables_to_restore: Some(tables_to_restore),
+            overlap_lost: Some(overlap_lost),
+            remote,
+        })
     }
 
-    /// Signs a new certificate for an existing node of any shard: `{"csr", "region"?, "link_address"?}`.
-    pub async fn certify(self: &Arc<Node>, node_id: u16, body: &Value) -> Result<Value, Refusal> {
-        let Certify { csr, region, link_address } = read_body(body)?;
+    /// Signs a new certificate for an existing node of any shard. `body` is a `SigningRequest`.
+    pub async fn certify(self: &Arc<Node>, node_id: u16, body: &Value) -> Result<NodeCertificate, Refusal> {
+        let SigningRequest { csr, region, link_address } = body.try_into().map_err(Refusal::invalid)?;
         let signer = Signer::find(self).await?;
         let mut nodes = self.nodes_of_all_shards();
         let known = nodes.remove(position_of(&nodes, node_id, region.as_deref(), link_address.as_deref())?);
@@ -137,20 +110,20 @@ impl Node {
         let host = place.and_then(|place| host_alone(&place, &nodes));
         let signed =
             signer.sign(self.shard_number(), Subject { csr, region: known.region.clone(), node_id, host }).await?;
-        Ok(json!({
-            "node_id": node_id,
-            "region": known.region,
-            "cluster": self.config.cluster,
-            "certificate": signed,
-            "authority": signer.certificates.authority,
-            "trusted": signer.certificates.trusted,
-        }))
+        Ok(NodeCertificate {
+            node_id,
+            region: known.region,
+            cluster: self.config.cluster.clone(),
+            certificate: signed,
+            authority: signer.certificates.authority.clone(),
+            trusted: signer.certificates.trusted.clone(),
+        })
     }
 
     /// Every node that may have a certificate, those of this shard first.
-    fn nodes_of_all_shards(&self) -> Vec<Neighbour> {
+    fn nodes_of_all_shards(&self) -> Vec<Peer> {
         let (mut nodes, known, shards) = (self.nodes(), self.known(), self.list_shards());
-        let node = |node_id, region, address| Neighbour { node_id, region, address, name: None };
+        let node = |node_id, region, address| Peer { node_id, region, address, name: None };
         nodes.extend(known.distant.iter().map(|(peer, _)| node(peer.node_id, peer.region.clone(), peer.address(None))));
         let others = shards.shards.into_iter().filter(|shard| Some(shard.shard) != shards.own);
         nodes.extend(others.flat_map(|shard| shard.nodes).map(|other| node(other.node, other.region, other.address)));
@@ -167,7 +140,7 @@ async fn join_spare(
     token_hash: TokenHash,
     join: &Join,
     address: String,
-) -> Result<Value, Refusal> {
+) -> Result<Joined, Refusal> {
     let change = GrowthChange::AddSpare { token_hash, instance: instance(&join.instance)?, address: address.clone() };
     node.reaches_level(lc_core::Level::LIFECYCLE).await;
     let Outcome::Joined { region, .. } = node.preview(&Change::Growth(change.clone()))?.outcome else {
@@ -177,14 +150,17 @@ async fn join_spare(
     check_csr(&csr)?;
     crate::growth::propose(node, change).await?;
     let certificate = signer.sign(0, Subject { csr, region: region.clone(), node_id: Spare::NODE_ID, host }).await?;
-    Ok(json!({
-        "node_id": Spare::NODE_ID,
-        "region": region,
-        "cluster": node.config.cluster,
-        "certificate": certificate,
-        "authority": signer.certificates.authority,
-        "peers": [],
-    }))
+    Ok(Joined {
+        node_id: Spare::NODE_ID,
+        region,
+        cluster: node.config.cluster.clone(),
+        certificate,
+        authority: signer.certificates.authority.clone(),
+        peers: Vec::new(),
+        tables_to_restore: None,
+        overlap_lost: None,
+        remote: None,
+    })
 }
 
 /// The host for the certificate of the spare at this link address.
@@ -195,7 +171,7 @@ pub(crate) fn host_of_spare(node: &Node, address: &str) -> Option<String> {
 }
 
 /// Finds the node that a certificate is for. Ids repeat between shards; without further details the first node counts.
-fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Option<&str>) -> Result<usize, Refusal> {
+fn position_of(nodes: &[Peer], id: u16, region: Option<&str>, address: Option<&str>) -> Result<usize, Refusal> {
     let mut found: Vec<usize> = (0..nodes.len()).filter(|at| nodes[*at].node_id == id).collect();
     if found.is_empty() {
         return Err(Refusal::not_found(format!("no node has the id {id}: see GET /v1/regions")));
@@ -204,7 +180,7 @@ fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Opti
         found.retain(|at| region.is_none_or(|region| nodes[*at].region == region));
     }
     if found.len() > 1 {
-        let has = |node: &Neighbour, address: &str| node.address == address || node.name.as_deref() == Some(address);
+        let has = |node: &Peer, address: &str| node.address == address || node.name.as_deref() == Some(address);
         found.retain(|at| address.is_none_or(|address| has(&nodes[*at], address)));
     }
     found.first().copied().ok_or_else(|| {
@@ -216,20 +192,8 @@ fn position_of(nodes: &[Neighbour], id: u16, region: Option<&str>, address: Opti
     })
 }
 
-fn read_body<'a, T: Deserialize<'a>>(body: &'a Value) -> Result<T, Refusal> {
-    T::deserialize(body).map_err(Refusal::invalid)
-}
-
-fn neighbour(other: Neighbour) -> Value {
-    let mut shown = json!({ "node_id": other.node_id, "region": other.region, "address": other.address });
-    if let Some(name) = other.name {
-        shown["name"] = name.into();
-    }
-    shown
-}
-
 /// The host name or IP address of a node's machine, for its certificate. `None` if another node has the same host: a listener must not pass for another node's.
-fn host_alone(address: &Address, others: &[Neighbour]) -> Option<String> {
+fn host_alone(address: &Address, others: &[Peer]) -> Option<String> {
     let host = |address: &Address| match address {
         Address::Ip(address) => address.ip().to_string(),
         Address::Name { host, .. } => host.clone(),
@@ -244,18 +208,14 @@ fn instance(text: &str) -> Result<u64, Refusal> {
     u64::from_str_radix(digits, 16).map_err(|_| Refusal::invalid("instance: must be 1 to 32 hexadecimal digits"))
 }
 
-fn a_day() -> u64 {
-    24 * 60 * 60
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Neighbour, RefusalKind, position_of};
+    use super::{Peer, RefusalKind, position_of};
 
     #[test]
     fn region_and_address_tell_the_nodes_of_one_id_apart() {
         let nodes = [(1, "oslo", "a:7"), (3, "oslo", "b:7"), (3, "oslo", "c:7"), (3, "kyiv", "d:7")].map(
-            |(node_id, region, address)| Neighbour {
+            |(node_id, region, address)| Peer {
                 node_id,
                 region: region.to_owned(),
                 address: address.to_owned(),

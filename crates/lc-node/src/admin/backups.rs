@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_api::backup_reads::{Backup, BackupEnd, BackupOver, Moment};
 use lc_core::{Numbering, ReplicaId, VersionVector};
 use lc_env::{Random, RealRandom};
 use lc_journal::Position;
@@ -78,7 +79,7 @@ impl Node {
         let (running, why_full) = self.prepare_backup(after, unlogged, slots)?;
         let told = self.told(&running, why_full.as_deref());
         *self.backups.running.lock() = Some(Arc::new(running));
-        Ok(told)
+        Ok(told.into())
     }
 
     /// Rows above `after`, as records; none at the end.
@@ -96,13 +97,10 @@ impl Node {
         let end = self.fix_end(&running).await?;
         self.wakeup.urgent();
         self.durable(end.position).await.map_err(Refusal::unavailable)?;
-        let mut end = moment(&end);
         // Read after the last entry was committed, so no entry needs a higher level.
-        end["level"] = control_plane::of_records(self).0.into();
-        if Numbering::of_process() == Numbering::Legacy {
-            end["legacy_numbering"] = true.into();
-        }
-        Ok(json!({ "end": end }))
+        let level = Some(control_plane::of_records(self).0);
+        let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
+        Ok(BackupEnd { end: Moment { level, legacy_numbering, ..moment(&end) } }.into())
     }
 
     /// Entries from position `from` up to the end, as records; empty once the end is reached.
@@ -131,7 +129,7 @@ impl Node {
     pub fn finish_backup(&self, id: &str) -> Result<Value, Refusal> {
         self.running(id)?;
         *self.backups.running.lock() = None;
-        Ok(json!({ "id": id }))
+        Ok(BackupOver { id: id.to_owned() }.into())
     }
 
     /// Ends a backup for which no request has come for a while: frozen rows use disk space.
@@ -268,35 +266,25 @@ impl Node {
         Ok(running)
     }
 
-    fn told(&self, running: &Running, why_full: Option<&str>) -> Value {
-        let mut told = json!({
-            "id": running.id,
-            "cluster": self.config.cluster,
-            "region": self.config.region,
-            "node": self.config.node_id,
-            "kind": if running.rows.is_some() { "full" } else { "increment" },
-            "why_full": why_full,
-            "begin": moment(&running.begin),
-            "placement_version": running.placement_version,
-            "tables": crate::restored::tables::to_json(&self.tables()),
-            "store_bytes": self.store.approximate_bytes(),
-        });
-        if !self.erasure_lists(&self.config.region).is_ok_and(|lists| lists.is_empty()) {
-            told["has_erasures"] = true.into();
-        }
+    fn told(&self, running: &Running, why_full: Option<&str>) -> Backup {
         let catalogue = self.control_plane.catalogue();
         let lc_catalogue::BackupParts { access, setup, provenance } = catalogue.backup_parts();
-        if let Some(provenance) = provenance {
-            told["provenance"] = json!(provenance);
+        Backup {
+            id: running.id.clone(),
+            cluster: self.config.cluster.clone(),
+            region: self.config.region.clone(),
+            node: self.config.node_id,
+            kind: if running.rows.is_some() { "full" } else { "increment" }.to_owned(),
+            why_full: why_full.map(str::to_owned),
+            begin: moment(&running.begin),
+            placement_version: running.placement_version,
+            tables: crate::restored::tables::to_json(&self.tables()),
+            store_bytes: self.store.approximate_bytes(),
+            has_erasures: !self.erasure_lists(&self.config.region).is_ok_and(|lists| lists.is_empty()),
+            provenance: provenance.map(|provenance| json!(provenance)),
+            access: Some(crate::restored::access_to_json(access)).filter(|access| !access.is_null()),
+            setup: (!setup.is_empty()).then(|| json!(setup)),
         }
-        let access = crate::restored::access_to_json(access);
-        if !access.is_null() {
-            told["access"] = access;
-        }
-        if !setup.is_empty() {
-            told["setup"] = json!(setup);
-        }
-        told
     }
 }
 
@@ -335,17 +323,16 @@ fn wanted(body: &Value) -> Result<Option<(VersionVector, u64)>, Refusal> {
     Ok(Some((vector, version.ok_or_else(|| Refusal::invalid("placement_version: required when after is given"))?)))
 }
 
-fn moment(moment: &BackupMoment) -> Value {
-    let mut told = json!({
-        "vector": stored(&moment.vector),
-        "digest": format!("{:032x}", moment.digest),
-        "keys": moment.keys,
-        "hlc": moment.hlc.0,
-    });
-    if !moment.uncommitted.is_empty() {
-        told["uncommitted"] = json!(stored(&moment.uncommitted));
+fn moment(moment: &BackupMoment) -> Moment {
+    Moment {
+        vector: stored(&moment.vector),
+        uncommitted: stored(&moment.uncommitted),
+        digest: format!("{:032x}", moment.digest),
+        keys: moment.keys,
+        hlc: moment.hlc.0,
+        level: None,
+        legacy_numbering: false,
     }
-    told
 }
 
 /// The backup has to begin again: its journal was truncated, or the store was opened again.

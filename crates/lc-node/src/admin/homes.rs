@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use lc_api::failover::TakenOver;
 use lc_catalogue::{Change, Promotion};
 use lc_core::NodeId;
 use lc_policy::{Home, Table, Writers};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
 
 impl Node {
-    /// Lets a region execute a table's writes in place of a lost one. `body`: `{"to", "from"?, "accept_loss"?}`.
-    pub async fn take_home(&self, name: &str, body: &Value) -> Result<Value, Refusal> {
+    /// Lets a region execute a table's writes in place of a lost one. `body` is a `TakeOver`.
+    pub async fn take_home(&self, name: &str, body: &Value) -> Result<TakenOver, Refusal> {
         let text = |field: &str| body[field].as_str().map(str::to_owned);
         let to = text("to").ok_or_else(|| Refusal::invalid("to: required; name the new home region"))?;
         let accept_loss = body["accept_loss"].as_bool().unwrap_or(false);
@@ -45,7 +46,7 @@ impl Node {
                 latest.named(name).is_some_and(|it| !latest.homes().is_primary(name, &it.policy, &from, of));
             // The catalogue accepts and ignores a promotion whose round has ended, so only its effect counts.
             if is_replaced && latest.homes().discards.get(name) != tables.homes().discards.get(name) {
-                return Ok(json!({ "table": name, "home": to, "instead_of": from, "accept_loss": accept_loss }));
+                return Ok(TakenOver { table: name.to_owned(), home: to, instead_of: from, accept_loss });
             }
             // The automatic failover of other tables ends a round, and the request with it.
             let round = latest.homes().round_of(of);

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use lc_api::regions::LostRegion;
 use lc_catalogue::{Catalogue, Change, Refused};
 use lc_core::NodeId;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::Refusal;
 use crate::Node;
@@ -43,7 +44,7 @@ impl Lost<'_> {
 impl Node {
     /// Removes a lost region, or only a lost node of it, although the control plane has no majority. `wish` must name the cluster; otherwise nothing is done, and
     /// the answer says which writes may be lost.
-    pub async fn lose_region(&self, region: &str, wish: &Value) -> Result<Value, Refusal> {
+    pub async fn lose_region(&self, region: &str, wish: &Value) -> Result<LostRegion, Refusal> {
         let Wish { cluster, anew_in, node } = Wish::of(wish)?;
         // A removed region is in the catalogue no more, but its nodes may still vote.
         let is_removed = self.control_plane.catalogue().region(region).is_none();
@@ -53,13 +54,14 @@ impl Node {
         self.check_lost(&lost, &peers)?;
         self.check_newest(&peers).await?;
         let name = self.control_plane.catalogue().cluster().map(|cluster| cluster.name.clone()).unwrap_or_default();
-        let mut answer = json!({
-            "region": region,
-            "cluster": name,
-            "may_be_lost": self.may_be_lost(&lost, &peers),
-            "removed": false,
-            "in_the_way": self.preview(&lost.removal()).err().map(|refusal| refusal.text),
-        });
+        let mut answer = LostRegion {
+            region: region.to_owned(),
+            cluster: name.clone(),
+            may_be_lost: self.may_be_lost(&lost, &peers),
+            removed: false,
+            in_the_way: self.preview(&lost.removal()).err().map(|refusal| refusal.text),
+            nodes: None,
+        };
         let Some(cluster) = cluster else { return Ok(answer) };
         if cluster != name {
             return Err(Refusal::invalid(format!("this cluster is not named {cluster:?}; nothing was changed")));
@@ -69,12 +71,12 @@ impl Node {
         begun.map_err(|error| Refusal::unavailable(format!("cannot reinitialize the control plane: {error}")))?;
         self.lead().await?;
         let removed = match node {
-            Some(node) => self.remove_node(node).await.map(|_| json!([node])),
-            None => self.remove_region(region, anew_in).await.map(|removed| removed["nodes"].clone()),
+            Some(node) => self.remove_node(node).await.map(|_| vec![node]),
+            None => self.remove_region(region, anew_in).await.map(|removed| removed.nodes),
         };
         match removed {
-            Ok(nodes) => (answer["removed"], answer["nodes"]) = (json!(true), nodes),
-            Err(refusal) => answer["in_the_way"] = json!(refusal.text),
+            Ok(nodes) => (answer.removed, answer.nodes) = (true, Some(nodes)),
+            Err(refusal) => answer.in_the_way = Some(refusal.text),
         }
         Ok(answer)
     }

@@ -8,7 +8,6 @@ use lc_crdt::{Cell, FunctionFailures, Merge, MergeFunction, Visible};
 use lc_db::merge_functions;
 use lc_member::Member;
 use lc_policy::Policy;
-use serde_json::{Value, json};
 
 use super::Refusal;
 use crate::Node;
@@ -24,11 +23,11 @@ impl Node {
         failures.collect()
     }
 
-    /// Adds `would_merge` to the answer of a dry run, if `policy` has a merge function and this region has the table.
-    pub(super) async fn preview_merges(&self, table: &str, policy: &Policy, answer: &mut Value) -> Result<(), Refusal> {
-        let Merge::Function(function) = &policy.merge else { return Ok(()) };
+    /// The results of a dry run, if `policy` has a merge function and this region has the table.
+    pub(super) async fn preview_merges(&self, table: &str, policy: &Policy) -> Result<Option<MergePreview>, Refusal> {
+        let Merge::Function(function) = &policy.merge else { return Ok(None) };
         if !self.tables().named_or_enclosing(table).is_held_in(&self.config.region) {
-            return Ok(());
+            return Ok(None);
         }
         let search = if policy.hash_tags { Member::collapsible_with_tags } else { Member::collapsible };
         let (mut preview, mut from, mut spent) = (MergePreview::default(), None, Duration::ZERO);
@@ -53,8 +52,7 @@ impl Node {
             }
             tokio::task::yield_now().await;
         }
-        answer["would_merge"] = json!(preview);
-        Ok(())
+        Ok(Some(preview))
     }
 }
 

@@ -1,19 +1,19 @@
 //! Finds tables whose reads see every acknowledged write because W + R > N, and would no longer do so with one more region.
 
+use lc_api::invitations::LostOverlap;
 use lc_core::NodeId;
 use lc_policy::{Measured, Policy, Read, Region, Topology, Writers, explain};
-use serde_json::{Value, json};
 
 use crate::Node;
 
 impl Node {
     /// The affected tables, with the dials that would restore the overlap once node `newcomer` is in the region. Empty if the region exists
     /// through other nodes already.
-    pub(super) fn overlap_lost(&self, region: &str, newcomer: u16) -> Value {
+    pub(super) fn overlap_lost(&self, region: &str, newcomer: u16) -> Vec<LostOverlap> {
         let catalogue = self.control_plane.catalogue();
         let is_there = |node: &lc_catalogue::Node| node.region == region && node.is_active();
         if catalogue.nodes().any(|node| is_there(node) && node.id != NodeId(newcomer)) {
-            return json!([]);
+            return Vec::new();
         }
         let mut before = catalogue.topology();
         before.regions.retain(|known| known.name != region);
@@ -25,7 +25,7 @@ impl Node {
     }
 }
 
-fn lost(name: &str, policy: &Policy, before: &Topology, after: &Topology) -> Option<Value> {
+fn lost(name: &str, policy: &Policy, before: &Topology, after: &Topology) -> Option<LostOverlap> {
     let [before, after] = [before, after].map(|topology| explain(policy, topology, &Measured::default()));
     // A table that waits for no other region never promised to see every write.
     let promised = before.overlap && (before.write_acks > 1 || before.read_answers > 1);
@@ -33,13 +33,13 @@ fn lost(name: &str, policy: &Policy, before: &Topology, after: &Topology) -> Opt
         return None;
     }
     let enough = after.regions + 1 - after.write_acks.min(after.regions);
-    Some(json!({
-        "table": name,
-        "regions": after.regions,
-        "write_acks": after.write_acks,
-        "read_answers": after.read_answers,
-        "read": Read::Quorum(u8::try_from(enough).unwrap_or(u8::MAX)).to_string(),
-    }))
+    Some(LostOverlap {
+        table: name.to_owned(),
+        regions: after.regions,
+        write_acks: after.write_acks,
+        read_answers: after.read_answers,
+        read: Read::Quorum(u8::try_from(enough).unwrap_or(u8::MAX)).to_string(),
+    })
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
         let quorums = |ack, read| Policy { ack, read, ..Policy::default() };
         let two = quorums(Ack::Regions(2), Read::Quorum(2));
         let right = json!({ "table": "stock", "regions": 4, "write_acks": 2, "read_answers": 2, "read": "quorum(3)" });
-        assert_eq!(lost("stock", &two, &before, &after), Some(right));
+        assert_eq!(lc_api::to_json(&lost("stock", &two, &before, &after)), right);
         let placed = Placement::regions(vec!["kyiv".to_owned(), "lima".to_owned(), "oslo".to_owned()]).expect("names");
         for (kept, policy) in [
             ("it lies elsewhere", Policy { placement: placed, ..two.clone() }),

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use lc_api::invitations::{Invitations, KnownInvitation, Peer};
+use lc_api::regions::{Region, RegionNode, Regions, RemovedNode, RemovedRegion, Renewed};
+use lc_api::sessions::SessionKey;
 use lc_catalogue::{Catalogue, Change, Coordinates, Invitation, Outcome, Refused, Secret, TokenHash};
 use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
 use lc_net::Address;
-use serde_json::{Value, json};
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
@@ -34,26 +36,14 @@ pub(super) struct Newcomer {
     pub jurisdictions: BTreeSet<String>,
 }
 
-/// A node that a newcomer will link to.
-pub(super) struct Neighbour {
-    pub node_id: u16,
-    pub region: String,
-    /// The current address; the host name if the address is not known.
-    pub address: String,
-    /// The host name to look up, if the node has one.
-    pub name: Option<String>,
-}
-
-impl Neighbour {
-    /// `None`: no address is known.
-    fn of(node_id: u16, region: &str, addresses: &[Address], now: Option<SocketAddr>) -> Option<Neighbour> {
-        let name = addresses.iter().find(|address| address.ip().is_none()).map(Address::to_string);
-        let ip = addresses.iter().find_map(Address::ip);
-        // For a node without a name, the source address of its link may belong to a NAT gateway, which cannot be dialled.
-        let at = if name.is_some() { now.or(ip) } else { ip };
-        let address = at.map(|at| at.to_string()).or_else(|| name.clone())?;
-        Some(Neighbour { node_id, region: region.to_owned(), address, name })
-    }
+/// A node that a newcomer will link to. `None`: no address is known.
+fn neighbour(node_id: u16, region: &str, addresses: &[Address], now: Option<SocketAddr>) -> Option<Peer> {
+    let name = addresses.iter().find(|address| address.ip().is_none()).map(Address::to_string);
+    let ip = addresses.iter().find_map(Address::ip);
+    // For a node without a name, the source address of its link may belong to a NAT gateway, which cannot be dialled.
+    let at = if name.is_some() { now.or(ip) } else { ip };
+    let address = at.map(|at| at.to_string()).or_else(|| name.clone())?;
+    Some(Peer { node_id, region: region.to_owned(), address, name })
 }
 
 /// An invitation that was made.
@@ -80,34 +70,28 @@ impl Newcomer {
 
 impl Node {
     /// Every region with its nodes.
-    pub fn regions(&self) -> Value {
+    pub fn regions(&self) -> Regions {
         let catalogue = self.control_plane.catalogue();
         let regions = catalogue.regions().map(|region| {
             // A node that a split has put into another shard is listed there.
             let nodes = catalogue.nodes().filter(|node| catalogue.split_away(node.id).is_none());
-            let nodes = nodes.filter(|node| node.region == region.name).map(|node| {
-                json!({
-                    "node_id": node.id.0,
-                    "address": node.address,
-                    "state": if node.is_active() { "active" } else { "left" },
-                    "started": node.has_started(),
-                    "zone": node.zone_name(),
-                })
+            let nodes = nodes.filter(|node| node.region == region.name).map(|node| RegionNode {
+                node_id: node.id.0,
+                address: node.address.clone(),
+                state: if node.is_active() { "active" } else { "left" }.to_owned(),
+                started: Some(node.has_started()),
+                zone: node.zone_name(),
             });
-            json!({
-                "name": region.name,
-                "latitude": region.coordinates.map(|place| place.latitude()),
-                "longitude": region.coordinates.map(|place| place.longitude()),
-                "jurisdictions": region.jurisdictions,
-                "nodes": nodes.collect::<Vec<_>>(),
-            })
+            Region {
+                name: region.name.clone(),
+                latitude: region.coordinates.map(|place| place.latitude()),
+                longitude: region.coordinates.map(|place| place.longitude()),
+                jurisdictions: region.jurisdictions.iter().cloned().collect(),
+                nodes: nodes.collect(),
+            }
         });
-        let mut listed = json!({ "regions": regions.collect::<Vec<_>>() });
-        let remote: Vec<&str> = catalogue.remote_nodes().map(|(node, _)| node.region.as_str()).collect();
-        if !remote.is_empty() {
-            listed["remote_regions"] = json!(remote);
-        }
-        listed
+        let remote_regions = catalogue.remote_nodes().map(|(node, _)| node.region.clone()).collect();
+        Regions { regions: regions.collect(), remote_regions }
     }
 
     /// Creates an invitation: admits one node of a region, once, within `lasts_ms`.
@@ -131,16 +115,16 @@ impl Node {
     }
 
     /// All remembered invitations, the newest first. The answer contains no secret that would admit a node.
-    pub fn invitations(&self) -> Value {
+    pub fn invitations(&self) -> Invitations {
         let catalogue = self.control_plane.catalogue();
         let mut invitations: Vec<&Invitation> = catalogue.invitations().collect();
         invitations.sort_by_key(|invitation| (Reverse(invitation.invited_ms), invitation.token_hash));
         let shown = invitations.into_iter().map(|invitation| known_invitation(invitation, self.right_ms()));
-        json!({ "invitations": shown.collect::<Vec<_>>() })
+        Invitations { invitations: shown.collect() }
     }
 
     /// Withdraws an unused invitation.
-    pub async fn uninvite(&self, id: &str) -> Result<Value, Refusal> {
+    pub async fn uninvite(&self, id: &str) -> Result<KnownInvitation, Refusal> {
         let known = self.control_plane.catalogue().invitation_of_id(id).map(|invitation| invitation.token_hash);
         let unknown = || Refusal::not_found(format!("this node knows no invitation {id}"));
         let token_hash = known.ok_or_else(unknown)?;
@@ -164,20 +148,19 @@ impl Node {
     }
 
     /// Every node that a newcomer will link to.
-    pub(super) fn nodes(&self) -> Vec<Neighbour> {
+    pub(super) fn nodes(&self) -> Vec<Peer> {
         let links = self.links.stats();
         let linked = |id: u16| links.iter().find(|link| link.node_id == id).and_then(|link| link.linked_to);
         let config = &self.config;
-        let own = Neighbour::of(config.node_id, &config.region, &[config.link.advertised()], self.own_address());
+        let own = neighbour(config.node_id, &config.region, &[config.link.advertised()], self.own_address());
         let known = self.known();
-        let other =
-            |peer: &crate::Peer| Neighbour::of(peer.node_id, &peer.region, &peer.addresses, linked(peer.node_id));
+        let other = |peer: &crate::Peer| neighbour(peer.node_id, &peer.region, &peer.addresses, linked(peer.node_id));
         own.into_iter().chain(known.peers.iter().filter_map(other)).collect()
     }
 
     /// Removes a region for good. With `anew_in` the region is lost, and tables that only it held begin there without records; without `anew_in` such
     /// tables prevent the removal.
-    pub async fn remove_region(&self, region: &str, anew_in: Option<&str>) -> Result<Value, Refusal> {
+    pub async fn remove_region(&self, region: &str, anew_in: Option<&str>) -> Result<RemovedRegion, Refusal> {
         let region = region.to_owned();
         let change = match anew_in {
             None => Change::RemoveRegion { region: region.clone() },
@@ -187,7 +170,7 @@ impl Node {
         let nodes = catalogue.storing_nodes().filter(|node| node.region == region).map(|node| node.id.0);
         let nodes: Vec<u16> = nodes.collect();
         let still_voting = self.remove(change, &nodes).await?;
-        Ok(with_still_voting(json!({ "region": region, "nodes": nodes }), &still_voting))
+        Ok(RemovedRegion { region, nodes, still_voting })
     }
 
     /// Removes these nodes, and waits until they can be stopped. Returns those whose vote is still needed.
@@ -232,24 +215,22 @@ impl Node {
     }
 
     /// Removes one node for good. A region is removed with its last node.
-    pub async fn remove_node(&self, node_id: u16) -> Result<Value, Refusal> {
+    pub async fn remove_node(&self, node_id: u16) -> Result<RemovedNode, Refusal> {
         let still_voting = self.remove(Change::RemoveNode { node: NodeId(node_id) }, &[node_id]).await?;
         let catalogue = self.control_plane.catalogue();
         let region = catalogue.node(NodeId(node_id)).map(|node| node.region.as_str());
-        Ok(with_still_voting(json!({ "node_id": node_id, "region": region.unwrap_or_default() }), &still_voting))
+        Ok(RemovedNode { node_id, region: region.unwrap_or_default().to_owned(), still_voting })
     }
 
     /// Allows a node's data to be reinitialized, as a new incarnation.
-    pub async fn renew_node(&self, node_id: u16) -> Result<Value, Refusal> {
+    pub async fn renew_node(&self, node_id: u16) -> Result<Renewed, Refusal> {
         let catalogue = self.control_plane.catalogue();
         // During an upgrade the catalogue itself allows a 512th incarnation, which would rule out node ids above 63.
         catalogue.check_renewal(NodeId(node_id), catalogue.numbering()).map_err(Refusal::of_catalogue)?;
         let known = catalogue.node(NodeId(node_id)).map(|node| (node.incarnation, node.region.clone()));
         let (replaces, region) = known.ok_or_else(|| Refusal::of_catalogue(Refused::NoSuchNode { node: node_id }))?;
         match self.propose(Change::RenewNode { node: NodeId(node_id), replaces }).await?.outcome {
-            Outcome::Renewed { incarnation, .. } => {
-                Ok(json!({ "node_id": node_id, "region": region, "incarnation": incarnation }))
-            }
+            Outcome::Renewed { incarnation, .. } => Ok(Renewed { node_id, region, incarnation }),
             other => {
                 Err(Refusal::unavailable(format!("unexpected catalogue response to a reinitialization: {other:?}")))
             }
@@ -257,13 +238,13 @@ impl Node {
     }
 
     /// Creates a new key for signing session tokens. Tokens of the previous key stay valid until the next rotation.
-    pub async fn rotate_session_key(&self) -> Result<Value, Refusal> {
+    pub async fn rotate_session_key(&self) -> Result<SessionKey, Refusal> {
         let current = self.control_plane.catalogue().session_keys().first().map(|key| key.id);
         let replaces = current.ok_or_else(|| Refusal::of_catalogue(Refused::NotFounded))?;
         let mut secret = [0; 32];
         RealRandom.fill(&mut secret);
         match self.propose(Change::RotateSessionKey { secret: Secret::new(secret), replaces }).await?.outcome {
-            Outcome::Rotated { key_id } => Ok(json!({ "key_id": key_id })),
+            Outcome::Rotated { key_id } => Ok(SessionKey { key_id }),
             other => Err(Refusal::unavailable(format!("unexpected catalogue response to a key rotation: {other:?}"))),
         }
     }
@@ -272,14 +253,7 @@ impl Node {
 /// An election, and the news that the next leader spreads.
 const LATE_NEWS: Duration = Duration::from_secs(4);
 
-fn with_still_voting(mut answer: Value, nodes: &[u16]) -> Value {
-    if !nodes.is_empty() {
-        answer["still_voting"] = json!(nodes);
-    }
-    answer
-}
-
-fn known_invitation(invitation: &Invitation, now_ms: u64) -> Value {
+fn known_invitation(invitation: &Invitation, now_ms: u64) -> KnownInvitation {
     let used_ms = invitation.used.as_ref().map(|used| used.at_ms);
     let state = match (used_ms, invitation.revoked_ms) {
         (Some(_), _) => "used",
@@ -287,26 +261,26 @@ fn known_invitation(invitation: &Invitation, now_ms: u64) -> Value {
         (None, None) if invitation.is_open(now_ms) => "open",
         (None, None) => "expired",
     };
-    json!({
-        "id": invitation.id(),
-        "region": invitation.region,
-        "node_id": invitation.node.0,
-        "state": state,
-        "invited_ms": invitation.invited_ms,
-        "expires_ms": invitation.expires_ms,
-        "closed_ms": used_ms.or(invitation.revoked_ms),
-    })
+    KnownInvitation {
+        id: invitation.id(),
+        region: invitation.region.clone(),
+        node_id: invitation.node.0,
+        state: state.to_owned(),
+        invited_ms: invitation.invited_ms,
+        expires_ms: invitation.expires_ms,
+        closed_ms: used_ms.or(invitation.revoked_ms),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Neighbour;
+    use super::neighbour;
 
     #[test]
     fn a_newcomer_is_told_names_beside_addresses_that_every_release_can_read() {
         let of = |addresses: &[&str], now: Option<&str>| {
             let addresses: Vec<_> = addresses.iter().map(|text| text.parse().unwrap()).collect();
-            let known = Neighbour::of(2, "oslo", &addresses, now.map(|text| text.parse().unwrap()))?;
+            let known = neighbour(2, "oslo", &addresses, now.map(|text| text.parse().unwrap()))?;
             Some((known.address, known.name))
         };
         let (oslo, ip) = ("oslo.example:7".to_owned(), "10.0.0.2:7".to_owned());

@@ -1,21 +1,21 @@
 //! Repairs: records that differ from another region's are replaced by that region's.
 
+use lc_api::repairs::Repairs;
 use lc_core::NodeId;
 use lc_member::RepairRefused;
-use serde_json::{Value, json};
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
 
 impl Node {
     /// The running repair or the last one since start, its progress, and the regions with diverging records.
-    pub fn repairs(&self) -> Value {
-        let status = self.status();
-        json!({ "repair": status.repair, "filling": status.filling, "diverged": status.diverged })
+    pub fn repairs(&self) -> Repairs {
+        let (filling, diverged, repair) = self.of_records();
+        Repairs { repair, filling, diverged }
     }
 
     /// Begins to replace diverging records here by those of region `from`; by default the nearest region that has all tables of this one.
-    pub fn begin_repair(&self, from: Option<&str>) -> Result<Value, Refusal> {
+    pub fn begin_repair(&self, from: Option<&str>) -> Result<Repairs, Refusal> {
         let peer = match from {
             Some(region) => self.peer_in(region)?,
             None => self.member.read().nearest_holder().ok_or_else(|| {

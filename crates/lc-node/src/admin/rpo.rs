@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use lc_api::failover::{RegionRpo, Rpo, TableRpo};
 use lc_core::{Level, NodeId};
 use lc_member::{Settled, UnreplicatedTable};
 use lc_policy::Placement;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
 
 use super::{Refusal, text_or_base64};
 use crate::Node;
@@ -22,9 +22,9 @@ pub(crate) struct Told {
 }
 
 impl Node {
-    /// `{"regions": [...]}`: for one region or for all, the writes that would be lost with it now. A region that does not answer is unknown, with what it said
-    /// last.
-    pub async fn rpo(self: &Arc<Node>, region: Option<&str>, keys: bool) -> Result<Value, Refusal> {
+    /// For one region or for all, the writes that would be lost with it now. A region that does not answer is unknown,
+    /// with what it said last.
+    pub async fn rpo(self: &Arc<Node>, region: Option<&str>, keys: bool) -> Result<Rpo, Refusal> {
         let catalogue = self.control_plane.catalogue();
         let names: Vec<String> = catalogue.regions().map(|region| region.name.clone()).collect();
         if let Some(region) = region.filter(|region| !names.iter().any(|name| name == region)) {
@@ -44,7 +44,7 @@ impl Node {
             }
             regions.push(self.shown_rpo(name, reached, &said, keys));
         }
-        Ok(json!({ "regions": regions }))
+        Ok(Rpo { regions })
     }
 
     /// Tells another node of this one's unreplicated writes. Other frames do not wait for that.
@@ -82,7 +82,7 @@ impl Node {
         true
     }
 
-    fn shown_rpo(&self, region: &str, reached: bool, said: &[(u64, Vec<UnreplicatedTable>)], keys: bool) -> Value {
+    fn shown_rpo(&self, region: &str, reached: bool, said: &[(u64, Vec<UnreplicatedTable>)], keys: bool) -> RegionRpo {
         let said_ms = said.iter().map(|(at_ms, _)| *at_ms).min();
         let mut tables: BTreeMap<&str, Sum<'_>> = BTreeMap::new();
         for told in said.iter().flat_map(|(_, of_node)| of_node) {
@@ -97,31 +97,24 @@ impl Node {
         let shared = tables.iter().filter(|(name, _)| !is_whole(name));
         let writes = shared.map(|(_, table)| table.writes).try_fold(0, |sum, writes| Some(sum + writes?));
         let oldest_ms = tables.values().filter_map(|table| table.oldest_ms).min();
-        let shown = tables.iter().map(|(name, sum)| {
-            let Sum { writes, at_least, oldest_ms, key_count, names } = sum;
-            let mut shown = json!({
-                "table": name,
-                "writes": writes,
-                "whole_table": is_whole(name),
-                "at_least": at_least,
-                "oldest_ms": oldest_ms,
-                "keys": key_count,
-            });
-            if keys {
-                shown["names"] = names.iter().copied().map(text_or_base64).collect();
-            }
-            shown
+        let shown = tables.iter().map(|(name, sum)| TableRpo {
+            table: (*name).to_owned(),
+            writes: sum.writes,
+            whole_table: is_whole(name),
+            at_least: sum.at_least,
+            oldest_ms: sum.oldest_ms,
+            keys: sum.key_count,
+            names: keys.then(|| sum.names.iter().copied().map(text_or_base64).collect()),
         });
-        let tables: Vec<Value> = shown.collect();
-        json!({
-            "region": region,
-            "known": reached,
-            "said_ms": said_ms,
-            "writes": writes.filter(|_| !said.is_empty()),
-            "oldest_ms": oldest_ms,
-            "now_ms": self.right_ms(),
-            "tables": tables,
-        })
+        RegionRpo {
+            region: region.to_owned(),
+            known: reached,
+            said_ms,
+            writes: writes.filter(|_| !said.is_empty()),
+            oldest_ms,
+            now_ms: self.right_ms(),
+            tables: shown.collect(),
+        }
     }
 }
 

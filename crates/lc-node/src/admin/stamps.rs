@@ -1,12 +1,12 @@
 //! Values whose stamp lies in the future, and writing them again with a current stamp.
 
 use bytes::Bytes;
+use lc_api::stamps::{RewrittenStamps, Stamp, Stamps};
 use lc_core::Hlc;
 use lc_crdt::Kind;
 use lc_db::{Caller, Operation, Reply};
 use lc_journal::Position;
 use lc_member::AheadStamp;
-use serde_json::{Value, json};
 
 use super::Refusal;
 use super::conflicts::text_or_base64;
@@ -21,13 +21,13 @@ impl Node {
         table: Option<&str>,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Stamps, Refusal> {
         if let Some(table) = table.filter(|table| !self.has_table(table) && *table != lc_policy::DEFAULT_TABLE) {
             return Err(Refusal::new(super::RefusalKind::NoSuchTable, format!("there is no table '{table}'")));
         }
         let mut from = after.map(row_of).transpose()?;
         let (now_ms, than) = self.later_than(ahead_ms);
-        let mut found: Vec<Value> = Vec::new();
+        let mut found: Vec<Stamp> = Vec::new();
         for _ in 0..BATCHES_PER_PAGE {
             let most = limit - found.len();
             let batch =
@@ -40,16 +40,16 @@ impl Node {
             }
             tokio::task::yield_now().await;
         }
-        Ok(json!({
-            "stamps": found,
-            "next": from.map(|row| text_of(&row)),
-            "now_ms": now_ms,
-            "node_ahead_ms": self.member.read().hlc().ms().saturating_sub(now_ms),
-        }))
+        Ok(Stamps {
+            stamps: found,
+            next: from.map(|row| text_of(&row)),
+            now_ms,
+            node_ahead_ms: self.member.read().hlc().ms().saturating_sub(now_ms),
+        })
     }
 
     /// Rewrites such values of these keys with stamps of this node's clock. If the future is dropped, some of them may still be rewritten.
-    pub async fn rewrite_stamps(&self, keys: &[Bytes], ahead_ms: u64) -> Result<Value, Refusal> {
+    pub async fn rewrite_stamps(&self, keys: &[Bytes], ahead_ms: u64) -> Result<RewrittenStamps, Refusal> {
         let declared: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
         lc_db::held_here(&self.tables(), &self.config.region, &declared)
             .map_err(|error| Refusal::new(super::RefusalKind::NotOffered, error.to_string()))?;
@@ -77,7 +77,7 @@ impl Node {
         }
         let (now_ms, _) = self.later_than(0);
         let node_ahead_ms = self.member.read().hlc().ms().saturating_sub(now_ms);
-        Ok(json!({ "rewritten": rewritten, "hidden": hidden, "node_ahead_ms": node_ahead_ms }))
+        Ok(RewrittenStamps { rewritten, hidden, node_ahead_ms })
     }
 
     fn rewrite_found(&self, key: &[u8], found: Vec<AheadStamp>) -> Result<(u64, Option<Position>), Refusal> {
@@ -100,20 +100,20 @@ impl Node {
         (now_ms, Hlc(Hlc::from_ms(now_ms.saturating_add(ahead_ms)).0 | 0xffff))
     }
 
-    fn shown_stamp(&self, ahead: &AheadStamp, now_ms: u64) -> Value {
+    fn shown_stamp(&self, ahead: &AheadStamp, now_ms: u64) -> Stamp {
         let AheadStamp { at, hlc, dot } = ahead;
-        json!({
-            "table": self.tables().of_key(&at.key).name,
-            "key": text_or_base64(&at.key),
-            "type": at.kind.name(),
-            "field": (at.kind != Kind::String).then(|| text_or_base64(&at.field)),
-            "stamp": hlc.to_string(),
-            "at_ms": hlc.ms(),
-            "ahead_ms": hlc.ms().saturating_sub(now_ms),
-            "dot": format!("{}-{}", dot.replica.0, dot.seq),
-            "replica": dot.replica.to_string(),
-            "region": self.region_of(dot.replica.node().0),
-        })
+        Stamp {
+            table: self.tables().of_key(&at.key).name.clone(),
+            key: text_or_base64(&at.key),
+            kind: at.kind.name().to_owned(),
+            field: (at.kind != Kind::String).then(|| text_or_base64(&at.field)),
+            stamp: hlc.to_string(),
+            at_ms: hlc.ms(),
+            ahead_ms: hlc.ms().saturating_sub(now_ms),
+            dot: format!("{}-{}", dot.replica.0, dot.seq),
+            replica: dot.replica.to_string(),
+            region: self.region_of(dot.replica.node().0),
+        }
     }
 }
 

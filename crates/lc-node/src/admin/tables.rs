@@ -1,10 +1,13 @@
 //! Tables and their dials: listing, declaring, changing and dropping them.
 
+mod bodies;
 mod holders;
 mod home_rule;
 
 use bytes::Bytes;
-use lc_catalogue::{Alteration, Answer, Catalogue, Change, TableHistory, Version};
+use lc_api::policy::Presets;
+use lc_api::tables::{self as api, DroppedTable, Effects, History, ListedTable, Tables};
+use lc_catalogue::{Alteration, Answer, Catalogue, Change, TableHistory};
 use lc_core::Level;
 use lc_db::{Caller, Operation, Reply};
 use lc_member::{Collapse, Member};
@@ -12,7 +15,7 @@ use lc_policy::{
     DEFAULT_TABLE, Home, Measured, Merge, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table, Topology,
     Writers, explain_towards, parent_of,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::holders::{Move, Standing};
 use super::merge_functions::check_function;
@@ -23,44 +26,42 @@ use crate::{Node, OPERATOR};
 
 impl Node {
     /// Every table with its dials.
-    pub fn list_tables(&self) -> Value {
+    pub fn list_tables(&self) -> Tables {
         let catalogue = self.control_plane.catalogue();
         let (tables, topology) = (self.tables(), catalogue.topology());
         let shown = tables.iter().map(|table| {
             let standing = Standing::of(table);
-            json!({
-                "name": table.name,
-                "version": catalogue.history(&table.name).map_or(0, TableHistory::version),
-                "policy": table.policy,
-                "target": table.target,
-                "arriving": standing.arriving(&topology),
-                "leaving": standing.leaving(&topology),
-                "temporary_primaries": temporary_primaries(&tables, Some(&table.name)),
-            })
+            ListedTable {
+                name: table.name.clone(),
+                version: catalogue.history(&table.name).map_or(0, TableHistory::version),
+                policy: bodies::policy(&table.policy),
+                target: table.target.as_ref().map(bodies::placement),
+                arriving: standing.arriving(&topology),
+                leaving: standing.leaving(&topology),
+                temporary_primaries: Some(temporary_primaries(&tables, Some(&table.name))),
+            }
         });
-        json!({ "tables": shown.collect::<Vec<_>>() })
+        Tables { tables: shown.collect() }
     }
 
     /// One table: its dials, their meaning here, and measurements.
-    pub fn show_table(&self, name: &str) -> Result<Value, Refusal> {
+    pub fn show_table(&self, name: &str) -> Result<api::Table, Refusal> {
         let tables = self.tables();
         let table = tables.named(name).ok_or_else(|| no_such_table(name, &self.tables()))?;
         let mut shown = self.shown(name, table.version, &table.policy, &Standing::of(table));
-        shown["temporary_primaries"] = json!(temporary_primaries(&tables, Some(name)));
-        if let Some(rehoming) = self.rehoming_of(table) {
-            shown["rehoming"] = json!(rehoming);
-        }
+        shown.listed.temporary_primaries = Some(temporary_primaries(&tables, Some(name)));
+        shown.rehoming = self.rehoming_of(table);
         if table.policy.writers != Writers::Any {
             let locks = self.member.read().table_locks(table);
-            shown["measured"]["locked_keys"] = json!(locks.locked_keys);
-            shown["measured"]["lock_waits"] = json!(locks.waits);
-            shown["measured"]["lock_wait_ms"] = json!(locks.wait_ms);
+            shown.measured.locked_keys = Some(locks.locked_keys);
+            shown.measured.lock_waits = Some(locks.waits);
+            shown.measured.lock_wait_ms = Some(locks.wait_ms);
         }
         Ok(shown)
     }
 
     /// A table with these dials, placed as `standing` says; the dials' own placement is ignored.
-    fn shown(&self, name: &str, version: u64, dials: &Policy, standing: &Standing) -> Value {
+    fn shown(&self, name: &str, version: u64, dials: &Policy, standing: &Standing) -> api::Table {
         let policy = Policy { placement: standing.placement.clone(), ..dials.clone() };
         let (measured, topology) = (self.measured(name, &policy), self.topology());
         let mut explanation = explain_towards(&policy, standing.target.as_ref(), &topology, &measured);
@@ -69,43 +70,48 @@ impl Node {
                 "keys that begin with {{{name}}}: are in the default table and ignore this placement; `lightcone table alter {name} --hash-tags on` moves them here"
             ));
         }
-        json!({
-            "name": name,
-            "version": version,
-            "policy": policy,
-            "target": standing.target,
-            "arriving": explanation.arriving,
-            "leaving": standing.leaving(&topology),
-            "not_held_in": explanation.not_held_in,
-            "explanation": explanation,
-            "measured": measured,
-        })
+        let listed = ListedTable {
+            name: name.to_owned(),
+            version,
+            policy: bodies::policy(&policy),
+            target: standing.target.as_ref().map(bodies::placement),
+            arriving: explanation.arriving.clone(),
+            leaving: standing.leaving(&topology),
+            temporary_primaries: None,
+        };
+        api::Table {
+            listed,
+            not_held_in: explanation.not_held_in.clone(),
+            explanation: bodies::explanation(&explanation),
+            measured: bodies::measured(measured),
+            rehoming: None,
+            effects: Effects::default(),
+        }
     }
 
     /// All remembered versions of a table's dials.
-    pub fn table_history(&self, name: &str) -> Result<Value, Refusal> {
+    pub fn table_history(&self, name: &str) -> Result<History, Refusal> {
         let catalogue = self.control_plane.catalogue();
         match catalogue.history(name) {
-            Some(history) => Ok(json!({
-                "name": name,
-                "forgotten": history.forgotten(),
-                "history": history.versions().map(version).collect::<Vec<_>>(),
-            })),
+            Some(history) => Ok(History {
+                name: name.to_owned(),
+                forgotten: history.forgotten(),
+                history: history.versions().map(bodies::version).collect(),
+            }),
             // No dial of the default table was ever changed.
-            None if name == DEFAULT_TABLE => Ok(json!({ "name": name, "forgotten": 0, "history": [] })),
+            None if name == DEFAULT_TABLE => Ok(History { name: name.to_owned(), forgotten: 0, history: Vec::new() }),
             None => Err(no_such_table(name, &self.tables())),
         }
     }
 
     /// The presets, with their dials for this cluster's regions.
-    pub fn presets(&self) -> Value {
+    pub fn presets(&self) -> Presets {
         let topology = self.topology();
-        let presets = Preset::ALL.iter().map(|preset| preset.offer(&topology));
-        json!({ "presets": presets.collect::<Vec<_>>() })
+        Presets { presets: Preset::ALL.iter().map(|preset| bodies::preset(preset.offer(&topology))).collect() }
     }
 
     /// Declares a table; `dry_run` only reports what would happen.
-    pub async fn create_table(&self, body: &Value, dry_run: bool) -> Result<Value, Refusal> {
+    pub async fn create_table(&self, body: &Value, dry_run: bool) -> Result<api::Table, Refusal> {
         let mut body = Body::of(body)?;
         let name = body.text("name")?.ok_or_else(|| Refusal::invalid("name: required for a new table"))?;
         let preset = body.text("preset")?;
@@ -139,9 +145,9 @@ impl Node {
         if dry_run {
             self.check_ready(&change).await?;
             let mut shown = self.shown(&name, version_of(&foreseen), &policy, &to);
-            shown["would_collapse"] = collapse_json(counts);
-            shown["would_remove_copies_in"] = moved.removed_json(&topology);
-            self.preview_merges(&name, &policy, &mut shown).await?;
+            shown.effects.would_collapse = Some(bodies::collapse(counts));
+            shown.effects.would_remove_copies_in = Some(moved.removed_in(&topology));
+            shown.effects.would_merge = self.preview_merges(&name, &policy).await?;
             return Ok(shown);
         }
         if !collapse {
@@ -152,8 +158,8 @@ impl Node {
         let answer = self.propose(change).await?;
         let collapsed = if counts == Collapse::default() { 0 } else { self.collapse_table(&name).await? };
         let mut shown = self.shown(&name, version_of(&answer), &policy, &to);
-        shown["collapsed_keys"] = json!(collapsed);
-        shown["removes_copies_in"] = moved.removed_json(&topology);
+        shown.effects.collapsed_keys = Some(collapsed);
+        shown.effects.removes_copies_in = Some(moved.removed_in(&topology));
         Ok(shown)
     }
 
@@ -217,7 +223,7 @@ impl Node {
     }
 
     /// Changes dials of a table. A change that reduces several values of a key to one needs `collapse`; `dry_run` counts such keys.
-    pub async fn alter_table(&self, name: &str, body: &Value, dry_run: bool) -> Result<Value, Refusal> {
+    pub async fn alter_table(&self, name: &str, body: &Value, dry_run: bool) -> Result<api::Table, Refusal> {
         let mut body = Body::of(body)?;
         let (expect_version, with) = (body.number("expect_version")?, body.names("with")?);
         let collapse = body.flag("collapse")?;
@@ -262,11 +268,11 @@ impl Node {
         if dry_run {
             self.check_ready(&change).await?;
             let mut shown = self.shown(name, version_of(&self.preview(&change)?), &policy, &to);
-            shown["would_collapse"] = collapse_json(counts);
-            shown["would_remove_copies_in"] = moved.removed_json(&topology);
-            shown["would_change"] = json!(shown["version"] != json!(table.version) || !temporary.is_empty());
+            shown.effects.would_collapse = Some(bodies::collapse(counts));
+            shown.effects.would_remove_copies_in = Some(moved.removed_in(&topology));
+            shown.effects.would_change = Some(shown.listed.version != table.version || !temporary.is_empty());
             if names_merge {
-                self.preview_merges(name, &policy, &mut shown).await?;
+                shown.effects.would_merge = self.preview_merges(name, &policy).await?;
             }
             return Ok(shown);
         }
@@ -279,10 +285,10 @@ impl Node {
         let resumes = collapse && names_merge && resumes_collapse(&current.merge, &policy.merge);
         let collapsed = if (drains || resumes) && stays { self.collapse_table(name).await? } else { 0 };
         let mut shown = self.shown(name, version_of(&answer), &policy, &to);
-        shown["changed"] = json!(version_of(&answer) != table.version || answer.changed);
-        shown["ended_temporary_primaries"] = json!(if answer.changed { temporary } else { Vec::new() });
-        shown["collapsed_keys"] = json!(collapsed);
-        shown["removes_copies_in"] = moved.removed_json(&topology);
+        shown.effects.changed = Some(version_of(&answer) != table.version || answer.changed);
+        shown.effects.ended_temporary_primaries = Some(if answer.changed { temporary } else { Vec::new() });
+        shown.effects.collapsed_keys = Some(collapsed);
+        shown.effects.removes_copies_in = Some(moved.removed_in(&topology));
         Ok(shown)
     }
 
@@ -318,11 +324,11 @@ impl Node {
     }
 
     /// Removes a table's declaration.
-    pub async fn drop_table(&self, name: &str) -> Result<Value, Refusal> {
+    pub async fn drop_table(&self, name: &str) -> Result<DroppedTable, Refusal> {
         let answer = self
             .propose(Change::DropTable { name: name.to_owned(), expect_version: None, note: String::new() })
             .await?;
-        Ok(json!({ "name": name, "version": version_of(&answer) }))
+        Ok(DroppedTable { name: name.to_owned(), version: version_of(&answer) })
     }
 
     /// The dials of a preset, computed for the regions of `placement` if one is given.
@@ -505,18 +511,6 @@ fn with_kept_dials(preset: Policy, current: &Policy) -> Policy {
     }
 }
 
-fn version(version: &Version) -> Value {
-    json!({
-        "version": version.version,
-        "at_ms": version.at_ms,
-        "by": version.actor,
-        "note": version.note,
-        "policy": version.policy,
-        "target": version.target,
-        "dropped": version.policy.is_none(),
-    })
-}
-
 /// Whether a confirmed change repeats one whose collapse may have been interrupted. Under `typed` and `siblings`,
 /// counters and concurrent values are no leftovers, and must stay.
 fn resumes_collapse(old: &Merge, new: &Merge) -> bool {
@@ -540,15 +534,6 @@ fn refuse_collapse(name: &str, counts: Collapse) -> Result<(), Refusal> {
              {increments} increments, and {collections} collections; confirm with \"collapse\": true, or alter \
              the table's merge first"
     )))
-}
-
-fn collapse_json(counts: Collapse) -> Value {
-    json!({
-        "keys": counts.keys,
-        "values": counts.values,
-        "increments": counts.increments,
-        "collections": counts.collections,
-    })
 }
 
 fn version_of(answer: &Answer) -> u64 {

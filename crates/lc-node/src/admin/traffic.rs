@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_api::routing::{Canaries, CanaryStatus, DrainStatus, NewCanary, Weight};
+use lc_api::routing::{Canaries, CanaryStatus, DrainStatus, NewCanary, RegionWeight, Weight};
 use lc_catalogue::{Canary, CanaryPlan, CanaryState, Catalogue, TrafficChange};
 use lc_core::NodeId;
 use lc_policy::Table;
@@ -33,7 +33,7 @@ impl Node {
         let loads = self.loads().await.into_iter().filter(|load| load.region == region);
         let loads: Option<Vec<Load>> = loads.map(|load| load.body).collect();
         let rpo = self.rpo(Some(region), false).await?;
-        let (rpo, catalogue) = (&rpo["regions"][0], self.control_plane.catalogue());
+        let (rpo, catalogue) = (rpo.regions.first(), self.control_plane.catalogue());
         let drain = catalogue.traffic().drains.get(region);
         let mut status = DrainStatus {
             region: region.to_owned(),
@@ -42,7 +42,7 @@ impl Node {
             primaries: primaries_in(&catalogue, region),
             connections: loads.as_ref().map(|loads| loads.iter().map(|load| load.connections).sum()),
             in_use: loads.as_ref().map(|loads| loads.iter().any(|load| !load.is_idle)),
-            unreplicated_writes: rpo["writes"].as_u64().filter(|_| rpo["known"] == true),
+            unreplicated_writes: rpo.filter(|rpo| rpo.known).and_then(|rpo| rpo.writes),
             warnings: self.consequences_of_stop(&catalogue, &map, region),
             ..DrainStatus::default()
         };
@@ -53,9 +53,9 @@ impl Node {
     }
 
     /// Sets a region's weight, and aborts its canary. If the future is dropped, the change may still be made.
-    pub async fn set_weight(&self, region: &str, weight: Weight) -> Result<Weight, Refusal> {
+    pub async fn set_weight(&self, region: &str, weight: Weight) -> Result<RegionWeight, Refusal> {
         self.change_traffic(TrafficChange::Weight { region: region.to_owned(), weight: weight.weight }).await?;
-        Ok(weight)
+        Ok(RegionWeight { weight: weight.weight })
     }
 
     /// Starts a canary. If the future is dropped, it may still start.

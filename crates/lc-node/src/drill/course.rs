@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lc_api::drills::{DONE, Drill, DrilledTable, RUNNING, STOPPED};
+use lc_api::failover::{RegionRpo, TableRpo};
 use lc_core::NodeId;
 use serde_json::{Value, json};
 
@@ -10,14 +12,13 @@ use super::away::{self, Phase};
 use super::failures::Failures;
 use super::plan::{Plan, Planned, is_executed_in, plan};
 use super::probe::Probe;
-use super::report::{Drill, State};
 use crate::Node;
 use crate::admin::Refusal;
 use crate::admin::moves::move_to;
 
 impl Node {
-    /// Begins a drill, or only checks whether it could begin. `body`: `{"region", "for_ms"?, "dry_run"?, "accept_stop"?}`.
-    pub async fn begin_drill(self: &Arc<Node>, body: &Value) -> Result<Value, Refusal> {
+    /// Begins a drill, or only checks whether it could begin. `body` is a `DrillOrder`.
+    pub async fn begin_drill(self: &Arc<Node>, body: &Value) -> Result<Drill, Refusal> {
         let region = body["region"]
             .as_str()
             .ok_or_else(|| Refusal::invalid("region: required; name the region whose failure is simulated"))?;
@@ -27,8 +28,8 @@ impl Node {
         }
         let [dry_run, accept_stop] = ["dry_run", "accept_stop"].map(|flag| body[flag].as_bool().unwrap_or(false));
         let mut plan = plan(self, region, for_ms, accept_stop)?;
-        plan.drill.would_have_lost = self.rpo(Some(region), false).await?["regions"][0].clone();
-        self.keep_acknowledged(&mut plan.drill.would_have_lost);
+        let unreplicated = self.rpo(Some(region), false).await?.regions.pop();
+        plan.drill.would_have_lost = unreplicated.map(|all| self.only_acknowledged(all));
         if self.drills.away.is_led_elsewhere(self.now()) {
             return Err(Refusal::conflict("another node is running a drill; wait until it has finished"));
         }
@@ -38,59 +39,59 @@ impl Node {
             if led.as_ref().is_some_and(|drill| drill.ended_ms.is_none()) {
                 return Err(Refusal::conflict("a drill is already running"));
             }
-            plan.drill.state = State::Running;
+            RUNNING.clone_into(&mut plan.drill.state);
             plan.drill.began_ms = Some(self.right_ms());
-            *led = Some(plan.drill.clone());
+            let begun = led.insert(plan.drill.clone()).clone();
             drop(led);
             tracing::warn!(region, "drill started");
             tokio::spawn(lead(self.clone(), plan));
             tokio::spawn(tell_of_lead(self.clone()));
-            return Ok(self.drill());
+            return Ok(begun);
         }
-        Ok(json!(plan.drill))
+        Ok(plan.drill)
     }
 
     /// Removes the tables whose writes wait for a second region: their unreplicated writes are not acknowledged yet.
-    fn keep_acknowledged(&self, unreplicated: &mut Value) {
+    fn only_acknowledged(&self, mut unreplicated: RegionRpo) -> RegionRpo {
         let (tables, topology) = (self.tables(), self.control_plane.catalogue().topology());
-        let waits = |of: &Value| {
-            let policy = of["table"].as_str().and_then(|name| tables.named(name)).map(|table| &table.policy);
+        let waits = |of: &mut TableRpo| {
+            let policy = tables.named(&of.table).map(|table| &table.policy);
             policy.is_some_and(|policy| policy.ack.copies(policy.region_count(&topology)).regions() > 1)
         };
-        let Some(of_tables) = unreplicated["tables"].as_array_mut() else { return };
-        let unacknowledged: u64 = of_tables.extract_if(.., |of| waits(of)).filter_map(|of| of["writes"].as_u64()).sum();
-        unreplicated["oldest_ms"] = json!(of_tables.iter().filter_map(|of| of["oldest_ms"].as_u64()).min());
-        unreplicated["writes"] = json!(unreplicated["writes"].as_u64().map(|all| all.saturating_sub(unacknowledged)));
+        let unacknowledged: u64 = unreplicated.tables.extract_if(.., waits).filter_map(|of| of.writes).sum();
+        unreplicated.oldest_ms = unreplicated.tables.iter().filter_map(|of| of.oldest_ms).min();
+        unreplicated.writes = unreplicated.writes.map(|all| all.saturating_sub(unacknowledged));
+        unreplicated
     }
 
-    /// The last drill that this node has led; null: none.
-    pub fn drill(&self) -> Value {
-        json!(*self.drills.led.lock())
+    /// The last drill that this node has led.
+    pub fn drill(&self) -> Option<Drill> {
+        self.drills.led.lock().clone()
     }
 
     /// Calls the region of a running drill back.
-    pub fn end_drill(&self) -> Result<Value, Refusal> {
+    pub fn end_drill(&self) -> Result<Drill, Refusal> {
         let mut led = self.drills.led.lock();
-        let running = led.as_mut().filter(|drill| drill.state == State::Running);
+        let running = led.as_mut().filter(|drill| drill.state == RUNNING);
         let drill = running.ok_or_else(|| Refusal::not_found("no drill is running"))?;
-        drill.state = State::Stopped;
+        STOPPED.clone_into(&mut drill.state);
         "stopped by an operator".clone_into(&mut drill.step);
-        Ok(json!(drill))
+        Ok(drill.clone())
     }
 
     fn drill_step(&self, step: &str) {
-        if let Some(drill) = self.drills.led.lock().as_mut().filter(|drill| drill.state == State::Running) {
+        if let Some(drill) = self.drills.led.lock().as_mut().filter(|drill| drill.state == RUNNING) {
             step.clone_into(&mut drill.step);
         }
     }
 
     fn stop_drill(&self, why: &str) {
         self.drill_step(why);
-        self.note_drill(|drill| drill.state = State::Stopped);
+        self.note_drill(|drill| STOPPED.clone_into(&mut drill.state));
     }
 
     fn is_drill_running(&self) -> bool {
-        self.drills.led.lock().as_ref().is_some_and(|drill| drill.state == State::Running)
+        self.drills.led.lock().as_ref().is_some_and(|drill| drill.state == RUNNING)
     }
 
     fn note_drill(&self, note: impl FnOnce(&mut Drill)) {
@@ -164,9 +165,8 @@ async fn empty(node: &Arc<Node>, region: &str, nodes: &[u16]) -> bool {
     }
     let began = node.now();
     while node.is_drill_running() {
-        let told = node.rpo(Some(region), false).await.unwrap_or_default();
-        let of_region = &told["regions"][0];
-        if of_region["known"] == true && of_region["writes"] == 0 {
+        let told = node.rpo(Some(region), false).await;
+        if told.is_ok_and(|told| told.regions.first().is_some_and(|it| it.known && it.writes == Some(0))) {
             return true;
         }
         if node.now().saturating_sub(began) > EMPTIED_WITHIN {
@@ -221,9 +221,8 @@ async fn be_away(
                 }
             }
         });
-        let waits = |(table, probe): (&super::report::OfTable, &Arc<Probe>)| {
-            table.takes_over && probe.seen().first_write.is_none()
-        };
+        let waits =
+            |(table, probe): (&DrilledTable, &Arc<Probe>)| table.takes_over && probe.seen().first_write.is_none();
         let waits = node.drills.led.lock().as_ref().is_some_and(|drill| drill.tables.iter().zip(probes).any(waits));
         if away > GIVEN_UP_AFTER && waits {
             node.stop_drill("the failover did not complete in time, so the region was brought back");
@@ -278,7 +277,7 @@ async fn give_back(node: &Arc<Node>, planned: &Planned, region: &str) -> bool {
             return true;
         }
         node.note_drill(|drill| {
-            if drill.state == State::Running {
+            if drill.state == RUNNING {
                 drill.step = format!("moving the home of {} back to {region}", planned.table);
             }
         });
@@ -324,8 +323,8 @@ fn finish(drill: &mut Drill) {
         }
     }
     drill.missed = missed;
-    if drill.state == State::Running {
-        drill.state = State::Done;
+    if drill.state == RUNNING {
+        DONE.clone_into(&mut drill.state);
         drill.step = format!("{} executes writes as before", drill.region);
     }
 }

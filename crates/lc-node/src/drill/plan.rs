@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use lc_api::drills::{Drill, DrilledTable, PLANNED};
 use lc_core::{Level, Slot};
 use lc_policy::{DEFAULT_TABLE, Home, Policy, Primary, REGIONS_FOR_FAILOVER, Shard, Table, Tables, Topology, Writers};
-use serde_json::Value;
 
-use super::report::{Drill, OfTable, State};
 use crate::Node;
 use crate::admin::Refusal;
 
@@ -67,18 +66,17 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         let remedy = "change these dials, or accept the outage (accept_stop)";
         return Err(conflict(format!("writes would stop during the drill: {stops}; {remedy}")));
     }
-    let of_table = |(table, _): &(&Arc<Table>, String)| OfTable {
+    let of_table = |(table, _): &(&Arc<Table>, String)| DrilledTable {
         table: table.name.clone(),
         takes_over: goes_on(table),
         promised_ms: goes_on(table).then_some(PROMISED_MS),
-        ..OfTable::default()
+        ..DrilledTable::default()
     };
     let drill = Drill {
         region: region.to_owned(),
-        state: State::Planned,
+        state: PLANNED.to_owned(),
         step: format!("a drill of {region} can run: its tables can fail over to other regions"),
         for_ms,
-        would_have_lost: Value::Null,
         tables: with_primary.iter().map(of_table).collect(),
         ..Drill::default()
     };

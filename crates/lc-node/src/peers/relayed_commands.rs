@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_api::commands::{CommandDone, CommandOutcome};
+use lc_api::values::Receipt;
 use lc_core::wire::{Malformed, Reader, put_bytes};
 use lc_core::{Level, limits};
 use lc_db::{ConsistencyOverride, Error, Reply, check_relayed};
@@ -28,7 +30,7 @@ pub(crate) struct RelayedCommands {
 }
 
 impl Node {
-    /// Runs one command in a region, this one unless another is named: `{"region", "reply", "receipt", "session"}`. Dropping the future ends the wait, not
+    /// Runs one command in a region, this one unless another is named, and returns a [`CommandDone`]. Dropping the future ends the wait, not
     /// the command.
     pub async fn run_command(
         self: &Arc<Node>,
@@ -36,30 +38,26 @@ impl Node {
         words: Vec<Bytes>,
         asked: Asked,
     ) -> Result<Value, Refusal> {
-        let mut answer = match region.filter(|region| *region != self.config.region) {
+        let outcome = match region.filter(|region| *region != self.config.region) {
             None => self.carry_out(words, asked).await,
             Some(region) => self.relay_command(region, &words, &asked).await?,
         };
-        answer["region"] = json!(region.unwrap_or(&self.config.region));
-        Ok(answer)
+        Ok(CommandDone { region: region.unwrap_or(&self.config.region).to_owned(), outcome }.into())
     }
 
     /// Runs a command here, for at most [`TIMEOUT`].
-    async fn carry_out(self: &Arc<Node>, words: Vec<Bytes>, asked: Asked) -> Value {
+    async fn carry_out(self: &Arc<Node>, words: Vec<Bytes>, asked: Asked) -> CommandOutcome {
         let mut connection = self.connect(ClientInfo { address: "http".to_owned(), ..ClientInfo::default() });
         match tokio::time::timeout(TIMEOUT, connection.call_in_any_shard(&words, asked)).await {
             Ok(Ok(answered)) => shown(answered),
             Ok(Err(error)) => refused(&error),
-            Err(_) => {
-                let waits = format!("the command timed out after {} s", TIMEOUT.as_secs());
-                json!({ "reply": { "error": waits }, "receipt": null, "session": null })
-            }
+            Err(_) => failed(&format!("the command timed out after {} s", TIMEOUT.as_secs())),
         }
     }
 
     /// Runs a command for a peer; returns the answer and its label. Placement is checked at both ends, because either
     /// node's catalogue may be behind.
-    async fn carry_out_for(self: &Arc<Node>, peer: u16, words: Vec<Bytes>, asked: Asked) -> (Value, Label) {
+    async fn carry_out_for(self: &Arc<Node>, peer: u16, words: Vec<Bytes>, asked: Asked) -> (CommandOutcome, Label) {
         let check = |tables: &Tables| check_command(tables, &words, &self.region_of(peer), &self.config.region);
         if let Err(error) = check(&self.tables()) {
             return (refused(&error), Label::Metadata);
@@ -76,7 +74,7 @@ impl Node {
         }
     }
 
-    async fn relay_command(&self, region: &str, words: &[Bytes], asked: &Asked) -> Result<Value, Refusal> {
+    async fn relay_command(&self, region: &str, words: &[Bytes], asked: &Asked) -> Result<CommandOutcome, Refusal> {
         let known = self.known();
         let of_region = || known.peers.iter().filter(|peer| peer.region == region);
         if of_region().next().is_none() {
@@ -98,7 +96,8 @@ impl Node {
         let (body, timeout) = (encode(words, asked), TIMEOUT + ON_THE_WAY);
         let request = PeerRequest { to: peer.node_id, tag: Tag::Command, body: &body, label, timeout };
         let answer = request.send(self).ok_or_else(away)?.wait().await;
-        answer.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
+        let answer: Option<Value> = answer.and_then(|json| serde_json::from_slice(&json).ok());
+        answer.and_then(|json| CommandOutcome::try_from(&json).ok()).ok_or_else(|| {
             let text = format!("{region} did not respond in time; the command may have been executed there");
             Refusal::new(RefusalKind::Unknown, text)
         })
@@ -111,17 +110,16 @@ pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)
     tokio::spawn(async move {
         let is_crowded = node.relayed_commands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
         let (answer, label) = match is_crowded {
-            true => (
-                json!({ "reply": { "error": "BUSY this node is running too many commands for other regions; retry" } }),
-                Label::Metadata,
-            ),
+            true => {
+                (not_relayed("BUSY this node is running too many commands for other regions; retry"), Label::Metadata)
+            }
             false => node.carry_out_for(requester.peer, words, asked).await,
         };
         node.relayed_commands.running.fetch_sub(1, Ordering::Relaxed);
-        let mut json = answer.to_string();
+        let mut json = Value::from(answer).to_string();
         if json.len() > MAX_FRAME_BYTES / 2 {
-            json = json!({ "reply": { "error": format!("the reply of {} bytes is too large to relay", json.len()) } })
-                .to_string();
+            let too_large = not_relayed(&format!("the reply of {} bytes is too large to relay", json.len()));
+            json = Value::from(too_large).to_string();
         }
         requester.reply(&node, json.as_bytes(), label);
     });
@@ -155,26 +153,31 @@ fn decode(frame: Bytes) -> Result<(Vec<Bytes>, Asked), Malformed> {
     Ok((words, Asked { session: Some(session).filter(|session| !session.is_empty()), overrides, ..Asked::default() }))
 }
 
-fn refused(error: &Error) -> Value {
-    json!({ "reply": { "error": error.line() }, "receipt": null, "session": null })
+fn refused(error: &Error) -> CommandOutcome {
+    failed(&error.line())
 }
 
-fn shown(answered: Answered) -> Value {
+fn failed(error: &str) -> CommandOutcome {
+    CommandOutcome { receipt: Some(None), session: Some(None), ..not_relayed(error) }
+}
+
+fn not_relayed(error: &str) -> CommandOutcome {
+    CommandOutcome { reply: json!({ "error": error }), receipt: None, session: None }
+}
+
+fn shown(answered: Answered) -> CommandOutcome {
     let Answered { reply, session, receipt } = answered;
-    json!({
-        "reply": shown_reply(&reply),
-        "session": session,
-        "receipt": {
-            "level": receipt.level(),
-            "read": receipt.source(),
-            "staleness_ms": receipt.staleness_ms,
-            "decided-by": receipt.decided_by,
-            "regions": receipt.regions,
-            "wan_bytes": receipt.wan_bytes,
-            "waited_ms": receipt.waited_ms,
-            "fallback": receipt.fallback,
-        },
-    })
+    let receipt = Receipt {
+        level: receipt.level(),
+        read: receipt.source(),
+        staleness_ms: receipt.staleness_ms,
+        decided_by: Some(receipt.decided_by),
+        regions: receipt.regions,
+        wan_bytes: receipt.wan_bytes,
+        waited_ms: receipt.waited_ms,
+        fallback: receipt.fallback,
+    };
+    CommandOutcome { reply: shown_reply(&reply), session: Some(session), receipt: Some(Some(receipt)) }
 }
 
 /// A reply as JSON. Maps are lists of pairs, because their keys need not be text.
@@ -186,7 +189,7 @@ fn shown_reply(reply: &Reply) -> Value {
         Reply::Word(word) => json!(word),
         Reply::Text(text) => json!(text),
         Reply::Int(number) => json!(number),
-        Reply::Bulk(bytes) => text_or_base64(bytes),
+        Reply::Bulk(bytes) => text_or_base64(bytes).into(),
         Reply::Nil | Reply::NilArray => Value::Null,
         Reply::Bool(yes) => json!(yes),
         Reply::Double(number) if number.is_finite() => json!(number),

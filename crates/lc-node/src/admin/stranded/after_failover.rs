@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_api::stranded_operations::{Dropped, ReplayResult, Replayed};
 use lc_crdt::{Entry, Op};
 use lc_db::{ConsistencyOverride, Reply};
 use lc_policy::{Ack, Departure, KeyClass, Read, Tables, slot_of, stranded_key};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::replay::Replay;
 use crate::admin::{Refusal, RefusalKind};
@@ -22,10 +23,10 @@ use crate::{Asked, ClientInfo, Connection, Node};
 impl Node {
     /// Executes a stranded write again, on the current primary. If it would replace a later value, nothing of it is done and it stays on the
     /// list, unless `body` has `"over": true`. With `"check": true` it only reports what would be left out.
-    pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Value, Refusal> {
+    pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Replayed, Refusal> {
         let (over, check) = (body["over"] == true, body["check"] == true);
         let mut attempt = 0;
-        let mut outcome = loop {
+        let response = loop {
             // Each attempt reads the write again, because an erasure may have changed it.
             let entry = self.stranded_write(table, id).await.and_then(replayable)?;
             let replay = Replay { id: id.to_owned(), over, check, watches_counters: attempt < ATTEMPTS / 2 };
@@ -39,21 +40,21 @@ impl Node {
             }
             tokio::time::sleep(FIRST_PAUSE * (1 << (attempt - 1))).await;
         };
-        if !check && outcome["left_out"] == json!([]) {
+        let result = ReplayResult::try_from(&response).map_err(Refusal::unavailable)?;
+        if !check && result.left_out.is_empty() {
             // Another node may have removed the write meanwhile. It has been executed all the same.
             self.of_notes(&[b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()]).await?;
         }
-        (outcome["id"], outcome["table"]) = (id.into(), table.into());
-        Ok(outcome)
+        Ok(Replayed { id: id.to_owned(), table: table.to_owned(), result })
     }
 
     /// Forgets a stranded write.
-    pub async fn drop_stranded(self: &Arc<Node>, table: &str, id: &str) -> Result<Value, Refusal> {
+    pub async fn drop_stranded(self: &Arc<Node>, table: &str, id: &str) -> Result<Dropped, Refusal> {
         self.check_holds(table)?;
         let words = [b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()];
         match self.of_notes(&words).await? {
             Reply::Int(0) => Err(no_such_write(table, id)),
-            _ => Ok(json!({ "id": id, "table": table })),
+            _ => Ok(Dropped { id: id.to_owned(), table: table.to_owned() }),
         }
     }
 

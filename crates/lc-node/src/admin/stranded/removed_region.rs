@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use lc_api::stranded_operations::{Operation, UnreplicatedOperation, UnreplicatedOperations};
+use lc_api::values::ByteString;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Address, Entry, Kind, Number, Op, score_of_value};
 use lc_db::json::{Assembly, Change};
 use lc_journal::Position;
 use lc_member::changes::ErasedWrites;
 use lc_policy::Tables;
-use serde_json::{Value, json};
 
 use super::after_failover::readable::command;
 use crate::Node;
@@ -25,7 +26,7 @@ pub(crate) struct Witness {
 
 impl Node {
     /// Stranded writes from a position in the journal on, in journal order. `next` is where the next page begins, null at the end.
-    pub async fn stranded(&self, after: Option<&str>) -> Result<Value, Refusal> {
+    pub async fn stranded(&self, after: Option<&str>) -> Result<UnreplicatedOperations, Refusal> {
         let wrong = || Refusal::invalid("after: invalid cursor; pass `next` of the previous page");
         let after = after.map(|after| after.parse().map_err(|_| wrong())).transpose()?;
         let elsewhere = self.elsewhere()?;
@@ -52,7 +53,7 @@ impl Node {
         let read = read.await.map_err(Refusal::unavailable)?;
         let (writes, next) = read.map_err(|error| Refusal::unavailable(format!("journal: {error}")))?;
         let next = (next > from && next < end).then(|| next.0.to_string());
-        Ok(json!({ "writes": writes, "next": next, "complete": is_whole }))
+        Ok(UnreplicatedOperations { writes, next, complete: is_whole })
     }
 
     fn elsewhere(&self) -> Result<Elsewhere, Refusal> {
@@ -87,19 +88,19 @@ impl Elsewhere {
     }
 
     /// The operations of an entry that no other region is known to have.
-    fn stranded(&self, entry: Bytes) -> Vec<Value> {
+    fn stranded(&self, entry: Bytes) -> Vec<UnreplicatedOperation> {
         // Every record was read when the journal was opened, so a record that does not decode was written by a later release.
         let Ok(entry) = Entry::decode(entry).map(Assembly::completed) else { return Vec::new() };
         let shown = |op: &Op| {
             let lacking = self.lacking(entry.dot, op.key())?;
-            let mut line = line(op)?;
-            let table = op.key().map(|key| self.tables.of_key(key).name.clone());
-            line["table"] = json!(table);
-            line["command"] = json!(command(op, entry.hlc));
-            line["decided_ms"] = json!(entry.hlc.ms());
-            line["dot"] = json!(format!("{}-{}", entry.dot.replica.0, entry.dot.seq));
-            line["elsewhere"] = json!(lacking);
-            Some(line)
+            Some(UnreplicatedOperation {
+                effect: line(op)?,
+                table: op.key().map(|key| self.tables.of_key(key).name.clone()),
+                command: command(op, entry.hlc),
+                decided_ms: entry.hlc.ms(),
+                dot: format!("{}-{}", entry.dot.replica.0, entry.dot.seq),
+                elsewhere: lacking.to_owned(),
+            })
         };
         let is_kept = |op: &&Op| op.key().is_none_or(|key| !self.erased.covers(key, &entry));
         entry.ops.iter().filter(is_kept).filter_map(shown).collect()
@@ -119,62 +120,61 @@ impl Elsewhere {
 }
 
 /// An operation in the format of docs/operate/stranded.md; `None`: it changes nothing here.
-pub(crate) fn line(op: &Op) -> Option<Value> {
-    let of_cell = |at: &Address, operation: &str| {
-        let field = (at.kind != Kind::String).then(|| text_or_base64(&at.field));
-        json!({ "key": text_or_base64(&at.key), "type": at.kind.name(), "operation": operation, "field": field })
+pub(crate) fn line(op: &Op) -> Option<Operation> {
+    let of_key = |key: &Bytes, operation: &str| Operation {
+        key: Some(text_or_base64(key)),
+        operation: operation.to_owned(),
+        ..Operation::default()
     };
-    let of_key = |key: &Bytes, operation: &str| json!({ "key": text_or_base64(key), "operation": operation });
-    let mut line;
+    let of_kind = |key: &Bytes, kind: Kind, operation: &str| Operation {
+        kind: Some(kind.name().to_owned()),
+        ..of_key(key, operation)
+    };
+    let of_cell = |at: &Address, operation: &str| Operation {
+        field: Some((at.kind != Kind::String).then(|| text_or_base64(&at.field))),
+        ..of_kind(&at.key, at.kind, operation)
+    };
     if let Some(change) = Change::of(op) {
-        line = of_key(op.key()?, change.action.name());
-        (line["type"], line["field"]) = (Kind::Json.name().into(), change.path().into());
-        line["value"] = change.value.map(text_or_base64).into();
-        return Some(line);
+        let line = of_kind(op.key()?, Kind::Json, change.action.name());
+        let field = Some(Some(ByteString::Text(change.path())));
+        return Some(Operation { field, value: Some(change.value.map(text_or_base64)), ..line });
     }
     if let Some(words) = lc_db::command_of_patch(op).filter(|_| !lc_db::is_bookkeeping(op)) {
-        line = of_key(&words[1], "command");
-        line["words"] = words.iter().map(text_or_base64).collect();
-        return Some(line);
+        return Some(Operation {
+            words: Some(words.iter().map(text_or_base64).collect()),
+            ..of_key(&words[1], "command")
+        });
     }
-    match op {
+    Some(match op {
         _ if lc_db::is_bookkeeping(op) => return None,
         Op::Put { at, value, expires_ms, .. }
         | Op::PutOver { at, value, expires_ms, .. }
-        | Op::Collapse { at, value, expires_ms, .. } => {
-            line = of_cell(at, "set");
-            line["value"] = match at.kind {
-                Kind::String | Kind::Hash | Kind::List | Kind::Stream | Kind::Group => text_or_base64(value),
-                Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map | Kind::Json => {
-                    text_or_base64(value)
-                }
-                Kind::Set => Value::Null,
-                Kind::Sorted => {
-                    json!(number(Number::Float(score_of_value(value))))
-                }
-            };
-            if at.kind == Kind::String {
-                line["expires_ms"] = json!(expires_ms);
-            }
-        }
+        | Op::Collapse { at, value, expires_ms, .. } => Operation {
+            value: Some(shown_value(at.kind, value)),
+            expires_ms: (at.kind == Kind::String).then_some(*expires_ms),
+            ..of_cell(at, "set")
+        },
         Op::Add { at, added } => {
-            line = of_cell(at, "increment");
-            line["by"] = json!(number(added.after.minus(added.before)));
+            Operation { by: Some(number(added.after.minus(added.before))), ..of_cell(at, "increment") }
         }
-        Op::Remove { at, .. } => line = of_cell(at, "remove"),
-        Op::RemoveSpan { key, kind, .. } => {
-            line = of_key(key, "remove several");
-            line["type"] = json!(kind.name());
-        }
-        Op::Delete { key, .. } => line = of_key(key, "delete"),
-        Op::Expire { key, at_ms } => {
-            line = of_key(key, "expire");
-            line["expires_ms"] = json!(at_ms);
-        }
-        Op::Clear { .. } => line = json!({ "operation": "clear" }),
+        Op::Remove { at, .. } => of_cell(at, "remove"),
+        Op::RemoveSpan { key, kind, .. } => of_kind(key, *kind, "remove several"),
+        Op::Delete { key, .. } => of_key(key, "delete"),
+        Op::Expire { key, at_ms } => Operation { expires_ms: Some(*at_ms), ..of_key(key, "expire") },
+        Op::Clear { .. } => Operation { operation: "clear".to_owned(), ..Operation::default() },
         Op::Withheld { .. } | Op::Answered { .. } | Op::Anchor { .. } | Op::Note(_) => return None,
+    })
+}
+
+fn shown_value(kind: Kind, value: &Bytes) -> Option<ByteString> {
+    match kind {
+        Kind::String | Kind::Hash | Kind::List | Kind::Stream | Kind::Group => Some(text_or_base64(value)),
+        Kind::Bits | Kind::Registers | Kind::FieldExpiry | Kind::Quota | Kind::Map | Kind::Json => {
+            Some(text_or_base64(value))
+        }
+        Kind::Set => None,
+        Kind::Sorted => Some(ByteString::Text(number(Number::Float(score_of_value(value))))),
     }
-    Some(line)
 }
 
 /// A number as text: JSON parsers round integers above 2^53.
@@ -236,7 +236,11 @@ mod tests {
         let write = |seq| entry(seq, vec![put("eu:a", "1"), put("b", "2")]);
         let of = |witnesses: &[(&str, u64)], seq| {
             let lines = elsewhere(witnesses).stranded(write(seq));
-            lines.iter().map(|line| (line["key"].to_string(), line["elsewhere"].to_string())).collect::<Vec<_>>()
+            lines
+                .iter()
+                .map(lc_api::to_json)
+                .map(|line| (line["key"].to_string(), line["elsewhere"].to_string()))
+                .collect::<Vec<_>>()
         };
         let said = |key: &str, elsewhere: &str| (format!("{key:?}"), format!("{elsewhere:?}"));
         assert_eq!(of(&[("lima", 9), ("rome", 9)], 9), []);
@@ -266,7 +270,7 @@ mod tests {
             json!({ "key": "a", "operation": "expire", "expires_ms": 7000 }),
             json!({ "operation": "clear" }),
         ];
-        for (mut line, right) in lines.into_iter().zip(right) {
+        for (mut line, right) in lines.iter().map(lc_api::to_json).zip(right) {
             let line = line.as_object_mut().expect("an object");
             assert!(line.remove("command").is_some_and(|command| command.is_string()));
             let common = ["table", "decided_ms", "dot", "elsewhere"].map(|name| line.remove(name).expect(name));

@@ -1,7 +1,6 @@
 //! Which regions hold a table before and after a change, and the consequences for the region that is asked.
 
 use lc_policy::{Placement, Table, Topology};
-use serde_json::{Value, json};
 
 use super::super::{Refusal, RefusalKind};
 
@@ -56,11 +55,6 @@ impl Move<'_> {
     /// Regions that remove their copies at once, including regions that were still arriving.
     pub fn removed_in(&self, topology: &Topology) -> Vec<String> {
         named(topology, |name| self.from.receives(name) && !self.to.receives(name))
-    }
-
-    /// The regions of [`Move::removed_in`], as JSON.
-    pub fn removed_json(&self, topology: &Topology) -> Value {
-        json!(self.removed_in(topology))
     }
 
     /// Values are counted and collapsed by the node that is asked, from its own records, so its region must hold the table before and after the change.

@@ -2,29 +2,10 @@
 
 use std::collections::BTreeMap;
 
+pub use lc_api::tables::TemporaryPrimary as TemporaryPrimaryStatus;
 use lc_policy::{Home, Tables, TemporaryPrimary, Writers};
-use serde::Serialize;
 
 use crate::Node;
-
-/// A node that executes the writes of a home region in place of the region's usual primary.
-#[derive(Clone, Debug, Serialize)]
-pub struct TemporaryPrimaryStatus {
-    /// The table's name.
-    pub table: String,
-    /// The home region, as it was declared.
-    pub home: String,
-    /// The usual primary of the home region.
-    pub home_node: u16,
-    /// The temporary primary's region.
-    pub region: String,
-    /// The temporary primary.
-    pub node: u16,
-    /// True if the table returns to the usual primary without an operator.
-    pub returns: bool,
-    /// The argument of `lightcone home move --to` that returns the table.
-    pub move_to: String,
-}
 
 /// The temporary primaries of one table, or of all.
 pub(crate) fn temporary_primaries(tables: &Tables, table: Option<&str>) -> Vec<TemporaryPrimaryStatus> {

@@ -151,7 +151,7 @@ async fn remains(node: &Arc<Node>) -> Result<Option<&'static str>, Refusal> {
     if !node.stranded_writes(None, None, Some(1)).await?.writes.is_empty() {
         return Ok(Some("stranded writes"));
     }
-    Ok(node.conflicts(None, None, 1).await?["conflicts"].get(0).map(|_| "conflicts"))
+    Ok(node.conflicts(None, None, 1).await?.conflicts.first().map(|_| "conflicts"))
 }
 
 const PROBE_MAX: Duration = Duration::from_secs(3);

@@ -156,7 +156,7 @@ fn shown(at: &Cursor, entry: &Entry, has_commands: bool) -> StrandedWrite {
         id: at.id.clone(),
         table: at.table.clone(),
         decided_ms: entry.hlc.ms(),
-        operations: ops.iter().copied().filter_map(line).collect(),
+        operations: ops.iter().copied().filter_map(line).map(Into::into).collect(),
         commands: has_commands.then(|| commands(&ops, entry.hlc)),
         unknown: Map::new(),
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use lc_api::stranded_operations::{Operation, ReplayResult};
 use lc_core::Level;
 use lc_core::wire::Reader;
 use lc_crdt::{Entry, Kind, Op};
@@ -12,7 +13,7 @@ use lc_db::{CopyMarker, Error, Reply};
 use lc_member::{Member, ReplayHistory, ReplayedWrite};
 use lc_policy::{KeyClass, mark_of};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::commands::{as_script, changes_place, command_of};
 use crate::Node;
@@ -36,15 +37,15 @@ pub(crate) struct Replay {
 /// The result of an attempt.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Outcome {
-    /// The body of the response.
+    /// A [`ReplayResult`]. As JSON, so that its serde code is not compiled in this crate.
     pub response: Value,
     /// Whether nothing was executed because a key changed after its check. Another attempt may succeed.
     pub has_raced: bool,
 }
 
-impl From<Value> for Outcome {
-    fn from(response: Value) -> Outcome {
-        Outcome { response, has_raced: false }
+impl From<ReplayResult> for Outcome {
+    fn from(result: ReplayResult) -> Outcome {
+        Outcome { response: result.into(), has_raced: false }
     }
 }
 
@@ -54,8 +55,8 @@ impl Replay {
         let entry = Assembly::completed(entry);
         let mut foreign = foreign_operations(node, &entry);
         if !foreign.is_empty() {
-            foreign.iter_mut().for_each(|operation| operation["in_other_shard"] = true.into());
-            return Ok(json!({ "replayed": 0, "left_out": foreign }).into());
+            foreign.iter_mut().for_each(|operation| operation.in_other_shard = true);
+            return Ok(ReplayResult { left_out: foreign, ..ReplayResult::default() }.into());
         }
         let mut write = ConditionalWrite::watch(node, &self.watched_keys(&entry));
         if self.watches_counters && !matching(node, &entry, ReplayHistory::would_add_to_later)?.is_empty() {
@@ -66,7 +67,7 @@ impl Replay {
             Ok::<_, Error>(member.was_retried_by_client(&entry)? || member.counts_after_all(&entry)?)
         });
         if was_retried.map_err(Refusal::unavailable)? && !self.check {
-            return Ok(json!({ "replayed": 0, "left_out": [], "retried": true }).into());
+            return Ok(ReplayResult { retried: true, ..ReplayResult::default() }.into());
         }
         let commands: Vec<_> = effects(&entry).filter_map(|op| command_of(op, entry.hlc)).collect();
         let Some(request) = self.request(node, &entry, &commands) else {
@@ -97,19 +98,15 @@ impl Replay {
         };
         // A key that is not watched may have changed its type after the check, and a counter may overflow.
         let Some(Reply::Error(error)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) else {
-            return Ok(json!({ "replayed": commands.len(), "left_out": [] }).into());
+            return Ok(ReplayResult { replayed: commands.len(), ..ReplayResult::default() }.into());
         };
         let replayed = replies.iter().filter(|reply| !matches!(reply, Reply::Error(_))).count();
         let error = format!("{}: {error}", error.code());
-        Ok(json!({ "replayed": replayed, "left_out": all(), "error": error }).into())
+        Ok(ReplayResult { replayed, left_out: all(), error: Some(error), ..ReplayResult::default() }.into())
     }
 
-    fn skipped(&self, left_out: Vec<Value>) -> Outcome {
-        let mut response = json!({ "replayed": 0, "left_out": left_out });
-        if self.check {
-            response["checked"] = true.into();
-        }
-        response.into()
+    fn skipped(&self, left_out: Vec<Operation>) -> Outcome {
+        ReplayResult { left_out, checked: self.check, ..ReplayResult::default() }.into()
     }
 
     /// The keys that must not change between their check and the write. Busy queues and counters are not among them.
@@ -188,7 +185,7 @@ fn matching(node: &Node, entry: &Entry, holds: Comparison) -> Result<BTreeSet<us
 }
 
 /// The operations whose commands would fail. A transaction would still run its other commands.
-fn failing(node: &Node, entry: &Entry) -> Result<Vec<Value>, Refusal> {
+fn failing(node: &Node, entry: &Entry) -> Result<Vec<Operation>, Refusal> {
     let (now_ms, mut changed, mut failing) = (node.right_ms(), BTreeSet::new(), Vec::new());
     for op in effects(entry) {
         // The write itself may change a key's type.
@@ -200,25 +197,25 @@ fn failing(node: &Node, entry: &Entry) -> Result<Vec<Value>, Refusal> {
             changed.insert(op.key());
         }
     }
-    failing.iter_mut().for_each(|operation| operation["has_other_type"] = true.into());
+    failing.iter_mut().for_each(|operation| operation.has_other_type = true);
     Ok(failing)
 }
 
 /// The operations that would replace a later value, or that no command can repeat.
-fn obstacles(node: &Node, entry: &Entry, keeps_later: bool) -> Result<Vec<Value>, Refusal> {
+fn obstacles(node: &Node, entry: &Entry, keeps_later: bool) -> Result<Vec<Operation>, Refusal> {
     let later = if keeps_later { matching(node, entry, ReplayHistory::would_overwrite)? } else { BTreeSet::new() };
     // The end of a RENAME would only delete its source. No command names an element of a list by its place.
     let ends_copy = entry.ops.iter().any(|op| CopyMarker::of(op).is_some());
     let has_no_command = |op| ends_copy || changes_place(op, entry.hlc) || matches!(op, Op::Clear { .. });
     let ops = effects(entry).enumerate().filter(|(at, op)| later.contains(at) || has_no_command(op));
-    let mut left_out: Vec<Value> = ops.filter_map(|(_, op)| line(op)).collect();
+    let mut left_out: Vec<Operation> = ops.filter_map(|(_, op)| line(op)).collect();
     if ends_copy {
-        left_out.iter_mut().for_each(|operation| operation["part_of_copy"] = true.into());
+        left_out.iter_mut().for_each(|operation| operation.part_of_copy = true);
     }
     Ok(left_out)
 }
 
-fn foreign_operations(node: &Node, entry: &Entry) -> Vec<Value> {
+fn foreign_operations(node: &Node, entry: &Entry) -> Vec<Operation> {
     let Some(shard) = node.shard() else { return Vec::new() };
     let is_foreign = |key: &Bytes| KeyClass::of(key).is_client_data() && !shard.owns(key);
     entry.ops.iter().filter(|op| op.key().is_some_and(is_foreign)).filter_map(line).collect()

@@ -40,6 +40,7 @@ pub use member::failover::later_values::{ReplayHistory, ReplayedWrite, would_fai
 pub use member::failover::leases::LeaseHeartbeat;
 pub use member::failover::readiness::Readiness;
 pub use member::forwarding::TransactionCounters;
+pub use member::pace::Pace;
 pub use member::reads::long_reads::LongRead;
 pub use member::reads::staleness::staleness_of_transactions;
 pub use member::restoring::erasures::Erased;

@@ -46,6 +46,7 @@ pub(crate) mod forwarding;
 mod incarnation;
 mod notices;
 mod opening;
+pub(crate) mod pace;
 mod passes;
 mod quotas;
 pub(crate) mod reads;
@@ -506,7 +507,7 @@ impl Member {
         arrivals
     }
 
-    /// Time passed; call about every 10 ms.
+    /// Time passed. [`crate::Pace`] says when to call this again.
     pub fn tick(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
         // Peers judge this node's clock by the time that it shows. Everything done here goes by the corrected time.
         let (hlc, digests) = (self.write_path.clock.last(), self.digests());

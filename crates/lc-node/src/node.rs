@@ -286,6 +286,7 @@ impl Node {
     /// Ends links and threads, makes everything durable, and marks the journal as cleanly closed.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
+        self.activity.stir(self.now());
         self.wakeup.urgent();
         self.slices.wakeup.urgent();
         self.control_plane.stop().await;

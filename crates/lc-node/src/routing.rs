@@ -18,12 +18,12 @@ use std::time::Duration;
 
 use lc_catalogue::Catalogue;
 use lc_core::{Level, NodeId};
-use lc_member::{Outgoing, Readiness};
+use lc_member::{Outgoing, Pace, Readiness};
 use lc_net::Address;
 use lc_policy::Table;
 use lc_route::{Health, LatencySamples, Location, Observer, RegionRoute, Report, RouteMap, ServedZone, TableRoute};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::Node;
 use crate::peers::Tag;
@@ -37,6 +37,8 @@ pub type Locator = Arc<dyn Fn(IpAddr) -> (Option<Location>, Option<String>) + Se
 pub(crate) struct RoutingState {
     map: watch::Sender<Arc<RouteMap>>,
     observer: Mutex<Observer>,
+    /// Signals a peer's health report.
+    reported: Notify,
     /// The lag of each region. It changes all the time, so it does not cause a new map.
     lags: Mutex<BTreeMap<String, Option<u64>>>,
     listeners: OnceLock<[String; 2]>,
@@ -235,28 +237,44 @@ pub(crate) fn start(node: &Arc<Node>) {
 }
 
 async fn follow(node: Arc<Node>) {
-    let (mut last, mut ticks, mut has_waited) = (Report::default(), 0u64, false);
+    let (mut last, mut reported_at, mut has_waited) = (Report::default(), None, false);
     while !node.is_stopping() {
         let slept_at = node.now();
-        if has_waited {
-            tokio::time::sleep(TICK).await;
-        } else {
-            node.next_tick(TICK).await;
-        }
+        let wait_max = sleep(&node, has_waited).await;
         drop(node.member.read());
         // If this node was blocked, the peers only seem silent. Their messages are read before the next tick.
-        has_waited = !has_waited && node.now().saturating_sub(slept_at) > TICK * 3;
+        let now = node.now();
+        has_waited = !has_waited && now.saturating_sub(slept_at) > wait_max;
         if !has_waited {
+            let is_due = reported_at.is_none_or(|at| lc_repl::is_due(at, now, REPORT_EVERY));
             node.observe();
-            node.send_health_reports(&mut last, ticks.is_multiple_of(TICKS_PER_REPORT));
+            node.send_health_reports(&mut last, is_due);
             node.refresh_routes();
-            ticks += 1;
+            reported_at = if is_due { Some(now) } else { reported_at };
         }
     }
 }
 
+/// Sleeps until the routes may have changed. Returns the longest sleep that does not suggest a blocked node.
+async fn sleep(node: &Node, has_waited: bool) -> Duration {
+    if has_waited {
+        tokio::time::sleep(TICK).await;
+    } else if node.activity.pace() < Pace::Resting || !node.control_plane.catalogue().traffic().services.is_empty() {
+        node.next_tick(TICK).await;
+    } else {
+        // A silent peer or a fault of this node changes the pace, and without services there are no probes.
+        tokio::select! {
+            () = node.activity.sleep(node.now(), TICK, TICK_AT_REST) => {}
+            () = node.routing.reported.notified() => node.next_tick(TICK).await,
+        }
+        return TICK_AT_REST + TICK / 2;
+    }
+    TICK * 3
+}
+
 pub(crate) fn on_report(node: &Node, peer: u16, report: Report) {
     node.routing.observer.lock().receive(peer, report);
+    node.routing.reported.notify_one();
 }
 
 /// The regions, as far as the catalogue describes them.
@@ -307,6 +325,8 @@ fn log_changes(before: &RouteMap, regions: &BTreeMap<String, RegionRoute>) {
 }
 
 const TICK: Duration = Duration::from_millis(100);
-const TICKS_PER_REPORT: u64 = 10;
+/// With a heartbeat's interval and some lateness, still less than [`SILENCE_MAX`].
+const TICK_AT_REST: Duration = Duration::from_millis(500);
+const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Seven heartbeats of an idle peer. A round trip is added, for the retransmission of a lost packet.
 const SILENCE_MAX: Duration = Duration::from_millis(700);

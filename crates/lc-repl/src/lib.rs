@@ -16,6 +16,7 @@ mod message;
 mod peer;
 pub mod ranges;
 mod replicator;
+mod schedule;
 mod stream;
 mod watermarks;
 
@@ -24,6 +25,7 @@ pub use inbox::Arrival;
 pub use message::{JournalState, Message, Shared};
 pub use peer::PeerView;
 pub use replicator::{Alarm, Digests, Input, Lacks, Log, Output, Replicator, Report, Settings, Standing, Told};
+pub use schedule::{is_due, next_multiple};
 pub use watermarks::{Settled, Watermark};
 
 /// Time since the node started; only differences matter.

@@ -20,6 +20,7 @@ use crate::freshness::{Freshness, HeartbeatTimes, Known};
 use crate::inbox::{Arrival, Inbox};
 use crate::message::{JournalState, Message, Shared};
 use crate::peer::{Peer, PeerView, Reception};
+use crate::schedule::is_due;
 use crate::stream::Stream;
 use crate::watermarks::{Settled, Watermark, Watermarks};
 
@@ -554,14 +555,14 @@ impl<P> Replicator<P> {
             self.untold_since = None;
         }
         for (&to, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.up) {
-            if !peer.greeted && now.saturating_sub(peer.told_at) >= self.settings.heartbeat {
+            let beat = is_due(peer.told_at, now, self.settings.heartbeat);
+            if !peer.greeted && beat {
                 // The hello or its answer may have been lost, so repeat it.
                 let message = hello(self.me, &self.durable, self.placement, &self.journal);
                 out.push(Output::Send { to, message });
                 peer.told_at = now;
                 continue;
             }
-            let beat = now.saturating_sub(peer.told_at) >= self.settings.heartbeat;
             if beat || grown && self.routes.acknowledges(now, to, peer) {
                 peer.acknowledged_at = now;
                 let shared = |digest| Shared { at: self.applied.clone(), digest, placement: digests.placement };

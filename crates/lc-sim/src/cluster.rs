@@ -20,6 +20,7 @@ mod scenario;
 mod schedule;
 mod settling;
 pub(crate) mod slices;
+mod ticker;
 pub(crate) mod waits;
 
 pub(crate) use archive::Archive;

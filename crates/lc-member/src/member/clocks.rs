@@ -67,6 +67,12 @@ impl Clocks {
         ticked.right_ms.saturating_add(passed_ms)
     }
 
+    /// The time that [`Clocks::right`] shows `passed_ms` after the last tick; `None` if it needs another tick to get there.
+    pub(super) fn after_tick(&self, passed_ms: u64) -> Option<u64> {
+        let ticked = self.ticked.filter(|_| passed_ms <= self.max_offset_ms.min(FOLLOWED_MS))?;
+        Some(ticked.right_ms.saturating_add(passed_ms))
+    }
+
     /// The time that a stamp of another node may exceed by at most `max_offset_ms`. While this node's clock is near the others', the later one of its time
     /// and the corrected time counts: stamps are refused for clocks that are wrong, and not because nobody knows which clock is.
     pub(super) fn latest(&self, wall_ms: u64) -> u64 {
@@ -182,7 +188,7 @@ impl Member {
 
 /// Clocks are corrected by less than this all the time.
 const WAITED_FOR_MS: u64 = 1000;
-/// Ticks come a hundred times a second; a second without one is a node that stood still.
+/// Ticks come at least twice a second; a second without one is a node that stood still.
 const FOLLOWED_MS: u64 = 1000;
 const APART: &str =
     "correct the machine's clock, and writes resume automatically; reads and replication continue meanwhile";

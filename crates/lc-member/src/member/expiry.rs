@@ -13,7 +13,7 @@ use lc_core::ReplicaId;
 use lc_crdt::{Rows, expiry_of, expiry_row, expiry_span};
 use lc_db::{Error, Txn};
 use lc_policy::Tables;
-use lc_repl::Time;
+use lc_repl::{Time, is_due};
 
 use super::Member;
 use super::passes::Passes;
@@ -92,7 +92,7 @@ impl Member {
     /// Removes the rows of keys that have ended, once that cannot undo what another region has acknowledged. The replica that chose the end
     /// removes the key; another one only after a while, in case the first is away.
     pub(super) fn remove_expired(&mut self, now: Time, wall_ms: u64) {
-        let rested = self.passes.expiry.looked_at.is_none_or(|at| now.saturating_sub(at) >= LOOK_EVERY || now < at);
+        let rested = self.passes.expiry.looked_at.is_none_or(|at| is_due(at, now, LOOK_EVERY) || now < at);
         if !rested && !self.passes.expiry.hurry || self.passes.expiry.is_running {
             return;
         }
@@ -257,6 +257,12 @@ impl Rest {
 impl Expiring {
     pub(super) fn has_work(&self) -> bool {
         self.hurry
+    }
+
+    /// Whether no key is waiting to be removed, and none is known to expire up to `until_ms`, Unix ms.
+    pub(super) fn rests_until(&self, records: &Records, until_ms: u64) -> bool {
+        let ends = records.ends.known();
+        matches!(ends, Some((0, _))) || records.ended.keys == 0 && self.rest.is_same(ends, 0, until_ms)
     }
 
     fn bounds(

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use lc_crdt::{Address, Kind};
 use lc_db::{AckRequirement, Expiry, ReadRequirement, Reply, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{Frame, Member, Outgoing, Settings, Ticket, wire};
+use lc_member::{Frame, Member, Outgoing, Pace, Settings, Ticket, wire};
 use lc_policy::Tables;
 use lc_repl::Message;
 use lc_store::MemoryStore;
@@ -47,7 +47,9 @@ pub struct Cluster {
     pub intercepted: Option<Vec<(usize, usize, Bytes)>>,
     /// Members that get no ticks and no frames, as if one long operation held their lock.
     pub blocked: BTreeMap<usize, Blocker>,
-    /// The frames that wait for them, with their sender and receiver.
+    /// If set, each member gets only the ticks that it asks for. Has the pace and the time of its last tick.
+    pub paces: Option<Vec<(Pace, Duration)>>,
+    /// The frames that wait for blocked members, with their sender and receiver.
     backlog: Vec<(usize, usize, Bytes)>,
     frozen: Vec<Option<u64>>,
     places: Vec<(Settings, Arc<MemoryDisk>, Arc<MemoryStore>)>,
@@ -77,6 +79,7 @@ impl Cluster {
             partition: None,
             intercepted: None,
             blocked: BTreeMap::new(),
+            paces: None,
             backlog: Vec::new(),
             frozen: vec![None; count],
             now_ms: 0,
@@ -165,7 +168,15 @@ impl Cluster {
                     self.stand_in(index, blocker);
                     continue;
                 }
-                self.members[index].tick(now, wall_ms, &mut out);
+                let (member, paced) = (&mut self.members[index], self.paces.as_mut().map(|paces| &mut paces[index]));
+                let has_work = |member: &Member| member.has_work() || member.wants_sync();
+                if !has_work(member) && paced.as_ref().is_some_and(|(pace, at)| now < pace.next_tick(*at)) {
+                    continue;
+                }
+                member.tick(now, wall_ms, &mut out);
+                if let Some(paced) = paced {
+                    *paced = (Pace::plan(member, now, has_work(member)), now);
+                }
                 self.send(index, out);
                 self.sync(index);
             }

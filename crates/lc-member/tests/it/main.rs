@@ -28,6 +28,7 @@ mod moves;
 mod neighbours;
 mod newcomer;
 mod old_directory;
+mod pace;
 mod read_leases;
 mod remote_rows;
 mod renewals;

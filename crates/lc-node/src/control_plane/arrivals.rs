@@ -28,7 +28,7 @@ pub(super) async fn tell(node: Arc<Node>) {
                 telling.spawn(propose(node.clone(), table, placement_version));
             }
         }
-        node.next_tick(PAUSE).await;
+        node.activity.next_poll(node.now(), PAUSE).await;
     }
 }
 

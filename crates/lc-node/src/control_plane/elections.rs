@@ -17,7 +17,7 @@ pub(super) async fn watch(node: Arc<Node>) {
     // The term whose leader has failed, and when this node stands.
     let mut planned: Option<(u64, Duration)> = None;
     while !node.is_stopping() {
-        node.next_tick(if node.tables().needs_leases() { PAUSE } else { REST }).await;
+        node.activity.next_poll(node.now(), if node.tables().needs_leases() { PAUSE } else { REST }).await;
         let (group, now) = (node.control_plane.group(), node.now());
         let status = group.status();
         let Some(rank) = rank_as_candidate(&node.member.read(), now, &status) else {

@@ -30,7 +30,7 @@ pub(super) async fn follow(node: Arc<Node>) {
                 propose(&node, step).await;
             }
         }
-        tokio::time::sleep(if is_near { PAUSE_IN_FAILOVER } else { PAUSE }).await;
+        node.activity.next_poll(node.now(), if is_near { PAUSE_IN_FAILOVER } else { PAUSE }).await;
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) async fn follow(node: Arc<Node>) {
             }
         }
         let is_handing_over = !node.tables().homes().handovers.is_empty();
-        node.next_tick(if is_handing_over { PAUSE_IN_HANDOVER } else { PAUSE }).await;
+        node.activity.next_poll(node.now(), if is_handing_over { PAUSE_IN_HANDOVER } else { PAUSE }).await;
     }
 }
 
@@ -65,6 +65,7 @@ impl Node {
     /// continues until the node stops.
     pub async fn hand_over(&self) {
         self.member.write().begin_stop();
+        self.activity.stir(self.now());
         if !self.is_primary() {
             return;
         }

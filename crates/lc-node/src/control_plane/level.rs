@@ -26,7 +26,10 @@ pub(super) async fn raise(node: Arc<Node>) {
             propose(&node, level).await;
         }
         let is_awaited = node.now() < START && node.control_plane.catalogue().level() < Level::NEWEST;
-        node.next_tick(if is_awaited { PAUSE_AT_START } else { PAUSE }).await;
+        match is_awaited {
+            true => node.next_tick(PAUSE_AT_START).await,
+            false => node.activity.next_poll(node.now(), PAUSE).await,
+        }
     }
 }
 

@@ -23,7 +23,7 @@ struct Watched {
 pub(super) async fn follow(node: Arc<Node>) {
     let mut watched = BTreeMap::new();
     while !node.is_stopping() {
-        tokio::time::sleep(PAUSE).await;
+        node.activity.next_poll(node.now(), PAUSE).await;
         for name in end_periods(&node, &mut watched) {
             let status = act(&node, &name, &watched).await;
             node.control_plane.rehoming.lock().insert(name, status);

@@ -64,7 +64,10 @@ pub(super) async fn watch(node: Arc<Node>) {
             }
             deadline = node.now() + GONE_AFTER;
         }
-        node.next_tick(if removed.is_empty() { REST } else { POLL }).await;
+        match removed.is_empty() {
+            true => node.activity.next_poll(node.now(), REST).await,
+            false => node.next_tick(POLL).await,
+        }
     }
 }
 

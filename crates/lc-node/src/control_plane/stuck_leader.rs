@@ -15,7 +15,10 @@ use crate::Node;
 pub(super) async fn watch(node: Arc<Node>) {
     let mut was_waiting_at = None;
     while !node.is_stopping() {
-        tokio::time::sleep(PAUSE).await;
+        match was_waiting_at {
+            Some(_) => tokio::time::sleep(PAUSE).await,
+            None => node.activity.next_poll(node.now(), PAUSE).await,
+        }
         let (status, readiness) = (node.control_plane.status(), node.member.read().readiness());
         let has_bad_disk = readiness.is_disk_down() || readiness == Readiness::DiskLow;
         let waits = has_bad_disk && status.leader == Some(status.me) && status.applied < status.last_index;

@@ -1,6 +1,7 @@
 //! Log messages about state transfers and about regions with diverging records, each once.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::Node;
 use crate::monitoring::status::{DivergenceStatus, FillingStatus};
@@ -12,16 +13,16 @@ pub(crate) struct DivergenceLog {
     diverged: BTreeMap<u16, bool>,
     is_corrupt: bool,
     filling: Option<String>,
-    ticks: u32,
+    looked_at: Duration,
 }
 
 impl DivergenceLog {
     /// Logs news, if there is any. Cheap while there is none.
     pub(crate) fn look(&mut self, node: &Node) {
-        self.ticks = self.ticks.wrapping_add(1);
-        if !self.ticks.is_multiple_of(TICKS_BETWEEN) {
+        if !lc_repl::is_due(self.looked_at, node.now(), INTERVAL) {
             return;
         }
+        self.looked_at = node.now();
         let quiet = {
             let member = node.member.read();
             member.filling().is_none() && member.diverged().next().is_none() && member.health().corruption().is_none()
@@ -78,4 +79,4 @@ impl DivergenceLog {
 }
 
 /// A tick is 10 ms.
-const TICKS_BETWEEN: u32 = 25;
+const INTERVAL: Duration = Duration::from_millis(250);

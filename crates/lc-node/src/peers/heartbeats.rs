@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use lc_core::NodeId;
-use lc_member::Heartbeats;
+use lc_member::{Heartbeats, Pace};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::Node;
@@ -55,9 +55,10 @@ impl lc_net::Express for Receiver {
 pub(crate) async fn stand_in(node: Arc<Node>, heartbeats: Heartbeats) {
     while !node.is_stopping() {
         let mut frames = Vec::new();
-        let pause = heartbeats.stand_in(node.now(), lc_script::take_progress(), &mut frames);
+        let interval = heartbeats.stand_in(node.now(), lc_script::take_progress(), &mut frames);
         node.send(frames);
-        tokio::time::sleep(pause).await;
+        // After work has come, the interval is that of a resting member until its next tick.
+        node.activity.sleep(node.now(), interval.min(Pace::Watchful.interval()), interval).await;
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use lc_core::{Level, NodeId};
-use lc_member::{Member, Outgoing};
+use lc_member::{Member, Outgoing, Pace};
 use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, PeerStats, WanEmulation};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
@@ -234,10 +234,10 @@ fn after_event(node: &Node, mut member: RwLockWriteGuard<'_, Member>, frames: Ve
 
 async fn tick(node: Arc<Node>) {
     let (mut apart, mut long, mut divergence) = (false, false, DivergenceLog::default());
-    let mut commands = 0;
+    let (mut commands, mut began) = (0, Duration::ZERO);
     while !node.is_stopping() {
-        node.activity.pause(node.now(), TICK, TICK_IDLE).await;
-        let began = node.now();
+        node.activity.next_member_tick(began, node.now()).await;
+        began = node.now();
         let before = std::mem::replace(&mut commands, node.clients.commands.load(Ordering::Relaxed));
         node.clients.note_rates(began, commands);
         apart = run_blocking_if(long, || tick_once(&node, apart, commands.saturating_sub(before)));
@@ -253,20 +253,21 @@ fn tick_once(node: &Node, apart: bool, commands: u64) -> bool {
     let mut frames = Vec::new();
     let mut member = node.member.write();
     member.set_commands(commands);
-    member.tick(node.now(), node.wall_ms(), &mut frames);
+    let now = node.now();
+    member.tick(now, node.wall_ms(), &mut frames);
     node.note_dirty_bytes(&member);
     let apart = tell_of_clock(apart, member.health().clock_apart());
     node.send(frames);
     node.deliver_settled(&mut member);
     let wants_sync = member.wants_sync();
-    let has_work = wants_sync || commands > 0 || member.has_work();
+    if wants_sync || commands > 0 || member.has_work() {
+        node.activity.stir(node.now());
+    }
+    node.activity.set_pace(now, Pace::plan(&member, now, node.activity.is_busy(now)));
     drop(member);
     node.deliver_late();
     if wants_sync {
         node.wakeup.soon();
-    }
-    if has_work {
-        node.activity.stir(node.now());
     }
     apart
 }
@@ -284,7 +285,4 @@ fn tell_of_clock(before: bool, apart: Option<&str>) -> bool {
 /// Events that wait for the member, all peers together; the bytes of their frames have a bound of their own.
 /// Heartbeats of earlier releases stop arriving once the queue is full, so it must hold the frames of several seconds.
 const EVENTS_MAX: usize = 4096;
-const TICK: Duration = Duration::from_millis(10);
-/// Half of the interval between heartbeats, by which peers judge this node.
-const TICK_IDLE: Duration = Duration::from_millis(50);
 const LONG_TICK: Duration = Duration::from_millis(2);

@@ -25,7 +25,7 @@ pub(super) async fn run(node: Arc<Node>) {
     let mut measured: Option<Step> = None;
     while !node.is_stopping() {
         *node.routing.usage.canary_requests.lock() = measured.as_ref().map(|step| step.own.count());
-        tokio::time::sleep(INTERVAL).await;
+        node.next_tick(INTERVAL).await;
         let catalogue = node.control_plane.catalogue();
         let running = catalogue.traffic().canaries.iter().find(|(_, canary)| canary.state == CanaryState::Running);
         let is_leader = || node.control_plane.status().leader == Some(node.config.node_id);

@@ -26,7 +26,7 @@ pub(super) async fn run(node: Arc<Node>) {
             batch = batch.max(load.connections.div_ceil(BATCHES) as usize);
             close_idle(&node, drain.dns_expires_ms, batch);
         }
-        node.next_tick(INTERVAL).await;
+        node.activity.next_poll(node.now(), INTERVAL).await;
     }
 }
 

@@ -83,7 +83,7 @@ pub(super) async fn run(node: Arc<Node>) {
         while let Some(Ok((name, address, outcome))) = running.join_next().await {
             node.routing.probes.record(node.now(), name, address, outcome);
         }
-        tokio::time::sleep((began + INTERVAL).saturating_sub(node.now())).await;
+        tokio::time::sleep(lc_repl::next_multiple(began, INTERVAL).saturating_sub(node.now())).await;
     }
 }
 

@@ -162,7 +162,7 @@ fn flush_loop(node: &Node) {
     let mut reclaiming = Reclaiming::start(node.store.clone());
     let mut reencryption = crate::encryption::Reencryption::default();
     while !node.stopping.load(Ordering::SeqCst) {
-        lc_env::pause(if node.activity.is_idle(node.now()) { FLUSH_LOOK_IDLE } else { FLUSH_LOOK });
+        node.activity.pause_flusher();
         let even_if_small = reclaiming.wants_flush(node);
         if flush_once(node, even_if_small) {
             reclaiming.flushed();
@@ -271,7 +271,7 @@ fn wait_durable(node: &Node, position: lc_journal::Position) -> bool {
     }
 }
 
-/// Longest sleep of the syncing thread. Writers wake it, so this only covers a missed wake-up.
+/// Longest sleep of a thread. Work wakes it, so this only covers a missed wake-up.
 const IDLE: Duration = Duration::from_secs(1);
 /// How long peers' entries wait to share a sync; acknowledgements go out every 10 ms anyway.
 const SOON: Duration = Duration::from_millis(5);
@@ -283,7 +283,5 @@ const FLUSH_WAIT_LOOKS: u32 = 5;
 /// back, needs some space itself.
 const FLUSH_SPACE_BYTES: u64 = 512 << 10;
 const SMALL_FLUSH_BYTES: usize = 4 << 20;
-const FLUSH_LOOK: Duration = Duration::from_millis(20);
-const FLUSH_LOOK_IDLE: Duration = Duration::from_millis(100);
 /// How long the last flush waits for a running sync.
 const LAST_SYNC_MAX: Duration = Duration::from_secs(5);

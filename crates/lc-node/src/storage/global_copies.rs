@@ -19,8 +19,10 @@ pub(crate) async fn run(node: Weak<Node>) {
     let (mut clean, mut due_at): (Option<Arc<Tables>>, _) = (None, Duration::ZERO);
     let mut pause = INTERVAL;
     loop {
-        tokio::time::sleep(std::mem::replace(&mut pause, INTERVAL)).await;
+        tokio::time::sleep(pause).await;
         let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
+        // Shares a wake-up with the other periodic tasks.
+        pause = lc_repl::next_multiple(node.now(), INTERVAL).saturating_sub(node.now());
         let tables = node.tables();
         let is_used = uses_copies(&node, &tables);
         let is_needed = match &clean {

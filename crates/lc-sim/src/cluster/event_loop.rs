@@ -136,4 +136,5 @@ fn finish_sync(scenario: &mut impl Scenario, index: usize, life: u64) {
     scenario.sync_soon(index);
 }
 
-const TICK: Duration = ms(10);
+/// A member that is not busy skips some of these ticks: see `ticker.rs`.
+const TICK: Duration = lc_member::Pace::Busy.interval();

@@ -12,6 +12,7 @@ use lc_store::Store;
 
 use super::archive::Archive;
 use super::slices::Job;
+use super::ticker::Ticker;
 use crate::settings::of_life;
 
 pub(crate) struct Machine {
@@ -21,6 +22,7 @@ pub(crate) struct Machine {
     pub life: u64,
     pub sync_job: Option<SyncJob>,
     pub jobs: Vec<Job>,
+    pub ticker: Ticker,
     /// The tables that the region was told last; a restart finds them again.
     pub tables: Arc<Tables>,
     /// The tables that the member follows; they differ from `tables` only by a seeded bug.
@@ -40,6 +42,7 @@ impl Machine {
             life: 0,
             sync_job: None,
             jobs: Vec::new(),
+            ticker: Ticker::default(),
             tables,
             in_use,
             archive: Archive::default(),
@@ -63,6 +66,7 @@ impl Machine {
         self.life += 1;
         self.sync_job = None;
         self.jobs.clear();
+        self.ticker = Ticker::default();
     }
 
     /// Starts the member from what its disk and its store have.
@@ -77,6 +81,7 @@ impl Machine {
     /// Follows these tables from now on, also after a restart. `in_use` differs from them only by a seeded bug.
     pub(crate) fn set_tables(&mut self, tables: Arc<Tables>, in_use: Arc<Tables>) {
         (self.tables, self.in_use) = (tables, in_use);
+        self.ticker.stir();
         if let Some(member) = &mut self.member {
             member.set_tables(self.in_use.clone());
         }
@@ -90,6 +95,7 @@ impl Machine {
         }
         peers.retain(|peer| peer.node != gone);
         left.push(gone);
+        self.ticker.stir();
         if let Some(member) = &mut self.member {
             member.set_peers(peers.clone(), left.clone());
         }

@@ -16,8 +16,8 @@ use crate::cluster::call::Call;
 use crate::cluster::client::Mistake;
 use crate::cluster::network::Network;
 use crate::cluster::{
-    Calls, ClusterEvent, Commits, EventLoop, Faults, Frames, Harness, Links, Nodes, Phase, Scenario, Settling, Timing,
-    Workload, ms,
+    Calls, ClusterEvent, Commits, EventLoop, Faults, Frames, Harness, Links, Machine, Nodes, Phase, Scenario, Settling,
+    Timing, Workload, ms,
 };
 use crate::layout::Layout;
 use crate::region::Region;
@@ -228,7 +228,8 @@ impl Scenario for BundleScenario {
 
     fn on_tick(&mut self, index: usize) {
         let ((now, wall_ms), mut out) = (self.clocks(index), Vec::new());
-        self.machine_mut(index).member.iter_mut().for_each(|member| member.tick(now, wall_ms, &mut out));
+        let Machine { member, ticker, .. } = self.machine_mut(index);
+        member.iter_mut().for_each(|member| ticker.poll(member, now, wall_ms, &mut out));
         self.follow_up(index, out);
         let outcome = self.machine_mut(index).truncate();
         self.synced(index, outcome, false);

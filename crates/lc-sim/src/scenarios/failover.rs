@@ -279,7 +279,7 @@ impl Scenario for FailoverScenario {
         let (now, wall_ms) = (place.time(self.sim.now), place.wall_ms(self.sim.now));
         let Some(member) = &mut place.machine.member else { return };
         let mut out = Vec::new();
-        member.tick(now, wall_ms, &mut out);
+        place.machine.ticker.poll(member, now, wall_ms, &mut out);
         self.note_lease(index);
         self.check_fences(index);
         self.send(index, out);

@@ -170,7 +170,7 @@ impl Scenario for PlacementScenario {
         let Some(member) = &mut place.machine.member else { return };
         let (before, mut out) = (member.last_dot(), Vec::new());
         let adopted = member.counters().catch_ups;
-        member.tick(now, wall_ms, &mut out);
+        place.machine.ticker.poll(member, now, wall_ms, &mut out);
         if member.counters().catch_ups > adopted {
             self.sim.note(format_args!("{index} goes on from records"));
         }

@@ -250,8 +250,8 @@ impl Scenario for QuotaScenario {
 
     fn on_tick(&mut self, index: usize) {
         let ((now, wall_ms), mut out) = (self.clocks(index), Vec::new());
-        let Some(member) = &mut self.nodes[index].machine.member else { return };
-        member.tick(now, wall_ms, &mut out);
+        let Machine { member: Some(member), ticker, .. } = &mut self.nodes[index].machine else { return };
+        ticker.poll(member, now, wall_ms, &mut out);
         self.follow_up(index, out);
         let outcome = self.nodes[index].machine.truncate();
         self.synced(index, outcome, false);

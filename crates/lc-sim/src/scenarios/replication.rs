@@ -158,7 +158,7 @@ impl Scenario for ReplicationScenario {
             // A member refuses a repair if anything stands in its way.
             let _ = member.begin_repair(now, from);
         }
-        member.tick(now, wall_ms, &mut out);
+        region.machine.ticker.poll(member, now, wall_ms, &mut out);
         let (after, early) = removed(member);
         let removed = after > before.0 && early == before.1;
         region.filled |= member.filling().is_some();

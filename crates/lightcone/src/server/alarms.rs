@@ -89,17 +89,15 @@ impl Watcher {
     /// Watches for as long as the process lives.
     pub async fn run(self: Arc<Watcher>) {
         tokio::spawn(self.survey.clone().run(self.node.clone()));
-        let mut every = tokio::time::interval(EVERY);
-        every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut is_unsaved = false;
         loop {
-            every.tick().await;
             is_unsaved |= self.look();
             // The loop does not wait for the files, because a disk that hangs must still raise its alarm.
             if is_unsaved && let Ok(turn) = self.saving.clone().try_lock_owned() {
                 drop(self.save(turn));
                 is_unsaved = false;
             }
+            self.node.next_tick(EVERY).await;
         }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use lc_core::{Dot, Level, NodeId};
-use lc_repl::Time;
+use lc_repl::{Time, next_multiple};
 
 use crate::Outgoing;
 use crate::member::Member;
@@ -26,7 +26,7 @@ impl Member {
         let reports = &mut self.commits.reports;
         let (is_periodic, unacknowledged) = (now >= reports.due, std::mem::take(&mut reports.unacknowledged));
         if is_periodic {
-            reports.due = now + REPORT_EVERY;
+            reports.due = next_multiple(now, REPORT_EVERY);
         }
         if self.tables.level() < Level::CONSENSUS || self.commits.guards.is_empty() {
             return;

@@ -19,7 +19,7 @@ use lc_repl::Time;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use super::leases::{LeaseHeartbeat, Leases};
-use crate::{Outgoing, wire};
+use crate::{Outgoing, Pace, wire};
 
 /// A member's leases, usable without the member. Clones share their state.
 #[derive(Clone)]
@@ -89,6 +89,8 @@ struct State {
     /// The latest time that any caller has passed.
     now: Time,
     ticked_at: Option<Time>,
+    /// The member's next tick is due within this time.
+    tick_interval: Time,
     /// When rows were last used, and when a script last took a step.
     rows_at: Time,
     script_at: Time,
@@ -117,8 +119,8 @@ impl Heartbeats {
         wire::decode_lease(frame).map(|heartbeat| self.heard(now, from, &heartbeat)).is_some()
     }
 
-    /// Sends the heartbeats of a member that is blocked but not stuck. `script_ran`: a script has taken steps since the last call. Returns the time
-    /// until the next call.
+    /// Sends the heartbeats of a member that is blocked but not stuck. `script_ran`: a script has taken steps since the last call. Returns the
+    /// interval between calls.
     pub fn stand_in(&self, now: Time, script_ran: bool, out: &mut Vec<Outgoing>) -> Time {
         let mut state = self.0.state.lock();
         state.now = state.now.max(now);
@@ -128,7 +130,11 @@ impl Heartbeats {
         if script_ran {
             state.script_at = now;
         }
-        let Some(ticked_at) = state.ticked_at.filter(|at| now >= *at + BLOCKED_AFTER) else { return LOOK_EVERY };
+        let blocked_after = BLOCKED_AFTER.max(state.tick_interval + TICK_LATE_MAX);
+        let Some(ticked_at) = state.ticked_at.filter(|at| now >= *at + blocked_after) else {
+            let needs_lease = state.terms.sends && !state.terms.rounds.is_empty();
+            return if needs_lease { LOOK_EVERY } else { LOOK_EVERY.max(state.tick_interval) };
+        };
         // A script has a time limit of its own.
         let alive_at = ticked_at.max(state.script_at);
         if now >= alive_at.max(state.rows_at) + STUCK_AFTER || now >= alive_at + BLOCKED_MAX {
@@ -172,6 +178,10 @@ impl Heartbeats {
         state.ticked_at = Some(now);
         let is_busy = state.is_busy;
         state.send(now, is_busy, out);
+    }
+
+    pub(crate) fn set_pace(&self, pace: Pace) {
+        self.0.state.lock().tick_interval = pace.interval();
     }
 
     /// While this is set, heartbeats say that the node is blocked, so that the timeouts of forwarded writes do not run.
@@ -238,8 +248,9 @@ impl State {
 /// No longer than the margin at the end of a lease, so the time that a long write is checked against is recent enough.
 const LOOK_EVERY: Time = Time::from_millis(50);
 const LOOK_EVERY_BLOCKED: Time = Time::from_millis(20);
-/// More than twice the interval between the ticks of an idle node.
+/// A member is blocked if it has had no tick for this long, and its next tick is more than [`TICK_LATE_MAX`] late.
 const BLOCKED_AFTER: Time = Time::from_millis(120);
+const TICK_LATE_MAX: Time = Time::from_millis(70);
 /// A large write has phases that use no rows, such as encoding, and a busy disk can take a second or two for one read.
 const STUCK_AFTER: Time = Time::from_secs(3);
 /// No command takes this long. An endless loop over rows must not keep the lease.

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use lc_core::{NodeId, NodeSet};
 use lc_policy::Votes;
-use lc_repl::Time;
+use lc_repl::{Time, is_due};
 
 use crate::Readiness;
 
@@ -152,7 +152,7 @@ impl Leases {
         }
         let stands_by = NodeSet::from_parts(0, self.peers.keys().copied().filter(|node| !self.suspects(now, *node)));
         // A new suspicion is announced at once.
-        if pause.is_some_and(|pause| pause < EVERY) && self.announced.is_subset(&stands_by) {
+        if self.last_sent.is_some_and(|last| !is_due(last, now, EVERY)) && self.announced.is_subset(&stands_by) {
             return Vec::new();
         }
         (self.last_sent, self.announced) = (Some(now), stands_by);
@@ -238,6 +238,11 @@ impl Leases {
         now < self.promised_at(node) + PROMISE
     }
 
+    /// How long this node has accepted no heartbeat of a peer.
+    pub(crate) fn unpromised_for(&self, now: Time, node: NodeId) -> Time {
+        now.saturating_sub(self.promised_at(node))
+    }
+
     fn promised_at(&self, node: NodeId) -> Time {
         let taken = |peer: &Peer| peer.taken.map_or(peer.taken_again, |(_, at)| at.max(peer.taken_again));
         self.peers.get(&node).map(taken).unwrap_or_default().max(self.began)
@@ -246,7 +251,7 @@ impl Leases {
     /// True if this node has accepted no heartbeat of a peer for a while. After a pause of its own it first reads the
     /// heartbeats that have queued up: an overloaded machine may have paused the peer as well.
     pub(crate) fn suspects(&self, now: Time, node: NodeId) -> bool {
-        let silence = now.saturating_sub(self.promised_at(node));
+        let silence = self.unpromised_for(now, node);
         let has_just_resumed = self.resumed.is_some_and(|at| now < at + AFTER_OWN_PAUSE);
         silence >= if has_just_resumed { SILENCE_MAX } else { SUSPECTED_AFTER }
     }

@@ -132,7 +132,7 @@ impl Member {
 const SYNC_STALLED_AFTER: Time = Time::from_secs(4);
 /// A flush writes up to `dirty_bytes_max`, and can wait for a compaction.
 const FLUSH_STALLED_AFTER: Time = Time::from_secs(60);
-/// Several times the interval between ticks of an idle node.
+/// Many times the interval between the ticks of a member that waits for its disk.
 const STEP_MAX: Time = Time::from_millis(200);
 /// Long enough for a handover to begin and finish.
 const RESIGN_AFTER: Time = Time::from_secs(6);

@@ -5,7 +5,7 @@
 use lc_crdt::Op;
 use lc_db::Part;
 use lc_policy::{KeyClass, SqlKey};
-use lc_repl::Time;
+use lc_repl::{Time, is_due};
 
 use crate::Error;
 use crate::member::Member;
@@ -97,8 +97,11 @@ impl DiskSpace {
 
     /// When to measure again: a disk that is nearly full may be full within a second.
     fn look_again_after(&self, reserve_bytes: u64) -> Time {
-        let near = self.free_bytes.is_some_and(|free| free < reserve_bytes.saturating_mul(4));
-        if near { LOOK_EVERY_NEAR } else { LOOK_EVERY }
+        if self.is_near_reserve(reserve_bytes) { LOOK_EVERY_NEAR } else { LOOK_EVERY }
+    }
+
+    pub(crate) fn is_near_reserve(&self, reserve_bytes: u64) -> bool {
+        self.free_bytes.is_some_and(|free| free < reserve_bytes.saturating_mul(4))
     }
 
     /// Records a measurement. Unflushed rows count as written, because without space for them clients could not even delete.
@@ -124,7 +127,7 @@ impl Member {
     /// counts as having space until a write fails.
     pub(crate) fn look_at_disk(&mut self, now: Time) {
         let every = self.upkeep.space.look_again_after(self.settings.disk.reserve_bytes);
-        if self.upkeep.space.looked_at.is_some_and(|at| now.saturating_sub(at) < every && now >= at) {
+        if self.upkeep.space.looked_at.is_some_and(|at| !is_due(at, now, every) && now >= at) {
             return;
         }
         let free = self.write_path.journal.free_space().ok().filter(|space| *space < u64::MAX);

@@ -1,6 +1,6 @@
 //! Scrubbing: when all rows are hashed again, how fast, and what happens with the result.
 
-use lc_repl::Time;
+use lc_repl::{Time, is_due};
 
 use super::records::Records;
 use super::scrub_pass::{LAST_ROW, ScrubPass};
@@ -47,13 +47,13 @@ impl Scrub {
         counters: &mut Counters,
     ) -> Option<Result<(), String>> {
         let (per_second, routine) = (settings.disk.recount_rows_per_second, self.why == Why::Routine);
-        if routine && (per_second == 0 || now.saturating_sub(self.stepped) < STEP_EVERY) {
+        if routine && (per_second == 0 || !is_due(self.stepped, now, STEP_EVERY)) {
             return None;
         }
         self.stepped = now;
         let mut pass = records.scrub_pass.take().or_else(|| {
-            let is_due = !routine || self.begun.is_none_or(|begun| now.saturating_sub(begun) >= EVERY);
-            is_due.then(ScrubPass::begin).inspect(|_| self.begun = Some(now))
+            let begins = !routine || self.begun.is_none_or(|begun| now.saturating_sub(begun) >= EVERY);
+            begins.then(ScrubPass::begin).inspect(|_| self.begun = Some(now))
         })?;
         let rows = if routine { (per_second / STEPS_PER_SECOND).max(1) } else { ROWS_AT_ONCE };
         let Some(is_complete) = hash_rows(records, &mut pass, rows) else {

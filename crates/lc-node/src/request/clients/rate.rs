@@ -23,7 +23,7 @@ impl Rate {
             return;
         }
         self.samples.push_back((now, commands));
-        if self.samples.len() > SAMPLES {
+        while self.samples.len() > SAMPLES || self.samples.len() > 2 && now > self.samples[0].0 + WINDOW_MAX {
             self.samples.pop_front();
         }
     }
@@ -43,6 +43,8 @@ impl Rate {
 const APART: Duration = Duration::from_millis(100);
 /// Redis averages over about as many samples.
 const SAMPLES: usize = 17;
+/// An idle node takes fewer samples, which would otherwise reach far back.
+const WINDOW_MAX: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {
@@ -64,5 +66,13 @@ mod tests {
         assert_eq!(rate.per_second(), Some(0), "as before the reset");
         rate.note(Duration::from_secs(22), 70);
         assert_eq!(rate.per_second(), Some(70));
+    }
+
+    #[test]
+    fn the_rare_samples_of_an_idle_node_do_not_dilute_the_next_rate() {
+        let mut rate = Rate::default();
+        (0..=20).for_each(|tick| rate.note(Duration::from_millis(tick * 500), 0));
+        (1..=10).for_each(|tick| rate.note(Duration::from_millis(10_000 + tick * 100), tick * 100));
+        assert_eq!(rate.per_second(), Some(500));
     }
 }

@@ -55,5 +55,5 @@ impl ReplicationScenario {
 const HOUR_MS: i64 = 3_600_000;
 /// A clock 0.2 s ahead, followed 0.5 s further before the next tick judges it; a peer's stamps, 0.5 s ahead of that.
 const AHEAD_MS_MAX: u64 = 1500;
-/// Members tick every 10 ms.
+/// Members that execute writes tick every 10 ms.
 const LOOKS_WITHIN: Duration = ms(50);

@@ -1,6 +1,7 @@
 //! Replaces diverging records by those of another region.
 
 use lc_acl::Right;
+use lc_api::repairs::NewRepair;
 use lc_http::Problem;
 use lc_http::asked::Asked;
 use lc_http::errors::Kind;
@@ -9,7 +10,6 @@ use lc_http::response::Response;
 use lc_http::rights::Needs;
 use lc_http::route::{Body, Gives, Group, Route, Takes, Verb};
 use lc_http::shard_scope::Scope;
-use serde::Deserialize;
 
 use super::actions::{change, look};
 
@@ -54,13 +54,6 @@ pub(super) static ROUTES: &[Route] = &[
         answer: |asked| Box::pin(begin(asked)),
     },
 ];
-
-/// The body of a request for a repair.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewRepair {
-    from: Option<String>,
-}
 
 async fn list(asked: &mut Asked) -> Result<Response, Problem> {
     look(asked, async |node| Ok(node.repairs())).await

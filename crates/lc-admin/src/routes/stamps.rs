@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use lc_acl::Right;
+use lc_api::stamps::RewriteStamps;
 use lc_http::Problem;
 use lc_http::asked::Asked;
 use lc_http::errors::Kind;
@@ -13,7 +14,6 @@ use lc_http::rights::Needs;
 use lc_http::route::{Body, Gives, Group, Route, Takes, Verb};
 use lc_http::routes::parameters::{LIMIT_DEFAULT, LIMIT_MAX};
 use lc_http::shard_scope::Scope;
-use serde::Deserialize;
 
 use super::actions::{change, look};
 
@@ -52,25 +52,17 @@ pub(super) static ROUTES: &[Route] = &[
     },
 ];
 
-/// The body of a rewrite.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Rewrite {
-    keys: Vec<Sent>,
-    #[serde(default = "ahead_ms_default")]
-    ahead_ms: u64,
-}
-
 async fn list(asked: &mut Asked) -> Result<Response, Problem> {
     let table = asked.parameter("table").map(str::to_owned);
     let after = asked.parameter("after").map(str::to_owned);
-    let ahead_ms = asked.number("ahead_ms", 0, AHEAD_MS_MAX)?.unwrap_or(ahead_ms_default());
+    let ahead_ms = asked.number("ahead_ms", 0, AHEAD_MS_MAX)?.unwrap_or(AHEAD_MS_DEFAULT);
     let limit = asked.number("limit", 1, LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
     look(asked, async move |node| node.stamps(ahead_ms, table.as_deref(), after.as_deref(), limit).await).await
 }
 
 async fn rewrite(asked: &mut Asked) -> Result<Response, Problem> {
-    let Rewrite { keys, ahead_ms } = asked.order_json().await?;
+    let RewriteStamps::<Sent> { keys, ahead_ms } = asked.order_json().await?;
+    let ahead_ms = ahead_ms.unwrap_or(AHEAD_MS_DEFAULT);
     if keys.is_empty() || keys.len() > LIMIT_MAX || ahead_ms > AHEAD_MS_MAX {
         return Err(Problem::invalid(format!("pass 1 to {LIMIT_MAX} keys, and an ahead_ms of at most {AHEAD_MS_MAX}")));
     }
@@ -78,10 +70,7 @@ async fn rewrite(asked: &mut Asked) -> Result<Response, Problem> {
     change(asked, StatusCode::OK, async move |node| node.rewrite_stamps(&keys, ahead_ms).await).await
 }
 
-fn ahead_ms_default() -> u64 {
-    1000
-}
-
+const AHEAD_MS_DEFAULT: u64 = 1000;
 /// Ten years.
 const AHEAD_MS_MAX: u64 = 10 * 366 * 24 * 3_600_000;
 

@@ -3,6 +3,8 @@
 use lc_acl::Right;
 use lc_api::alarms::Silence;
 use lc_api::backups::BackupReport;
+use lc_api::commands::CommandOrder;
+use lc_api::plans::Plan;
 use lc_http::asked::Asked;
 use lc_http::errors::Kind;
 use lc_http::http::StatusCode;
@@ -13,7 +15,6 @@ use lc_http::rights::Needs;
 use lc_http::route::{Body, Gives, Group, Route, Takes, Verb};
 use lc_http::shard_scope::{Merge, Scope};
 use lc_http::{Call, Problem, WatchRequest};
-use serde::Deserialize;
 
 pub(super) static ROUTES: &[Route] = &[
     Route {
@@ -245,17 +246,6 @@ const WINDOW: Parameter = Parameter {
 const LOCATION_BYTES_MAX: usize = 4096;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// The body of `POST /v1/commands`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CommandOrder {
-    words: Vec<Sent>,
-    region: Option<String>,
-    session: Option<String>,
-    ack: Option<String>,
-    read: Option<String>,
-}
-
 async fn watch(asked: &mut Asked, request: WatchRequest) -> Result<Response, Problem> {
     let answer = asked.behind.inside.clone().watch(request).await?;
     asked.answer(StatusCode::OK, &answer)
@@ -293,7 +283,7 @@ async fn unsilence(asked: &mut Asked) -> Result<Response, Problem> {
 }
 
 async fn run(asked: &mut Asked) -> Result<Response, Problem> {
-    let CommandOrder { words, region, session, ack, read } = asked.record_json().await?;
+    let CommandOrder::<Sent> { words, region, session, ack, read } = asked.record_json().await?;
     if words.is_empty() {
         return Err(Problem::invalid("words: must contain at least the command name, as in [\"GET\", \"greeting\"]"));
     }
@@ -313,15 +303,8 @@ async fn run(asked: &mut Asked) -> Result<Response, Problem> {
     asked.answer(StatusCode::OK, &done)
 }
 
-/// The body of `POST /v1/plan`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PlanText {
-    plan: String,
-}
-
 async fn plan(asked: &mut Asked) -> Result<Response, Problem> {
-    let PlanText { plan: text } = asked.order_json().await?;
+    let Plan { plan: text } = asked.order_json().await?;
     watch(asked, WatchRequest::Plan { text }).await
 }
 

@@ -5,14 +5,16 @@ pub(crate) mod options;
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use lc_api::drills::{Drill, DrillOrder, DrilledTable, STOPPED};
+use lc_api::failover::TableRpo;
+use lc_api::to_json;
 
 use self::options::{DrillAction, DrillOptions};
 use crate::Error;
-use crate::client::endpoint::{NextSteps, NodeEndpoint};
+use crate::client::endpoint::{Body, NextSteps, NodeEndpoint};
 use crate::client::http::Trust;
 use crate::client::options::{DEFAULT_AT, EndpointOptions};
-use crate::output::shown::{printable, shown};
+use crate::output::shown::printable;
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 use crate::output::utc::utc;
@@ -21,24 +23,23 @@ use crate::output::utc::utc;
 pub async fn run(options: DrillOptions) -> Result<(), Error> {
     let DrillAction::RegionLoss { region, for_ms, dry_run, accept_stop, report } = options.action;
     let endpoint = NodeEndpoint::open(&options.endpoint)?;
-    let order = json!({ "region": region, "for_ms": for_ms, "dry_run": dry_run, "accept_stop": accept_stop });
+    let order = to_json(&DrillOrder { region: region.clone(), for_ms: Some(for_ms), dry_run, accept_stop });
     if let Some(name) = &report {
         // A place that cannot be written is told before anything happens.
         write(name, "json", "")?;
     }
     let endpoint = leader(endpoint, &region, &options.endpoint).await?;
-    let drill = endpoint.ask("POST", "/v1/drill", Some(&order), NEXT_STEPS).await?;
-    let mut drill = drill.json()?;
+    let mut body = endpoint.ask("POST", "/v1/drill", Some(&order), NEXT_STEPS).await?;
     if !dry_run {
-        drill = follow(&endpoint, drill).await?;
+        body = follow(&endpoint, body).await?;
     }
+    let (json, drill): (_, Drill) = (body.json()?, body.parse()?);
     if let Some(name) = &report {
-        write(name, "json", &format!("{drill:#}\n"))?;
+        write(name, "json", &format!("{json:#}\n"))?;
         write(name, "md", &page(&drill))?;
     }
-    terminal::print(&if options.endpoint.json { format!("{drill}\n") } else { text(&drill, terminal::bold()) })?;
-    let missed = drill["missed"].as_array().map_or(0, Vec::len);
-    let is_kept = missed == 0 && drill["state"] != "stopped";
+    terminal::print(&if options.endpoint.json { format!("{json}\n") } else { text(&drill, terminal::bold()) })?;
+    let is_kept = drill.missed.is_empty() && drill.state != STOPPED;
     if is_kept { Ok(()) } else { Err(Error::Asked("the drill missed its targets; see the report".to_owned())) }
 }
 
@@ -51,10 +52,9 @@ async fn leader(endpoint: NodeEndpoint, lost: &str, options: &EndpointOptions) -
 }
 
 /// Waits for the end of the drill. Ctrl-C calls the region back.
-async fn follow(endpoint: &NodeEndpoint, mut drill: Value) -> Result<Value, Error> {
+async fn follow(endpoint: &NodeEndpoint, mut body: Body) -> Result<Body, Error> {
     let mut told = String::new();
-    while drill["ended_ms"].is_null() {
-        let step = shown(&drill["step"]);
+    while let Drill { ended_ms: None, step, .. } = body.parse()? {
         if step != told {
             eprintln!("{}", printable(&step));
             told = step;
@@ -67,9 +67,9 @@ async fn follow(endpoint: &NodeEndpoint, mut drill: Value) -> Result<Value, Erro
                 let _ = endpoint.ask("DELETE", "/v1/drill", None, &[]).await;
             }
         }
-        drill = endpoint.ask("GET", "/v1/drill", None, &[]).await?.json()?;
+        body = endpoint.ask("GET", "/v1/drill", None, &[]).await?;
     }
-    Ok(drill)
+    Ok(body)
 }
 
 fn write(name: &Path, ending: &str, text: &str) -> Result<(), Error> {
@@ -79,59 +79,58 @@ fn write(name: &Path, ending: &str, text: &str) -> Result<(), Error> {
 }
 
 /// The report for a terminal.
-fn text(drill: &Value, bold: bool) -> String {
-    let mut text = format!("{}: {}\n", printable(&title(drill)), printable(&shown(&drill["step"])));
+fn text(drill: &Drill, bold: bool) -> String {
+    let mut text = format!("{}: {}\n", printable(&title(drill)), printable(&drill.step));
     let mut facts = TextTable::new(["", "measured"]);
     times(drill).into_iter().for_each(|row| facts.row(row));
-    if drill["began_ms"].is_u64() {
+    if drill.began_ms.is_some() {
         text += &format!("\n{}", facts.text(bold));
     }
-    if !tables(drill).is_empty() {
+    if !drill.tables.is_empty() {
         let mut table = TextTable::new(HEADINGS);
         rows(drill).into_iter().for_each(|row| table.row(row));
         text += &format!("\n{}", table.text(bold));
     }
     text += &format!("\n{}\n", printable(&would_have_lost(drill)));
     text += &failed_commands(drill).map(|line| format!("{}\n", printable(&line))).unwrap_or_default();
-    for missed in missed(drill) {
-        text += &format!("target missed: {}\n", printable(&missed));
+    for missed in &drill.missed {
+        text += &format!("target missed: {}\n", printable(missed));
     }
     text
 }
 
 /// The report as a page in Markdown.
-fn page(drill: &Value) -> String {
+fn page(drill: &Drill) -> String {
     let line = |cells: &[String]| format!("| {} |\n", cells.join(" | "));
     let rule = |count: usize| format!("|{}\n", "---|".repeat(count));
-    let mut page = format!("# {}\n\n{}.\n\n", title(drill), shown(&drill["step"]));
-    if let Some(began) = drill["began_ms"].as_u64() {
+    let mut page = format!("# {}\n\n{}.\n\n", title(drill), printable(&drill.step));
+    if let Some(began) = drill.began_ms {
         page += &format!("Started {} UTC.\n\n| | measured |\n{}", utc(began), rule(2));
         times(drill).iter().for_each(|row| page += &line(row));
     }
-    if !tables(drill).is_empty() {
+    if !drill.tables.is_empty() {
         page += &format!("\n{}{}", line(&HEADINGS.map(str::to_owned)), rule(HEADINGS.len()));
         rows(drill).iter().for_each(|row| page += &line(row));
     }
     page += &format!("\n{}\n", would_have_lost(drill));
     page += &failed_commands(drill).map(|line| format!("\n{line}\n")).unwrap_or_default();
-    for missed in missed(drill) {
-        page += &format!("\n**Target missed:** {missed}\n");
+    for missed in &drill.missed {
+        page += &format!("\n**Target missed:** {}\n", printable(missed));
     }
     page
 }
 
-fn title(drill: &Value) -> String {
-    let away = drill["for_ms"].as_u64().unwrap_or_default();
-    format!("Drill: outage of {} for {}", shown(&drill["region"]), seconds(away))
+fn title(drill: &Drill) -> String {
+    format!("Drill: outage of {} for {}", printable(&drill.region), seconds(drill.for_ms))
 }
 
-fn times(drill: &Value) -> Vec<[String; 2]> {
+fn times(drill: &Drill) -> Vec<[String; 2]> {
     let times = [
-        ("time to detect the failure", &drill["detected_ms"]),
-        ("time to reroute traffic", &drill["rerouted_ms"]),
-        ("time until DNS answers expire", &drill["dns_moved_ms"]),
-        ("outage duration", &drill["away_ms"]),
-        ("time to rejoin", &drill["returned_ms"]),
+        ("time to detect the failure", drill.detected_ms),
+        ("time to reroute traffic", drill.rerouted_ms),
+        ("time until DNS answers expire", drill.dns_moved_ms),
+        ("outage duration", drill.away_ms),
+        ("time to rejoin", drill.returned_ms),
     ];
     times.map(|(what, ms)| [what.to_owned(), time(ms)]).into()
 }
@@ -149,39 +148,28 @@ const HEADINGS: [&str; 10] = [
     "stale reads",
 ];
 
-fn rows(drill: &Value) -> Vec<[String; 10]> {
-    let row = |of: &Value| {
-        let promised = if of["takes_over"] == true { time(&of["promised_ms"]) } else { "waits".to_owned() };
-        let decided_by = of["decided_by"].as_str().map_or("-".to_owned(), |_| shown(&of["decided_by"]));
-        let lost = of["lost"].as_u64().map_or("-".to_owned(), |lost| lost.to_string());
+fn rows(drill: &Drill) -> Vec<[String; 10]> {
+    let row = |of: &DrilledTable| {
         [
-            shown(&of["table"]),
-            decided_by,
-            time(&of["first_write_ms"]),
-            promised,
-            time(&of["longest_pause_ms"]),
-            of["writes"].to_string(),
-            of["refused"].to_string(),
-            of["unknown"].to_string(),
-            lost,
-            format!("{} of {}", of["stale_reads"], of["reads"]),
+            printable(&of.table),
+            of.decided_by.as_deref().map_or("-".to_owned(), printable),
+            time(of.first_write_ms),
+            if of.takes_over { time(of.promised_ms) } else { "waits".to_owned() },
+            seconds(of.longest_pause_ms),
+            of.writes.to_string(),
+            of.refused.to_string(),
+            of.unknown.to_string(),
+            of.lost.map_or("-".to_owned(), |lost| lost.to_string()),
+            format!("{} of {}", of.stale_reads, of.reads),
         ]
     };
-    tables(drill).iter().map(row).collect()
+    drill.tables.iter().map(row).collect()
 }
 
-fn tables(drill: &Value) -> &[Value] {
-    drill["tables"].as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
-fn missed(drill: &Value) -> Vec<String> {
-    drill["missed"].as_array().into_iter().flatten().map(shown).collect()
-}
-
-/// `None` until the drill has ended, and for a node of an earlier release.
-fn failed_commands(drill: &Value) -> Option<String> {
-    let by_table = drill.get("failed_commands").filter(|_| drill["ended_ms"].is_u64())?;
-    let counts = match by_table.as_object() {
+/// `None` until the drill has ended. The counts are unknown if a node did not report them, or runs an earlier release.
+fn failed_commands(drill: &Drill) -> Option<String> {
+    drill.ended_ms?;
+    let counts = match &drill.failed_commands {
         None => "unknown".to_owned(),
         Some(tables) if tables.is_empty() => "none".to_owned(),
         Some(tables) => {
@@ -191,28 +179,25 @@ fn failed_commands(drill: &Value) -> Option<String> {
     Some(format!("Commands that failed during the drill, of all clients on all nodes: {counts}."))
 }
 
-fn would_have_lost(drill: &Value) -> String {
-    let region = shown(&drill["region"]);
-    let of_tables = drill["would_have_lost"]["tables"].as_array().into_iter().flatten();
-    let of_table = |of: &Value| match of["whole_table"] == true {
-        true => format!("all of {}", shown(&of["table"])),
-        false => format!("{} of {}", of["writes"], shown(&of["table"])),
+fn would_have_lost(drill: &Drill) -> String {
+    let region = printable(&drill.region);
+    let Some(at_risk) = drill.would_have_lost.as_ref().filter(|at_risk| at_risk.writes.is_some()) else {
+        return format!("The number of writes that a real failure of {region} would have lost is unknown.");
     };
-    let of_tables: Vec<String> = of_tables.map(of_table).collect();
-    match (drill["would_have_lost"]["writes"].as_u64(), of_tables.is_empty()) {
-        (None, _) => format!("The number of writes that a real failure of {region} would have lost is unknown."),
-        (_, true) => format!("A real failure of {region} at the start of the drill would have lost no writes."),
-        _ => {
-            format!(
-                "Writes that a real failure of {region} at the start of the drill would have lost: {}.",
-                of_tables.join(", ")
-            )
-        }
+    if at_risk.tables.is_empty() {
+        return format!("A real failure of {region} at the start of the drill would have lost no writes.");
     }
+    let of_table = |of: &TableRpo| match (of.whole_table, of.writes) {
+        (true, _) => format!("all of {}", printable(&of.table)),
+        (false, Some(writes)) => format!("{writes} of {}", printable(&of.table)),
+        (false, None) => format!("an unknown number of {}", printable(&of.table)),
+    };
+    let of_tables = at_risk.tables.iter().map(of_table).collect::<Vec<_>>().join(", ");
+    format!("Writes that a real failure of {region} at the start of the drill would have lost: {of_tables}.")
 }
 
-fn time(ms: &Value) -> String {
-    ms.as_u64().map_or("-".to_owned(), seconds)
+fn time(ms: Option<u64>) -> String {
+    ms.map_or("-".to_owned(), seconds)
 }
 
 fn seconds(ms: u64) -> String {
@@ -234,7 +219,11 @@ mod tests {
     fn a_report_sets_measured_beside_promised() {
         let drill = json!({
             "region": "oslo", "state": "done", "step": "oslo executes writes as before", "began_ms": 1_000, "for_ms": 60_000, "away_ms": 60_010,
-            "detected_ms": 1_100, "returned_ms": 450, "would_have_lost": { "writes": 3, "tables": [{ "table": "orders", "writes": 3 }] },
+            "detected_ms": 1_100, "returned_ms": 450,
+            "would_have_lost": {
+                "region": "oslo", "known": true, "now_ms": 1_000, "writes": 3,
+                "tables": [{ "table": "orders", "writes": 3, "whole_table": false, "at_least": false, "keys": 2 }],
+            },
             "tables": [{
                 "table": "orders", "takes_over": true, "decided_by": "rome", "first_write_ms": 1_640, "promised_ms": 3_000, "longest_pause_ms": 2_050,
                 "writes": 900, "refused": 0, "unknown": 1, "lost": 0, "reads": 900, "stale_reads": 12, "is_back": true,
@@ -242,6 +231,7 @@ mod tests {
             "rerouted_ms": 1200, "dns_moved_ms": 11_200,
             "missed": ["orders: 1 acknowledged write is missing"],
         });
+        let drill = serde_json::from_value(drill).expect("a drill");
         let right = "\
 Drill: outage of oslo for 60.0 s: oslo executes writes as before
 

@@ -2,7 +2,8 @@
 
 pub(crate) mod options;
 
-use serde_json::json;
+use lc_api::failover::{TakeOver, TakenOver};
+use lc_api::to_json;
 
 use self::options::{HomeAction, HomeOptions};
 use super::table;
@@ -27,13 +28,9 @@ pub async fn run(options: HomeOptions) -> Result<(), Error> {
         }
     };
     let path = format!("/v1/tables/{}/take-over", segment(&table));
-    let order = match from {
-        Some(from) => json!({ "to": to, "from": from, "accept_loss": accept_loss }),
-        None => json!({ "to": to, "accept_loss": accept_loss }),
-    };
+    let order = to_json(&TakeOver { to: to.clone(), from, accept_loss });
     let body = endpoint.ask("POST", &path, Some(&order), NEXT_STEPS).await?;
-    let answer = body.json()?;
-    let lost = answer["instead_of"].as_str().unwrap_or("the failed region").to_owned();
+    let TakenOver { instead_of: lost, .. } = body.parse()?;
     let text = format!(
         "table {table} failed over to {to} from {lost}; when {lost} is back, `lightcone stranded list` shows \
          its unreplicated writes\n"

@@ -6,7 +6,9 @@ use std::fmt::Write;
 use std::io::{IsTerminal, stderr};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use lc_api::repairs::NewRepair;
+use lc_api::to_json;
+use serde_json::Value;
 
 use self::options::RepairOptions;
 use super::status::{bytes, differences, duration, how_far};
@@ -42,7 +44,7 @@ pub async fn run(options: RepairOptions) -> Result<(), Error> {
 }
 
 async fn begin(endpoint: &NodeEndpoint, from: Option<&str>) -> Result<Body, Error> {
-    let wish = from.map_or_else(|| json!({}), |from| json!({ "from": from }));
+    let wish = to_json(&NewRepair { from: from.map(str::to_owned) });
     endpoint.ask("POST", "/v1/repairs", Some(&wish), NEXT_STEPS).await
 }
 

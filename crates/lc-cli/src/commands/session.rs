@@ -2,10 +2,11 @@
 
 pub(crate) mod options;
 
+use lc_api::sessions::SessionKey;
+
 use self::options::{SessionAction, SessionOptions};
 use crate::Error;
 use crate::client::endpoint::{NextSteps, NodeEndpoint};
-use crate::output::shown::shown;
 use crate::output::terminal;
 
 /// Sends the request and prints the answer.
@@ -20,7 +21,7 @@ async fn said(options: &SessionOptions) -> Result<String, Error> {
     if options.endpoint.json {
         return Ok(format!("{}\n", body.text));
     }
-    let id = shown(&body.json()?["key_id"]);
+    let id = body.parse::<SessionKey>()?.key_id;
     Ok(body.in_cluster(format!(
         "key {id} now signs session tokens. Tokens signed with the previous key stay valid until the next \
          rotation; older tokens are invalid.\n\

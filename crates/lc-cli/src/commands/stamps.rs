@@ -2,6 +2,8 @@
 
 pub(crate) mod options;
 
+use lc_api::stamps::{RewriteStamps, RewrittenStamps};
+use lc_api::to_json;
 use serde_json::{Value, json};
 
 use self::options::{StampsAction, StampsOptions};
@@ -70,16 +72,11 @@ async fn rewrite_all(endpoint: &NodeEndpoint, options: &StampsOptions) -> Result
 async fn rewrite(endpoint: &NodeEndpoint, keys: Vec<Value>, ahead_ms: u64) -> Result<Rewritten, Error> {
     let mut total = Rewritten { ahead_ms, ..Rewritten::default() };
     for keys in keys.chunks(KEYS_PER_REQUEST) {
-        let order = json!({ "keys": keys, "ahead_ms": ahead_ms });
+        let order = to_json(&RewriteStamps { keys: keys.to_vec(), ahead_ms: Some(ahead_ms) });
         let body = endpoint.ask("POST", "/v1/stamps/rewrite", Some(&order), &[]).await?;
-        let answer = body.json()?;
-        total.add(Rewritten {
-            cluster: body.cluster(),
-            values: answer["rewritten"].as_u64().unwrap_or_default(),
-            hidden: answer["hidden"].as_array().cloned().unwrap_or_default(),
-            node_ahead_ms: answer["node_ahead_ms"].as_u64().unwrap_or_default(),
-            ahead_ms,
-        });
+        let RewrittenStamps { rewritten: values, hidden, node_ahead_ms } = body.parse()?;
+        let hidden = hidden.iter().map(to_json).collect();
+        total.add(Rewritten { cluster: body.cluster(), values, hidden, node_ahead_ms, ahead_ms });
     }
     Ok(total)
 }

@@ -5,14 +5,14 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use lc_api::alarms::Alarm;
-use serde::Deserialize;
-use serde_json::Value;
+use lc_api::cost::Cost;
+use lc_api::overview::{Link, Overview, Rates, SeenNode};
 
 use super::status::{bytes, duration};
 use crate::Error;
-use crate::client::endpoint::NodeEndpoint;
+use crate::client::endpoint::{Body, NodeEndpoint};
 use crate::commands::monitoring_options::TopOptions;
-use crate::output::shown::{printable, shown};
+use crate::output::shown::{UNKNOWN, printable};
 use crate::output::terminal;
 use crate::output::text_table::TextTable;
 
@@ -26,9 +26,9 @@ pub async fn run(options: TopOptions) -> Result<(), Error> {
         tokio::time::sleep(EVERY).await;
         let (tables, overview) = look(&endpoint).await?;
         if options.endpoint.json {
-            return terminal::print(&format!("{overview}\n"));
+            return terminal::print(&format!("{}\n", overview.json()?));
         }
-        let page = page(&overview, &busiest(&before, &tables), terminal::bold());
+        let page = page(&overview.parse()?, &busiest(&before, &tables), terminal::bold());
         if once {
             return terminal::print(&page);
         }
@@ -39,11 +39,10 @@ pub async fn run(options: TopOptions) -> Result<(), Error> {
 
 type Writes = BTreeMap<String, u64>;
 
-async fn look(endpoint: &NodeEndpoint) -> Result<(Writes, Value), Error> {
-    let overview = endpoint.ask("GET", "/v1/overview", None, &[]).await?.json()?;
-    let tables = endpoint.ask("GET", "/v1/cost", None, &[]).await?.list("tables")?;
-    let writes = tables.iter().map(|table| (shown(&table["table"]), table["writes"].as_u64().unwrap_or_default()));
-    Ok((writes.collect(), overview))
+async fn look(endpoint: &NodeEndpoint) -> Result<(Writes, Body), Error> {
+    let overview = endpoint.ask("GET", "/v1/overview", None, &[]).await?;
+    let cost: Cost = endpoint.ask("GET", "/v1/cost", None, &[]).await?.parse()?;
+    Ok((cost.tables.iter().map(|table| (printable(&table.table), table.writes)).collect(), overview))
 }
 
 /// The tables with the most writes between two looks, a second apart.
@@ -57,24 +56,21 @@ fn busiest(before: &Writes, now: &Writes) -> Vec<(String, u64)> {
     rates
 }
 
-fn page(overview: &Value, busiest: &[(String, u64)], bold: bool) -> String {
-    let rate =
-        |name: &str| overview["rates"][name].as_f64().map_or_else(|| "-".to_owned(), |rate| format!("{rate:.0}"));
-    let now_ms = overview["now_ms"].as_u64().unwrap_or_default();
-    let alarms = Vec::<Alarm>::deserialize(&overview["alarms"]);
+fn page(overview: &Overview, busiest: &[(String, u64)], bold: bool) -> String {
+    let Rates { commands_per_s, writes_per_s, conflicts_per_s, wan_bytes_per_s } = overview.rates;
     let mut text = format!(
         "{} seen from {} (node {}): {}\n\
          {} commands/s, {} writes/s, {} conflicts/s, {}/s to other regions; {} clients, {} keys\n\n",
-        shown(&overview["cluster"]),
-        shown(&overview["region"]),
-        shown(&overview["node"]),
-        alarms.map_or_else(|_| "alarms unknown".to_owned(), |alarms| headline(&alarms, now_ms)),
-        rate("commands_per_s"),
-        rate("writes_per_s"),
-        rate("conflicts_per_s"),
-        bytes(&overview["rates"]["wan_bytes_per_s"]),
-        shown(&overview["clients"]),
-        shown(&overview["keys"]),
+        printable(&overview.cluster),
+        printable(&overview.region),
+        overview.node,
+        headline(&overview.alarms, overview.now_ms),
+        count(commands_per_s),
+        count(writes_per_s),
+        count(conflicts_per_s),
+        bytes(&wan_bytes_per_s.into()),
+        overview.clients,
+        overview.keys,
     );
     text += &regions(overview).text(bold);
     text.push('\n');
@@ -87,60 +83,62 @@ fn page(overview: &Value, busiest: &[(String, u64)], bold: bool) -> String {
     text
 }
 
-fn regions(overview: &Value) -> TextTable {
+fn regions(overview: &Overview) -> TextTable {
     let mut table = TextTable::new(["region", "node", "zone", "state"]);
-    for region in overview["regions"].as_array().into_iter().flatten() {
-        for node in region["nodes"].as_array().into_iter().flatten() {
-            let state = match (node["reachable"] == true, node["takes_writes"].as_bool()) {
+    for region in &overview.regions {
+        for node in &region.nodes {
+            let state = match (node.reachable, node.takes_writes) {
                 (false, _) => "unreachable".to_owned(),
                 (true, Some(true)) => "accepts writes".to_owned(),
-                (true, Some(false)) => format!("rejects writes: {}", shown(&node["trouble"])),
+                (true, Some(false)) => format!("rejects writes: {}", printable(&node.trouble)),
                 (true, None) => "reachable".to_owned(),
             };
-            table.row([shown(&region["name"]), shown(&node["node"]), shown(&node["zone"]), state]);
+            let zone = printable(node.zone.as_deref().unwrap_or(UNKNOWN));
+            table.row([printable(&region.name), node.node.to_string(), zone, state]);
         }
     }
     table
 }
 
-fn links(overview: &Value) -> TextTable {
+fn links(overview: &Overview) -> TextTable {
     let mut table = TextTable::new(["from", "to", "round trip", "light minimum", "lag", "unconfirmed"]);
-    let ms = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0} ms"));
-    for link in overview["links"].as_array().into_iter().flatten() {
-        // The last report of a node that has since become unreachable says nothing about the present.
-        let is_current =
-            node_of(overview, &link["from"], &link["from_node"]).0.is_none_or(|node| node["reachable"] == true);
-        let current = |name: &str| if is_current { link[name].clone() } else { Value::Null };
-        let round_trip = match (is_current, link["up"] == true) {
-            (false, _) => "unknown".to_owned(),
-            (true, false) => "down".to_owned(),
-            (true, true) => ms(&link["rtt_ms"]),
-        };
-        table.row([
-            end(overview, &link["from"], &link["from_node"]),
-            end(overview, &link["to"], &link["to_node"]),
-            round_trip,
-            ms(&link["floor_ms"]),
-            ms(&current("lag_ms")),
-            current("unconfirmed").as_u64().map_or_else(|| "-".to_owned(), |count| count.to_string()),
-        ]);
-    }
+    overview.links.iter().for_each(|link| table.row(link_row(overview, link)));
     table
 }
 
-/// A node's entry in the overview, and the number of nodes in its region.
-fn node_of<'a>(overview: &'a Value, region: &Value, id: &Value) -> (Option<&'a Value>, usize) {
-    let regions = overview["regions"].as_array().into_iter().flatten().filter(|other| other["name"] == *region);
-    let nodes: Vec<&Value> = regions.filter_map(|region| region["nodes"].as_array()).flatten().collect();
-    (nodes.iter().copied().find(|node| node["node"] == *id), nodes.len())
+fn link_row(overview: &Overview, link: &Link) -> [String; 6] {
+    let ms = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0} ms"));
+    // The last report of a node that has since become unreachable says nothing about the present.
+    let is_current = nodes_of(overview, &link.from).iter().all(|node| node.node != link.from_node || node.reachable);
+    let round_trip = match (is_current, link.up) {
+        (false, _) => UNKNOWN.to_owned(),
+        (true, false) => "down".to_owned(),
+        (true, true) => ms(link.rtt_ms),
+    };
+    [
+        end(overview, &link.from, link.from_node),
+        end(overview, &link.to, link.to_node),
+        round_trip,
+        ms(link.floor_ms),
+        ms(link.lag_ms.filter(|_| is_current).map(|lag_ms| lag_ms as f64)),
+        count(is_current.then_some(link.unconfirmed)),
+    ]
+}
+
+fn nodes_of<'a>(overview: &'a Overview, region: &str) -> &'a [SeenNode] {
+    overview.regions.iter().find(|other| other.name == region).map(|region| &region.nodes[..]).unwrap_or_default()
 }
 
 /// One end of a link: its region, and the node's id if the region has several nodes.
-fn end(overview: &Value, region: &Value, id: &Value) -> String {
-    match node_of(overview, region, id).1 {
-        0 | 1 => shown(region),
-        _ => format!("{} (node {})", shown(region), shown(id)),
+fn end(overview: &Overview, region: &str, id: u16) -> String {
+    match nodes_of(overview, region).len() {
+        0 | 1 => printable(region),
+        _ => format!("{} (node {id})", printable(region)),
     }
+}
+
+fn count(count: Option<u64>) -> String {
+    count.map_or_else(|| "-".to_owned(), |count| count.to_string())
 }
 
 /// Moves the cursor to the first place and clears everything behind it, which flickers less than clearing first.
@@ -161,9 +159,33 @@ pub fn headline(alarms: &[Alarm], now_ms: u64) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use serde_json::json;
+    use serde_json::{Value, json};
 
-    use super::{busiest, links, page};
+    use super::{Overview, busiest, links, page};
+
+    /// An overview with these fields, and with any value for the others.
+    fn completed(mut overview: Value) -> Overview {
+        let complete = |object: &mut Value, others: Value| {
+            for (name, value) in others.as_object().expect("an object") {
+                object.as_object_mut().expect("an object").entry(name).or_insert(value.clone());
+            }
+        };
+        let others = json!({
+            "cluster": "", "region": "", "node": 1, "version": "", "now_ms": 0, "dev_world": false, "keys": 0,
+            "clients": 0, "access": "full", "rates": {}, "alarms": [],
+        });
+        complete(&mut overview, others);
+        for region in overview["regions"].as_array_mut().expect("regions") {
+            complete(region, json!({ "state": "active", "reachable": true }));
+            for node in region["nodes"].as_array_mut().expect("nodes") {
+                complete(node, json!({ "trouble": "" }));
+            }
+        }
+        for link in overview["links"].as_array_mut().expect("links") {
+            complete(link, json!({ "from_node": 1, "to_node": 2, "sent_bytes": 0, "reported_ms_ago": 0 }));
+        }
+        serde_json::from_value(overview).expect("an overview")
+    }
 
     #[test]
     fn a_page_begins_with_what_needs_a_person() {
@@ -191,7 +213,7 @@ oslo  rome  down                20 ms  10000 ms            4
 table   writes/s here
 orders              3
 ";
-        assert_eq!(page(&overview, &[("orders".to_owned(), 3)], false), right);
+        assert_eq!(page(&completed(overview), &[("orders".to_owned(), 3)], false), right);
     }
 
     #[test]
@@ -210,7 +232,7 @@ orders              3
             ],
             "links": [link("oslo", 1, "oslo", 2), link("rome", 3, "oslo", 2)],
         });
-        let text = links(&overview).text(false);
+        let text = links(&completed(overview)).text(false);
         let rows = text.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
         let expected = ["oslo (node 1) oslo (node 2) 40 ms - 9 ms 0", "rome oslo (node 2) unknown - - -"];
         assert_eq!(rows.collect::<Vec<_>>(), expected);

@@ -3,7 +3,7 @@
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use lc_acl::Right;
-use serde_json::json;
+use lc_api::health::{Database, Databases, Endpoint, Health};
 
 use crate::Problem;
 use crate::asked::Asked;
@@ -54,8 +54,10 @@ async fn list(asked: &mut Asked) -> Result<Response, Problem> {
     let mut hosts: Vec<&str> = nodes.filter_map(|node| node.resp.as_deref()).chain(requested).map(host_of).collect();
     hosts.sort_unstable();
     hosts.dedup();
-    let endpoints: Vec<_> = hosts.iter().map(|host| json!({ "dns_name": host, "addr": [host] })).collect();
-    asked.answer(StatusCode::OK, &json!([{ "uid": 1, "name": node.config().cluster, "endpoints": endpoints }]))
+    let endpoint = |host: &str| Endpoint { dns_name: host.to_owned(), addr: vec![host.to_owned()] };
+    let endpoints = hosts.into_iter().map(endpoint).collect();
+    let database = Database { uid: 1, name: node.config().cluster.clone(), endpoints };
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Databases(vec![database])))
 }
 
 async fn availability(asked: &mut Asked) -> Result<Response, Problem> {
@@ -71,7 +73,7 @@ async fn availability(asked: &mut Asked) -> Result<Response, Problem> {
     let node = asked.exchange.node()?;
     node.accepts_traffic(None, false)?;
     tolerance_ms.map(|ms| node.check_routing_lag(ms)).transpose()?;
-    asked.answer(StatusCode::OK, &json!({ "status": "ok" }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Health { status: "ok".to_owned() }))
 }
 
 /// The host of `host:port`, `[address]:port` or `host`.

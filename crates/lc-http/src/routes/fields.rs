@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
-use serde::Deserialize;
+use lc_api::elements::{Added, NewField};
+use lc_api::records::Removed;
 use serde_json::json;
 
 use super::increment::{Increment, answer_sum};
@@ -149,25 +150,21 @@ async fn show(asked: &mut Asked) -> Result<Response, Problem> {
     asked.answer(StatusCode::OK, &shown)
 }
 
-/// Body of `PUT`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewField {
-    value: Sent,
-}
-
 async fn put(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, field) = (full_key(asked)?, asked.place("field"));
-    let value =
-        if asked.content_is(OCTETS) { asked.bytes().await? } else { asked.record_json::<NewField>().await?.value.0 };
+    let value = if asked.content_is(OCTETS) {
+        asked.bytes().await?
+    } else {
+        asked.record_json::<NewField<Sent>>().await?.value.0
+    };
     let added = reply_shape::int(asked.call("HSET", [key, field, value]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "added": added > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Added { added: added > 0 }))
 }
 
 async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, field) = (full_key(asked)?, asked.place("field"));
     let removed = reply_shape::int(asked.call("HDEL", [key, field]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "removed": removed > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Removed { removed: removed > 0 }))
 }
 
 async fn increment(asked: &mut Asked) -> Result<Response, Problem> {

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use lc_acl::Right;
-use serde_json::json;
+use lc_api::health::Health;
 
 use super::route_map::SERVICE;
 use crate::Problem;
@@ -43,7 +43,7 @@ async fn health(asked: &mut Asked) -> Result<Response, Problem> {
     };
     outcome.map_err(Problem::unavailable)?;
     // Load balancers and scripts compare this body as text, so it can never gain a field.
-    asked.answer(StatusCode::OK, &json!({ "status": "ok" }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Health { status: "ok".to_owned() }))
 }
 
 const FOR: Parameter = Parameter {

@@ -3,8 +3,8 @@
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use lc_api::records::Removed;
 use lc_db::Reply;
-use serde_json::json;
 
 use super::parameters::{READS, WRITES};
 use super::records::no_such_record;
@@ -117,7 +117,7 @@ async fn write(asked: &mut Asked, command: &'static str) -> Result<Response, Pro
 async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
     let arguments = target(asked)?;
     let removed = reply_shape::int(asked.call("JSON.DEL", arguments).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "removed": removed > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Removed { removed: removed > 0 }))
 }
 
 async fn increment(asked: &mut Asked) -> Result<Response, Problem> {

@@ -2,6 +2,8 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use lc_api::elements::Added;
+use lc_api::records::Removed;
 use serde_json::{Value, json};
 
 use super::fields::page_arguments;
@@ -92,11 +94,11 @@ async fn show(asked: &mut Asked) -> Result<Response, Problem> {
 async fn put(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, member) = (full_key(asked)?, asked.place("member"));
     let added = reply_shape::int(asked.call("SADD", [key, member]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "added": added > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Added { added: added > 0 }))
 }
 
 async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, member) = (full_key(asked)?, asked.place("member"));
     let removed = reply_shape::int(asked.call("SREM", [key, member]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "removed": removed > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Removed { removed: removed > 0 }))
 }

@@ -3,8 +3,8 @@
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
+use lc_api::quotas::{QuotaCreated, RateLimit, Reservation, Units, UnitsLeft, WriteOff, WrittenOff};
 use lc_db::Reply;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::parameters::{READS, WRITES};
@@ -107,40 +107,10 @@ pub static ROUTES: &[Route] = &[
     },
 ];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Units {
-    units: u64,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields)]
-struct Reservation {
-    units: Option<u64>,
-    wait_ms: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct WriteOff {
-    region: Option<String>,
-    #[serde(default)]
-    retired: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RateLimit {
-    limit: u64,
-    window_ms: u64,
-    units: Option<u64>,
-    wait_ms: Option<u64>,
-}
-
 async fn create(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, Units { units }) = (full_key(asked)?, asked.order_json().await?);
     let created = reply_shape::int(asked.call("QUOTA.CREATE", [key, said(units)]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "created": created > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&QuotaCreated { created: created > 0 }))
 }
 
 async fn show(asked: &mut Asked) -> Result<Response, Problem> {
@@ -155,13 +125,13 @@ async fn reserve(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, Reservation { units, wait_ms }) = (full_key(asked)?, asked.json_or_default().await?);
     let arguments = with_options(vec![key], units, wait_ms);
     let available = reply_shape::int(asked.call("QUOTA.RESERVE", arguments).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "available": available }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&UnitsLeft { available }))
 }
 
 async fn add(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, Units { units }) = (full_key(asked)?, asked.order_json().await?);
     let available = reply_shape::int(asked.call("QUOTA.ADD", [key, said(units)]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "available": available }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&UnitsLeft { available }))
 }
 
 async fn write_off(asked: &mut Asked) -> Result<Response, Problem> {
@@ -172,7 +142,7 @@ async fn write_off(asked: &mut Asked) -> Result<Response, Problem> {
         _ => return Err(Problem::invalid("send either a region, or retired: true; nothing was written off")),
     };
     let units = reply_shape::int(asked.call("QUOTA.WRITEOFF", arguments).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "written_off": units }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&WrittenOff { written_off: units }))
 }
 
 async fn limit_rate(asked: &mut Asked) -> Result<Response, Problem> {

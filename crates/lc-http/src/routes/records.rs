@@ -4,8 +4,8 @@ use axum::body::Body as HttpBody;
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
+use lc_api::records::{Expiry, NewValue, Removed, Resolution};
 use lc_db::Reply;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::collections::Collection;
@@ -266,15 +266,6 @@ pub(super) fn no_such_record(asked: &Asked) -> Problem {
     Problem::new(Kind::NO_SUCH_RECORD, format!("no record has the key {}", json_bytes::show(&asked.place("key"))))
 }
 
-/// Body of `PUT`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewValue {
-    value: Sent,
-    #[serde(default)]
-    ttl_ms: Option<u64>,
-}
-
 async fn put(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, condition) = (full_key(asked)?, Condition::of(&asked.headers)?);
     let NewValue { value: Sent(value), ttl_ms } = new_value(asked).await?;
@@ -292,7 +283,7 @@ async fn put(asked: &mut Asked) -> Result<Response, Problem> {
     answer_written(asked, status, &key, &value, json!({})).await
 }
 
-async fn new_value(asked: &mut Asked) -> Result<NewValue, Problem> {
+async fn new_value(asked: &mut Asked) -> Result<NewValue<Sent>, Problem> {
     let ttl_ms = asked.number("ttl_ms", 1, u64::MAX)?;
     if asked.content_is(OCTETS) {
         return Ok(NewValue { value: Sent(asked.bytes().await?), ttl_ms });
@@ -384,7 +375,7 @@ async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
         outcome => outcome,
     };
     let removed = reply_shape::int(unless_changed(asked, &key, &condition, outcome).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "removed": removed > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Removed { removed: removed > 0 }))
 }
 
 async fn increment(asked: &mut Asked) -> Result<Response, Problem> {
@@ -392,14 +383,6 @@ async fn increment(asked: &mut Asked) -> Result<Response, Problem> {
     let (name, by) = asked.json_or_default::<Increment>().await?.choose("INCRBY", "INCRBYFLOAT")?;
     let sum = asked.call(name, [key, by]).await?;
     answer_sum(asked, sum)
-}
-
-/// Body of `resolve`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Resolution {
-    context: String,
-    value: Sent,
 }
 
 async fn resolve(asked: &mut Asked) -> Result<Response, Problem> {
@@ -412,26 +395,19 @@ async fn resolve(asked: &mut Asked) -> Result<Response, Problem> {
     answer_written(asked, StatusCode::OK, &key, &value, more).await
 }
 
-/// Body of `PUT .../expiry`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ChosenExpiry {
-    ttl_ms: u64,
-}
-
 async fn expire(asked: &mut Asked) -> Result<Response, Problem> {
     let key = full_key(asked)?;
-    let ChosenExpiry { ttl_ms } = asked.order_json().await?;
+    let Expiry { ttl_ms } = asked.order_json().await?;
     match reply_shape::int(asked.call("PEXPIRE", [key, said(ttl_ms)]).await?)? {
         0 => Err(no_such_record(asked)),
-        _ => asked.answer(StatusCode::OK, &json!({ "ttl_ms": ttl_ms })),
+        _ => asked.answer(StatusCode::OK, &lc_api::to_json(&Expiry { ttl_ms })),
     }
 }
 
 async fn persist(asked: &mut Asked) -> Result<Response, Problem> {
     let key = full_key(asked)?;
     let changed = reply_shape::int(asked.call("PERSIST", [key]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "removed": changed > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Removed { removed: changed > 0 }))
 }
 
 const TYPE: Parameter = Parameter {

@@ -3,8 +3,9 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
+use lc_api::elements::{Added, NewScore};
+use lc_api::records::Removed;
 use lc_db::Reply;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::fields::no_such_element;
@@ -128,24 +129,17 @@ async fn show(asked: &mut Asked) -> Result<Response, Problem> {
     }
 }
 
-/// Body of `PUT`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewScore {
-    score: Sent,
-}
-
 async fn put(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, member) = (full_key(asked)?, asked.place("member"));
     let NewScore { score: Sent(score) } = asked.record_json().await?;
     let added = reply_shape::int(asked.call("ZADD", [key, score, member]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "added": added > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Added { added: added > 0 }))
 }
 
 async fn delete(asked: &mut Asked) -> Result<Response, Problem> {
     let (key, member) = (full_key(asked)?, asked.place("member"));
     let removed = reply_shape::int(asked.call("ZREM", [key, member]).await?)?;
-    asked.answer(StatusCode::OK, &json!({ "removed": removed > 0 }))
+    asked.answer(StatusCode::OK, &lc_api::to_json(&Removed { removed: removed > 0 }))
 }
 
 async fn increment(asked: &mut Asked) -> Result<Response, Problem> {

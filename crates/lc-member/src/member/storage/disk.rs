@@ -5,7 +5,7 @@
 use lc_crdt::Op;
 use lc_db::Part;
 use lc_policy::{KeyClass, SqlKey};
-use lc_repl::{Time, is_due};
+use lc_repl::Time;
 
 use crate::Error;
 use crate::member::Member;
@@ -127,7 +127,7 @@ impl Member {
     /// counts as having space until a write fails.
     pub(crate) fn look_at_disk(&mut self, now: Time) {
         let every = self.upkeep.space.look_again_after(self.settings.disk.reserve_bytes);
-        if self.upkeep.space.looked_at.is_some_and(|at| !is_due(at, now, every) && now >= at) {
+        if self.upkeep.space.looked_at.is_some_and(|at| now.saturating_sub(at) < every && now >= at) {
             return;
         }
         let free = self.write_path.journal.free_space().ok().filter(|space| *space < u64::MAX);

@@ -1,4 +1,4 @@
-//! Work that goes on if its client hangs up. It is boxed, because Tokio compiles its tasks anew for each type of future.
+//! Work that goes on if its client hangs up. It is boxed, because Tokio compiles its tasks again for each type of future.
 
 use lc_node::admin::Refusal;
 use serde::Serialize;

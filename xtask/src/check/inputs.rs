@@ -27,8 +27,7 @@ impl Input {
 }
 
 /// The suites whose support modules other suites import.
-const IMPORTED_SUITES: &[&str] =
-    &["bucket", "cluster", "compare", "crash", "machines", "shards", "sql"];
+const IMPORTED_SUITES: &[&str] = &["bucket", "cluster", "compare", "crash", "machines", "shards", "sql"];
 /// These folders are inputs only of the steps that declare them. So are Markdown files outside the crates.
 const DECLARED_FOLDERS: &[&str] = &["console", "docs", "examples", "packaging"];
 

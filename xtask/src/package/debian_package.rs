@@ -34,7 +34,7 @@ pub(super) fn build(release: &Release) -> Result<PathBuf, Failure> {
          Suggests: redis-tools\n\
          Section: database\n\
          Priority: optional\n\
-         Description: multi-region, Redis-compatible database\n \
+         Description: multi-region database for Redis and PostgreSQL clients\n \
          Each table is active-active, has a primary with automatic failover, or\n \
          commits by consensus, and can be restricted to some regions.\n",
         size.split_whitespace().next().unwrap_or("0"),

@@ -43,7 +43,8 @@ fn difference(connection: &mut Connection, mut entry: Value) -> Option<String> {
         return (found["error"][0] != "0A000").then(|| format!("{sql}\n  not refused: {found} {message}"));
     }
     if entry["ordered"] != true {
-        let rows = [&mut expected, &mut found].into_iter().filter_map(|outcome| outcome.get_mut("rows")?.as_array_mut());
+        let rows =
+            [&mut expected, &mut found].into_iter().filter_map(|outcome| outcome.get_mut("rows")?.as_array_mut());
         rows.for_each(|rows| rows.sort_by_cached_key(Value::to_string));
     }
     (found != expected).then(|| format!("{sql}\n  PostgreSQL: {expected}\n  Lightcone:  {found} {message}"))

@@ -382,7 +382,11 @@ const NEXT_STEPS_LOSS: NextSteps<'static> = &[
 const NEXT_STEPS: NextSteps<'static> = &[
     ("not_found", "`lightcone region list` shows the regions and nodes"),
     ("already_exists", "`lightcone region list` shows the regions; remove it first, or choose another name"),
-    ("not_offered", "use --at to select a node that has the CA key ([link] authority_key_file)"),
+    (
+        "not_offered",
+        "use --at to select a node that has the CA key ([link] authority_key_file); on a single server, run \
+            `lightcone cluster init` first",
+    ),
     (
         "conflict",
         "`lightcone table list` shows which tables depend on the region. To leave a consensus table with two regions, \

@@ -35,8 +35,8 @@ pub use error::Error;
 pub use files::{absent_archive, troubles};
 use memory::Memory;
 pub use monitoring::{AlarmsConfig, Format, TracesConfig, WebhookConfig};
-use reading::{File, Reading};
 pub use reading::is_label;
+use reading::{File, Reading};
 pub use role::load_with_role;
 
 /// The configuration of `lightcone server`.

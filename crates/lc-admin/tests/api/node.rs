@@ -172,10 +172,9 @@ impl Inside for Node {
 }
 
 fn watched(request: WatchRequest) -> Result<Value, Problem> {
+    let recorded = |text| serde_json::from_str(text).expect("JSON");
     Ok(match request {
-        WatchRequest::Overview => {
-            json!({ "cluster": "c", "region": "oslo", "node": 1, "regions": [], "links": [], "rates": {}, "alarms": [] })
-        }
+        WatchRequest::Overview => recorded(include_str!("../../../lc-api/tests/golden/current/overview.json")),
         WatchRequest::Alarms => json!({ "alarms": [] }),
         WatchRequest::Silence { id, for_ms } => json!({ "id": id, "silenced_until_ms": for_ms }),
         WatchRequest::Unsilence { id } if id == "disk" => return Err(Problem::not_found("it is not silenced")),
@@ -188,7 +187,7 @@ fn watched(request: WatchRequest) -> Result<Value, Problem> {
             json!({ "finished_ms": 0, "full": report.full, "bytes": report.bytes, "location": report.location })
         }
         WatchRequest::Figures => json!({ "step_ms": 60_000, "end_ms": 0, "figures": [] }),
-        WatchRequest::Cost => json!({ "links": [], "tables": [] }),
+        WatchRequest::Cost => recorded(include_str!("../../../lc-api/tests/golden/current/cost.json")),
         WatchRequest::Plan { text } => json!({ "plan": text, "page": [], "forecast": {} }),
         WatchRequest::World => json!({ "regions": [], "links": [] }),
         WatchRequest::Order { body } => json!({ "done": body["order"] }),

@@ -11,10 +11,7 @@ pub(super) fn print<'a>(schemas: &Map<String, Value>, names: impl Iterator<Item 
     let mut printer = Printer { wanted: names.map(str::to_owned).collect() };
     let mut declarations = BTreeMap::new();
     while let Some(name) = printer.wanted.pop_first() {
-        if !declarations.contains_key(&name) {
-            let declaration = printer.declaration(type_name(&name), &schemas[&name]);
-            declarations.insert(name, declaration);
-        }
+        declarations.entry(name).or_insert_with_key(|name| printer.declaration(type_name(name), &schemas[name]));
     }
     format!("{HEADER}\n{}", declarations.into_values().collect::<Vec<_>>().join("\n"))
 }

@@ -16,10 +16,6 @@ pub const FEATURES_CRATE: &str = "lc-features";
 /// compile crates again.
 pub const WORKSPACE: [&str; 3] = ["--workspace", "--features", "lc-features/bucket"];
 
-/// The largest crates that the quick profile optimises.
-const LARGE_CRATES: &[&str] =
-    &["lc-crdt", "lc-db", "lc-member", "lc-net", "lc-policy", "lc-repl", "lc-sim", "lc-store"];
-
 /// The cargo that runs us, so that a toolchain override stays in force.
 pub fn command() -> Command {
     process::command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
@@ -28,16 +24,8 @@ pub fn command() -> Command {
 /// `cargo VERB` for the whole workspace, with the profile of this run.
 pub fn in_workspace(verb: &str) -> Command {
     let mut command = command();
-    command.args([verb, "--profile", workspace::profile()]).args(WORKSPACE).args(profile_options());
+    command.args([verb, "--profile", workspace::profile()]).args(WORKSPACE);
     command
-}
-
-/// The settings that depend on whether the build is incremental.
-pub fn profile_options() -> Vec<String> {
-    // One codegen unit allows inlining throughout a large crate, but a change then recompiles all of it.
-    let is_built_once = std::env::var_os("CARGO_INCREMENTAL").is_some_and(|it| it == "0");
-    let crates = LARGE_CRATES.iter().filter(|_| is_built_once && workspace::profile() == QUICK_PROFILE);
-    crates.map(|name| format!("--config=profile.dev.package.{name}.codegen-units=1")).collect()
 }
 
 /// Builds `lightcone`, so that [`crate::programs::server`] is up to date.

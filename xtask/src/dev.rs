@@ -35,7 +35,7 @@ pub fn build(has_bucket: bool) -> Result<(), Failure> {
     debian::cxx()?;
     let mut build = cargo::command();
     build.args(["build", "--profile", workspace::profile(), "--bins", "--package", "lightcone"]);
-    process::run(build.args(has_bucket.then_some("--features=bucket")).args(cargo::profile_options()))
+    process::run(build.args(has_bucket.then_some("--features=bucket")))
 }
 
 /// Prints a line each minute, because cargo's progress bar stands still during a large crate, and logs lack the bar.

@@ -18,7 +18,6 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let mut command = cargo::command();
     command.args(if process::on_path("cargo-nextest") { &["nextest", "run"][..] } else { &["test"] });
     command.args(["--package", name, "--package", cargo::FEATURES_CRATE, "--features", "lc-features/bucket"]);
-    command.args(cargo::profile_options());
     // Without a choice of targets, cargo would also build the crate's examples and the whole server.
     if !rest.iter().any(|argument| ["--lib", "--test", "--bin"].iter().any(|it| argument.starts_with(it))) {
         command.arg("--tests");

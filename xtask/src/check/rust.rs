@@ -17,7 +17,7 @@ pub(super) fn clippy(form: Form) -> Result<Tally, Failure> {
         return Ok(with_bucket);
     }
     let without = ["clippy", "--package", "lightcone", "--package", "lc-bucket"];
-    Ok(with_bucket.and(&verdict(cargo::command().args(without).args(cargo::profile_options()).args(strict))?))
+    Ok(with_bucket.and(&verdict(cargo::command().args(without).args(strict))?))
 }
 
 pub(super) fn docs() -> Result<Tally, Failure> {
@@ -42,7 +42,7 @@ pub(super) fn tests(scope: &Scope) -> Result<Tally, Failure> {
     let profile = if scope.form == Form::Long { "long" } else { "default" };
     let mut command = cargo::command();
     command.args(["nextest", "run", "--profile", profile, "--tests"]);
-    command.args(cargo::WORKSPACE).args(cargo::profile_options());
+    command.args(cargo::WORKSPACE);
     if let Some(crates) = &scope.changed_crates {
         command.arg("--no-tests=pass").args(crates.iter().map(|name| format!("--filterset=rdeps(={name})")));
     }

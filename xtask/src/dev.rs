@@ -17,9 +17,9 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     }
     let (binary, is_quick) = (programs::server(), workspace::profile() == cargo::QUICK_PROFILE);
     if !binary.exists() {
-        let minutes = if is_quick { 13 } else { 20 };
+        let minutes = if is_quick { "about 12" } else { "more than 18" };
         eprintln!(
-            "Building Lightcone. The first build takes about {minutes} minutes on two 2 GHz cores; later starts take seconds."
+            "Building Lightcone. The first build takes {minutes} minutes on two 2 GHz cores; later starts take seconds."
         );
     }
     with_elapsed_time(|| build(arguments.iter().any(|it| it.starts_with("--bucket"))))?;

@@ -1,4 +1,4 @@
-//! The shards that a route concerns, and requests that other shards relay. Every route passes [`answer`].
+//! The shards that a route concerns, and requests that other shards relay. Every route passes `answer`.
 
 use std::sync::Arc;
 

@@ -33,6 +33,14 @@ pub fn build_server() -> Result<(), Failure> {
     build(&["lightcone"])
 }
 
+/// Builds `lightcone` as users do, without the rest of the workspace.
+pub fn build_only_server(profile: &str, has_bucket: bool) -> Result<(), Failure> {
+    debian::cxx()?;
+    let mut build = command();
+    build.args(["build", "--profile", profile, "--bins", "--package", "lightcone"]);
+    process::run(build.args(has_bucket.then_some("--features=bucket")))
+}
+
 /// Builds these programs. The quick profile shares the check's build; another one builds them as users do.
 pub fn build(programs: &[&str]) -> Result<(), Failure> {
     debian::cxx()?;

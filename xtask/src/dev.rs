@@ -6,7 +6,6 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use crate::failure::Failure;
-use crate::setup::debian;
 use crate::{cargo, process, programs, workspace};
 
 /// Builds the binary and turns this process into it, so that Ctrl-C and the exit status are its own.
@@ -22,20 +21,13 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
             "Building Lightcone. The first build takes {minutes} minutes on two 2 GHz cores; later starts take seconds."
         );
     }
-    with_elapsed_time(|| build(arguments.iter().any(|it| it.starts_with("--bucket"))))?;
+    let has_bucket = arguments.iter().any(|it| it.starts_with("--bucket"));
+    with_elapsed_time(|| cargo::build_only_server(workspace::profile(), has_bucket))?;
     if is_quick {
         eprintln!("This build compiles quickly and runs slowly. For measurements, use `cargo xtask dev --release`.");
     }
     let error = process::command(&binary).arg("dev").args(arguments).exec();
     Err(Failure::new(format!("start {}: {error}", workspace::shown(&binary))))
-}
-
-/// Builds only the server, and object storage only if the cluster uses it.
-pub fn build(has_bucket: bool) -> Result<(), Failure> {
-    debian::cxx()?;
-    let mut build = cargo::command();
-    build.args(["build", "--profile", workspace::profile(), "--bins", "--package", "lightcone"]);
-    process::run(build.args(has_bucket.then_some("--features=bucket")))
 }
 
 /// Prints a line each minute, because cargo's progress bar stands still during a large crate, and logs lack the bar.

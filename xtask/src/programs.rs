@@ -78,16 +78,7 @@ pub fn build_optimised() -> Result<(), Failure> {
 
 /// Builds the optimised server with the feature `bucket`, whatever the profile of this run, and returns its path.
 fn build_release_server() -> Result<PathBuf, Failure> {
-    debian::cxx()?;
-    process::run(cargo::command().args([
-        "build",
-        "--release",
-        "--bins",
-        "--package",
-        "lightcone",
-        "--features",
-        "bucket",
-    ]))?;
+    cargo::build_only_server("release", true)?;
     Ok(workspace::output_of("release").join("lightcone"))
 }
 

@@ -19,7 +19,7 @@ use crate::failure::{Failure, While};
 use crate::job::Job;
 use crate::setup::{self, debian};
 use crate::tally::Tally;
-use crate::{dev, process, workspace, world};
+use crate::{cargo, process, workspace, world};
 
 /// How long a line has to print what it promises.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,7 +36,7 @@ struct Line {
 
 /// Runs all documents, or those that are named.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    dev::build(false)?;
+    cargo::build_only_server(workspace::profile(), false)?;
     let tally = run_documents(&documents(arguments)?)?;
     println!("total: {} passed, {} failed", tally.passed, tally.failed);
     if tally.failed == 0 {
@@ -48,7 +48,7 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 
 /// All documents, with the build that a newcomer has. They use the same ports, so they are one job.
 pub fn jobs() -> Result<Vec<Job>, Failure> {
-    dev::build(false)?;
+    cargo::build_only_server(workspace::profile(), false)?;
     Ok(vec![Job::new("", || run_documents(&documents(&[])?))])
 }
 

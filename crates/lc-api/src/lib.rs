@@ -7,7 +7,7 @@
 //! Start: alarms.rs is the example for a new route.
 //!
 //! Every route has its bodies here, in one module per topic. Their doc comments are the descriptions in OpenAPI.
-//! `UPDATE=1 cargo nextest run -p lc-api` regenerates `schemas.json` and the console's `bodies.ts`.
+//! `UPDATE=1 cargo xtask test lc-api` regenerates `schemas.json` and the console's `bodies.ts`.
 //!
 //! - The server builds a response type and sends it with [`to_json`]. It never uses `json!` for a body.
 //! - A response type ignores unknown fields, and an enumerated value is a `String`: a newer node may send more.
@@ -39,6 +39,7 @@ pub mod growth;
 pub mod health;
 pub mod invitations;
 pub mod keys;
+pub mod long_requests;
 pub mod merge_functions;
 pub mod overview;
 pub mod plans;

@@ -3,7 +3,6 @@
 pub mod endpoint;
 mod exchange;
 pub mod http;
-pub mod long_requests;
 pub mod options;
 #[cfg(test)]
 pub(crate) mod test_endpoint;

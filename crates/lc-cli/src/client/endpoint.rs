@@ -4,12 +4,12 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use lc_api::long_requests;
 use lc_env::{Clock, RealClock};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::http::{Answer, Target, Trust};
-use super::long_requests;
 use crate::Error;
 use crate::client::options::{DEFAULT_AT, EndpointOptions};
 use crate::output::shown::printable;

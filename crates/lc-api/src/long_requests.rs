@@ -1,5 +1,5 @@
-//! Admin requests whose duration grows with the number of keys. A fixed timeout would fail them on large tables, so the
-//! client waits for as long as the node responds to probes. A test in `lightcone` compares the rules with the node's.
+//! Admin requests whose duration grows with the number of keys. A fixed timeout would fail them on large tables, so their
+//! senders wait for as long as the node responds to probes.
 
 use std::time::Duration;
 
@@ -17,5 +17,16 @@ pub fn is_long(method: &str, uri: &str) -> bool {
         "POST" => path == "/v1/tables",
         "PATCH" => path.strip_prefix("/v1/tables/").is_some_and(|table| !table.contains('/')),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_long;
+
+    #[test]
+    fn requests_for_records_are_not_long() {
+        assert!(is_long("POST", "/v1/tables?dry_run=true") && is_long("PATCH", "/v1/tables/{table}"));
+        assert!(!is_long("GET", "/v1/tables") && !is_long("PATCH", "/v1/tables/carts/records/7/json"));
     }
 }

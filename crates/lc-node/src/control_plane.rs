@@ -53,7 +53,7 @@ pub(crate) use split::ATTEMPT_MAX as SPLIT_ATTEMPT_MAX;
 
 use frames::LinkCarrier;
 
-use crate::{Config, Error, Node, Peer, admin};
+use crate::{Config, Error, Node, Peer, admin, task};
 use instance::Directory;
 pub(crate) use instance::directory_number;
 use newcomer::Newcomer;
@@ -344,24 +344,24 @@ pub(crate) fn follow(node: &Arc<Node>) {
     if let Some(why) = node.control_plane.removal.why() {
         removal::retire(node, why);
     }
-    tokio::spawn(whereabouts::look(node.clone()));
-    tokio::spawn(apply_changes(node.clone()));
+    task::spawn(whereabouts::look(node.clone()));
+    task::spawn(apply_changes(node.clone()));
     clone_detection::begin(node);
-    tokio::spawn(clone_detection::settle(node.clone()));
+    task::spawn(clone_detection::settle(node.clone()));
     if node.config.remote.is_some() {
         return;
     }
-    tokio::spawn(bootstrap::take_part(node.clone()));
-    tokio::spawn(arrivals::tell(node.clone()));
-    tokio::spawn(readiness::tell(node.clone()));
-    tokio::spawn(restored_tables::report_merges(node.clone()));
-    tokio::spawn(split::follow(node.clone()));
-    tokio::spawn(failover::follow(node.clone()));
-    tokio::spawn(handovers::follow(node.clone()));
-    tokio::spawn(rehoming::follow(node.clone()));
-    tokio::spawn(removed_voters::watch(node.clone()));
-    tokio::spawn(stuck_leader::watch(node.clone()));
-    tokio::spawn(level::raise(node.clone()));
+    task::spawn(bootstrap::take_part(node.clone()));
+    task::spawn(arrivals::tell(node.clone()));
+    task::spawn(readiness::tell(node.clone()));
+    task::spawn(restored_tables::report_merges(node.clone()));
+    task::spawn(split::follow(node.clone()));
+    task::spawn(failover::follow(node.clone()));
+    task::spawn(handovers::follow(node.clone()));
+    task::spawn(rehoming::follow(node.clone()));
+    task::spawn(removed_voters::watch(node.clone()));
+    task::spawn(stuck_leader::watch(node.clone()));
+    task::spawn(level::raise(node.clone()));
 }
 
 /// The answer to nodes that were removed from the cluster and come back.

@@ -18,7 +18,7 @@ use lc_db::{Caller, Operation, Reply, Txn};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::Node;
+use crate::{Node, task};
 
 /// This node's state of erasures.
 #[derive(Default)]
@@ -51,11 +51,11 @@ impl Erasing {
 /// Call before the node accepts writes: it must not forget a fence that it has reported.
 pub(crate) fn start(node: &Arc<Node>) {
     node.update_erasure_fence();
-    tokio::spawn(lists::import_restored(node.clone()));
-    tokio::spawn(lists::index_older_lists(node.clone()));
-    tokio::spawn(absence::follow(node.clone()));
-    tokio::spawn(deletion::follow(node.clone()));
-    tokio::spawn(purge::follow(node.clone()));
+    task::spawn(lists::import_restored(node.clone()));
+    task::spawn(lists::index_older_lists(node.clone()));
+    task::spawn(absence::follow(node.clone()));
+    task::spawn(deletion::follow(node.clone()));
+    task::spawn(purge::follow(node.clone()));
 }
 
 impl Node {

@@ -27,6 +27,7 @@ mod routing;
 mod shards;
 mod sql;
 mod storage;
+mod task;
 mod test_hooks;
 mod watchdog;
 

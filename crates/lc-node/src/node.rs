@@ -24,7 +24,7 @@ use crate::request::write_queue::WriteQueue;
 use crate::storage::disk_threads::{self, Wakeup};
 use crate::storage::durable::{Durable, Waits};
 use crate::watchdog::Watchdog;
-use crate::{ClientExcess, ClientInfo, Config, Connection, Error};
+use crate::{ClientExcess, ClientInfo, Config, Connection, Error, task};
 
 /// A running node. Its public methods may be called from any task.
 pub struct Node {
@@ -188,12 +188,12 @@ impl Node {
         *node.threads.lock() = threads;
         links::start(&node)?;
         control_plane::follow(&node);
-        tokio::spawn(crate::audit::run(node.clone()));
+        task::spawn(crate::audit::run(node.clone()));
         crate::routing::start(&node);
-        tokio::spawn(crate::aggregates::follow(node.clone()));
-        tokio::spawn(crate::storage::global_copies::run(Arc::downgrade(&node)));
-        tokio::spawn(crate::admin::stranded::after_failover::listing::remove_obsolete(Arc::downgrade(&node)));
-        tokio::spawn(crate::admin::ask_around(node.clone()));
+        task::spawn(crate::aggregates::follow(node.clone()));
+        task::spawn(crate::storage::global_copies::run(Arc::downgrade(&node)));
+        task::spawn(crate::admin::stranded::after_failover::listing::remove_obsolete(Arc::downgrade(&node)));
+        task::spawn(crate::admin::ask_around(node.clone()));
         Ok(node)
     }
 
@@ -294,8 +294,7 @@ impl Node {
             wired.links.close().await;
         }
         let threads = std::mem::take(&mut *self.threads.lock());
-        let joined =
-            tokio::task::spawn_blocking(move || threads.into_iter().for_each(|thread| drop(thread.join()))).await;
+        let joined = task::spawn_blocking(move || threads.into_iter().for_each(|thread| drop(thread.join()))).await;
         if joined.is_err() {
             tracing::error!("cannot join a disk thread");
         }

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{Refusal, RefusalKind};
-use crate::{Error, Node};
+use crate::{Error, Node, task};
 
 pub(crate) use sync::on_frame;
 
@@ -99,7 +99,7 @@ impl<T> Sessions<T> {
 pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
     ledger::load(node)?;
     node.member.write().check_own_clock(node.now(), node.wall_ms(), None);
-    tokio::spawn(sync::run(node.clone()));
+    task::spawn(sync::run(node.clone()));
     Ok(())
 }
 

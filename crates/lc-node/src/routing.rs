@@ -25,8 +25,8 @@ use lc_route::{Health, LatencySamples, Location, Observer, RegionRoute, Report, 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use crate::Node;
 use crate::peers::Tag;
+use crate::{Node, task};
 pub(crate) use load::Load;
 
 /// Finds the location and the country of an address.
@@ -228,12 +228,12 @@ impl Node {
 pub(crate) fn start(node: &Arc<Node>) {
     node.observe();
     node.refresh_routes();
-    tokio::spawn(follow(node.clone()));
-    tokio::spawn(probes::run(node.clone()));
-    tokio::spawn(drain::run(node.clone()));
-    tokio::spawn(canaries::run(node.clone()));
-    tokio::spawn(crate::admin::dns_records::expire(node.clone()));
-    tokio::spawn(crate::admin::services::store_latencies(node.clone()));
+    task::spawn(follow(node.clone()));
+    task::spawn(probes::run(node.clone()));
+    task::spawn(drain::run(node.clone()));
+    task::spawn(canaries::run(node.clone()));
+    task::spawn(crate::admin::dns_records::expire(node.clone()));
+    task::spawn(crate::admin::services::store_latencies(node.clone()));
 }
 
 async fn follow(node: Arc<Node>) {

@@ -40,7 +40,7 @@ pub use admin::{AdminHandler, AdminRequest, AdminResponse, ShardProblem};
 pub(crate) use forwarder::Forwarder;
 pub(crate) use founding::check_records;
 
-use crate::Node;
+use crate::{Node, task};
 
 /// The section `[shard]` of a node's configuration.
 #[derive(Clone, Debug, Default)]
@@ -145,19 +145,19 @@ impl Node {
 pub(crate) fn start(node: &Arc<Node>) {
     node.refresh_shard(&node.control_plane.catalogue());
     let node = node.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         if !idle_until(&node, growth::needs_links).await {
             return;
         }
-        tokio::spawn(listener::run(node.clone()));
-        tokio::spawn(growth::driver::run(node.clone()));
+        task::spawn(listener::run(node.clone()));
+        task::spawn(growth::driver::run(node.clone()));
         if !idle_until(&node, |node| node.shards.ownership() != Ownership::Unsharded).await {
             return;
         }
-        tokio::spawn(founding::enable(node.clone()));
-        tokio::spawn(definitions::follow(node.clone()));
-        tokio::spawn(slot_moves::follow(node.clone()));
-        tokio::spawn(discovery::store_hints(node.clone()));
+        task::spawn(founding::enable(node.clone()));
+        task::spawn(definitions::follow(node.clone()));
+        task::spawn(slot_moves::follow(node.clone()));
+        task::spawn(discovery::store_hints(node.clone()));
         let _ = node.shards.running.set((tokio::runtime::Handle::current(), Arc::downgrade(&node)));
         discovery::run(node).await;
     });

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::Refusal;
 use crate::storage::archive::stored;
-use crate::{Node, control_plane};
+use crate::{Node, control_plane, task};
 
 /// The one backup that is under way, if any.
 #[derive(Default)]
@@ -86,7 +86,7 @@ impl Node {
     pub async fn backup_rows(&self, id: &str, after: Bytes) -> Result<Bytes, Refusal> {
         let running = self.running(id)?;
         let Some(rows) = running.rows.clone() else { return Ok(Bytes::new()) };
-        let read = tokio::task::spawn_blocking(move || frozen_rows(rows.as_ref(), &after, PIECE_BYTES)).await;
+        let read = task::spawn_blocking(move || frozen_rows(rows.as_ref(), &after, PIECE_BYTES)).await;
         let found = read.map_err(Refusal::unavailable)?;
         found.map(Bytes::from).map_err(again)
     }
@@ -115,7 +115,7 @@ impl Node {
         while out.is_empty() && from < end.position {
             let job = self.member.read().prepare_backup_read(from, PIECE_BYTES).map_err(again)?;
             let (covered, upto) = (running.begin.vector.clone(), end.position);
-            let read = tokio::task::spawn_blocking(move || read_range(job, &covered, upto)).await;
+            let read = task::spawn_blocking(move || read_range(job, &covered, upto)).await;
             let (found, next) = read.map_err(Refusal::unavailable)?.map_err(again)?;
             if next <= from {
                 break;

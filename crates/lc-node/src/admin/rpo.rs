@@ -11,7 +11,7 @@ use lc_policy::Placement;
 use parking_lot::Mutex;
 
 use super::{Refusal, text_or_base64};
-use crate::Node;
+use crate::{Node, task};
 
 /// The last answers of other nodes, and when they came, Unix ms.
 #[derive(Default)]
@@ -50,7 +50,7 @@ impl Node {
     /// Tells another node of this one's unreplicated writes. Other frames do not wait for that.
     pub(crate) fn respond_with_unreplicated(self: &Arc<Node>, peer: NodeId, id: u64, keys_max: u32) {
         let node = self.clone();
-        tokio::task::spawn_blocking(move || {
+        task::spawn_blocking(move || {
             let _only_search = node.told.responding.lock();
             let request = node.member.read().unreplicated_for(peer);
             node.send(request.map(|request| request.response(id, keys_max)).into_iter().collect());

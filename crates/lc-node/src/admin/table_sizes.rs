@@ -8,7 +8,7 @@ use lc_api::table_sizes::{TableSize, TableSizes};
 use parking_lot::Mutex;
 
 use super::Refusal;
-use crate::Node;
+use crate::{Node, task};
 
 /// The last count, and when the next may start.
 #[derive(Default)]
@@ -32,7 +32,7 @@ impl Node {
             starts
         };
         if starts {
-            let _ = tokio::time::timeout(WAIT_MAX, tokio::spawn(self.clone().refresh_sizes())).await;
+            let _ = tokio::time::timeout(WAIT_MAX, task::spawn(self.clone().refresh_sizes())).await;
         }
         let state = self.size_count.0.lock();
         state.failure.clone().map_or_else(|| Ok(state.sizes.clone()), Err)

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_audit::{Content, Event};
 use lc_db::Error;
 
-use crate::Node;
+use crate::{Node, task};
 
 impl Node {
     /// Returns once the log durably says that `region` fetches the tables of these keys. Safe to cancel.
@@ -29,7 +29,7 @@ impl Node {
             (now_ms, Content::Event(Event::new("fetch", detail).table(table)))
         };
         let events: Vec<_> = due.iter().map(event).collect();
-        let appended = tokio::task::spawn_blocking(move || node.with_log(|log| log.append(now_ms, &events))).await;
+        let appended = task::spawn_blocking(move || node.with_log(|log| log.append(now_ms, &events))).await;
         appended.ok().flatten().ok_or_else(|| Error::Unavailable(NOT_RECORDED.to_owned()))?;
         written.extend(due.into_iter().map(|pair| (pair, self.now())));
         Ok(())

@@ -13,11 +13,10 @@ use lc_db::erasure::hash_of;
 use lc_env::{Random, RealRandom};
 use lc_policy::stored_key;
 use serde_json::Value;
-use tokio::task::spawn_blocking;
 
 use super::witness::WITNESS_TOPIC;
-use crate::Node;
 use crate::admin::Refusal;
+use crate::{Node, task};
 
 impl Node {
     /// The audit log's settings.
@@ -46,7 +45,7 @@ impl Node {
 
     /// A page of this node's records. Safe to cancel.
     pub async fn search_audit(self: Arc<Node>, search: Search) -> Result<Records, Refusal> {
-        let page = spawn_blocking(move || {
+        let page = task::spawn_blocking(move || {
             self.write_audit(true);
             let catalogue = self.control_plane.catalogue();
             let secret = catalogue.access().audit.as_ref().map_or(&[0; 32], |audit| audit.secret.bytes());
@@ -86,10 +85,10 @@ impl Node {
 
     async fn summarize_audit(self: &Arc<Node>, period: Range<u64>) -> Summary {
         let node = self.clone();
-        let _ = spawn_blocking(move || node.write_audit(true)).await;
+        let _ = task::spawn_blocking(move || node.write_audit(true)).await;
         self.witness_peers().await;
         let node = self.clone();
-        let read = spawn_blocking(move || match node.audit_disk()? {
+        let read = task::spawn_blocking(move || match node.audit_disk()? {
             Some(disk) => summarize(disk.as_ref(), &period),
             None => Ok(Summary::default()),
         });
@@ -111,7 +110,7 @@ pub(crate) fn is_audit_topic(topic: u8) -> bool {
 /// The response to such a query, which starts with its topic.
 pub(crate) async fn respond(node: Arc<Node>, query: Bytes) -> Option<Value> {
     if query[0] == WITNESS_TOPIC {
-        return serde_json::to_value(spawn_blocking(move || node.attest(&query[1..])).await.ok()?).ok();
+        return serde_json::to_value(task::spawn_blocking(move || node.attest(&query[1..])).await.ok()?).ok();
     }
     let period = serde_json::from_slice(&query[1..]).ok()?;
     serde_json::to_value(node.summarize_audit(period).await).ok()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use lc_audit::{Checkpoint, Content, has_checkpoint};
 use serde::{Deserialize, Serialize};
 
-use crate::Node;
+use crate::{Node, task};
 
 /// A node's response to its witness.
 #[derive(Serialize, Deserialize)]
@@ -29,7 +29,7 @@ impl Node {
         let held = move || {
             node.with_log(|log| Ok(ids.iter().filter_map(|id| log.witnessed(*id).cloned()).collect::<Vec<_>>()))
         };
-        let Ok(Some(mut held)) = tokio::task::spawn_blocking(held).await else { return };
+        let Ok(Some(mut held)) = task::spawn_blocking(held).await else { return };
         held.retain(|(log, _)| *log == self.log_id(log.node));
         let query = serde_json::to_vec(&held).unwrap_or_default();
         let (mut heads, now_ms) = (Vec::new(), self.wall_ms());
@@ -49,7 +49,7 @@ impl Node {
             self.audit.push(now_ms, Content::Witness { heads }, 0);
         }
         let node = self.clone();
-        let _ = tokio::task::spawn_blocking(move || node.write_audit(false)).await;
+        let _ = task::spawn_blocking(move || node.write_audit(false)).await;
     }
 
     /// Responds to a witness. Blocks.

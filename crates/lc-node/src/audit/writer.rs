@@ -10,7 +10,7 @@ use lc_core::NodeId;
 use lc_env::{Disk, RealDisk};
 
 use super::{FINGERPRINT_BYTES, KEYS_BYTES_MAX, Totals};
-use crate::Node;
+use crate::{Node, task};
 
 /// Writes the log and rereads the denied users, until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -22,7 +22,7 @@ pub(crate) async fn run(node: Arc<Node>) {
         }
         let (is_due, prunes) = (node.now() >= totals_at, node.now() >= prune_at);
         let writer = node.clone();
-        let written = tokio::task::spawn_blocking(move || {
+        let written = task::spawn_blocking(move || {
             writer.refresh_access();
             let has_many_keys = writer.audit.totals.lock().keys_bytes > KEYS_BYTES_MAX / 4;
             writer.write_audit(is_due || has_many_keys || !writer.audit.is_on());

@@ -8,7 +8,7 @@ use lc_catalogue::{Catalogue, Change};
 use lc_core::{Level, NodeId};
 use tokio::task::JoinSet;
 
-use crate::Node;
+use crate::{Node, task};
 
 /// Checks until the node stops. A failed proposal is repeated; until it succeeds, the table only stays with its previous holders.
 pub(super) async fn tell(node: Arc<Node>) {
@@ -25,7 +25,7 @@ pub(super) async fn tell(node: Arc<Node>) {
         for (table, placement_version) in awaited(&catalogue, NodeId(node.config.node_id), &node.config.region, arrived)
         {
             if under_way.len() < AT_ONCE && under_way.insert(table.clone()) {
-                telling.spawn(propose(node.clone(), table, placement_version));
+                telling.spawn(task::boxed(propose(node.clone(), table, placement_version)));
             }
         }
         node.activity.next_poll(node.now(), PAUSE).await;

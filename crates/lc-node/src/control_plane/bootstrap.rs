@@ -17,7 +17,7 @@ use super::frames::{directory_in, is_outdated_refusal, refusal_frame};
 use super::voters::Electorate;
 use super::{level, newcomer, relay, restored_tables, whereabouts};
 use crate::peers::Tag;
-use crate::{Node, Peer};
+use crate::{Node, Peer, task};
 
 /// Ensures that the group exists and that the catalogue has this node's current details. The leader also matches the group's members with the
 /// catalogue's nodes. Every step is idempotent.
@@ -164,7 +164,7 @@ pub(crate) fn on_register(node: &Arc<Node>, from: u16, frame: &Bytes) {
     if !is_awaited(&catalogue, from) || seated || !leads {
         return;
     }
-    tokio::spawn(async move {
+    task::spawn(async move {
         let change = Change::RegisterNode(claim);
         if let Err(refusal) = node.control_plane.propose(node.wall_ms(), node.actor(), change).await {
             tracing::info!(from, %refusal, "a reinitialized node is not registered yet");

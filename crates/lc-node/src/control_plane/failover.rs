@@ -7,12 +7,12 @@ use lc_catalogue::{Change, FencedAt, Outcome, Promotion};
 use lc_core::NodeId;
 use lc_member::FailoverStep;
 
-use crate::Node;
+use crate::{Node, task};
 
 /// Checks until the node stops. A step is proposed again while the catalogue does not show it.
 pub(super) async fn follow(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
-    tokio::spawn(super::elections::watch(node.clone()));
+    task::spawn(super::elections::watch(node.clone()));
     while !node.is_stopping() {
         let tables = node.tables();
         if !tables.needs_leases() && tables.homes().rounds.values().all(|round| !round.is_asked) {

@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 
 use super::frames::{STAMP_BYTES, directory_in};
 use super::{CatalogueMachine, ControlPlane, bootstrap, has_majority, relay, removal};
-use crate::Node;
 use crate::peers::Tag;
+use crate::{Node, task};
 
 /// The control-plane groups of this node's peers, as far as they are known.
 #[derive(Default)]
@@ -147,7 +147,7 @@ fn send(node: &Node, to: u16, frame: Bytes) {
 
 fn tell(node: &Node, to: u16, asks: bool) {
     let Some(node) = node.control_plane.links.node.get().and_then(std::sync::Weak::upgrade) else { return };
-    tokio::spawn(async move {
+    task::spawn(async move {
         let group = node.control_plane.group();
         let last = group.last_entry().await.unwrap_or_default();
         let word = Word { asks, lineage: group.lineage().to_vec(), last };
@@ -157,7 +157,7 @@ fn tell(node: &Node, to: u16, asks: bool) {
 
 fn send_beginning(node: &Node, to: u16) {
     let Some(node) = node.control_plane.links.node.get().and_then(std::sync::Weak::upgrade) else { return };
-    tokio::spawn(async move {
+    task::spawn(async move {
         match node.control_plane.group().beginning().await {
             Ok(Some(beginning)) => {
                 let instance = node.control_plane.instance().to_le_bytes();
@@ -173,7 +173,7 @@ fn send_beginning(node: &Node, to: u16) {
 pub(crate) fn on_beginning(node: &Arc<Node>, from: u16, frame: &Bytes) {
     let Some(beginning) = content(node, from, frame) else { return };
     let node = node.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         let control_plane = &node.control_plane;
         // One beginning at a time. If this one leads to nothing, the peer sends another one.
         let Ok(_turn) = control_plane.kin.turn.try_lock() else { return };

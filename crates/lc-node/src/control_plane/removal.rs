@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 
 use super::{ControlPlane, newcomer, split};
 use crate::admin::Witness;
-use crate::{Error, Node};
+use crate::{Error, Node, task};
 
 /// This node's removal, as far as other nodes have reported it.
 #[derive(Default)]
@@ -217,7 +217,7 @@ pub(crate) fn on_farewell(node: &Arc<Node>, from: u16, words: String) {
         return;
     }
     let node = node.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         if !super::has_majority(&node).await {
             remove(&node, Some((from, &words)));
         } else if has_place(&node.control_plane.catalogue(), node.config.node_id) {

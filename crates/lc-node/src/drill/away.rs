@@ -11,8 +11,8 @@ use lc_core::NodeId;
 use lc_member::Outgoing;
 use parking_lot::Mutex;
 
-use crate::Node;
 use crate::peers::Tag;
+use crate::{Node, task};
 
 /// How much of a node there is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,7 +80,7 @@ pub(crate) fn on_frame(node: &Arc<Node>, peer: u16, frame: &[u8]) {
     let order = node.drills.away.orders.fetch_add(1, Ordering::Relaxed) + 1;
     if phase != Phase::Here {
         let node = node.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::time::sleep(lasts).await;
             if node.drills.away.orders.load(Ordering::Relaxed) == order {
                 enter(&node, Phase::Here);

@@ -12,9 +12,9 @@ use super::away::{self, Phase};
 use super::failures::Failures;
 use super::plan::{Plan, Planned, is_executed_in, plan};
 use super::probe::Probe;
-use crate::Node;
 use crate::admin::Refusal;
 use crate::admin::moves::move_to;
+use crate::{Node, task};
 
 impl Node {
     /// Begins a drill, or only checks whether it could begin. `body` is a `DrillOrder`.
@@ -44,8 +44,8 @@ impl Node {
             let begun = led.insert(plan.drill.clone()).clone();
             drop(led);
             tracing::warn!(region, "drill started");
-            tokio::spawn(lead(self.clone(), plan));
-            tokio::spawn(tell_of_lead(self.clone()));
+            task::spawn(lead(self.clone(), plan));
+            task::spawn(tell_of_lead(self.clone()));
             return Ok(begun);
         }
         Ok(plan.drill)
@@ -115,7 +115,7 @@ async fn lead(node: Arc<Node>, plan: Plan) {
     let failures_before = Failures::count(&node).await;
     let probes: Vec<Arc<Probe>> = planned.iter().map(|planned| Arc::new(Probe::new(planned.key.clone()))).collect();
     for probe in &probes {
-        tokio::spawn(probe.clone().run(node.clone()));
+        task::spawn(probe.clone().run(node.clone()));
     }
     tokio::time::sleep(WARM_UP).await;
     let lasts = Duration::from_millis(for_ms);

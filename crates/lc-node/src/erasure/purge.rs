@@ -10,7 +10,7 @@ use lc_store::Store;
 
 use super::absence::absent_nodes;
 use super::{INTERVAL, RETRY, hashes_of};
-use crate::Node;
+use crate::{Node, task};
 
 pub(super) async fn follow(node: Arc<Node>) {
     while node.wait_for_erasures().await {
@@ -101,7 +101,7 @@ async fn wait_while(node: &Node, delay: impl Fn() -> Option<String>) -> Result<(
 async fn repeat_on_store(node: &Node, step: fn(&dyn Store) -> Result<bool, lc_store::Error>) -> Result<(), String> {
     loop {
         let store = node.store.clone();
-        let outcome = tokio::task::spawn_blocking(move || step(&*store)).await.map_err(|error| error.to_string())?;
+        let outcome = task::spawn_blocking(move || step(&*store)).await.map_err(|error| error.to_string())?;
         if outcome.map_err(|error| error.to_string())? {
             return Ok(());
         }

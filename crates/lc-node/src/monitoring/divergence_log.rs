@@ -78,5 +78,4 @@ impl DivergenceLog {
     }
 }
 
-/// A tick is 10 ms.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -20,7 +20,7 @@ use lc_policy::{Primary, Tables, Topology};
 use crate::admin::record_moves::is_adoption;
 use crate::peers::{HEAD_BYTES_MAX, PeerRequest, Requester, Tag};
 use crate::request::waiting::Awaited;
-use crate::{ClientInfo, Node};
+use crate::{ClientInfo, Node, task};
 
 /// The requests that this node executes for others.
 #[derive(Default)]
@@ -44,7 +44,7 @@ impl Node {
     /// Starts a client's request. Dropping the result ends the wait, not the request.
     pub(crate) fn start_fetch(self: &Arc<Node>, fetch: RemoteFetch) -> Awaited {
         let (node, (sender, awaited)) = (self.clone(), Awaited::detached());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let settled = match node.fetch(&fetch, Purpose::Client).await {
                 Ok((reply, delivered)) => Settled::Answered(reply, delivered),
                 Err(error) => Settled::Failed(error),
@@ -189,7 +189,7 @@ pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)
     let purpose = if reader.byte("purpose")? == Purpose::Move as u8 { Purpose::Move } else { Purpose::Client };
     let (fetch, node, bytes) = (RemoteFetch::decode(&mut reader)?, node.clone(), body.len() + REQUEST_OVERHEAD_BYTES);
     let is_full = node.fetches.running_bytes.fetch_add(bytes, Ordering::Relaxed) > RUNNING_BYTES_MAX;
-    tokio::spawn(async move {
+    task::spawn(async move {
         let (reply, seen, label) = match is_full {
             true => (Reply::Error(Error::Unavailable(FULL.to_owned())), VersionVector::new(), Label::Metadata),
             false => node.serve_fetch(requester.peer, &fetch, purpose).await,

@@ -15,7 +15,7 @@ use crate::blocking::run_blocking_if;
 use crate::monitoring::divergence_log::DivergenceLog;
 use crate::peers::heartbeats::{self, LinkRuntime};
 use crate::request::turn::Turn;
-use crate::{Error, LinkConfig, Node, control_plane, peers};
+use crate::{Error, LinkConfig, Node, control_plane, peers, task};
 
 /// The links, and the WAN emulation of a development world.
 pub(crate) struct Wired {
@@ -68,9 +68,9 @@ pub(crate) fn start(node: &Arc<Node>) -> Result<(), Error> {
     }
     // The first tick measures the free disk space, so that a started node knows whether it takes writes.
     tick_once(node, false, 0);
-    tokio::spawn(take_events(node.clone(), events));
-    tokio::spawn(tick(node.clone()));
-    handle.spawn(heartbeats::stand_in(node.clone(), leases));
+    task::spawn(take_events(node.clone(), events));
+    task::spawn(tick(node.clone()));
+    handle.spawn(task::boxed(heartbeats::stand_in(node.clone(), leases)));
     Ok(())
 }
 

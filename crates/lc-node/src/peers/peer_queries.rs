@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::control_plane::is_reachable;
 use crate::peers::{PeerRequest, Requester, Tag};
-use crate::{CommandCounts, Node, Peer};
+use crate::{CommandCounts, Node, Peer, task};
 
 /// Answers a query of [`Node::query_monitors`] at a time, Unix ms.
 /// It runs on the task that receives frames, so it must not wait.
@@ -112,14 +112,14 @@ pub(crate) async fn wait_for_version(node: &Node, version: u64) {
 pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) {
     if body.first().copied().is_some_and(crate::audit::is_audit_topic) {
         let node = node.clone();
-        tokio::spawn(async move { send_response(&node, requester, crate::audit::respond(node.clone(), body).await) });
+        task::spawn(async move { send_response(&node, requester, crate::audit::respond(node.clone(), body).await) });
         return;
     }
     let response = match body.split_first() {
         Some((&COUNTS_TOPIC, _)) => serde_json::to_value(node.command_counts()).ok(),
         Some((&CATALOGUE_TOPIC, version)) => {
             let (node, version) = (node.clone(), serde_json::from_slice(version).unwrap_or(0));
-            tokio::spawn(async move {
+            task::spawn(async move {
                 node.control_plane.wait_for(version).await;
                 send_response(&node, requester, None);
             });

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::admin::{Refusal, RefusalKind, text_or_base64};
 use crate::peers::{PeerRequest, Requester, Tag};
-use crate::{Answered, Asked, ClientInfo, Node};
+use crate::{Answered, Asked, ClientInfo, Node, task};
 
 /// The commands that this node executes for others.
 #[derive(Default)]
@@ -107,7 +107,7 @@ impl Node {
 pub(crate) fn on_request(node: &Arc<Node>, (requester, body): (Requester, Bytes)) -> Result<(), Malformed> {
     let (words, asked) = decode(body)?;
     let node = node.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         let is_crowded = node.relayed_commands.running.fetch_add(1, Ordering::Relaxed) >= RUNNING_MAX;
         let (answer, label) = match is_crowded {
             true => {

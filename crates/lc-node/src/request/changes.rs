@@ -20,7 +20,7 @@ pub use lc_policy::{client_key, slot_of};
 pub use crate::shards::feeds::{MergedFeed, Render, render_with};
 
 use crate::storage::durable::Durable;
-use crate::{Node, OPERATOR, SqlNode};
+use crate::{Node, OPERATOR, SqlNode, task};
 
 /// The node's open feeds.
 #[derive(Default)]
@@ -116,7 +116,7 @@ impl Node {
         if self.feeds.announce_at_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
             self.note_feed_use();
             let node = self.clone();
-            tokio::spawn(async move { node.report_feed_use().await });
+            task::spawn(async move { node.report_feed_use().await });
         }
     }
 

@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 use super::generations::{self, Generations};
 use super::map::Description;
 use super::requests::Request;
-use crate::Node;
 use crate::control_plane::is_cut_off;
+use crate::{Node, task};
 
 pub(super) async fn run(node: Arc<Node>) {
     // Each address has its own task, so that a silent node does not delay the news of the others.
@@ -24,7 +24,7 @@ pub(super) async fn run(node: Arc<Node>) {
         }
         let (addresses, is_searching) = node.addresses_to_poll();
         for address in addresses.into_iter().filter(|address| running.insert(address.clone())) {
-            polls.spawn(poll(node.clone(), address, is_searching));
+            polls.spawn(task::boxed(poll(node.clone(), address, is_searching)));
         }
         tokio::time::sleep(PAUSE_MIN).await;
         if let Some(hints) = super::member_frames::new_hints(&node) {

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::link::{FRAME_BYTES_MAX, INVALIDATIONS, Link};
-use crate::{ClientInfo, Node};
+use crate::{ClientInfo, Node, task};
 
 /// This node's tracking connections, by link address. Each is `None` until its first response.
 pub(super) type Subscriptions = Mutex<BTreeMap<String, watch::Receiver<Option<Heard>>>>;
@@ -95,7 +95,7 @@ fn subscription(node: &Node, address: &str) -> watch::Receiver<Option<Heard>> {
         return heard;
     };
     subscriptions.insert(address.clone(), heard.clone());
-    runtime.spawn(async move {
+    runtime.spawn(task::boxed(async move {
         if let Err(error) = receive(&node, &address, &sender).await {
             tracing::debug!(address, %error, "lost the invalidations of another shard");
         }
@@ -104,7 +104,7 @@ fn subscription(node: &Node, address: &str) -> watch::Receiver<Option<Heard>> {
         if sender.borrow().is_some() {
             node.tracking.tracker.all_changed_elsewhere();
         }
-    });
+    }));
     heard
 }
 

@@ -12,7 +12,7 @@ use super::link::{
     COMMANDS, CONNECT_MAX, FEED, FRAME_BYTES_MAX, HELLO, INVALIDATIONS, Link, MEMBER, MESSAGES, REQUEST, SQL,
 };
 use super::{feeds, generations, invalidations, member_frames, messages, requests, sql};
-use crate::Node;
+use crate::{Node, task};
 
 pub(super) async fn run(node: Arc<Node>) {
     let Some(listener) = bind(&node).await else { return };
@@ -24,11 +24,11 @@ pub(super) async fn run(node: Arc<Node>) {
             Ok(Ok(_)) if tasks.len() >= node.config.clients_max + OWN_CONNECTIONS => node.client_refused(),
             Ok(Ok((stream, address))) => {
                 let node = node.clone();
-                tasks.spawn(async move {
+                tasks.spawn(task::boxed(async move {
                     if let Err(error) = serve(&node, stream).await {
                         tracing::debug!(%address, %error, "a connection from another shard ended");
                     }
-                });
+                }));
             }
             Ok(Err(error)) => {
                 tracing::warn!(%error, "cannot accept a connection from another shard");

@@ -14,9 +14,9 @@ use tokio::sync::Notify;
 
 use super::link::{MEMBER, OneWay};
 use super::map::ShardMap;
-use crate::Node;
 use crate::blocking::run_blocking_if;
 use crate::peers::dispatch;
+use crate::{Node, task};
 
 /// One queue and one task for each other shard.
 #[derive(Default)]
@@ -43,7 +43,7 @@ pub(crate) fn send(node: &Node, frame: Bytes) -> bool {
     let mut queues = node.shards.outbox.queues.lock();
     let queue = queues.entry(shard).or_insert_with(|| {
         let queue = Arc::<Queue>::default();
-        weak.upgrade().map(|node| runtime.spawn(drain(node, shard, queue.clone())));
+        weak.upgrade().map(|node| runtime.spawn(task::boxed(drain(node, shard, queue.clone()))));
         queue
     });
     let (frames, bytes) = &mut *queue.waiting.lock();

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::link::{MESSAGES, OneWay};
-use crate::Node;
+use crate::{Node, task};
 
 /// One queue and one task for each other shard.
 #[derive(Default)]
@@ -37,7 +37,7 @@ impl Node {
             let queue = queues.entry(number).or_insert_with(|| {
                 let queue = Arc::<Queue>::default();
                 if let Some(node) = node.upgrade() {
-                    runtime.spawn(send(node, number, queue.clone()));
+                    runtime.spawn(task::boxed(send(node, number, queue.clone())));
                 }
                 queue
             });

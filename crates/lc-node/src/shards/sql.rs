@@ -10,7 +10,7 @@ use lc_policy::{slot_of, sql_database, sql_table};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::link::{CONNECT_MAX, Link, SQL};
-use crate::{Node, SqlNode};
+use crate::{Node, SqlNode, task};
 
 /// Finds a peer whose machine has failed, so that its sessions end.
 const KEEPALIVE: Duration = Duration::from_secs(5);
@@ -95,7 +95,7 @@ fn bridge(link: Link) -> io::Result<UnixStream> {
     own.set_nonblocking(true)?;
     let (mut from_own, mut to_own) = tokio::net::UnixStream::from_std(own)?.into_split();
     let (mut from_peer, mut to_peer) = tokio::io::split(stream);
-    tokio::spawn(async move {
+    task::spawn(async move {
         tokio::select! {
             _ = tokio::io::copy(&mut from_own, &mut to_peer) => {}
             _ = tokio::io::copy(&mut from_peer, &mut to_own) => {}

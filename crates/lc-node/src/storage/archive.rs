@@ -21,8 +21,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::Node;
 use crate::admin::Refusal;
+use crate::{Node, task};
 
 /// A version vector: the last sequence number of each replica.
 pub type Vector = BTreeMap<u16, u64>;
@@ -222,7 +222,7 @@ impl Node {
             return Ok(Some(entries));
         }
         let (job, state) = (self.member.read().prepare_backup_read(from, ENTRIES_BYTES), state.clone());
-        let read = tokio::task::spawn_blocking(move || entries.read(job?, &state).map(|()| entries));
+        let read = task::spawn_blocking(move || entries.read(job?, &state).map(|()| entries));
         match read.await.map_err(Refusal::unavailable)? {
             Ok(entries) => Ok(Some(entries)),
             Err(lc_member::Error::Journal(lc_journal::Error::Gone { .. } | lc_journal::Error::Corrupt { .. })) => {
@@ -422,7 +422,7 @@ impl Snapshot {
     pub async fn next_rows(&mut self) -> Result<Option<Vec<u8>>, Refusal> {
         let (frozen, after, state) = (self.frozen.clone(), self.after.clone(), self.state.clone());
         let is_filtered = self.checkpoint.digest.is_none();
-        let read = tokio::task::spawn_blocking(move || {
+        let read = task::spawn_blocking(move || {
             let (all, location) = (frozen_rows(frozen.as_ref(), &after, ROWS_BYTES)?, &state.continuity.location);
             let (mut kept, mut last) = (Vec::with_capacity(all.len()), None);
             for item in items(&all.into(), 0) {

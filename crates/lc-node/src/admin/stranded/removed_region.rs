@@ -14,8 +14,8 @@ use lc_member::changes::ErasedWrites;
 use lc_policy::Tables;
 
 use super::after_failover::readable::command;
-use crate::Node;
 use crate::admin::{Refusal, text_or_base64};
+use crate::{Node, task};
 
 /// The version vector that a node of another region has reported.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl Node {
                 member.journal_after(&elsewhere.everywhere(&member.snapshot().applied)).is_some(),
             )
         };
-        let read = tokio::task::spawn_blocking(move || {
+        let read = task::spawn_blocking(move || {
             let mut writes = Vec::new();
             let next = job.run(|record| {
                 writes.extend(elsewhere.stranded(record.payload));

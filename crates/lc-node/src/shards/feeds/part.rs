@@ -11,9 +11,9 @@ use lc_policy::SlotSet;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use crate::Node;
 use crate::changes::{ChangeFeed, Event, FeedError, FeedRequest, Role, WAIT_MAX, unavailable};
 use crate::shards::link::{FEED, FRAME_BYTES_MAX, Link};
+use crate::{Node, task};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct PartRequest {
@@ -39,7 +39,7 @@ pub(super) struct Page {
 /// Reads pages until the receiver is dropped, or has got an error.
 pub(super) fn read(node: Arc<Node>, request: PartRequest) -> mpsc::Receiver<Result<Page, FeedError>> {
     let (sender, receiver) = mpsc::channel(1);
-    tokio::spawn(async move {
+    task::spawn(async move {
         tokio::select! {
             () = sender.closed() => {}
             error = follow(&node, request, &sender) => drop(sender.send(Err(error)).await),

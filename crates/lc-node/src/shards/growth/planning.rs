@@ -13,8 +13,8 @@ use super::balance::{self, Layout, Transfer};
 use super::orders::{self, Order};
 use super::probes::{self, Probe, ShardState};
 use super::signer::Signer;
-use crate::Node;
 use crate::admin::Refusal;
+use crate::{Node, task};
 
 /// All shards, with every node reachable and upgraded.
 struct Survey<'a> {
@@ -90,7 +90,7 @@ impl<'a> Survey<'a> {
         let (mut tasks, mut shards, mut missing) = (Vec::new(), BTreeMap::new(), None);
         for number in probes::shard_numbers(node) {
             let node = node.clone();
-            tasks.push((number, tokio::spawn(async move { ShardState::of(&node, number).await })));
+            tasks.push((number, task::spawn(async move { ShardState::of(&node, number).await })));
         }
         for (number, task) in tasks {
             match task.await.map_err(Refusal::unavailable)? {

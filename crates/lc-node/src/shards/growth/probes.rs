@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::orders::{self, Order};
 use super::standby::Settings;
 use crate::admin::{Refusal, RefusalKind};
-use crate::{Config, Node};
+use crate::{Config, Node, task};
 
 /// The response to [`Order::Probe`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -208,7 +208,7 @@ async fn of_each<T>(node: &Arc<Node>, all: Vec<T>, address: fn(&T) -> &String) -
     let (mut tasks, mut probes) = (Vec::new(), Vec::new());
     for machine in all {
         let (node, address) = (node.clone(), address(&machine).clone());
-        tasks.push((machine, tokio::spawn(async move { probe(&node, &address).await })));
+        tasks.push((machine, task::spawn(async move { probe(&node, &address).await })));
     }
     for (machine, task) in tasks {
         probes.push((machine, task.await.unwrap_or_else(|error| Err(Refusal::unavailable(error)))));

@@ -17,9 +17,9 @@ use tokio::time::timeout;
 
 use super::orders::Order;
 use super::probes::Probe;
-use crate::Config;
 use crate::shards::link::{CONNECT_MAX, HELLO, Link, REQUEST};
 use crate::shards::requests::{self, Request};
+use crate::{Config, task};
 
 /// Everything that turns a spare into a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -94,7 +94,9 @@ pub async fn serve(listener: TcpListener, spare: Arc<dyn Standby>) -> Infallible
         let accepted = listener.accept().await;
         while tasks.try_join_next().is_some() {}
         match accepted {
-            Ok((stream, _)) if tasks.len() < CONNECTIONS_MAX => drop(tasks.spawn(converse(stream, spare.clone()))),
+            Ok((stream, _)) if tasks.len() < CONNECTIONS_MAX => {
+                drop(tasks.spawn(task::boxed(converse(stream, spare.clone()))))
+            }
             _ => tokio::time::sleep(PAUSE).await,
         }
     }
@@ -126,7 +128,7 @@ async fn converse(stream: TcpStream, spare: Arc<dyn Standby>) -> io::Result<()> 
             Request::Growth(Order::CancelRestore) => spare.cancel_restore().map(|()| Value::Null),
             Request::Growth(Order::FindArchive { archive, plan }) => {
                 let spare = spare.clone();
-                let search = tokio::task::spawn_blocking(move || spare.missing_archive(archive.as_ref(), &plan));
+                let search = task::spawn_blocking(move || spare.missing_archive(archive.as_ref(), &plan));
                 search.await.map(|why| json!(why)).map_err(|error| error.to_string())
             }
             _ => Err("this node has not started yet".to_owned()),

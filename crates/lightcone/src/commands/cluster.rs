@@ -47,9 +47,14 @@ fn init(options: &InitOptions) -> Result<String, Error> {
     Ok(describe(&path, &cluster, &settings))
 }
 
-/// Creates the node of `lightcone start`, as the only node of a cluster with a generated name.
-pub(super) fn create_standalone(directory: NewDirectory, settings: &Settings, region: &str) -> Result<(), Error> {
-    let cluster = any_name();
+/// Creates the node of `lightcone start`, as the only node of a cluster.
+pub(super) fn create_standalone(
+    directory: NewDirectory,
+    settings: &Settings,
+    region: &str,
+    cluster: Option<String>,
+) -> Result<(), Error> {
+    let cluster = cluster.unwrap_or_else(any_name);
     create(directory, settings, &first_member(region, &cluster), &Authority::generate(&cluster)?).map(drop)
 }
 

@@ -51,7 +51,7 @@ pub fn fill(
         ("node.pem", shown.as_str()),
         ("node.key", &credentials.key),
         ("authority.pem", &credentials.authority),
-        ("lightcone.service", &service),
+        (service::NAME, &service),
         (operator::NAME, &operator),
     ];
     files.extend(secrets.iter().map(|(name, secret)| (*name, secret.as_str())));

@@ -384,8 +384,8 @@ const NEXT_STEPS: NextSteps<'static> = &[
     ("already_exists", "`lightcone region list` shows the regions; remove it first, or choose another name"),
     (
         "not_offered",
-        "use --at to select a node that has the CA key ([link] authority_key_file); on a single server, run \
-            `lightcone cluster init` first",
+        "a single server uses its CA key only after `lightcone cluster init`; in a cluster, use --at to select a node \
+            that has the CA key ([link] authority_key_file)",
     ),
     (
         "conflict",

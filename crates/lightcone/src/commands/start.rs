@@ -35,6 +35,7 @@ fn prepare(options: &StartOptions, password: Option<&str>) -> Result<StoppedNode
     }
     let mut node = StoppedNode::open(&options.data)?;
     node.check_name("region", options.region.as_deref(), &node.config.node.region)?;
+    node.check_name("cluster", options.cluster.as_deref(), &node.config.node.cluster)?;
     let saved = Listeners::of(&node.config);
     let wanted = with_options(saved, options);
     check(&wanted, &saved, password.is_some() || node.config.node.password.is_some())?;
@@ -55,7 +56,7 @@ fn create(options: &StartOptions, password: Option<&str>) -> Result<(), Error> {
     check(&wanted, &defaults, password.is_some())?;
     let directory = NewDirectory::prepare_with_parents(&options.data)?;
     let region = options.region.as_deref().unwrap_or(REGION);
-    cluster::create_standalone(directory, &Settings::standalone(wanted, password), region)
+    cluster::create_standalone(directory, &Settings::standalone(wanted, password), region, options.cluster.clone())
 }
 
 /// The listeners after the options have replaced their ports and their IP address.

@@ -29,12 +29,24 @@ pub struct Prepared {
     pub dns: Option<Dns>,
 }
 
+/// A single server has no peer to copy its records from, so it would serve an empty database as if nothing were wrong.
+pub fn check_data_exists(config: &Config) -> Result<(), Error> {
+    if !config.standalone || config.node.data_dir.exists() {
+        return Ok(());
+    }
+    Err(Error::Usage(format!(
+        "the data directory {} is missing; put it back, run `lightcone restore`, or create it to begin without data",
+        config.node.data_dir.display()
+    )))
+}
+
 /// Loads the files that a configuration names, and adapts the configuration to the limit of open files.
 pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
     logging::parse_filter(&config.log_filter)?;
     open_files::fit(config)?;
     super::encryption::check(config)?;
     check_listeners(config.resp.listen, config.http.listen, config.sql.listen)?;
+    check_data_exists(config)?;
     if config.standalone {
         // A node with the key admits others, which could not reach this one and would cost it its majority.
         config.node.authority_key_file = None;

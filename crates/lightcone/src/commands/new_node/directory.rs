@@ -27,6 +27,10 @@ impl NewDirectory {
             Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(taken(path, "the path is a file")),
             Err(error) => return Err(unusable(path)(error)),
         };
+        if path.join(super::CONFIG).exists() {
+            let what = "the directory is not empty, because it has a node already, which `lightcone start` runs";
+            return Err(Error::Usage(format!("--data {}: {what}; a new node needs another directory", path.display())));
+        }
         if names.iter().any(|name| name != "lost+found") {
             return Err(taken(path, "the directory is not empty"));
         }

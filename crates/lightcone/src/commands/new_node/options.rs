@@ -9,7 +9,8 @@ use lc_net::Address;
 /// A new node's directory, addresses and location.
 #[derive(Args, Clone, Debug)]
 pub struct NewNodeOptions {
-    /// Directory for the node's configuration, certificate, key and data. Must be empty or absent.
+    /// Directory for the node's configuration, certificate, key and data. Must be empty or absent, except that
+    /// `cluster init` converts the directory of a single server.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
     /// UDP address at which other nodes reach this node: an IP address, or a hostname that they resolve on each

@@ -7,11 +7,29 @@ use std::path::Path;
 use super::settings::Member;
 use crate::Error;
 
+/// The unit's file in the node's directory.
+pub const NAME: &str = "lightcone.service";
+
 /// The unit for a node whose directory will be at `path`. The service runs as the user who creates that directory.
 pub fn unit(path: &Path, member: &Member<'_>) -> Result<String, Error> {
     let program = std::env::current_exe().map_err(Error::system("find the path of this program"))?;
     // This process writes the files, so they belong to its user.
     Ok(text(path, &program, &user_name(own_user_id()?), member))
+}
+
+/// Adapts the unit of a directory that was moved or copied to `path`, and keeps the operator's edits.
+pub fn relocated(unit: &str, path: &Path) -> String {
+    let mut writable = unit.lines().filter_map(|line| line.strip_prefix("ReadWritePaths="));
+    let Some(old) = writable.find(|old| unit.contains(&config_option(old))) else { return unit.to_owned() };
+    let new = word(&path.display().to_string());
+    let unit = unit.replace(&config_option(old), &config_option(&new));
+    unit.replace(&format!("ReadWritePaths={old}"), &format!("ReadWritePaths={new}"))
+}
+
+/// The server's option for a directory that [`word`] has quoted. In a command, a dollar sign would start a variable.
+fn config_option(directory: &str) -> String {
+    let (directory, quote) = directory.strip_suffix('"').map_or((directory, ""), |open| (open, "\""));
+    format!("--config {directory}/{}{quote}", super::CONFIG).replace('$', "$$")
 }
 
 /// The user that this process runs as.
@@ -25,9 +43,8 @@ pub fn user_name(id: u32) -> String {
 }
 
 fn text(path: &Path, program: &Path, user: &str, member: &Member<'_>) -> String {
-    let (directory, config) = (word(&path.display().to_string()), word(&path.join("node.toml").display().to_string()));
-    // In a command, a dollar sign would start a variable.
-    let command = format!("{} server --config {config}", word(&program.display().to_string())).replace('$', "$$");
+    let (directory, program) = (word(&path.display().to_string()), word(&program.display().to_string()));
+    let command = format!("{} server {}", program.replace('$', "$$"), config_option(&directory));
     format!(
         "[Unit]
 Description=Lightcone, {} in {}

@@ -11,6 +11,7 @@ use super::{AUTHORITY_KEY, CONFIG, operator, service};
 use crate::Error;
 use crate::commands::certificate::files::{read, replace, replace_key};
 use crate::server::config::{self, Config, Document};
+use crate::server::startup;
 
 /// A node's directory. No other `lightcone start` or `cluster init` can open it while this value lives.
 pub struct StoppedNode {
@@ -37,6 +38,7 @@ impl StoppedNode {
                 "--data {data}: a running node uses this directory; stop that node first"
             )));
         }
+        startup::check_data_exists(&config)?;
         Ok(StoppedNode { path, config, _lock: lock })
     }
 
@@ -76,7 +78,11 @@ impl StoppedNode {
         if let Some(certificate) = certificate {
             replace(&config.node.link.certificate_file, &certificate)?;
         }
-        // The script of a single server also follows a directory that was moved.
+        // The unit, and the script of a single server, follow a directory that was moved.
+        let unit_file = self.path.join(service::NAME);
+        if let Ok(unit) = read(&unit_file) {
+            replace(&unit_file, &service::relocated(&unit, &self.path))?;
+        }
         if config.standalone || document.is_changed() {
             write(operator::NAME, &operator::script_of(&config))?;
         }

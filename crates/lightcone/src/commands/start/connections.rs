@@ -26,18 +26,26 @@ pub fn text(path: &Path, config: &Config) -> String {
         ("CLI", Some(format!(". {} && lightcone status", word(&path.join(operator::NAME))))),
     ];
     let lines: String = lines.into_iter().filter_map(|(name, how)| Some(format!("  {name:<8} {}\n", how?))).collect();
-    let reach = match config.resp.listen.ip() {
-        ip if !ip.is_loopback() => format!("The server listens on {ip}, and requires TLS."),
-        _ if config.node.password.is_some() => "The server listens on loopback only; --listen changes that.".to_owned(),
-        _ => {
-            "The server has no password, so it listens on loopback only. Set LIGHTCONE_PASSWORD to add one.".to_owned()
-        }
-    };
-    format!(
-        "Lightcone is ready in region {}, with its data in {}\n\n{lines}\n{reach}\n",
-        config.node.region,
-        path.display()
-    )
+    let (region, path) = (&config.node.region, path.display());
+    format!("Lightcone is ready in region {region}, with its data in {path}\n\n{lines}\n{}\n", exposure(config))
+}
+
+/// Names each listener for clients that other machines can reach.
+fn exposure(config: &Config) -> String {
+    let listeners = [
+        ("SQL", config.sql.listen, &config.resp.tls),
+        ("Redis", Some(config.resp.listen), &config.resp.tls),
+        ("HTTP", Some(config.http.listen), &config.http.tls),
+    ];
+    let open = listeners.into_iter().filter_map(|(name, address, tls)| {
+        let address = address.filter(|address| !address.ip().is_loopback())?;
+        Some(format!("{name} on {address} {} TLS", if tls.is_some() { "with" } else { "without" }))
+    });
+    match open.collect::<Vec<_>>().join(", ") {
+        open if !open.is_empty() => format!("Other machines can connect to {open}."),
+        _ if config.node.password.is_some() => "Clients can connect on loopback only; --listen changes that.".into(),
+        _ => "Clients need no password, and can connect on loopback only. Set LIGHTCONE_PASSWORD to add one.".into(),
+    }
 }
 
 /// For programs, as one line.

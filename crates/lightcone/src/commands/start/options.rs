@@ -33,6 +33,9 @@ pub struct StartOptions {
     /// The region's permanent name: 1 to 40 characters from a-z, 0-9 and '-'. Default: local.
     #[arg(long, value_name = "NAME", env = "LIGHTCONE_REGION", value_parser = label)]
     pub region: Option<String>,
+    /// The permanent name of the cluster that this server may become. Default: a generated name.
+    #[arg(long, value_name = "NAME", value_parser = label)]
+    pub cluster: Option<String>,
     /// Print how to connect as one line of JSON.
     #[arg(long)]
     pub json: bool,

@@ -71,10 +71,48 @@ fn a_password_also_protects_the_http_api_and_is_never_printed() {
 }
 
 #[test]
+fn every_listener_that_other_machines_reach_is_named() {
+    let world = tempfile::tempdir().expect("a directory");
+    let mut node = first(&world.path().join("db"), &[], None).expect("created");
+    assert!(connections::text(&node.path, &node.config).contains("loopback only"));
+    node.config.http.listen = "0.0.0.0:81".parse().expect("an address");
+    let text = connections::text(&node.path, &node.config);
+    assert!(text.ends_with("\nOther machines can connect to HTTP on 0.0.0.0:81 without TLS.\n"), "{text}");
+}
+
+#[test]
+fn the_unit_follows_a_moved_directory_and_keeps_its_edits() {
+    let world = tempfile::tempdir().expect("a directory");
+    let data = first(&world.path().join("first"), &[], None).expect("created").path;
+    let unit = |data: &Path| fs::read_to_string(data.join("lightcone.service")).expect("written");
+    let edited = unit(&data).replace("[Service]\n", "[Service]\nReadWritePaths=/archive\n");
+    fs::write(data.join("lightcone.service"), &edited).expect("written");
+    let after_move = |from: &Path, to: &Path| {
+        fs::rename(from, to).expect("moved");
+        unit(&first(to, &[], None).expect("opened").path)
+    };
+    let other = data.with_file_name("my $db");
+    let moved = after_move(&data, &other);
+    assert!(moved.contains("/my $$db/node.toml\"\n") && !moved.contains("/first"), "{moved}");
+    assert_eq!(after_move(&other, &data), edited);
+}
+
+#[test]
+fn a_server_that_has_lost_its_data_directory_is_refused() {
+    let world = tempfile::tempdir().expect("a directory");
+    let data = world.path().join("db");
+    let records = first(&data, &[], None).expect("created").config.node.data_dir;
+    fs::remove_dir_all(&records).expect("removed");
+    assert!(first(&data, &[], None).err().expect("refused").to_string().contains("is missing"));
+    fs::create_dir(&records).expect("created");
+    assert!(first(&data, &[], None).is_ok());
+}
+
+#[test]
 fn a_refused_start_changes_no_file() {
     let world = tempfile::tempdir().expect("a directory");
     let data = world.path().join("db");
-    let running = first(&data, &[], None).expect("created");
+    let running = first(&data, &["--cluster", "shop"], None).expect("created");
     let before = files(&data);
     let refused = |more: &[&str], password| {
         let error = prepare(&options(&data, more), password).err().expect("refused").to_string();
@@ -88,5 +126,6 @@ fn a_refused_start_changes_no_file() {
     assert!(refused(&["--sql-port", &port], Some("new")).ends_with("pass another --sql-port"));
     assert!(refused(&["--sql-port", &port, "--http-port", &port], Some("new")).contains("both use port"));
     assert!(refused(&["--region", "oslo"], Some("new")).contains("belongs to the region local"));
+    assert!(refused(&["--cluster", "other"], Some("new")).contains("belongs to the cluster shop"));
     assert!(refused(&["--listen", "0.0.0.0"], None).contains("the server needs a password"));
 }

@@ -157,6 +157,7 @@ const CRATES: &[Crate] = &[
         name: "lc-sim",
         ring: Ring::World,
         below: &[
+            "lc-alloc",
             "lc-core",
             "lc-crdt",
             "lc-policy",

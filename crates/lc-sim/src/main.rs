@@ -14,6 +14,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+// Links the server's allocator, which is faster than the system's.
+use lc_alloc as _;
 use lc_sim::{Bug, FaultKind, FaultKinds, ReplicationOptions, ReplicationScenario, Report};
 use sum::Sum;
 

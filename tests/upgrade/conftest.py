@@ -14,7 +14,7 @@ from harness.ports import BLOCK, port_block
 
 # These tests use the crash test's cluster, writers and checks, and the bucket tests' SeaweedFS.
 sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ("crash", "bucket")]
-pytest.register_assert_rewrite("counters", "fixtures", "golden_homes", "mixture", "programs", "rolling_cluster")
+pytest.register_assert_rewrite("counters", "fixtures", "golden_homes", "mixture", "programs", "rolling_cluster", "sql_data")
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

@@ -24,6 +24,7 @@ TESTS = Path(__file__).parents[1]
 sys.path[:0] = [str(TESTS), *(str(TESTS / other) for other in ("crash", "bucket"))]
 
 import redis
+import sql_data
 from cluster import pass_for_the_first
 from golden import GOLDEN, pack
 from harness import Cluster, Node, wait_until
@@ -91,7 +92,29 @@ def start(node: Node) -> redis.Redis:
     return node.redis()
 
 
-# The records of every fixture.
+def dev_cluster(site: Site, *options: str) -> Cluster:
+    cluster = Cluster(site.program, site.directory, site.base_port, options=(*options, "--rtt-scale", "0.1"))
+    site.stack.callback(cluster.stop)
+    cluster.wait_ready()
+    return cluster
+
+
+def save_cluster(site: Site, cluster: Cluster) -> None:
+    cluster.stop()
+    for data in sorted(cluster.data.glob("*/data")):
+        site.save(data, data.parent.name)
+
+
+def load_cluster(site: Site, cluster: Cluster) -> None:
+    """Restarts the cluster with the saved data directories."""
+    cluster.stop()
+    for data in sorted(cluster.data.glob("*/data")):
+        site.load(data.parent.name, data)
+    cluster.start()
+    cluster.wait_ready()
+
+
+# The Redis records of the fixtures.
 
 
 def write_records(client: redis.Redis, batch: int) -> None:
@@ -247,15 +270,8 @@ SHARDED_TABLES = {"agreed": ("--preset", "external"), "homed": ("--home", "eu-we
 SHARDED_KEYS = [key for table in SHARDED_TABLES for key in (*(f"{table}:{n}" for n in range(8)), f"{{{table}}}:tagged")]
 
 
-def sharded(site: Site) -> tuple[Cluster, list[Path]]:
-    cluster = Cluster(site.program, site.directory, site.base_port, options=("--shards", "2", "--rtt-scale", "0.1"))
-    site.stack.callback(cluster.stop)
-    cluster.wait_ready()
-    return cluster, sorted(cluster.data.glob("*/data"))
-
-
 def write_shards(site: Site) -> dict[str, Any]:
-    cluster, directories = sharded(site)
+    cluster = dev_cluster(site, "--shards", "2")
     client = cluster.redis(REGION)
     for table, options in SHARDED_TABLES.items():
         cluster.create_table(table, *options)
@@ -268,19 +284,13 @@ def write_shards(site: Site) -> dict[str, Any]:
     expected = {"records": records(client), "session": cluster.http("POST", "/v1/sessions")[1]["session"]}
     for region in cluster.regions:
         wait_until(lambda region=region: records(cluster.redis(region)) == expected["records"], f"{region} has all writes")
-    cluster.stop()
-    for data in directories:
-        site.save(data, data.parent.name)
+    save_cluster(site, cluster)
     return expected
 
 
 def verify_shards(site: Site, expected: dict[str, Any]) -> None:
-    cluster, directories = sharded(site)
-    cluster.stop()
-    for data in directories:
-        site.load(data.parent.name, data)
-    cluster.start()
-    cluster.wait_ready()
+    cluster = dev_cluster(site, "--shards", "2")
+    load_cluster(site, cluster)
     for region in cluster.regions:
         found = wait_until(lambda region=region: records(cluster.redis(region)), "both shards respond")
         assert found == expected["records"], region
@@ -410,12 +420,76 @@ def authority_of(node: Node) -> Path:
     return node.directory / re.search(r'^authority\w* = "(.*)"', node.config.read_text(), re.MULTILINE)[1]
 
 
+# A SQL database on one node, with its backup and its archive; and one with localities in three regions.
+
+
+def sql_node(site: Site) -> tuple[Node, int]:
+    node, port = site.node(), next(site.ports)
+    node.configure(section("sql", listen=f"127.0.0.1:{port}"))
+    return node, port
+
+
+def write_sql(site: Site) -> dict[str, Any]:
+    node, port = sql_node(site)
+    (site.files / "archive").mkdir()
+    node.configure(section("archive", url=str(site.files / "archive"), location=REGION, interval_ms=200))
+    start(node)
+    sql_data.create(port)
+    sql_data.write(port, 1)
+    # The first batch is in the record store after this, and the second one only in the journal.
+    node.stop()
+    start(node)
+    sql_data.execute(port, sql_data.MIGRATION)
+    sql_data.write(port, 2)
+    expected = sql_data.contents(port)
+    site.run("backup", "--region", REGION, "--to", site.files / "backups", "--at", node.url)
+    wait_archived(site, node)
+    node.kill()
+    site.save(node.data, "data")
+    return expected
+
+
+def verify_sql(site: Site, expected: dict[str, Any]) -> None:
+    for source in ("data", "backups", "archive"):
+        node, port = sql_node(site)
+        if source == "data":
+            site.load(source, node.data)
+        else:
+            site.run("restore", "--config", node.config, "--from", site.files / source)
+        start(node)
+        sql_data.assert_usable(port, expected)
+        node.stop()
+
+
+def write_sql_regions(site: Site) -> dict[str, Any]:
+    cluster = dev_cluster(site)
+    port = cluster.sql_port(REGION)
+    sql_data.create(port)
+    sql_data.write(port, 1)
+    sql_data.execute(port, *sql_data.LOCALITIES, sql_data.MIGRATION)
+    sql_data.write(cluster.sql_port("ap-northeast"), 2)
+    expected = sql_data.contents(port)
+    save_cluster(site, cluster)
+    return expected
+
+
+def verify_sql_regions(site: Site, expected: dict[str, Any]) -> None:
+    cluster = dev_cluster(site)
+    load_cluster(site, cluster)
+    with sql_data.connect(cluster.sql_port(REGION)) as connection:
+        regions = connection.execute("SELECT crdb_region::text FROM customers ORDER BY email").fetchall()
+    assert regions == [(REGION,), ("ap-northeast",)]
+    sql_data.assert_usable(cluster.sql_port("eu-west"), expected)
+
+
 FIXTURES: dict[str, tuple[Callable[[Site], dict[str, Any]], Callable[[Site, dict[str, Any]], None]]] = {
     "plain": (write_node, verify_node),
     "encrypted": (write_encrypted, verify_encrypted),
     "shards": (write_shards, verify_shards),
     "bucket": (write_bucket, verify_bucket),
     "bundles": (write_bundles, verify_bundles),
+    "sql": (write_sql, verify_sql),
+    "sql-regions": (write_sql_regions, verify_sql_regions),
 }
 
 

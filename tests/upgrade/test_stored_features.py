@@ -16,10 +16,11 @@ pytestmark = pytest.mark.short
 
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
 assert RELEASES
+WITHOUT_SQL = ["7458f05"]
+CASES = [(it, name) for it in RELEASES for name in FIXTURES if not (it in WITHOUT_SQL and name.startswith("sql"))]
 
 
-@pytest.mark.parametrize("name", FIXTURES)
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(("release", "name"), CASES)
 def test_the_data_has_the_same_contents_and_stays_usable(release: str, name: str, tmp_path: Path) -> None:
     if name == "bucket" and "WEED" not in os.environ:
         pytest.skip("needs SeaweedFS' program in the variable WEED")

@@ -25,6 +25,7 @@ class Node:
         inviter: "Node | None" = None,
         options: Sequence[str] = (),
         invitation: Sequence[str] = (),
+        cluster: str = "shop",
     ) -> None:
         self.program, self.directory, self.port = program, directory, port
         self.config, self.log = directory / "node.toml", directory.with_suffix(".log")
@@ -34,7 +35,7 @@ class Node:
         # A command such as `prlimit` that replaces itself with the server.
         self.launcher: Sequence[str] = ()
         if inviter is None:
-            command = ["cluster", "init", "--cluster", "shop", "--region", region]
+            command = ["cluster", "init", "--cluster", cluster, "--region", region]
         else:
             command = ["join", "--to", inviter.url, "--token", inviter.invite(region, *invitation)]
         command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]

@@ -15,8 +15,6 @@ from model import Canary, Command, Model, Record, Table
 from server import Server
 
 CANARY = re.compile("Cnry[0-9a-f]{12}")
-# The prefix of the request ids that an earlier release may have executed.
-BEFORE_UPGRADE = "old-"
 
 
 class Run:
@@ -47,7 +45,7 @@ class Run:
 
     def add_restore_point(self, **source: Any) -> None:
         layout = {"regions": self.cluster.regions, "shards": self.cluster.shards}
-        self.model.add_restore_point(**layout, is_upgraded=self.cluster.is_upgraded, **source)
+        self.model.add_restore_point(**layout, **source)
 
     def nodes_for(self, key: str) -> list[Server]:
         """The nodes that must serve a key under the present faults."""
@@ -94,9 +92,7 @@ class Run:
 
         def error() -> Any:
             replies[:] = self.send(node, [with_id])
-            # The upgraded cluster cannot tell which keys a reply of an earlier release shows, and may withhold it.
-            may_be_withheld = with_id[2].startswith(BEFORE_UPGRADE) or with_id[2] in self.model.purged_requests
-            is_withheld = may_be_withheld and "applied already" in str(replies[0])
+            is_withheld = with_id[2] in self.model.purged_requests and "applied already" in str(replies[0])
             return isinstance(replies[0], redis.ResponseError) and not is_withheld and str(replies[0])
 
         self.until(f"{node} acknowledges {command}", error)
@@ -110,7 +106,7 @@ class Run:
             self.model.records[key] = result
 
     def new_id(self) -> str:
-        return ("" if self.cluster.is_upgraded else BEFORE_UPGRADE) + uuid4().hex
+        return uuid4().hex
 
 
 def password_of(user: str) -> str:

@@ -25,6 +25,7 @@ def ranges(slots: str) -> list[range]:
 class Deployment:
     def __init__(self, shell: Shell, program: Path, base_port: int, is_encrypted: bool) -> None:
         self.shell, self.program, self.base_port, self.is_encrypted = shell, program, base_port, is_encrypted
+        self.name = "shop"
         self.environment = clock_environment(shell.directory)
         self.nodes: list[Server] = []
         self.remote: Server | None = None
@@ -127,19 +128,23 @@ class Deployment:
         self.remote = self.create(REMOTE_REGION, self.program, inviter=self.signer(self.nodes), invitation=["--remote"])
         return self.remote
 
-    def create(self, region: str, program: Path, options: Sequence[str] = (), **joining: object) -> Server:
+    def next_node(self, region: str) -> tuple[Path, int]:
+        """The directory and the first port of the next node that is created."""
         # wrong_clock.c finds a node's name below `cluster`.
         directory = self.shell.directory / "cluster" / f"{region}-{len(self.created) + 1}"
         directory.parent.mkdir(exist_ok=True)
-        port, options = self.base_port + 4 * len(self.created), ["--jurisdictions", region.partition("-")[0], *options]
-        node = Server(self.shell, program, directory, port, region, options=options, **joining)
+        return directory, self.base_port + 4 * len(self.created)
+
+    def create(self, region: str, program: Path, options: Sequence[str] = (), **joining: object) -> Server:
+        directory, port = self.next_node(region)
+        options = ["--jurisdictions", region.partition("-")[0], *options]
+        node = Server(self.shell, program, directory, port, region, options=options, cluster=self.name, **joining)
         node.environment = self.environment
         self.created.append(node)
         if region != REMOTE_REGION:
             self.storage(region, "archive").mkdir(parents=True, exist_ok=True)
             node.configure(archive_section(url=self.storage(region, "archive"), location=region, interval_ms=200))
-            if program == self.program:
-                node.serve_sql()
+            node.serve_sql()
         if self.is_encrypted:
             node.configure(f'[encryption]\nprovider = "file"\nkey_file = "{self.region_key(region)}"')
         return node

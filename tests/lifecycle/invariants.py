@@ -156,8 +156,7 @@ def archives_cover_the_present(run: Run) -> None:
 
 
 def archived_periods(node: Server) -> list[tuple[int, int]]:
-    # Earlier releases know `restore-points` only as `archive`, and list no shard.
-    listed = json.loads(node.local_cli("archive", "--json", is_noted=False))["timelines"]
+    listed = json.loads(node.local_cli("restore-points", "--json", is_noted=False))["timelines"]
     own = [it for it in listed if it["node"] == node.id and it.get("shard") in (None, node.shard)]
     return [(it["from_ms"], it["until_ms"]) for it in own if it["from_ms"] and it["until_ms"]]
 

@@ -94,7 +94,6 @@ class RestorePoint:
     bank: Database | None
     regions: list[str]
     shards: dict[int, str]
-    is_upgraded: bool
     # A time that the archives cover, or else the backup of each region and shard.
     time_ms: int | None = None
     backups: dict[tuple[str, int], Path] = field(default_factory=dict)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import invariants
+import single_server
 import workload
 from context import Run
 from data import KINDS
@@ -62,6 +63,9 @@ def run_seed(options: Options) -> Outcome:
         run = Run(Deployment(shell, options.program, base_port, is_encrypted=dice.random() < ENCRYPTED_SHARE))
         try:
             run.reseed(f"{options.seed} start")
+            # A single server starts without encryption, and the previous release cannot run one.
+            if options.seed % 2 and not run.cluster.is_encrypted and not options.previous:
+                single_server.write_and_kill(run)
             start(run, dice.choice(SHAPES), options.previous)
             for name in plan(run, dice, options.steps):
                 outcome.steps.append(name)

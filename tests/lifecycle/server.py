@@ -24,8 +24,9 @@ class Server(Node):
         return self.name
 
     def serve_sql(self) -> None:
-        """Takes effect at the next start. Earlier releases refuse the section."""
-        self.configure(f'[sql]\nlisten = "127.0.0.1:{self.sql_port}"')
+        """The previous release has no option `--sql`, and a former single server has the section already."""
+        if "sql" not in tomllib.loads(self.config.read_text()):
+            self.configure(f'[sql]\nlisten = "127.0.0.1:{self.sql_port}"')
 
     def create_files(self, *arguments: str) -> None:
         self.shell.must(self.program, *arguments)

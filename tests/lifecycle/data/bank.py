@@ -50,7 +50,7 @@ class Bank(Kind):
         return run.sql_random
 
     def write(self, run: Run) -> None:
-        if not run.model.bank and run.cluster.is_upgraded:
+        if not run.model.bank:
             create_database(run, run.sql_random.choice(run.cluster.nodes))
         for node in serving_nodes(run):
             run.until(f"{node} commits a SQL transfer", new_transfer(run.model.bank, run.sql_random, node))

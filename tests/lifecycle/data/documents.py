@@ -17,7 +17,7 @@ class Document(Record):
 
 class Documents(Kind):
     def write(self, run: Run) -> None:
-        for key in (f"json:{tag}" for tag in TAGS if run.cluster.is_upgraded):
+        for key in (f"json:{tag}" for tag in TAGS):
             if isinstance(record := run.model.records.get(key), Document):
                 value = copy.deepcopy(record.value)
                 name, *arguments = change(value, run.random.randrange(4), next(run.numbers))

@@ -65,7 +65,7 @@ class Pages(Kind):
                 run.execute(run.random.choice(nodes), ("HSET", key, *(word for it in FIELDS.items() for word in it)))
 
     def check(self, run: Run) -> None:
-        if run.cluster.is_healthy and run.cluster.is_upgraded:
+        if run.cluster.is_healthy:
             run.until("the feed's copy has exactly the cached pages, and they are whole", lambda: self.problem(run))
 
     def problem(self, run: Run) -> object:

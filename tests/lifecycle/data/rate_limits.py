@@ -10,7 +10,7 @@ YEAR_MS = 365 * 86_400_000
 
 class RateLimits(Kind):
     def check(self, run: Run) -> None:
-        if run.cluster.is_healthy and run.cluster.is_upgraded:
+        if run.cluster.is_healthy:
             key = f"limit:{run.random.choice(TAGS)}:{next(run.numbers)}"
             for expected in ("allowed", "exhausted"):
                 node = run.random.choice(run.cluster.nodes)

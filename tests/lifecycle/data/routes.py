@@ -9,9 +9,7 @@ from .kind import Kind
 
 class Routes(Kind):
     def create(self, run: Run) -> None:
-        # Earlier releases have no DNS records, and leave services out of their backups.
-        if run.cluster.is_upgraded:
-            add_service(run)
+        add_service(run)
 
     def check(self, run: Run) -> None:
         expected = (run.model.services, {(dns_name(name), "TXT", name) for name in run.model.services})
@@ -23,7 +21,7 @@ class Routes(Kind):
                 if found != expected:
                     yield f"{node} has {found}, expected {expected}"
 
-        if run.cluster.is_upgraded and run.cluster.is_healthy:
+        if run.cluster.is_healthy:
             run.until("every node has the services and DNS records", lambda: list(differences()))
 
 

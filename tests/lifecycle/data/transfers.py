@@ -59,7 +59,7 @@ class Transfers(Kind):
             add_ledger(run, [f"checking:{tag}:transfers", *(f"{table}:{tag}:{owner}" for table, owner in ACCOUNTS)])
 
     def write(self, run: Run) -> None:
-        if run.model.tables["checking"].is_consensus and run.cluster.is_upgraded and len(ledgers(run)) == len(TAGS):
+        if run.model.tables["checking"].is_consensus and len(ledgers(run)) == len(TAGS):
             number = next(run.numbers)
             accounts = [f"{table}:{TAGS[at % 2]}:{owner}{number}" for at, (table, owner) in enumerate(ACCOUNTS)]
             add_ledger(run, [f"{SPREAD}{number}", *accounts])

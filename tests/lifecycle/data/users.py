@@ -32,7 +32,7 @@ def set_user(run: Run, user: str, is_enabled: bool) -> None:
     rules = f"reset {'on' if is_enabled else 'off'} >{password_of(user)} +ping +hset %W~people:* (+@read ~sql@bank:*)"
     run.random.choice(run.cluster.serving).cli("user", "set", user, rules)
     run.model.users[user] = is_enabled
-    if run.cluster.is_healthy and run.cluster.is_upgraded:
+    if run.cluster.is_healthy:
         late = [node for node in run.cluster.nodes if can_sign_in(run, node, user) != is_enabled]
         assert not late, f"{late} lack the change of {user} after its command"
 

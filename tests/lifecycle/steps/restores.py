@@ -193,9 +193,7 @@ def start_empty_once_rejected(run: Run, node: Server) -> None:
 def restore_options(point: RestorePoint, node: Server, storage: Path) -> list[object]:
     if point.time_ms:
         return ["--from", storage / node.region / "archive", "--to-time", utc(point.time_ms)]
-    # The backups of release 7458f05 do not list the regions that may have newer writes.
-    awaited = [] if point.is_upgraded else ["--wait-for", ",".join(point.regions)]
-    return ["--from", point.backups[node.region, node.shard], *awaited]
+    return ["--from", point.backups[node.region, node.shard]]
 
 
 def wait_until_writable(run: Run) -> None:

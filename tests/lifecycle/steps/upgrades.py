@@ -10,7 +10,6 @@ def upgrade(run: Run) -> None:
     """Upgrades some nodes, one at a time, so that other steps can meet a cluster with two releases."""
     old = [node for node in run.cluster.nodes if node.program != run.cluster.program]
     for node in run.random.sample(old, run.random.randint((len(old) + 1) // 2, len(old))):
-        node.serve_sql()
         node.restart(run.cluster.program)
 
 

@@ -1,4 +1,4 @@
-"""The rounds of tests/crash with one region on SeaweedFS, whose servers are killed too. `ROUNDS` and `SEED` vary it."""
+"""The rounds of tests/crash with one region on SeaweedFS, whose servers are killed too. `SEED` repeats a run of the soak."""
 
 import os
 import random
@@ -24,7 +24,7 @@ from rounds import DECK, Figures, Play
 
 # SeaweedFS can take half a minute to store objects again after one of its servers was killed.
 rounds.START_S_MAX = rounds.SETTLE_S_MAX = wire.SILENCE_S_MAX = 120
-ROUNDS = int(os.environ.get("ROUNDS", "20"))
+NEW_SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 TABLES = [[MAJORITY_TABLE, "--ack", "majority", "--ack-timeout-ms", "300"], ["crashsib", "--preset", "siblings"]]
 
 
@@ -68,8 +68,8 @@ def reserved_ports(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 @pytest.mark.timeout(3600)
-def test_no_acknowledged_write_is_lost(program: Path, s3: SeaweedFs, prefix: str, tmp_path: Path) -> None:
-    seed = int(os.environ.get("SEED", random.randrange(1 << 32)))
+@pytest.mark.parametrize(("seed", "decks"), [(1, 1), pytest.param(NEW_SEED, 2, marks=pytest.mark.soak, id="new-seed")])
+def test_no_acknowledged_write_is_lost(program: Path, s3: SeaweedFs, prefix: str, tmp_path: Path, seed: int, decks: int) -> None:
     print(f"seed {seed}")
     template(str(program), tmp_path / "template", TABLES)
     cluster = copy_of(tmp_path / "template", tmp_path / "cluster", str(program))
@@ -80,7 +80,7 @@ def test_no_acknowledged_write_is_lost(program: Path, s3: SeaweedFs, prefix: str
     play.s3, play.kills = s3, Counter()
     try:
         play.begin()
-        for number in range(ROUNDS):
+        for number in range(decks * len(DECK)):
             # A round ends by comparing the version vectors, digests and key counts of all regions.
             kind, began = DECK[number % len(DECK)], time.monotonic()
             assert not play.round(number + 1, kind), f"round {number + 1}"

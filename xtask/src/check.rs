@@ -56,7 +56,8 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
 
     let earlier = progress.as_ref().filter(|_| options.resume).map(Progress::outcomes).unwrap_or_default();
     let deadline = options.start_within.map(|limit| start + limit);
-    let runner = Runner { scope, deadline, progress: progress.as_ref(), outcomes: Mutex::default() };
+    let runner =
+        Runner { scope, deadline, progress: progress.as_ref(), resumes: options.resume, outcomes: Mutex::default() };
     runner.run(&options.steps_to_run(&earlier));
     let outcomes = runner.outcomes.into_inner().expect("no job panics");
     if COMPILING.iter().all(|step| outcomes.iter().any(|outcome| outcome.step == *step && outcome.passed())) {

@@ -16,9 +16,9 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     }
     let (binary, is_quick) = (programs::server(), workspace::profile() == cargo::QUICK_PROFILE);
     if !binary.exists() {
-        let minutes = if is_quick { "about 12" } else { "more than 18" };
+        let minutes = if is_quick { "6 to 12" } else { "10 or more" };
         eprintln!(
-            "Building Lightcone. The first build takes {minutes} minutes on two 2 GHz cores; later starts take seconds."
+            "Building Lightcone. The first build takes {minutes} minutes on two cores; later starts take seconds."
         );
     }
     let has_bucket = arguments.iter().any(|it| it.starts_with("--bucket"));

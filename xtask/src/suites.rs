@@ -42,8 +42,7 @@ pub const SUITES: &[Suite] = &[
     suite("catchup", "test state transfer to regions that are far behind, new or emptied"),
     suite("changes", "test change feeds through partitions, kills, failovers and erasures")
         .prepare(|_, command| set(command, "LIGHTCONE_PLAYWRIGHT", node::playwright())),
-    suite("cluster", "test failover, forwarding, placement, a single node and more")
-        .prepare(|arguments, _| if is_short(arguments) { Ok(()) } else { debian::alertmanager() }),
+    suite("cluster", "test failover, forwarding, placement, a single node and more").prepare(cluster),
     suite(
         "compare",
         "send random commands to Redis and to one region, and compare the replies; --seed N, --commands N",
@@ -63,7 +62,8 @@ pub const SUITES: &[Suite] = &[
     )
     .runs(|form| match form {
         Form::Short => vec!["--seeds 1".to_owned()],
-        _ => (1..=40).map(|seed| format!("--from {seed} --seeds 1 --upgrade")).collect(),
+        Form::Long => (1..=24).map(lifecycle_seed).collect(),
+        Form::Soak => (25..=40).map(lifecycle_seed).collect(),
     })
     .prepare(previous::tell_latest),
     suite("machines", "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines"),
@@ -104,6 +104,15 @@ pub const SUITES: &[Suite] = &[
         ),
     suite("zones", "repeatedly kill one of a region's two nodes under load"),
 ];
+
+fn lifecycle_seed(seed: u32) -> String {
+    format!("--from {seed} --seeds 1 --upgrade")
+}
+
+fn cluster(arguments: &[String], _: &mut Command) -> Result<(), Failure> {
+    debian::psql()?;
+    if is_short(arguments) { Ok(()) } else { debian::alertmanager() }
+}
 
 fn routing(arguments: &[String], command: &mut Command) -> Result<(), Failure> {
     set(command, "LIGHTCONE_NODE_MODULES", node::modules())?;
@@ -157,7 +166,12 @@ pub fn jobs(name: &str, form: Form, needs_assertions: bool) -> Result<Vec<Job>, 
     // A folder of its own: `cargo xtask NAME` may run at the same time.
     let data = data_folder(&format!("{name}-check"));
     let Some(runs) = suite.runs else {
-        let arguments = if form == Form::Short { SHORT.map(str::to_owned).to_vec() } else { Vec::new() };
+        let selection = match form {
+            Form::Short => SHORT,
+            Form::Long => ["-m", "not soak"],
+            Form::Soak => ["-m", "soak"],
+        };
+        let arguments = selection.map(str::to_owned);
         return pytest::jobs(&suite.command(&server, &data, &arguments)?, &suite.folder(), &data);
     };
     let job = |line: String| {

@@ -6,7 +6,7 @@ use super::step::Step;
 use super::steps;
 use crate::crates::{self, Crate};
 use crate::failure::Failure;
-use crate::kept;
+use crate::{kept, workspace};
 
 /// Something that a step reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +41,12 @@ impl Inputs {
         Ok(Inputs { crates: crates::all()? })
     }
 
-    /// A hash of the step's inputs. `tree` is the output of `git ls-tree -r`: a hash, a tab and a path on each line.
-    pub fn fingerprint(&self, step: &Step, tree: &str) -> String {
-        let is_input = |line: &&str| line.split_once('\t').is_none_or(|(_, path)| self.reads(step, path));
+    /// A hash of the inputs of one job, or of the whole step if `job` is empty. `tree` is the output of
+    /// `git ls-tree -r`: a hash, a tab and a path on each line.
+    pub fn fingerprint(&self, step: &Step, job: &str, tree: &str) -> String {
+        let unread = other_test_files(step.name, job);
+        let reads = |path: &str| !unread.iter().any(|file| file == path) && self.reads(step, path);
+        let is_input = |line: &&str| line.split_once('\t').is_none_or(|(_, path)| reads(path));
         kept::hashed(tree.lines().filter(is_input).collect::<Vec<_>>())
     }
 
@@ -96,6 +99,18 @@ fn suite_reads(suite: &str, file: &str) -> bool {
     suite == folder || is_shared || (IMPORTED_SUITES.contains(&folder) && is_module)
 }
 
+/// If the job is a pytest file: the other test files of its suite, except those that some file imports.
+fn other_test_files(suite: &str, job: &str) -> Vec<String> {
+    let Some(own) = job.strip_suffix(".py") else { return Vec::new() };
+    let files = workspace::files_under(&[&format!("tests/{suite}")], "py");
+    let text: String = files.iter().filter_map(|file| std::fs::read_to_string(file).ok()).collect();
+    let is_imported =
+        |module: &str| [format!("from {module} "), format!("import {module}")].iter().any(|it| text.contains(it));
+    let is_other = |module: &str| module.starts_with("test_") && module != own && !is_imported(module);
+    let others = files.iter().filter(|file| file.file_stem().and_then(|stem| stem.to_str()).is_some_and(is_other));
+    others.map(|file| workspace::shown(file)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{IMPORTED_SUITES, Inputs, steps};
@@ -134,6 +149,19 @@ mod tests {
         assert_eq!(readers("tests/shards/test_split.py"), "python");
         assert_eq!(readers("tests/sql/cases/syntax.sql"), "python tests sql");
         assert_eq!(readers("docs/reference/commands.md"), "tests compare");
+    }
+
+    #[test]
+    fn a_test_file_reads_another_one_only_if_that_is_imported() {
+        let (inputs, step) = (Inputs::of_workspace().expect("the crates"), steps::named("shards").expect("a step"));
+        let reads = |job, file| {
+            let with_hash = |hash| inputs.fingerprint(step, job, &format!("{hash}\ttests/shards/{file}"));
+            with_hash(1) != with_hash(2)
+        };
+        for file in ["test_bank.py", "test_restore_shards.py", "conftest.py"] {
+            assert!(reads("test_bank.py", file), "{file}");
+        }
+        assert!(!reads("test_bank.py", "test_split.py") && reads("", "test_split.py"));
     }
 
     #[test]

@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn the_soak_has_only_the_searches() {
-        assert_eq!(to_run("--soak", &[]), ["build", "sim", "model", "fuzz"]);
+        assert_eq!(to_run("--soak", &[]), ["build", "sim", "model", "lifecycle", "bucket", "fuzz"]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The outcomes of the long check, saved after each step so that the check can run in parts.
+//! The outcomes of the long check, saved after each job so that the check can run in parts.
 //!
-//! The file has one line of JSON for each run of a step. It is in the machine's cache, where other clones find it. An
-//! outcome counts for every commit that has the same inputs for its step.
+//! The file has one line of JSON for each run of a step or of a job. It is in the machine's cache, where other clones
+//! find it. An outcome counts for every commit that has the same inputs for its step or job.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -11,11 +11,14 @@ use serde_json::{Value, json};
 
 use super::inputs::Inputs;
 use super::options::Options;
-use super::steps;
+use super::steps::{self, STEPS};
 use super::summary::Outcome;
 use crate::failure::{Failure, While};
 use crate::tally::Tally;
 use crate::{kept, process, workspace};
+
+/// In place of a job's name.
+pub(super) const WHOLE_STEP: &str = "";
 
 pub(super) struct Progress {
     commit: String,
@@ -47,27 +50,40 @@ impl Progress {
         &self.commit
     }
 
-    /// The outcomes for this commit, oldest first. A line that a crash has cut off is left out, so its step runs again.
+    /// The outcomes of whole steps for this commit. The runs of each step are in order.
     pub fn outcomes(&self) -> Vec<Outcome> {
-        std::fs::read_to_string(&self.file).unwrap_or_default().lines().filter_map(|line| self.decode(line)).collect()
+        STEPS.iter().flat_map(|step| self.runs(step.name, WHOLE_STEP)).collect()
     }
 
-    /// Saves the outcome, unless the step's inputs may have changed since the run began.
-    pub fn record(&self, outcome: &Outcome) {
+    /// The job's last run with the inputs of this commit, if it has passed.
+    pub fn passed_job(&self, step: &'static str, job: &str) -> Option<Outcome> {
+        self.runs(step, job).pop().filter(Outcome::passed)
+    }
+
+    /// Saves the outcome, unless its inputs may have changed since the run began.
+    pub fn record(&self, job: &str, outcome: &Outcome) {
         let step = outcome.step;
         let inputs_now = unmodified_commit().and_then(|commit| tree_of(&commit).ok());
-        if inputs_now.map(|tree| self.fingerprint(step, &tree)) != Some(self.fingerprint(step, &self.tree)) {
-            println!("warning: the checkout has changed, so the outcome of {} is not saved", outcome.step);
-        } else if let Err(error) = self.append(outcome) {
-            println!("warning: cannot save the outcome of {} in {}: {error}", outcome.step, self.file.display());
+        if inputs_now.map(|tree| self.fingerprint(step, job, &tree)) != Some(self.fingerprint(step, job, &self.tree)) {
+            println!("warning: the checkout has changed, so an outcome of {step} is not saved");
+        } else if let Err(error) = self.append(job, outcome) {
+            println!("warning: cannot save an outcome of {step} in {}: {error}", self.file.display());
         }
     }
 
+    /// A line that a crash has cut off is left out, so its step or job runs again.
+    fn runs(&self, step: &'static str, job: &str) -> Vec<Outcome> {
+        let inputs = self.fingerprint(step, job, &self.tree);
+        let text = std::fs::read_to_string(&self.file).unwrap_or_default();
+        let saved = text.lines().filter(|line| line.contains(&inputs)).flat_map(serde_json::from_str::<Value>);
+        saved.filter(|it| it["step"] == step && it["job"] == job).filter_map(|it| decode(step, &it)).collect()
+    }
+
     /// One write, because parallel steps append too. The newline comes first, to end a line that was cut off.
-    fn append(&self, outcome: &Outcome) -> std::io::Result<()> {
+    fn append(&self, job: &str, outcome: &Outcome) -> std::io::Result<()> {
         let Outcome { step, took, tally: Tally { passed, failed, skipped, failures } } = outcome;
         let line = json!({
-            "step": step, "commit": self.commit, "inputs": self.fingerprint(step, &self.tree),
+            "step": step, "job": job, "commit": self.commit, "inputs": self.fingerprint(step, job, &self.tree),
             "seconds": took.as_secs(),
             "passed": passed, "failed": failed, "skipped": skipped, "failures": failures,
         });
@@ -75,22 +91,19 @@ impl Progress {
         file.write_all(format!("\n{line}").as_bytes())
     }
 
-    fn fingerprint(&self, step: &str, tree: &str) -> String {
-        self.inputs.fingerprint(steps::named(step).expect("an outcome is of a step"), tree)
+    fn fingerprint(&self, step: &str, job: &str, tree: &str) -> String {
+        self.inputs.fingerprint(steps::named(step).expect("an outcome is of a step"), job, tree)
     }
+}
 
-    fn decode(&self, line: &str) -> Option<Outcome> {
-        let saved: Value = serde_json::from_str(line).ok()?;
-        let step = steps::named(saved["step"].as_str()?)
-            .filter(|step| saved["inputs"] == self.fingerprint(step.name, &self.tree))?;
-        let count = |name: &str| saved[name].as_u64();
-        let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
-        Some(Outcome {
-            step: step.name,
-            took: Duration::from_secs(count("seconds")?),
-            tally: Tally { passed: count("passed")?, failed: count("failed")?, skipped: count("skipped")?, failures },
-        })
-    }
+fn decode(step: &'static str, saved: &Value) -> Option<Outcome> {
+    let count = |name: &str| saved[name].as_u64();
+    let failures = saved["failures"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned).collect();
+    Some(Outcome {
+        step,
+        took: Duration::from_secs(count("seconds")?),
+        tally: Tally { passed: count("passed")?, failed: count("failed")?, skipped: count("skipped")?, failures },
+    })
 }
 
 fn tree_of(commit: &str) -> Result<String, Failure> {
@@ -100,13 +113,13 @@ fn tree_of(commit: &str) -> Result<String, Failure> {
 /// The commit of the checkout, if no file differs from it.
 fn unmodified_commit() -> Option<String> {
     let git = |words: &[&str]| process::output(process::command("git").args(words)).ok();
-    git(&["status", "--porcelain"]).filter(String::is_empty)?;
+    git(&["--no-optional-locks", "status", "--porcelain"]).filter(String::is_empty)?;
     Some(git(&["rev-parse", "HEAD"])?.trim().to_owned())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Inputs, Outcome, Progress, Tally};
+    use super::{Duration, Inputs, Outcome, Progress, Tally, WHOLE_STEP};
 
     #[test]
     fn outcomes_are_read_back_around_a_cut_off_line_while_their_inputs_are_the_same() {
@@ -117,7 +130,7 @@ mod tests {
         let progress = at("1\ttests/crash/run.py");
         let tally = Tally { passed: 3, failed: 1, skipped: 2, failures: vec!["FAILED two\nlines".to_owned()] };
         let outcome = |step| Outcome { step, took: Duration::from_secs(7), tally: tally.clone() };
-        let append = |step| progress.append(&outcome(step)).expect("append");
+        let append = |step| progress.append(WHOLE_STEP, &outcome(step)).expect("append");
         append("sim");
         append("model");
         let saved = std::fs::read(&progress.file).expect("read");
@@ -127,5 +140,19 @@ mod tests {
         std::fs::remove_file(&progress.file).expect("remove");
         assert_eq!(found, [outcome("sim"), outcome("crash")]);
         assert_eq!(after_a_change, [outcome("sim")]);
+    }
+
+    #[test]
+    fn a_job_counts_only_if_its_last_run_has_passed_and_never_for_its_step() {
+        let file = std::env::temp_dir().join(format!("lightcone-job-progress-{}", std::process::id()));
+        let inputs = Inputs::of_workspace().expect("the crates");
+        let progress = Progress { commit: String::new(), tree: String::new(), file, inputs };
+        for (job, tally) in [("a", Tally::passed(2)), ("b", Tally::passed(1)), ("b", Tally::failure())] {
+            progress.append(job, &Outcome { step: "sim", took: Duration::ZERO, tally }).expect("append");
+        }
+        let passed = ["a", "b", "c"].map(|job| progress.passed_job("sim", job).map(|it| it.tally.passed));
+        let (of_another_step, of_steps) = (progress.passed_job("model", "a"), progress.outcomes());
+        std::fs::remove_file(&progress.file).expect("remove");
+        assert_eq!((passed, of_another_step, of_steps), ([Some(2), None, None], None, Vec::new()));
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::pool;
-use super::progress::Progress;
+use super::progress::{Progress, WHOLE_STEP};
 use super::step::{Schedule, Scope, Step};
 use super::steps::BUILDING;
 use super::summary::Outcome;
@@ -19,6 +19,8 @@ pub(super) struct Runner<'a> {
     /// No step starts later than this.
     pub deadline: Option<Instant>,
     pub progress: Option<&'a Progress>,
+    /// True if a job that has passed with the same inputs counts without running again.
+    pub resumes: bool,
     pub outcomes: Mutex<Vec<Outcome>>,
 }
 
@@ -56,6 +58,10 @@ impl Runner<'_> {
         let (mut pooled, mut background, mut alone) = (Vec::new(), Vec::new(), Vec::new());
         for (prepared, jobs) in prepared.iter().zip(jobs) {
             for job in jobs {
+                if let Some(earlier) = self.passed_earlier(prepared.step, &job) {
+                    self.add(&prepared.state, &earlier);
+                    continue;
+                }
                 match prepared.step.schedule {
                     Schedule::Pool if !job.is_alone => pooled.push((prepared, job)),
                     Schedule::Pool | Schedule::Alone => alone.push((prepared, job)),
@@ -106,12 +112,23 @@ impl Runner<'_> {
             println!("{failure}");
             Tally { failures: vec![format!("{name} {failure}").trim_start().to_owned()], ..Tally::failure() }
         });
-        let took = start.elapsed();
-        if !name.is_empty() {
-            println!("{:<10}| {name} took {:.0} s", step.name, took.as_secs_f64());
+        let outcome = Outcome { step: step.name, took: start.elapsed(), tally };
+        if name != WHOLE_STEP {
+            println!("{:<10}| {name} took {:.0} s", step.name, outcome.took.as_secs_f64());
+            self.progress.iter().for_each(|progress| progress.record(&name, &outcome));
         }
+        self.add(state, &outcome);
+    }
+
+    /// A job that is a whole step always runs, because later steps may need what it builds.
+    fn passed_earlier(&self, step: &Step, job: &Job) -> Option<Outcome> {
+        self.progress.filter(|_| self.resumes && job.name != WHOLE_STEP)?.passed_job(step.name, &job.name)
+    }
+
+    /// Adds a job's outcome to that of its step.
+    fn add(&self, state: &Mutex<State>, Outcome { took, tally, .. }: &Outcome) {
         let State { jobs_left, outcome, .. } = &mut *state.lock().expect("no job panics");
-        (outcome.took, outcome.tally, *jobs_left) = (outcome.took + took, outcome.tally.and(&tally), *jobs_left - 1);
+        (outcome.took, outcome.tally, *jobs_left) = (outcome.took + *took, outcome.tally.and(tally), *jobs_left - 1);
         if *jobs_left == 0 {
             self.finish(outcome);
         }
@@ -120,7 +137,7 @@ impl Runner<'_> {
     /// Prints and saves at once, because a run that is stopped half-way never gets to the table.
     fn finish(&self, outcome: &Outcome) {
         println!("{} {} in {:.0} s", outcome.step, outcome.verdict(), outcome.took.as_secs_f64());
-        self.progress.iter().for_each(|progress| progress.record(outcome));
+        self.progress.iter().for_each(|progress| progress.record(WHOLE_STEP, outcome));
         self.outcomes.lock().expect("no job panics").push(outcome.clone());
     }
 
@@ -143,7 +160,7 @@ mod tests {
 
     fn run(steps: Vec<Step>, deadline: Option<Instant>) -> Vec<(&'static str, u64, u64)> {
         let scope = Scope { form: Form::Short, changed_crates: None };
-        let runner = Runner { scope, deadline, progress: None, outcomes: Mutex::default() };
+        let runner = Runner { scope, deadline, progress: None, resumes: false, outcomes: Mutex::default() };
         runner.run(&steps.leak().iter().collect::<Vec<_>>());
         let outcomes = runner.outcomes.into_inner().expect("no panic");
         let mut counts: Vec<_> = outcomes.iter().map(|it| (it.step, it.tally.passed, it.tally.failed)).collect();

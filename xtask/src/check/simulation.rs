@@ -4,6 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::failure::{Failure, While};
 use crate::form::Form;
+use crate::job::Job;
 use crate::tally::Tally;
 use crate::{process, sim};
 
@@ -32,7 +33,7 @@ const LONG: &[&str] = &[
     "--regions 20 --nodes-per-region 1 --seeds 1",
 ];
 
-pub(super) fn check(form: Form) -> Result<Tally, Failure> {
+pub(super) fn jobs(form: Form) -> Result<Vec<Job>, Failure> {
     let days = SystemTime::now().duration_since(UNIX_EPOCH).during("read the clock")?.as_secs() / 86_400;
     let new = ["--seeds 100", "--placement --seeds 30"].map(|run| format!("{run} --from {}", days * 1000));
     let runs = match form {
@@ -40,7 +41,7 @@ pub(super) fn check(form: Form) -> Result<Tally, Failure> {
         Form::Long => LONG,
         Form::Soak => &new.each_ref().map(String::as_str),
     };
-    runs.iter().try_fold(Tally::default(), |sum, arguments| Ok(sum.and(&simulate(arguments)?)))
+    Ok(runs.iter().map(ToString::to_string).map(|run| Job::new(run.clone(), move || simulate(&run))).collect())
 }
 
 /// One verdict for all seeds; each that failed counts, and prints its seed.

@@ -65,7 +65,7 @@ pub const STEPS: &[Step] = &[
     Step::single("tests", "unit tests, command scripts, property tests, and every fuzz target's seeds", rust::tests)
         .long(More("also the tests in long_form modules"))
         .reads(RUST_TESTS),
-    Step::single("sim", "133 simulator runs", |scope| simulation::check(scope.form))
+    Step::pooled("sim", "133 simulator runs", |scope| simulation::jobs(scope.form))
         .long(More("831 runs"))
         .soak("130 runs with new seeds each day")
         .schedule(Background)
@@ -83,6 +83,23 @@ pub const STEPS: &[Step] = &[
     .long(Only)
     .with_assertions()
     .reads(&[SERVER, MANUAL, Folder("README.md"), Folder("examples")]),
+    Step::suite("compare", "compare the replies to random commands with Redis, except for documented differences")
+        .long(More("200,000 commands"))
+        .reads(&[SERVER, MANUAL]),
+    Step::suite("upgrade", "open the data of earlier releases, and verify its contents")
+        .long(More("upgrade each earlier release to this one under load, and roll back")),
+    Step::suite("crash", "five rounds of SIGKILL under load lose no writes, and the harness detects an injected loss")
+        .long(More("thirty rounds"))
+        .with_assertions(),
+    Step::suite("lifecycle", "random restores, splits, removals, erasures and faults lose no data and leak none")
+        .long(More("24 seeds, six of which begin with the previous release"))
+        .soak("16 further seeds")
+        .with_assertions(),
+    Step::pooled("bucket", "records on SeaweedFS survive outages, killed servers and crashes", bucket)
+        .long(ALL_TESTS)
+        .soak("twenty rounds of crashes with a new seed"),
+    Step::suite("homes", "home tables execute each write once or report an error, through partitions and failovers")
+        .long(ALL_TESTS),
     Step::suite("shards", "a cluster with shards looks like one to clients and operators, and a split loses no write")
         .long(ALL_TESTS),
     Step::pooled("clients", "redis-py's own tests, Node clients, redis-cli", |scope| clients::jobs(scope.form))
@@ -91,17 +108,6 @@ pub const STEPS: &[Step] = &[
         console::jobs()
     })
     .reads(&[SERVER, Folder("console")]),
-    Step::suite("crash", "five rounds of SIGKILL under load lose no writes, and the harness detects an injected loss")
-        .long(More("thirty rounds"))
-        .with_assertions(),
-    Step::suite("compare", "compare the replies to random commands with Redis, except for documented differences")
-        .long(More("200,000 commands"))
-        .reads(&[SERVER, MANUAL]),
-    Step::suite("lifecycle", "random restores, splits, removals, erasures and faults lose no data and leak none")
-        .long(More("forty seeds, ten of which begin with the previous release"))
-        .with_assertions(),
-    Step::suite("upgrade", "open the data of earlier releases, and verify its contents")
-        .long(More("upgrade each earlier release to this one under load, and roll back")),
     Step::suite("zones", "kill one of a region's two nodes fifty times under load; no write is lost").long(Only),
     Step::suite(
         "applications",
@@ -125,9 +131,6 @@ pub const STEPS: &[Step] = &[
     Step::suite("routing", "DNS, gateways, clients and edges follow drains, partitions and region failures")
         .long(ALL_TESTS)
         .reads(&[SERVER, Program("lightcone-client"), MANUAL, Folder("examples")]),
-    Step::suite("homes", "home tables execute each write once or report an error, through partitions and failovers")
-        .long(ALL_TESTS),
-    Step::pooled("bucket", "records on SeaweedFS survive outages, killed servers and crashes", bucket).long(ALL_TESTS),
     Step::suite("redis", "data moves between Redis and Lightcone, and Redis' tools and libraries work")
         .long(ALL_TESTS)
         .reads(&[SERVER, MANUAL]),

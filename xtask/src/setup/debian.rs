@@ -84,6 +84,11 @@ pub fn package_test_tools() -> Result<(), Failure> {
     ])
 }
 
+/// `psql`, of any version.
+pub fn psql() -> Result<(), Failure> {
+    provide(&[("psql", "postgresql-client")])
+}
+
 /// `dig`.
 pub fn dig() -> Result<(), Failure> {
     provide(&[("dig", "bind9-dnsutils")])

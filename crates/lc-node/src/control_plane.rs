@@ -408,10 +408,11 @@ fn apply(node: &Node, catalogue: &Catalogue) {
     {
         let mut member = node.member.write();
         let tables = level::noted(&mut member, &known.tables);
-        member.set_tables(tables);
-        member.set_peers(known.members(), known.left.clone());
+        // First, because the member notifies clients of the change, and they read the tables without its lock.
         *node.known.write() = known.clone();
         node.plain.store(plain, Ordering::Relaxed);
+        member.set_tables(tables);
+        member.set_peers(known.members(), known.left.clone());
     }
     node.refresh_access();
     node.refresh_shard(catalogue);

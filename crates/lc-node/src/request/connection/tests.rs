@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::task::Wake;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -258,6 +259,33 @@ async fn a_caller_without_a_session_is_authorized_audited_and_acknowledged() {
         let matches = |record: &Value| expected.as_object().unwrap().iter().all(|(name, value)| record[name] == *value);
         assert!(log.iter().any(matches), "{expected} is not in {log:?}");
     }
+    tokio::join!(oslo.stop(), kyiv.stop());
+}
+
+/// An edge asks for the tables once after each invalidation. Old ones would let it cache a restricted table.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_is_notified_of_a_table_change_reads_the_new_tables() {
+    struct Edge {
+        node: Arc<Node>,
+        saw_table: OnceLock<bool>,
+    }
+    impl Wake for Edge {
+        fn wake(self: Arc<Edge>) {
+            self.saw_table.get_or_init(|| self.node.has_table("new"));
+        }
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let [oslo, kyiv] = start(directory.path()).await;
+    // After this, the founding of the cluster causes no further invalidation.
+    oslo.create_table(&json!({ "name": "old" }), false).await.unwrap();
+    until("a table", async || oslo.has_table("old")).await;
+    let connection = oslo.connect(ClientInfo { descriptor: Some(0), ..ClientInfo::default() });
+    let edge = Arc::new(Edge { node: oslo.clone(), saw_table: OnceLock::new() });
+    connection.client.invalidations.set_waker(edge.clone().into());
+    oslo.add_tracking_client(connection.id(), &lc_db::TrackingOptions::default()).unwrap();
+    oslo.create_table(&json!({ "name": "new" }), false).await.unwrap();
+    until("the invalidation", async || edge.saw_table.get().is_some()).await;
+    assert_eq!(edge.saw_table.get(), Some(&true));
     tokio::join!(oslo.stop(), kyiv.stop());
 }
 

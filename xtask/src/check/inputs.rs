@@ -3,7 +3,7 @@
 //! A step declares its inputs. A file that no rule here knows, such as `Cargo.lock`, is an input of every step.
 
 use super::step::Step;
-use super::steps;
+use super::{simulation, steps};
 use crate::crates::{self, Crate};
 use crate::failure::Failure;
 use crate::{kept, workspace};
@@ -99,14 +99,19 @@ fn suite_reads(suite: &str, file: &str) -> bool {
     suite == folder || is_shared || (IMPORTED_SUITES.contains(&folder) && is_module)
 }
 
-/// If the job is a pytest file: the other test files of its suite, except those that some file imports.
-fn other_test_files(suite: &str, job: &str) -> Vec<String> {
-    let Some(own) = job.strip_suffix(".py") else { return Vec::new() };
-    let files = workspace::files_under(&[&format!("tests/{suite}")], "py");
+/// If the job is a test file: the other test files of its step, except those that some file imports.
+fn other_test_files(step: &str, job: &str) -> Vec<String> {
+    let Some((own, extension @ ("py" | "rs"))) = job.rsplit_once('.') else { return Vec::new() };
+    let folder = if extension == "py" { format!("tests/{step}") } else { simulation::TESTS.to_owned() };
+    let files = workspace::files_under(&[&folder], extension);
     let text: String = files.iter().filter_map(|file| std::fs::read_to_string(file).ok()).collect();
-    let is_imported =
-        |module: &str| [format!("from {module} "), format!("import {module}")].iter().any(|it| text.contains(it));
-    let is_other = |module: &str| module.starts_with("test_") && module != own && !is_imported(module);
+    let is_test = |module: &str| if extension == "py" { module.starts_with("test_") } else { module != "main" };
+    let is_imported = |module: &str| {
+        [format!("from {module} import"), format!("import {module}"), format!("{module}::")]
+            .iter()
+            .any(|it| text.contains(it))
+    };
+    let is_other = |module: &str| module != own && is_test(module) && !is_imported(module);
     let others = files.iter().filter(|file| file.file_stem().and_then(|stem| stem.to_str()).is_some_and(is_other));
     others.map(|file| workspace::shown(file)).collect()
 }

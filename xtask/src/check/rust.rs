@@ -43,9 +43,15 @@ pub(super) fn tests(scope: &Scope) -> Result<Tally, Failure> {
     let mut command = cargo::command();
     command.args(["nextest", "run", "--profile", profile, "--tests"]);
     command.args(cargo::WORKSPACE);
-    if let Some(crates) = &scope.changed_crates {
-        command.arg("--no-tests=pass").args(crates.iter().map(|name| format!("--filterset=rdeps(={name})")));
-    }
+    let selected = match &scope.changed_crates {
+        Some(crates) => {
+            command.arg("--no-tests=pass");
+            crates.iter().fold("none()".to_owned(), |others, name| format!("{others} | rdeps(={name})"))
+        }
+        None => "all()".to_owned(),
+    };
+    // The step `sim-tests` has the simulator's long tests.
+    command.arg(format!("--filterset=({selected}) - (binary_id(=lc-sim::it) & test(::long_form::))"));
     // `slow` also shows the tests that take longer than the short form has time for.
     counted(command.args(["--no-fail-fast", "--status-level", "slow"]))
 }

@@ -63,11 +63,15 @@ pub const STEPS: &[Step] = &[
     Step::single("docs", "rustdoc, warnings are errors", |_| rust::docs()).long(Only).reads(&[Crates]),
     Step::single("doctests", "examples in the documentation", |_| rust::doctests()).long(Only).reads(&[Crates]),
     Step::single("tests", "unit tests, command scripts, property tests, and every fuzz target's seeds", rust::tests)
-        .long(More("also the tests in long_form modules"))
+        .long(More("also the tests in long_form modules, except the simulator's"))
         .reads(RUST_TESTS),
+    Step::pooled("sim-tests", "the simulator's long_form tests find every seeded bug", |_| simulation::test_jobs())
+        .long(Only)
+        .schedule(Background)
+        .reads(&[Sources("lc-sim"), Folder(simulation::TESTS)]),
     Step::pooled("sim", "133 simulator runs", |scope| simulation::jobs(scope.form))
-        .long(More("831 runs"))
-        .soak("130 runs with new seeds each day")
+        .long(More("300 runs"))
+        .soak("831 runs, and 130 with new seeds each day")
         .schedule(Background)
         .reads(&[Program("lc-sim")]),
     Step::single("model", "model-check the protocols' rules, and verify that omitted rules are detected", |scope| {

@@ -8,3 +8,6 @@ mod placement;
 mod shards;
 mod sql;
 mod transactions;
+
+// Links the server's allocator, which is faster than the system's.
+use lc_alloc as _;

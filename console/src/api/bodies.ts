@@ -1,4 +1,4 @@
-// Generated from the types in crates/lc-api by `UPDATE=1 cargo nextest run -p lc-api`. Do not edit.
+// Generated from the types in crates/lc-api by `UPDATE=1 cargo xtask test lc-api`. Do not edit.
 
 /** A report with its latest results. */
 export interface AggregateReport {

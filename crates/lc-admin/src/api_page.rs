@@ -185,7 +185,7 @@ admit new ones. A request's headers must arrive within 15 s. Point load balancer
 or `/health?for=reads`.
 
 This page is generated from the list in `crates/lc-admin/src/routes.rs`, and a test checks that it is current.
-`UPDATE=1 cargo nextest run -p lc-admin the_page` regenerates it.
+`UPDATE=1 cargo xtask test lc-admin the_page` regenerates it.
 ";
 
 const BODIES: &str = "

@@ -76,7 +76,7 @@ result when commands run concurrently in several regions, before the regions hav
 unsupported command returns an error that says so.
 
 This page is generated from the command list in `crates/lc-db/src/commands.rs`, and a test checks that it is current.
-`UPDATE=1 cargo nextest run -p lc-db compatibility` regenerates it.
+`UPDATE=1 cargo xtask test lc-db compatibility` regenerates it.
 ";
 
 const APPLICATIONS: &str = "

@@ -17,7 +17,7 @@ pub(super) fn print<'a>(schemas: &Map<String, Value>, names: impl Iterator<Item 
 }
 
 const HEADER: &str =
-    "// Generated from the types in crates/lc-api by `UPDATE=1 cargo nextest run -p lc-api`. Do not edit.\n";
+    "// Generated from the types in crates/lc-api by `UPDATE=1 cargo xtask test lc-api`. Do not edit.\n";
 
 struct Printer {
     /// The schemas that may still need a declaration.

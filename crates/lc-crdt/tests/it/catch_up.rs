@@ -1,7 +1,7 @@
 //! Records from a state transfer arrive in pieces and in any order, with entries and own writes in between. The rows
 //! must end as the journal would have left them.
 //!
-//! `PROPTEST_CASES=20000 cargo nextest run -p lc-crdt --test it catch_up::` runs more cases.
+//! `PROPTEST_CASES=20000 cargo xtask test lc-crdt --test it catch_up::` runs more cases.
 
 mod receiver;
 mod scenarios;

@@ -1,6 +1,6 @@
 //! Exact sums: any grouping and any order gives the same bytes, and the value that whole-number arithmetic gives.
 //!
-//! `PROPTEST_CASES=20000 cargo nextest run -p lc-crdt --test it decimals::` runs more cases.
+//! `PROPTEST_CASES=20000 cargo xtask test lc-crdt --test it decimals::` runs more cases.
 
 use lc_core::{Dot, Hlc, ReplicaId, VersionVector};
 use lc_crdt::{Added, Address, Decimal, Entry, Head, Number, Op, RowError, Rows, Visible, apply, head_row};

@@ -1,7 +1,7 @@
 //! The joined rows of several replicas must equal the rows of a replica that has applied every entry that any of them
 //! has.
 //!
-//! `PROPTEST_CASES=20000 cargo nextest run -p lc-crdt --test it join::` runs more cases.
+//! `PROPTEST_CASES=20000 cargo xtask test lc-crdt --test it join::` runs more cases.
 
 use std::collections::BTreeMap;
 

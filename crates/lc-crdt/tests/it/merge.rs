@@ -1,6 +1,6 @@
 //! Merging by a rule: the order of arrival has no effect, merging again changes nothing, and no input makes it fail.
 //!
-//! `PROPTEST_CASES=20000 cargo nextest run -p lc-crdt --test it merge::` runs more cases.
+//! `PROPTEST_CASES=20000 cargo xtask test lc-crdt --test it merge::` runs more cases.
 
 use std::sync::Arc;
 

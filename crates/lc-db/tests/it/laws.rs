@@ -1,7 +1,7 @@
 //! The algebra behind every command: whatever three regions did, and in whatever causal order the entries arrived, the
 //! regions end equal.
 //!
-//! `PROPTEST_CASES=20000 cargo nextest run -p lc-db --test it laws::` runs more cases.
+//! `PROPTEST_CASES=20000 cargo xtask test lc-db --test it laws::` runs more cases.
 
 mod history;
 mod intents;

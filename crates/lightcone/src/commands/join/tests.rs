@@ -180,6 +180,7 @@ async fn what_this_machine_can_refuse_does_not_cost_the_token() {
         (with(&data, &token, &["--jurisdictions", "EU"]), "'EU' is not a valid name"),
         (with(&data, &token, &["--latitude", "95", "--longitude", "0"]), "must be a number from -90 to 90"),
         (with(&data, &token, &["--link-listen", &busy]), "cannot listen on this address"),
+        (with(&data, &token, &["--link-listen", &busy]), "stop the process that uses the UDP port"),
         (address("0.0.0.0:7379"), "other nodes cannot reach this address"),
         (address("192.0.2.1:7379"), "cannot listen on this address"),
     ] {

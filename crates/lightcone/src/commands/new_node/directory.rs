@@ -29,7 +29,8 @@ impl NewDirectory {
         };
         if path.join(super::CONFIG).exists() {
             let what = "the directory is not empty, because it has a node already, which `lightcone start` runs";
-            return Err(Error::Usage(format!("--data {}: {what}; a new node needs another directory", path.display())));
+            let remedy = "edit its node.toml to change its addresses, or give a new node another directory";
+            return Err(Error::Usage(format!("--data {}: {what}; {remedy}", path.display())));
         }
         if names.iter().any(|name| name != "lost+found") {
             return Err(taken(path, "the directory is not empty"));

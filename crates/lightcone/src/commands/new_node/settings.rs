@@ -1,5 +1,6 @@
 //! The node.toml of a new node. It is checked in the same way as by the server, both before and after the cluster is contacted.
 
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
 use lc_net::Address;
@@ -97,9 +98,12 @@ impl Settings {
     pub fn can_link(&self) -> Result<(), Error> {
         let address = self.link;
         UdpSocket::bind(address).map(drop).map_err(|error| {
+            let remedy = match error.kind() {
+                ErrorKind::AddrInUse => "stop the process that uses the UDP port, or choose another port",
+                _ => "behind NAT, add --link-listen IP:PORT with a local address",
+            };
             Error::Usage(format!(
-                "--link-address {address}: this machine cannot listen on this address ({error}); behind NAT, \
-                 add --link-listen IP:PORT with a local address"
+                "--link-address {address}: this machine cannot listen on this address ({error}); {remedy}"
             ))
         })
     }

@@ -8,11 +8,12 @@ use crate::Error;
 /// The environment variable with the password.
 pub const VARIABLE: &str = "LIGHTCONE_PASSWORD";
 
-/// The password in the file or in the value of [`VARIABLE`]. An empty variable counts as not set.
+/// The password in the file or in the value of [`VARIABLE`]. An empty variable is refused, because it is usually a typo
+/// in a script, except beside a file.
 ///
 /// The file's mode is not checked, because container engines mount secrets readable by all. The node keeps its own copy.
 pub fn read(file: Option<&Path>, variable: Option<OsString>) -> Result<Option<String>, Error> {
-    let (source, password) = match (file, variable.filter(|value| !value.is_empty())) {
+    let (source, password) = match (file, variable.filter(|value| file.is_none() || !value.is_empty())) {
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => {
             return Err(Error::Usage(format!("both --password-file and {VARIABLE} are set; use one")));
@@ -42,7 +43,7 @@ mod tests {
         std::fs::write(&file, "from file\r\nrest").expect("written");
         assert_eq!(read(Some(file.path()), Some("".into())).expect("fit").as_deref(), Some("from file"));
         assert_eq!(read(None, Some("a:b 'ü'".into())).expect("fit").as_deref(), Some("a:b 'ü'"));
-        assert_eq!(read(None, Some("".into())).expect("fit"), None);
+        assert_eq!(read(None, None).expect("fit"), None);
         assert!(read(Some(file.path()), Some("x".into())).expect_err("both").to_string().contains("use one"));
     }
 
@@ -50,7 +51,7 @@ mod tests {
     fn an_unfit_password_is_refused_without_being_shown() {
         let empty = tempfile::NamedTempFile::new().expect("a file");
         assert!(read(Some(empty.path()), None).is_err());
-        for password in [" ", "hunter2\n", "hunter2\nmore", "\u{feff}hunter2"] {
+        for password in ["", " ", "hunter2\n", "hunter2\nmore", "\u{feff}hunter2"] {
             let error = read(None, Some(password.into())).expect_err(password).to_string();
             assert!(error.starts_with("LIGHTCONE_PASSWORD: ") && !error.contains("hunter2"), "{error}");
         }

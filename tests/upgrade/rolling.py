@@ -98,11 +98,11 @@ class Rolling(Play):
         return (time.monotonic() - began) * 1000
 
     def stop_in_order(self, node: Node, to: Program) -> None:
-        """Reports every logged error, except the one that a released program logs for a proposal during its stop."""
+        """Reports every logged error, except those that a released program logs for a Raft request during its stop."""
         errors = node.complaints()
         node.stop()
         is_released = to.name == "new"
-        errors += [line for line in node.complaints() if not (is_released and line.endswith(INTERRUPTED_PROPOSAL))]
+        errors += [line for line in node.complaints() if not (is_released and line.endswith(INTERRUPTED_REQUESTS))]
         for line in errors:
             self.find("unhealthy", f"{node.name} logged: {line}")
 
@@ -123,7 +123,10 @@ class Rolling(Play):
 
 # Earlier releases log "unreadable".
 UNREADABLE = re.compile("(unreadable|malformed) frame from a peer")
-INTERRUPTED_PROPOSAL = "failed to send RaftMsg to RaftCore: ClientWrite, error: raft stopped"
+INTERRUPTED_REQUESTS = (
+    "failed to send RaftMsg to RaftCore: ClientWrite, error: raft stopped",
+    "RaftInner<_>::missing_response_error: error: raft stopped",
+)
 # The earlier releases are built without optimisation, and cannot apply writes as fast as a new node accepts them.
 SLOWDOWN = 10
 # More than a writer can make while one node changes.

@@ -1,7 +1,6 @@
 """Options and fixtures of the tests for home tables. The defaults are the long form."""
 
 import random
-import re
 from collections.abc import Iterator
 
 import pytest
@@ -41,11 +40,4 @@ def choice(request: pytest.FixtureRequest) -> random.Random:
 def no_logged_errors(cluster: Cluster) -> Iterator[None]:
     """Fails a test after which a node's log has an error or a panic."""
     yield
-    for node in cluster.nodes:
-        lines = (cluster.directory(node) / "node.log").read_text(errors="replace").splitlines()
-        assert not [line for line in lines if ERROR.search(line) and not line.endswith(RAFT_STOPPED)], node
-
-
-ERROR = re.compile(r" ERROR |panicked at")
-# openraft logs this as an error when a stopping node receives another request.
-RAFT_STOPPED = "RaftInner<_>::recv_msg: error: raft stopped"
+    assert not cluster.logged_errors()

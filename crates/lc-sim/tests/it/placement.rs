@@ -82,15 +82,17 @@ fn find(bugs: &[PlacementBug]) {
     );
 }
 
-/// The seeds at which a mistake shows: most do within a few worlds, some take a coincidence that one world in a hundred has, or in several hundred.
+/// The seeds to search for a bug. Most bugs show within a few runs. The range of a rarer one begins with a seed that
+/// shows it, and the search stops there. The later seeds are for changes of the protocol, which change every run.
 fn seeds(bug: PlacementBug) -> RangeInclusive<u64> {
     match bug {
-        PlacementBug::AnswersAllTheSame => 20..=35,
-        // The search stops at the first seed that shows the bug. The later ones are for changes of the protocol.
+        PlacementBug::VersionNotAwaited => 21..=250,
+        PlacementBug::RecordsByOtherPlacements => 38..=250,
         PlacementBug::FirstNodeSpeaks => 47..=250,
-        PlacementBug::MovedUnprepared => 190..=201,
-        PlacementBug::ReadyTooSoon => 60..=70,
-        PlacementBug::SumsTooEarly => 1850..=1860,
+        PlacementBug::AnswersAllTheSame => 56..=250,
+        PlacementBug::MovedUnprepared => 361..=1500,
+        PlacementBug::ReadyTooSoon => 494..=1500,
+        PlacementBug::SumsTooEarly => 2156..=4000,
         _ => 1..=20,
     }
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_sql_storage::NodeStorage;
 use lc_sql_txn::{
-    At, Direction, Fault, Freshness, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId,
-    Term, Version, Wanted, Write,
+    At, Direction, Fault, Format, Freshness, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage,
+    StorageId, Term, Version, Wanted, Write,
 };
 use parking_lot::Mutex;
 
@@ -76,6 +76,10 @@ impl Storage for SessionStorage {
 
     fn partitions(&mut self) -> Result<Partitions, Fault> {
         self.inner.partitions()
+    }
+
+    fn format(&mut self) -> Result<Format, Fault> {
+        self.inner.format()
     }
 
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {

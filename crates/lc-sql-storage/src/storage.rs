@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_core::wire::Reader;
-use lc_core::{Dot, VersionVector};
+use lc_core::{Dot, Level, VersionVector};
 use lc_crdt::RowError;
 use lc_db::{MapAt, MapError, MapVersion, Operation, RecordAccess, VersionedMaps};
 use lc_policy::{Ack, Placement, Primary, Read, SqlKey, sql_partition, sql_partition_table};
 use lc_sql_txn::{
-    At, Direction, Fault, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Term,
+    At, Direction, Fault, Format, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Term,
     Version, Wanted, Write,
 };
 use lc_sql_types::error;
@@ -231,6 +231,11 @@ impl Storage for NodeStorage {
             tables.iter().filter_map(|table| sql_partition(&table.name)).filter(|(name, _)| *name == self.database);
         let partitions = own.map(|(_, number)| Partition(number)).chain([Partition::MAIN]).collect();
         Ok(self.partitions.insert((tables.version, partitions)).1)
+    }
+
+    fn format(&mut self) -> Result<Format, Fault> {
+        let level = self.inspect(|node| node.tables().level())?;
+        Ok(if level >= Level::APPLICATIONS { Format::Level15 } else { Format::Level14 })
     }
 
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {

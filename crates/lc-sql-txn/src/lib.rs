@@ -28,5 +28,7 @@ pub use partition::{Partition, Partitions, Place};
 pub use peers::{PeerLink, Peers};
 pub use range::{Direction, KeyRange, Page, after_prefix};
 pub use state::{CommitId, SequenceState};
-pub use storage::{At, Change, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write};
+pub use storage::{
+    At, Change, Format, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write,
+};
 pub use transaction::{Isolation, Savepoint, Scan, SchemaVersion, Sequence, Served, Snapshot, Transaction};

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::{
-    At, Change, Direction, Fault, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Term,
-    Version, Wanted, Write,
+    At, Change, Direction, Fault, Format, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage,
+    StorageId, Term, Version, Wanted, Write,
 };
 
 /// A [`Storage`] with every possible partition. Its clones share their rows.
@@ -25,6 +25,7 @@ type Values = Vec<(u64, Option<Bytes>)>;
 struct Maps {
     maps: BTreeMap<StorageId, BTreeMap<Vec<u8>, Values>>,
     term: u64,
+    format: Format,
     /// How many more requests for each partition's term fail.
     refusals: BTreeMap<Partition, u32>,
     number: u64,
@@ -45,6 +46,11 @@ impl MemoryStorage {
     /// The same rows, on a node that is the primary of only these partitions.
     pub fn primary_of(&self, partitions: Partitions) -> MemoryStorage {
         MemoryStorage(self.0.clone(), Partitions::ALL - partitions)
+    }
+
+    /// Stands for a cluster of that level.
+    pub fn set_format(&self, format: Format) {
+        self.0.write().format = format;
     }
 
     /// Begins a new term, as a failover does.
@@ -104,6 +110,10 @@ fn visible(values: &Values, at: At) -> Option<&Bytes> {
 impl Storage for MemoryStorage {
     fn partitions(&mut self) -> Result<Partitions, Fault> {
         Ok(Partitions::ALL)
+    }
+
+    fn format(&mut self) -> Result<Format, Fault> {
+        Ok(self.0.read().format)
     }
 
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {

@@ -124,10 +124,23 @@ pub enum Write<'a> {
     Clear(StorageId),
 }
 
+/// The encodings that every node of the cluster reads. It never falls. docs/formats/versions.md lists them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum Format {
+    /// Those of commit 76bd8ea, whose nodes may still be in the cluster.
+    Level14,
+    /// Also those of format level 15.
+    #[default]
+    Level15,
+}
+
 /// One session's access to one database. Every method may block.
 pub trait Storage {
     /// The partitions that exist.
     fn partitions(&mut self) -> Result<Partitions, Fault>;
+
+    /// What may be stored, and sent to other nodes.
+    fn format(&mut self) -> Result<Format, Fault>;
 
     /// Where one of them is.
     fn place(&mut self, partition: Partition) -> Result<Place, Fault>;

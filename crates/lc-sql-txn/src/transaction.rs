@@ -27,7 +27,9 @@ use crate::fault::not_serializable;
 use crate::locks::Owner;
 use crate::read_set::ReadSet;
 use crate::state::StateKey;
-use crate::{Database, Fault, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Version, Waiter, Write};
+use crate::{
+    Database, Fault, Format, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Version, Waiter, Write,
+};
 use locking::HeldLocks;
 use remote::Links;
 use remote_locks::Deferred;
@@ -174,6 +176,20 @@ impl Transaction {
     /// The partitions that exist.
     pub fn partitions(&self) -> Result<Partitions> {
         self.access(|storage| storage.partitions())
+    }
+
+    /// What may be stored, and sent to other nodes.
+    pub fn format(&self) -> Result<Format> {
+        self.access(|storage| storage.format())
+    }
+
+    /// Refuses a feature whose encoding some node may not read yet.
+    pub fn require_format(&self, format: Format, feature: &str) -> Result<()> {
+        if self.format()? >= format {
+            return Ok(());
+        }
+        Err(error!(FEATURE_NOT_SUPPORTED, "{feature} needs format level 15")
+            .with_hint("Complete the upgrade of all nodes; the level then rises by itself."))
     }
 
     fn has_localities(&self) -> bool {

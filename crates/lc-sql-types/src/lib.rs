@@ -12,6 +12,7 @@ mod error;
 mod array;
 mod binary;
 mod cast;
+pub mod encoding;
 mod environment;
 mod functions;
 mod inet;

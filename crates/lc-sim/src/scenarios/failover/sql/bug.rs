@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use lc_sql_storage::NodeStorage;
 use lc_sql_txn::{
-    At, Change, Direction, Fault, Isolation, KeyRange, Page, Partition, Partitions, Place, Storage, StorageId, Term,
-    Version, Wanted, Write,
+    At, Change, Direction, Fault, Format, Isolation, KeyRange, Page, Partition, Partitions, Place, Storage, StorageId,
+    Term, Version, Wanted, Write,
 };
 
 use super::Workload;
@@ -155,6 +155,10 @@ impl Storage for Mistaken {
 
     fn partitions(&mut self) -> Result<Partitions, Fault> {
         self.storage.partitions()
+    }
+
+    fn format(&mut self) -> Result<Format, Fault> {
+        self.storage.format()
     }
 
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {

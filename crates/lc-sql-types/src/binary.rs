@@ -3,7 +3,7 @@
 use crate::array::{collect, multidimensional};
 use crate::numeric::{Rounding, SCALE_MAX};
 use crate::text::{char_from_byte, char_to_byte};
-use crate::{Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, Value, time, utf8};
+use crate::{Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time, utf8};
 
 const NEGATIVE: u16 = 0x4000;
 const NAN: u16 = 0xc000;
@@ -28,7 +28,7 @@ impl Value {
         match self {
             Value::Null => {}
             Value::Bool(truth) => out.push((*truth).into()),
-            Value::Int(_) if ty.is_enum() => self.write_text(ty, env, out)?,
+            Value::Int(_) if ty.kind() == TypeKind::Enum => self.write_text(ty, env, out)?,
             Value::Int(integer) => {
                 out.extend_from_slice(&integer.to_be_bytes()[8 - ty.length().clamp(2, 8) as usize..])
             }
@@ -208,7 +208,7 @@ impl<'a> Reader<'a> {
 
     fn array(&mut self, element: Type, env: &dyn Environment) -> Result<Value> {
         let (dimensions, flags, oid) = (self.i32()?, self.i32()?, self.i32()? as u32);
-        if oid != element.oid() && !element.is_enum() {
+        if oid != element.oid() && element.kind() != TypeKind::Enum {
             bail!(DATATYPE_MISMATCH, "binary data has array element type {oid} instead of expected {}", element.oid());
         }
         let (length, lower) = match (dimensions, flags) {

@@ -51,5 +51,5 @@ pub use text::{parse_bool, truncate_name, utf8};
 pub use time::TimeTz;
 pub use time::interval::Interval;
 pub use time::zone::Zone;
-pub use types::{FIRST_USER_OID, Type};
+pub use types::{FIRST_USER_OID, Type, TypeKind};
 pub use value::{Array, Record, VALUE_BYTES_MAX, Value};

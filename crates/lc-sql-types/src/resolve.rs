@@ -1,6 +1,6 @@
 //! Chooses among overloads and finds common types, by the rules of "Type Conversion" in PostgreSQL's manual.
 
-use crate::{Coercion, Environment, Function, Result, Type, can_cast};
+use crate::{Coercion, Environment, Function, Result, Type, TypeKind, can_cast};
 
 /// The name and types of a function or operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl Signature {
         let (element, common) = (same.first().copied(), common_type(&compatible).ok()?);
         let fits = same.iter().all(|ty| Some(*ty) == element)
             && compatible.iter().all(|ty| implicit(*ty, common))
-            && (!self.args.contains(&Type::ANYENUM) || element.is_some_and(Type::is_enum))
+            && (!self.args.contains(&Type::ANYENUM) || element.map(Type::kind) == Some(TypeKind::Enum))
             && !(self.args.contains(&Type::ANYCOMPATIBLEARRAY) && common.is_array());
         fits.then_some((element, common))
     }

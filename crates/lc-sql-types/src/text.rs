@@ -9,7 +9,7 @@ use std::num::IntErrorKind;
 use std::str::FromStr;
 
 use crate::json::parser;
-use crate::{Environment, Error, Inet, Interval, Numeric, Result, Type, Value, time};
+use crate::{Environment, Error, Inet, Interval, Numeric, Result, Type, TypeKind, Value, time};
 
 pub(crate) fn is_space(character: char) -> bool {
     matches!(character, ' ' | '\t'..='\r')
@@ -91,7 +91,11 @@ impl Value {
                 crate::array::collect(0, text.split_whitespace().map(|item| Value::from_text(item, element, env)))?
             }
             _ if ty.is_array() => containers::parse_array(text, ty.base(), env)?,
-            _ if ty.is_enum() => match env.enum_labels(ty.oid())?.iter().find(|label| label.label == text) {
+            _ if ty.kind() == TypeKind::Enum => match env
+                .enum_labels(ty.oid())?
+                .iter()
+                .find(|label| label.label == text)
+            {
                 Some(label) => label.rank.into(),
                 None => {
                     bail!(INVALID_TEXT_REPRESENTATION, "invalid input value for enum {}: \"{text}\"", ty.display(env))
@@ -130,7 +134,7 @@ impl Value {
         Ok(match self {
             Value::Null => String::new(),
             Value::Bool(truth) => if *truth { "t" } else { "f" }.to_owned(),
-            Value::Int(rank) if ty.is_enum() => {
+            Value::Int(rank) if ty.kind() == TypeKind::Enum => {
                 let labels = env.enum_labels(ty.oid())?;
                 let place = labels.binary_search_by_key(rank, |label| label.rank);
                 labels[place

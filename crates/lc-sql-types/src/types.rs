@@ -15,6 +15,17 @@ pub struct Type {
     array: bool,
 }
 
+/// How a type is defined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TypeKind {
+    /// One of [`Type::BUILT_IN`].
+    BuiltIn,
+    /// A user's enum.
+    Enum,
+    /// An array of a type of another kind.
+    Array,
+}
+
 struct Facts {
     array_oid: u32,
     name: &'static str,
@@ -174,9 +185,13 @@ impl Type {
         self.array
     }
 
-    /// True for an enum, but not for an array of one.
-    pub fn is_enum(self) -> bool {
-        !self.array && self.base >= FIRST_USER_OID
+    /// How the type is defined. The kind of an array says nothing about its elements: ask its [`base`](Type::base).
+    pub fn kind(self) -> TypeKind {
+        match self {
+            Type { array: true, .. } => TypeKind::Array,
+            Type { base: FIRST_USER_OID.., .. } => TypeKind::Enum,
+            _ => TypeKind::BuiltIn,
+        }
     }
 
     /// True for `int2`, `int4` and `int8`.

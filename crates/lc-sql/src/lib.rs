@@ -11,6 +11,7 @@
 
 mod access;
 mod bind;
+mod callable;
 mod context;
 mod copy;
 mod ddl;

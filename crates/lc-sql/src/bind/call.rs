@@ -1,27 +1,14 @@
 //! Calls of functions and aggregates.
 
 use lc_sql_syntax::ast;
-use lc_sql_types::{
-    Body, Cast, Error, Function, KeyOrder, Resolved, Result, SqlState, Type, bail, error, functions_named,
-    parameter_names, resolve_function,
-};
+use lc_sql_types::{Body, Cast, Error, KeyOrder, Resolved, Result, SqlState, Type, bail, error, parameter_names};
 
 use super::coerce::{check_qualifiers, is_built_in};
 use super::expr::refuse_sets;
-use super::window::WINDOW_FUNCTIONS;
 use super::{Binder, Clause};
+use crate::callable::Callable;
 use crate::plan::node::{AggregateCall, SortKey, WindowFunction};
 use crate::plan::{Callee, Expr, Op, Slots};
-use crate::routine::Routine;
-
-const ARGUMENTS_MAX: usize = 100;
-
-#[derive(Clone, Copy)]
-enum Candidate {
-    Function(&'static Function),
-    Routine(&'static Routine),
-    Window(&'static WindowFunction),
-}
 
 pub(super) fn key_order(key: &ast::OrderBy) -> KeyOrder {
     KeyOrder { descending: key.descending, nulls_first: key.nulls_first }
@@ -88,32 +75,10 @@ impl Binder<'_, '_> {
         bound.map_err(|error| at_call(error, pos))
     }
 
-    fn resolve(&self, call: &ast::Call, args: &[Expr]) -> Result<Resolved<Candidate>> {
-        let name = &*call.name.name;
-        if args.len() > ARGUMENTS_MAX {
-            bail!(TOO_MANY_ARGUMENTS, "cannot pass more than {ARGUMENTS_MAX} arguments to a function");
-        }
-        let mut types: Vec<_> = args.iter().map(|arg| arg.ty).collect();
-        if let Some(last) = types.last_mut().filter(|last| call.variadic && **last != Type::UNKNOWN) {
-            *last = last.element().ok_or_else(|| error!(DATATYPE_MISMATCH, "VARIADIC argument must be an array"))?;
-        }
-        let is_visible = is_built_in(&call.name) || name.starts_with("_pg_");
-        let functions =
-            functions_named(name).iter().map(|function| (Candidate::Function(function), &function.signature));
-        let routines = Routine::named(name).iter().map(|(routine, signature)| (Candidate::Routine(routine), signature));
-        let windows = WINDOW_FUNCTIONS.iter().map(|(function, signature)| (Candidate::Window(function), signature));
-        let candidates = functions.chain(routines).chain(windows.filter(|(_, signature)| signature.name == name));
-        resolve_function(
-            name,
-            candidates.filter(|(_, signature)| is_visible && (signature.variadic || !call.variadic)),
-            &types,
-            self.cx,
-        )
-    }
-
     fn apply(&mut self, call: &ast::Call, mut args: Vec<Expr>) -> Result<Expr> {
         let name = &*call.name.name;
-        let Resolved { function: candidate, args: mut types, result } = match (self.resolve(call, &args), &args[..]) {
+        let resolved = Callable::resolve(self.cx, call, args.iter().map(|arg| arg.ty).collect());
+        let Resolved { function: callable, args: mut types, result } = match (resolved, &args[..]) {
             (Err(error), [arg]) if is_built_in(&call.name) => {
                 // A type's name can be called like a function.
                 let ty = Type::from_name(name).filter(|ty| Cast::find(arg.ty, *ty).is_some()).ok_or(error)?;
@@ -126,15 +91,15 @@ impl Binder<'_, '_> {
             *last = last.array();
         }
         let args = self.convert_all(args, &types)?;
-        let op = match candidate {
-            Candidate::Window(function) => return self.window_call(call, function.clone(), args, result),
-            Candidate::Routine(routine) => {
+        let op = match callable {
+            Callable::Window(function) => return self.window_call(call, function.clone(), args, result),
+            Callable::Routine(routine) => {
                 self.effects.calls_primary |= routine.needs_primary;
                 self.effects.calls_main |= routine.needs_main;
                 self.effects.calls_volatile |= routine.volatility == lc_sql_types::Volatility::Volatile;
                 Op::Routine(routine)
             }
-            Candidate::Function(function) => match (function.body, Callee { function, types }) {
+            Callable::Function(function) => match (function.body, Callee { function, types }) {
                 (Body::Aggregate(_) | Body::OrderedSet(_), callee) => {
                     return self.aggregate(call, callee, args, result);
                 }

@@ -3,7 +3,7 @@
 use std::mem;
 
 use lc_sql_syntax::ast;
-use lc_sql_types::{Cast, Coercion, Result, Type, Value, bail, can_cast, common_type, error};
+use lc_sql_types::{Cast, Coercion, Result, Type, TypeKind, Value, bail, can_cast, common_type, error};
 
 use super::Binder;
 use crate::context::Context;
@@ -92,7 +92,7 @@ impl Binder<'_, '_> {
     }
 
     fn convert_with(&mut self, expr: Expr, to: Type, typmod: i32, explicit: bool) -> Result<Expr> {
-        if let Some(dependencies) = self.own_dependencies().filter(|_| to.base().is_enum()) {
+        if let Some(dependencies) = self.own_dependencies().filter(|_| to.base().kind() == TypeKind::Enum) {
             dependencies.types.insert(to.base().oid());
         }
         match (&expr.op, expr.ty) {

@@ -1,31 +1,12 @@
 //! Window functions, their windows and their frames.
 
-use std::sync::LazyLock;
-
 use lc_sql_syntax::ast::{self, FrameBound, FrameExclusion, FrameUnit};
-use lc_sql_types::{Coercion, Error, Result, Signature, Type, bail, can_cast, error};
+use lc_sql_types::{Coercion, Error, Result, Type, bail, can_cast, error};
 
 use super::expr::refuse_sets;
 use super::{Binder, Clause};
 use crate::plan::Expr;
 use crate::plan::node::{Edge, Frame, SortKey, Window, WindowCall, WindowFunction};
-
-pub(super) static WINDOW_FUNCTIONS: LazyLock<[(WindowFunction, Signature); 11]> = LazyLock::new(|| {
-    [
-        (WindowFunction::RowNumber, "row_number() int8"),
-        (WindowFunction::Rank, "rank() int8"),
-        (WindowFunction::DenseRank, "dense_rank() int8"),
-        (WindowFunction::PercentRank, "percent_rank() float8"),
-        (WindowFunction::CumeDist, "cume_dist() float8"),
-        (WindowFunction::Ntile, "ntile(int4) int4"),
-        (WindowFunction::Lag, "lag(anycompatible, int4?, anycompatible?) anycompatible"),
-        (WindowFunction::Lead, "lead(anycompatible, int4?, anycompatible?) anycompatible"),
-        (WindowFunction::FirstValue, "first_value(anyelement) anyelement"),
-        (WindowFunction::LastValue, "last_value(anyelement) anyelement"),
-        (WindowFunction::NthValue, "nth_value(anyelement, int4) anyelement"),
-    ]
-    .map(|(function, signature)| (function, Signature::parse(signature)))
-});
 
 impl Binder<'_, '_> {
     pub(super) fn name_windows(&mut self, windows: &[(String, ast::Window)]) -> Result<()> {

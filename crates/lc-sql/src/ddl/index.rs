@@ -3,7 +3,7 @@
 use lc_sql_syntax::ast::{CreateIndex, Expr, ExprKind, IndexElement, ObjectKind};
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::LockMode;
-use lc_sql_types::{Error, Result, Type, bail, error};
+use lc_sql_types::{Error, Result, Type, TypeKind, bail, error};
 
 use super::{lookup, names, options, save, text, without_position};
 use crate::bind::Clause;
@@ -145,7 +145,7 @@ fn class(cx: &Context, ty: Type, name: Option<&str>) -> Result<Option<String>> {
         "bpchar_pattern" => (ty == Type::BPCHAR, false),
         "text" => (is_text, true),
         "array" => (ty.is_array(), true),
-        "enum" => (ty.is_enum(), true),
+        "enum" => (ty.kind() == TypeKind::Enum, true),
         other => match Type::from_name(other) {
             Some(named) => (named == ty, true),
             None => bail!(UNDEFINED_OBJECT, "operator class \"{name}\" does not exist for access method \"btree\""),

@@ -8,7 +8,7 @@ use lc_sql_syntax::ast::{Alias, Expr, ExprKind, Literal, Name, Query, TableRef, 
 use lc_sql_syntax::visit::{Visitor, relations, walk_expr};
 use lc_sql_syntax::{parse_expr, parse_query};
 use lc_sql_txn::LockMode;
-use lc_sql_types::{EnumLabel, Environment, Error, Moment, Result, Style, Type, Value, Zone, bail};
+use lc_sql_types::{EnumLabel, Environment, Error, Moment, Result, Style, Type, TypeKind, Value, Zone, bail};
 
 use super::lookup::{self, enum_of};
 use super::without_position;
@@ -145,7 +145,7 @@ fn qualify(
 
 /// True if the meaning of a literal can depend on the schema, the settings or the time.
 fn has_unstable_text(ty: Type) -> bool {
-    ty.base().is_enum() || ty.base().is_reg() || ty.base().category() == 'D'
+    ty.base().kind() == TypeKind::Enum || ty.base().is_reg() || ty.base().category() == 'D'
 }
 
 /// Reads names and literals as `cx` does, and writes them in full as they are in `new`.

@@ -2,7 +2,7 @@
 
 use lc_sql_syntax::ast::IsTest;
 use lc_sql_txn::{Partitions, StorageId};
-use lc_sql_types::{Comparison, Result, Type, Value};
+use lc_sql_types::{Comparison, Result, Type, TypeKind, Value};
 
 use super::node::{Estimate, Scan, SortKey};
 use super::{Expr, Op, Planner, Program};
@@ -100,7 +100,9 @@ impl Planner<'_, '_> {
             let unique = index.unique && index.keys.len() == 1 && index.predicate.is_none();
             let slot = scan.first + scan.table.position(column);
             if unique
-                || !self.spreads.contains_key(&slot) && !index.keys[0].ty.is_enum() && index.keys[0].ty != Type::BOOL
+                || !self.spreads.contains_key(&slot)
+                    && index.keys[0].ty.kind() != TypeKind::Enum
+                    && index.keys[0].ty != Type::BOOL
             {
                 self.spreads.insert(slot, Spread { distinct: if unique { rows } else { rows / FEW }, unique });
             }
@@ -108,8 +110,10 @@ impl Planner<'_, '_> {
     }
 
     pub(super) fn spread(&self, expr: &Expr) -> Spread {
-        let guess =
-            Spread { distinct: if expr.ty == Type::BOOL || expr.ty.is_enum() { 4.0 } else { 20.0 }, unique: false };
+        let guess = Spread {
+            distinct: if expr.ty == Type::BOOL || expr.ty.kind() == TypeKind::Enum { 4.0 } else { 20.0 },
+            unique: false,
+        };
         expr.as_slot().and_then(|slot| self.spreads.get(&slot)).copied().unwrap_or(guess)
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_sql_types::Type;
+use lc_sql_types::{Type, TypeKind};
 
 use super::node::{Change, Modify, Node, Probe, Scan, Step};
 use super::{Expr, Op, Slot, Slots};
@@ -40,7 +40,9 @@ pub(super) fn generated_region(table: &Table, rules: &Rules, source: impl Fn(usi
     let mut region = rules.generation(table.position(table.region_column()?))?.simplified().clone();
     // Equal values of other types can give different results, as 1.0 and 1.00 do.
     let is_exact = |ty: Type| {
-        ty.is_integer() || ty.is_enum() || matches!(ty, Type::TEXT | Type::VARCHAR | Type::UUID | Type::BOOL)
+        ty.is_integer()
+            || ty.kind() == TypeKind::Enum
+            || matches!(ty, Type::TEXT | Type::VARCHAR | Type::UUID | Type::BOOL)
     };
     region.replace(&mut |part| match part.op {
         Op::Column(position) if is_exact(part.ty) => source(position),

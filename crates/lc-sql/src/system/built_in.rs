@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use lc_sql_types::{Body, Interval, Result, Type, Volatility, Zone};
+use lc_sql_types::{Body, Interval, Result, Type, TypeKind, Volatility, Zone};
 
 use super::scan::{Rows, vector};
 use super::{PG_CATALOG, SYSTEM_OWNER};
@@ -77,7 +77,7 @@ pub(super) fn procedure(oid: Oid) -> Option<&'static Procedure> {
 fn generic(ty: Type) -> Type {
     match ty {
         _ if ty.is_array() => Type::ANYARRAY,
-        _ if ty.is_enum() => Type::ANYENUM,
+        _ if ty.kind() == TypeKind::Enum => Type::ANYENUM,
         _ => ty,
     }
 }

@@ -1,6 +1,6 @@
 //! `pg_depend`, by which `pg_dump` orders its statements.
 
-use lc_sql_types::Result;
+use lc_sql_types::{Result, TypeKind};
 
 use super::relations::{PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE, PG_TYPE, constraint_columns, default_oid, is_identity};
 use super::scan::Rows;
@@ -35,7 +35,7 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
             }
         }
     }
-    for column in object.columns().iter().filter(|column| column.ty.base().is_enum()) {
+    for column in object.columns().iter().filter(|column| column.ty.base().kind() == TypeKind::Enum) {
         add(rows, (PG_CLASS, oid, column.id), (PG_TYPE, column.ty.oid(), 0), NORMAL)?;
     }
     add(rows, (PG_CLASS, oid, 0), namespace, NORMAL)

@@ -1,6 +1,6 @@
 //! The views of the SQL standard.
 
-use lc_sql_types::{Result, Type};
+use lc_sql_types::{Result, Type, TypeKind};
 
 use super::scan::Rows;
 use super::{built_in, definition, deparse, names, relations, types};
@@ -123,7 +123,7 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
         let option = |get: fn(&Sequence) -> i64| sequence.map(|sequence| get(sequence).to_string());
         let data_type = match column.ty {
             ty if ty.element().is_some() => "ARRAY".to_owned(),
-            ty if ty.is_enum() => "USER-DEFINED".to_owned(),
+            ty if ty.kind() == TypeKind::Enum => "USER-DEFINED".to_owned(),
             ty => ty.to_string(),
         };
         let (type_namespace, type_name) = types::internal_name(&cx.schema, column.ty);

@@ -1,6 +1,6 @@
 //! The catalogs of types, casts and collations.
 
-use lc_sql_types::{Cast, Coercion, EnumLabel, Result, Type};
+use lc_sql_types::{Cast, Coercion, EnumLabel, Result, Type, TypeKind};
 
 use super::scan::Rows;
 use super::{PG_CATALOG, SYSTEM_OWNER, built_in};
@@ -61,12 +61,10 @@ pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
     let schema = &rows.cx.schema;
     let ((namespace, name), (by_value, alignment, storage)) = (internal_name(schema, ty), layout(ty));
     let owner = schema.enum_type(ty.base().oid()).map_or(SYSTEM_OWNER, |named| &named.owner);
-    let kind = if ty.is_enum() {
-        "e"
-    } else if ty.is_pseudo() {
-        "p"
-    } else {
-        "b"
+    let kind = match ty.kind() {
+        TypeKind::Enum => "e",
+        _ if ty.is_pseudo() => "p",
+        TypeKind::BuiltIn | TypeKind::Array => "b",
     };
     let element = if ty == Type::NAME { Some(Type::CHAR) } else { ty.element() };
     let category = if ty.is_pseudo() { ty.base().category() } else { ty.category() };

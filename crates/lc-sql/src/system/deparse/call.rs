@@ -2,30 +2,26 @@
 
 use lc_sql_syntax::ast::{Call, ExprKind, Literal, Window};
 use lc_sql_syntax::quote_ident;
-use lc_sql_types::{Result, Signature, Type, functions_named, resolve_function};
+use lc_sql_types::{Result, Type};
 
 use super::{Form, Printer, Term, UNRESOLVED, list, parenthesized_if, when};
-use crate::routine::Routine;
-
-pub(super) fn signatures(name: &str) -> impl Iterator<Item = &'static Signature> {
-    let routines = Routine::named(name).iter().map(|(_, signature)| signature);
-    functions_named(name).iter().map(|function| &function.signature).chain(routines)
-}
+use crate::callable::Callable;
 
 impl Printer<'_> {
     /// The types of a function's arguments and of its result.
-    pub(super) fn overload(&self, name: &str, args: &[Term]) -> Option<(Vec<Type>, Type)> {
+    pub(super) fn overload(&self, call: &Call, args: &[Term]) -> Option<(Vec<Type>, Type)> {
         let types = Vec::from_iter(args.iter().map(|term| term.ty));
-        let resolved =
-            resolve_function(name, signatures(name).map(|signature| ((), signature)), &types, self.cx).ok()?;
-        (!types.contains(&UNRESOLVED)).then_some((resolved.args, resolved.result))
+        if types.contains(&UNRESOLVED) {
+            return None;
+        }
+        Callable::resolve(self.cx, call, types).ok().map(|resolved| (resolved.args, resolved.result))
     }
 
     pub(super) fn call(&mut self, call: &Call) -> Result<Term> {
         let (name, args) = (&call.name.name, self.exprs(&call.args)?);
         let is_positional = call.arg_names.is_empty() && !call.variadic && !call.within_group;
         let (types, ty) = self
-            .overload(name, &args)
+            .overload(call, &args)
             .filter(|_| is_positional)
             .unwrap_or_else(|| (vec![UNRESOLVED; args.len()], UNRESOLVED));
         if is_positional && call.name.schema.is_some() {

@@ -1,6 +1,6 @@
 //! Operators and conditional expressions.
 
-use lc_sql_syntax::ast::{Expr, ExprKind, Literal, Quantifier, Query, Subscript, TypeName};
+use lc_sql_syntax::ast::{Call, Expr, ExprKind, Literal, Name, Quantifier, Query, Subscript, TypeName};
 use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Result, Type, Value, resolve_operator};
 
@@ -87,7 +87,8 @@ impl Printer<'_> {
                 Term::new(format!("({}).{field}", terms[0].text), UNRESOLVED, Form::Closed)
             }
             ExprKind::ValueFunction { name, .. } => {
-                Term::new(expr.to_string(), self.overload(name, &[]).map_or(UNRESOLVED, |(_, ty)| ty), Form::Closed)
+                let call = Call { name: Name::new(None, name), ..Call::default() };
+                Term::new(expr.to_string(), self.overload(&call, &[]).map_or(UNRESOLVED, |(_, ty)| ty), Form::Closed)
             }
             _ => Term::new(expr.to_string(), UNRESOLVED, Form::Closed),
         })

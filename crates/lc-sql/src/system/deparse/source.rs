@@ -9,10 +9,10 @@ use lc_sql_syntax::ast::{Alias, ExprKind, FromFunction, FromItem, Join, JoinCond
 use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Error, FIRST_USER_OID, Result, Type};
 
-use super::call::signatures;
 use super::expr::has_column;
 use super::query::Output;
 use super::{Form, Printer, Term, UNRESOLVED, identifiers, list, parenthesized_if, shared_type, when};
+use crate::callable::Callable;
 use crate::schema::{Column, Relation};
 use crate::system::{names, relations};
 
@@ -191,7 +191,8 @@ impl Printer<'_> {
         let (calls, mut columns) = (self.exprs(&function.calls)?, Vec::new());
         for (call, term) in function.calls.iter().zip(&calls) {
             let alias = function.alias.as_ref().filter(|_| calls.len() == 1);
-            match signatures(call.column_name()).next().filter(|_| matches!(call.kind, ExprKind::Call(_))) {
+            let first = Callable::named(call.column_name()).next().map(|(_, signature)| signature);
+            match first.filter(|_| matches!(call.kind, ExprKind::Call(_))) {
                 Some(signature) if !signature.columns.is_empty() => columns.extend(signature.columns.iter().copied()),
                 _ => columns.push((alias.map_or(call.column_name(), |alias| &alias.name), term.ty)),
             }

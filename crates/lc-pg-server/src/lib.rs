@@ -15,6 +15,7 @@ mod deletion;
 mod driver;
 mod feed;
 mod hashes;
+mod index_repair;
 mod listener;
 mod maintenance;
 mod monitor;

@@ -8,6 +8,7 @@ use lc_core::{Dot, ReplicaId};
 use lc_db::RecordAccess;
 use lc_sql::{RegionChange, Role};
 use lc_sql_txn::Partition;
+use lc_sql_types::RuleSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -37,6 +38,8 @@ pub(crate) enum Request {
     },
     /// The totals of `pg_stat_statements`.
     Statements,
+    /// The versions of the rules on which indexes depend. Sent only at level 15.
+    RuleVersions,
     /// `ALTER DATABASE` by a session of another database.
     ChangeRegions {
         version: u64,
@@ -129,6 +132,7 @@ fn answer(server: &Arc<SqlServer>, request: &Request) -> Value {
         }
         Request::Session { .. } | Request::Participant { .. } | Request::ChangeRegions { .. } => false,
         Request::Statements => return json!(server.statistics.totals()),
+        Request::RuleVersions => return json!(RuleSet::versions()),
         Request::Cancel { pid, secret } => {
             server.engine.cancel(*pid, *secret);
             true

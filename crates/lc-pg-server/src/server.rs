@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 
 use crate::channel::Channels;
 use crate::deletion::Deletion;
+use crate::index_repair::IndexRepair;
 use crate::maintenance::Maintenance;
 use crate::monitor::Statistics;
 use crate::sessions::Sessions;
@@ -64,6 +65,7 @@ pub struct SqlServer {
     pub(crate) threads: Threads,
     pub(crate) deletion: Deletion,
     pub(crate) maintenance: Maintenance,
+    pub(crate) index_repair: IndexRepair,
     pub(crate) statistics: Statistics,
     pub(crate) password: NodePassword,
     pub(crate) refused: AtomicU64,
@@ -85,6 +87,7 @@ impl SqlServer {
             threads: Threads::default(),
             deletion: Deletion::default(),
             maintenance: Maintenance::default(),
+            index_repair: IndexRepair::default(),
             statistics: Statistics::default(),
             password: NodePassword::default(),
             refused: AtomicU64::new(0),
@@ -137,6 +140,7 @@ impl SqlServer {
             crate::channel::probe(&self);
             crate::deletion::resume(&self);
             crate::maintenance::review(&self);
+            crate::index_repair::review(&self);
             let is_used = self.threads.are_running() || self.node.catalogue().databases().next().is_some();
             tokio::select! {
                 _ = version.changed() => {}

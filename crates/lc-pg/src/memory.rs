@@ -47,6 +47,11 @@ impl MemoryServer {
         }))
     }
 
+    /// The stored rows of a database.
+    pub fn storage(&self, database: &str) -> Option<MemoryStorage> {
+        self.0.databases.lock().get(database).map(|entry| entry.2.clone())
+    }
+
     fn next_number(&self) -> u32 {
         self.0.next_number.fetch_add(1, Ordering::Relaxed)
     }

@@ -14,7 +14,7 @@ pub use access::{Access, Grant, GrantTarget, Grantee, Privilege};
 pub use ddl::{
     AlterAction, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs,
     CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, OnCommit,
-    ReferentialAction, SequenceOption,
+    ReferentialAction, ReindexScope, SequenceOption,
 };
 pub use expr::{
     Call, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnit, IsTest, Literal, OrderBy, Quantifier,

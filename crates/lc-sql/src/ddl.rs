@@ -20,6 +20,7 @@ mod options;
 mod placement;
 mod region_plan;
 mod region_schema;
+mod reindex;
 mod rename;
 mod retype;
 mod sequence;
@@ -34,6 +35,7 @@ pub(crate) use lookup::{find_column, find_relation, lock_tables, vacuum};
 pub(crate) use names::clip;
 pub(crate) use namespace::{drop_at_commit, drop_temporary, is_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
+pub(crate) use reindex::repair_index;
 
 use crate::access::{self, Use};
 use crate::context::Context;
@@ -65,6 +67,9 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
         }
         Ddl::Truncate { tables, restart_identity, cascade } => {
             ("TRUNCATE", ObjectKind::Table, drop::truncate(cx, tables, *restart_identity, *cascade))
+        }
+        Ddl::Reindex { scope, name, concurrently: _ } => {
+            return reindex::reindex(cx, *scope, name).map(|()| "REINDEX".to_owned());
         }
         Ddl::Comment { kind, name, member, text } => {
             return alter::comment(cx, *kind, name, member.as_deref(), text.clone()).map(|()| "COMMENT".to_owned());

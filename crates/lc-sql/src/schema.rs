@@ -4,6 +4,7 @@ mod cache;
 mod descriptor;
 pub(crate) mod encoding;
 mod feed;
+mod invalid;
 mod regions;
 
 use std::collections::{BTreeMap, BTreeSet};

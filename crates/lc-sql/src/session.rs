@@ -11,6 +11,7 @@ mod cursor;
 mod databases;
 mod engine;
 mod host;
+mod index_repair;
 mod meter;
 mod participant;
 mod portal;

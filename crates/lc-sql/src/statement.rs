@@ -23,7 +23,7 @@ use crate::context::Context;
 use crate::plan::Program;
 use crate::plan::node::{Subplan, Usage};
 use crate::schema::{Oid, Schema};
-use crate::table::Attempt;
+use crate::table::{Attempt, must_invalidate, rules};
 
 /// The description of a column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +81,17 @@ impl From<&Output> for ResultColumn {
     }
 }
 
+/// Whether writing these tables changes the schema, which only the main primary can do.
+fn invalidates_index(cx: &mut Context, tables: &BTreeSet<Oid>) -> Result<bool> {
+    let schema = cx.schema.clone();
+    for table in tables.iter().filter_map(|oid| schema.table(*oid)).filter(|_| schema.regions().is_some()) {
+        if must_invalidate(table, &*rules(cx, table)?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 impl Plan {
     /// Infers the parameter types that are `declared` as unknown. With `more_parameters`, the list can be incomplete.
     pub fn prepare(
@@ -118,6 +129,7 @@ impl Plan {
         if as_of.is_some() && needs_primary {
             return Err(Error::unsupported("AS OF SYSTEM TIME in a statement that writes or locks"));
         }
+        let needs_main = effects.calls_main || runs && invalidates_index(cx, &effects.writes)?;
         let takes_snapshot = !locked_tables.is_empty() || as_of.is_some() || cx.schema.regions().is_some();
         Ok(Arc::new(Plan {
             command,
@@ -127,7 +139,7 @@ impl Plan {
             writes: effects.writes,
             locks: !effects.locks.is_empty(),
             needs_primary,
-            needs_main: effects.calls_main,
+            needs_main,
             as_of,
             accesses: effects.accesses,
             calls_volatile: effects.calls_volatile,

@@ -19,6 +19,8 @@ mod key;
 mod partitions;
 mod reader;
 mod rules;
+mod scanned_keys;
+mod stale;
 mod task;
 mod unique;
 mod violation;
@@ -31,7 +33,7 @@ use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, Snapshot, 
 use lc_sql_types::{Result, bail};
 
 pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable};
-pub(crate) use build::{build_index, has_label, rewrite, validate_constraint, validate_not_null};
+pub(crate) use build::{build_index, has_label, rebuild_index, rewrite, validate_constraint, validate_not_null};
 pub(crate) use checks::{Deferred, DeferredMark, check_deferred, set_constraints};
 pub(crate) use children::child_partitions;
 pub(crate) use foreign_key::can_refer;
@@ -39,6 +41,7 @@ pub(crate) use key::index_range;
 pub(crate) use partitions::{nearest, require_readable, require_unrestricted};
 pub(crate) use reader::{Reader, fetch, likely_partition};
 pub(crate) use rules::{Rules, RulesCache, bind_default, rules};
+pub(crate) use stale::must_invalidate;
 pub(crate) use task::run_task;
 pub(crate) use unique::{is_wide, key_partition, may_be_random};
 pub(crate) use writer::{Random, Writer};

@@ -85,6 +85,8 @@ pub enum Kind {
     Conflicts,
     /// A table's merge function fails.
     MergeFunction,
+    /// A SQL index cannot be rebuilt after a change of the rules that it depends on.
+    InvalidIndex,
     /// A link loses packets.
     PacketLoss,
     /// A setting differs between nodes.
@@ -157,6 +159,7 @@ impl Kind {
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
             Kind::MergeFunction => "merge-function",
+            Kind::InvalidIndex => "invalid-index",
             Kind::PacketLoss => "packet-loss",
             Kind::Config => "config",
             Kind::Webhook => "webhook",

@@ -55,6 +55,8 @@ pub struct Reading {
     pub popped_twice: Vec<PoppedTwice>,
     /// Tables whose merge function has failed, each with how it last failed and when, Unix ms.
     pub merge_failures: Vec<(String, &'static str, u64)>,
+    /// SQL indexes that cannot be rebuilt: the database, the index and the cause.
+    pub invalid_indexes: Vec<(String, String, String)>,
     /// A restored table that has no primary yet, and the condition that it waits for.
     pub waiting_table: Option<(String, String)>,
     /// Whether a leader of the control plane is known.

@@ -54,6 +54,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(budgets(reading));
     found.extend(popped_twice(reading));
     found.extend(merge_failures(reading));
+    found.extend(invalid_indexes(reading));
     if !reading.has_leader {
         let text =
             "the control plane has no known leader: tables and regions cannot be changed; reads and writes continue";
@@ -250,6 +251,14 @@ fn merge_failures(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
         let text = format!("table {table}: the merge function {cause}; readers got the newest value instead");
         let action = "`lightcone table alter TABLE --merge-file FILE --dry-run` shows the keys and the errors";
         Finding::new(Kind::MergeFunction, Severity::Warning, table, text, action)
+    })
+}
+
+fn invalid_indexes(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
+    reading.invalid_indexes.iter().map(|(database, index, cause)| {
+        let text = format!("index {index} of database {database} cannot be rebuilt with this release's rules: {cause}");
+        let action = "run REINDEX INDEX to see the error, correct the rows, and run it again: docs/guides/sql-text.md";
+        Finding::new(Kind::InvalidIndex, Severity::Warning, &format!("{database}.{index}"), text, action)
     })
 }
 

@@ -88,11 +88,12 @@ pub async fn run_and_announce(options: &ServerOptions, announcement: Option<Stri
     readiness::tell();
     tokio::spawn(readiness::announce(node.clone(), announcement));
     let archiver = archive.target.map(|target| Archiver::start(node.clone(), target));
-    let watcher = Watcher::new(node.clone(), reloads.clone(), archiver.clone(), budgets, alarms, webhooks);
+    let sql = lc_pg_server::SqlServer::start(node.clone(), sql);
+    let watcher = Watcher::new(node.clone(), sql.clone(), reloads.clone(), archiver.clone(), budgets, alarms, webhooks);
     tokio::spawn(watcher.clone().run());
     let inside = Operated {
         node: node.clone(),
-        sql: lc_pg_server::SqlServer::start(node.clone(), sql),
+        sql,
         reloads,
         archiver: archiver.clone(),
         watcher: watcher.clone(),

@@ -2,3 +2,6 @@
 
 mod cases;
 mod connection;
+mod descriptors;
+#[path = "../../../../tests/golden_file.rs"]
+mod golden_file;

@@ -42,6 +42,11 @@ pub enum Ddl {
         restart_identity: bool,
         cascade: bool,
     },
+    Reindex {
+        scope: ReindexScope,
+        name: Name,
+        concurrently: bool,
+    },
     /// For a column or constraint, `name` is its table and `member` its own name.
     Comment {
         kind: ObjectKind,
@@ -49,6 +54,17 @@ pub enum Ddl {
         member: Option<String>,
         text: Option<String>,
     },
+}
+
+/// What `REINDEX` names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReindexScope {
+    Index,
+    Table,
+    Schema,
+    Database,
+    /// The system tables of a database.
+    System,
 }
 
 /// The last two occur only in `COMMENT ON`.

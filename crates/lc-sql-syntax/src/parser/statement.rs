@@ -6,8 +6,8 @@ use lc_sql_types::{Error, Result, SqlState};
 use super::Parser;
 use super::regions::AS_OF;
 use crate::ast::{
-    DatabaseRegions, Ddl, DeclareCursor, Discard, FetchDirection, Isolation, LockMode, NamedOption, Pos, Set, SetValue,
-    Statement, Transaction, TransactionModes,
+    DatabaseRegions, Ddl, DeclareCursor, Discard, FetchDirection, Isolation, LockMode, Name, NamedOption, Pos,
+    ReindexScope, Set, SetValue, Statement, Transaction, TransactionModes,
 };
 use crate::lexer::Kind;
 use crate::{syntax_error, unsupported};
@@ -33,6 +33,7 @@ impl Parser<'_> {
             "create" => ddl(self.skip().create()?),
             "alter" => ddl(self.skip().alter()?),
             "drop" => ddl(self.skip().drop_objects()?),
+            "reindex" => ddl(self.skip().reindex()?),
             "truncate" => ddl(self.skip().truncate()?),
             "comment" => ddl(self.expect("comment on")?.comment()?),
             "copy" => self.skip().copy()?,
@@ -65,7 +66,7 @@ impl Parser<'_> {
             "unlisten" => Statement::Unlisten(self.skip().unless("*", Self::identifier)?),
             "checkpoint" => self.expect("checkpoint").map(|_| Statement::Checkpoint)?,
             word @ ("call" | "cluster" | "do" | "import" | "listen" | "load" | "notify" | "reassign" | "refresh"
-            | "reindex" | "security") => {
+            | "security") => {
                 return Err(unsupported(&word.to_ascii_uppercase(), self.pos()));
             }
             _ => self.preparable()?,
@@ -250,6 +251,31 @@ impl Parser<'_> {
             options,
             tables: if self.at_end() { Vec::new() } else { self.list(table)? },
         })
+    }
+
+    fn reindex(&mut self) -> Result<Ddl> {
+        let mut concurrently = false;
+        for option in self.utility_options(&[])? {
+            match (option.name.as_str(), option.as_bool()) {
+                ("concurrently", Some(is_on)) => concurrently = is_on,
+                ("verbose", Some(_)) => {}
+                ("tablespace", _) => return Err(unsupported("REINDEX with TABLESPACE", option.pos)),
+                (name, _) => return Err(syntax_error(format!("invalid REINDEX option \"{name}\""), option.pos)),
+            }
+        }
+        let scope = self.one_of(&[
+            ("index", ReindexScope::Index),
+            ("table", ReindexScope::Table),
+            ("schema", ReindexScope::Schema),
+            ("database", ReindexScope::Database),
+            ("system", ReindexScope::System),
+        ])?;
+        concurrently |= self.eat("concurrently");
+        let name = match scope {
+            ReindexScope::Index | ReindexScope::Table => self.name()?,
+            _ => Name::new(None, &self.identifier()?),
+        };
+        Ok(Ddl::Reindex { scope, name, concurrently })
     }
 
     fn lock(&mut self) -> Result<Statement> {

@@ -9,7 +9,7 @@ use super::{index, lookup, names, options, rename, save, text};
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Oid, Table};
-use crate::table::{build_index, can_refer, validate_constraint, validate_not_null};
+use crate::table::{can_refer, rebuild_index, validate_constraint, validate_not_null};
 
 pub(super) fn position(table: &Table, name: &str) -> Result<usize> {
     let position = table.constraints.iter().position(|constraint| constraint.name == name);
@@ -157,8 +157,7 @@ fn adopt_index(cx: &mut Context, table: &mut Table, given: &ast::Constraint, nam
         }
         // The keys of a deferrable index have another form.
         table.indexes[at].deferrable = true;
-        cx.txn.drop_storage(std::mem::replace(&mut table.indexes[at].storage, cx.txn.create_storage()?))?;
-        build_index(cx, table, &table.indexes[at])?;
+        rebuild_index(cx, table, at)?;
     }
     Ok(table.indexes[at].clone())
 }

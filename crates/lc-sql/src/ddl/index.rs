@@ -60,6 +60,8 @@ pub(super) fn new(cx: &Context, keys: Vec<IndexKey>, include: Vec<ColumnId>) -> 
         hash: false,
         options: Vec::new(),
         comment: None,
+        versions: Vec::new(),
+        is_invalid: false,
     })
 }
 
@@ -76,7 +78,7 @@ pub(super) fn attach<'a>(
         None if suffix == "pkey" => names::for_relation(cx, table, "", suffix)?,
         None => names::for_relation(cx, table, &column_names(table, &index)?.join("_"), suffix)?,
     };
-    build_index(cx, table, &index)?;
+    build_index(cx, table, &mut index)?;
     table.indexes.push(index);
     Ok(&table.indexes[table.indexes.len() - 1])
 }

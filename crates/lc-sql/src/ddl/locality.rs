@@ -9,7 +9,7 @@ use lc_sql_types::{Error, Result, Type, Value, bail, error};
 use super::{column, lookup, namespace, placement, save, text};
 use crate::context::Context;
 use crate::schema::{ColumnId, Locality, Oid, REGION_COLUMN, REGION_TYPE, REGIONS, Regions, Table};
-use crate::table::{build_index, rewrite};
+use crate::table::{rebuild_index, rewrite};
 
 pub(super) fn regions(cx: &Context) -> Result<Arc<Regions>> {
     cx.schema.regions().cloned().ok_or_else(|| {
@@ -118,10 +118,7 @@ pub(super) fn relocate(cx: &mut Context, old: &Table, locality: Locality, change
     placement::check_definitions(&cx.schema)?;
     cx.session.moved_into |= table.partitions - Partition::MAIN - Partition::GLOBAL;
     rewrite(cx, old, &mut table, changes)?;
-    for at in 0..table.indexes.len() {
-        cx.txn.drop_storage(std::mem::replace(&mut table.indexes[at].storage, cx.txn.create_storage()?))?;
-        build_index(cx, &table, &table.indexes[at])?;
-    }
+    (0..table.indexes.len()).try_for_each(|at| rebuild_index(cx, &mut table, at))?;
     save(cx, table)?;
     placement::check_references(cx, &[old.oid])
 }

@@ -9,7 +9,7 @@ use super::{column, constraint, index, locality, lookup, save, sequence, text, w
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
 use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Table};
-use crate::table::{build_index, rewrite, validate_constraint};
+use crate::table::{rebuild_index, rewrite, validate_constraint};
 
 pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterAction]) -> Result<()> {
     let (mut table, mut changed, mut conversions) = (old.clone(), Vec::new(), Vec::new());
@@ -61,13 +61,11 @@ fn renew_checks_and_indexes(
     for (at, index) in
         old.indexes.iter().enumerate().filter(|(_, index)| index.columns().any(|id| changed.contains(&id)))
     {
-        let mut index = index::rebind(cx, old, index, table)?;
+        table.indexes[at] = index::rebind(cx, old, index, table)?;
         // An expression can give other results for the same values of another type.
         if index.columns().any(|id| rewritten.contains(&id)) || index.expressions().next().is_some() {
-            cx.txn.drop_storage(std::mem::replace(&mut index.storage, cx.txn.create_storage()?))?;
-            build_index(cx, table, &index)?;
+            rebuild_index(cx, table, at)?;
         }
-        table.indexes[at] = index;
     }
     Ok(())
 }

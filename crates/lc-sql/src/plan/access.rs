@@ -21,6 +21,7 @@ const COMBINATIONS_MAX: f64 = 1000.0;
 pub(crate) struct IndexShape {
     pub keys: Vec<Expr>,
     predicate: Vec<Expr>,
+    is_usable: bool,
 }
 
 impl IndexShape {
@@ -39,6 +40,7 @@ impl IndexShape {
         IndexShape {
             keys: keys.collect(),
             predicate: rules.indexes[index].predicate.iter().flat_map(|it| place(it).conjuncts()).collect(),
+            is_usable: rules.indexes[index].is_usable,
         }
     }
 
@@ -233,7 +235,7 @@ impl Planner<'_, '_> {
 
     fn index_access(&self, source: &Source, index: usize, search: &Search, goal: &Goal) -> Option<Access> {
         let (shape, descriptor) = (&source.shapes[index], &source.scan.table.indexes[index]);
-        if !shape.covers(search.conditions) {
+        if !shape.is_usable || !shape.covers(search.conditions) {
             return None;
         }
         let direction = source.direction(index, search, goal);

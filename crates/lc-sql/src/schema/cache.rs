@@ -121,7 +121,8 @@ impl SchemaReader {
         if let Some(old) = schema.encoded.get(&oid) {
             txn.note_previous(StorageId::SCHEMA, &oid.to_be_bytes(), old)?;
         }
-        let object = object.map(|object| (object.clone(), Bytes::from(encoding::encode(&object))));
+        let encoded = object.as_ref().map(|object| encoding::encode_for(txn, object)).transpose()?;
+        let object = object.zip(encoded.map(Bytes::from));
         match &object {
             Some((_, encoded)) => txn.put(StorageId::SCHEMA, &oid.to_be_bytes(), encoded)?,
             None if oid == PUBLIC => txn.put(StorageId::SCHEMA, &oid.to_be_bytes(), &[])?,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use lc_sql_txn::{Partitions, StorageId};
-use lc_sql_types::{EnumLabel, Type, Value};
+use lc_sql_types::{EnumLabel, RuleSet, Type, Value};
 
 use super::{Locality, Regions};
 
@@ -121,6 +121,10 @@ pub(crate) struct Index {
     pub hash: bool,
     pub options: Vec<String>,
     pub comment: Option<String>,
+    /// The name and version of each rule set with which the entries were computed.
+    pub versions: Vec<(String, String)>,
+    /// It has no entries, and nobody reads or maintains it until it is rebuilt.
+    pub is_invalid: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -371,6 +375,15 @@ impl Column {
 }
 
 impl Index {
+    /// False if it is invalid, or records other rules than this node's. Only its bound expressions tell whether it
+    /// depends on rules that it does not record, but those do not affect keys that are plain columns.
+    pub fn has_current_entries(&self) -> bool {
+        let is_current = |(name, version): &(String, String)| {
+            RuleSet::ALL.iter().any(|rules| rules.name() == name && rules.version() == *version)
+        };
+        !self.is_invalid && self.versions.iter().all(is_current)
+    }
+
     /// The expressions of the keys, and the predicate.
     pub fn expressions(&self) -> impl Iterator<Item = &Expression> {
         let keys = self.keys.iter().filter_map(|key| match &key.source {

@@ -1,33 +1,74 @@
 //! The stored form of descriptors, as described in `docs/formats/sql-schema.md`.
 //!
-//! The two tables at the end fix the order of fields and the numbers of variants. A field in brackets is not stored.
+//! The two tables at the end fix the order of fields and the numbers of variants. A field in brackets is not stored,
+//! and version 1 lacks those after a `+`.
 
 use std::sync::Arc;
 
-use lc_sql_txn::{Partition, Partitions, StorageId};
+use lc_sql_txn::{Format, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{EnumLabel, Error, FIRST_USER_OID, Result, Type, Value, bail, decode_value, encode_value, error};
 
 use super::{
     Action, Column, ColumnDefault, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index, IndexKey,
     KeySource, Locality, Namespace, Object, Region, Regions, Sequence, SourceColumn, SuperRegion, Survival, Table,
-    View, ZoneConfig,
+    View, ZoneConfig, invalid,
 };
 
-const VERSION: u8 = 1;
+const VERSION_MAX: u8 = 2;
 
-pub(crate) fn encode(object: &impl Stored) -> Vec<u8> {
-    let mut out = vec![VERSION];
-    object.write(&mut out);
-    out
+pub(crate) struct Output {
+    bytes: Vec<u8>,
+    version: u8,
+    /// A field that this version lacks does not have its default value.
+    is_incomplete: bool,
 }
 
-pub(crate) fn decode<T: Stored>(mut input: &[u8]) -> Result<T> {
-    let version = u8::read(&mut input)?;
-    if version != VERSION {
+pub(crate) struct Input<'a> {
+    bytes: &'a [u8],
+    version: u8,
+}
+
+impl Output {
+    /// Writes a field that version 2 has added.
+    pub fn write_added<T: Stored + Default + PartialEq>(&mut self, field: &T) {
+        if self.version > 1 { field.write(self) } else { self.is_incomplete |= *field != T::default() }
+    }
+}
+
+impl Input<'_> {
+    pub fn read_added<T: Stored + Default>(&mut self) -> Result<T> {
+        if self.version > 1 { T::read(self) } else { Ok(T::default()) }
+    }
+}
+
+/// Uses the lowest version that loses nothing.
+pub(crate) fn encode(object: &impl Stored) -> Vec<u8> {
+    let write = |version| {
+        let mut out = Output { bytes: vec![version], version, is_incomplete: false };
+        object.write(&mut out);
+        out
+    };
+    let first = write(1);
+    if first.is_incomplete { write(VERSION_MAX).bytes } else { first.bytes }
+}
+
+/// Like [`encode`], but fails if some node of the cluster may not read the result.
+pub(crate) fn encode_for(txn: &Transaction, object: &impl Stored) -> Result<Vec<u8>> {
+    let bytes = encode(object);
+    if bytes[0] > 1 {
+        txn.require_format(Format::Level15, "this definition")?;
+    }
+    Ok(bytes)
+}
+
+pub(crate) fn decode<T: Stored>(bytes: &[u8]) -> Result<T> {
+    let (&version, bytes) = bytes.split_first().ok_or_else(corrupt)?;
+    if !(1..=VERSION_MAX).contains(&version) {
         bail!(DATA_CORRUPTED, "a descriptor has format version {version}, which this release cannot read");
     }
+    let mut input = Input { bytes, version };
     let object = T::read(&mut input)?;
-    if input.is_empty() { Ok(object) } else { Err(corrupt()) }
+    if input.bytes.is_empty() { Ok(object) } else { Err(corrupt()) }
 }
 
 pub(crate) fn corrupt() -> Error {
@@ -35,20 +76,20 @@ pub(crate) fn corrupt() -> Error {
 }
 
 pub(crate) trait Stored: Sized {
-    fn write(&self, out: &mut Vec<u8>);
-    fn read(input: &mut &[u8]) -> Result<Self>;
+    fn write(&self, out: &mut Output);
+    fn read(input: &mut Input) -> Result<Self>;
 }
 
 macro_rules! integers {
     ($($ty:ty),+) => {$(
         impl Stored for $ty {
-            fn write(&self, out: &mut Vec<u8>) {
-                out.extend(self.to_be_bytes());
+            fn write(&self, out: &mut Output) {
+                out.bytes.extend(self.to_be_bytes());
             }
 
-            fn read(input: &mut &[u8]) -> Result<Self> {
-                let (bytes, rest) = input.split_first_chunk().ok_or_else(corrupt)?;
-                *input = rest;
+            fn read(input: &mut Input) -> Result<Self> {
+                let (bytes, rest) = input.bytes.split_first_chunk().ok_or_else(corrupt)?;
+                input.bytes = rest;
                 Ok(Self::from_be_bytes(*bytes))
             }
         }
@@ -57,108 +98,108 @@ macro_rules! integers {
 integers!(u8, u16, u32, u64, i32, i64);
 
 impl Stored for bool {
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(u8::from(*self));
+    fn write(&self, out: &mut Output) {
+        u8::from(*self).write(out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         Ok(u8::read(input)? != 0)
     }
 }
 
-fn write_list<T: Stored>(items: &[T], out: &mut Vec<u8>) {
+fn write_list<T: Stored>(items: &[T], out: &mut Output) {
     (items.len() as u32).write(out);
     items.iter().for_each(|item| item.write(out));
 }
 
 impl<T: Stored> Stored for Vec<T> {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         write_list(self, out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         (0..u32::read(input)?).map(|_| T::read(input)).collect()
     }
 }
 
 impl<T: Stored> Stored for Arc<[T]> {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         write_list(self, out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         Vec::read(input).map(Arc::from)
     }
 }
 
 impl Stored for String {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         write_list(self.as_bytes(), out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         String::from_utf8(Vec::read(input)?).map_err(|_| corrupt())
     }
 }
 
 impl<T: Stored> Stored for Option<T> {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         self.is_some().write(out);
         self.iter().for_each(|content| content.write(out));
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         bool::read(input)?.then(|| T::read(input)).transpose()
     }
 }
 
 impl<T: Stored> Stored for Arc<T> {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         T::write(self, out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         T::read(input).map(Arc::new)
     }
 }
 
 impl<T: Stored> Stored for Box<T> {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         T::write(self, out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         T::read(input).map(Box::new)
     }
 }
 
 impl<A: Stored, B: Stored> Stored for (A, B) {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         self.0.write(out);
         self.1.write(out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         Ok((A::read(input)?, B::read(input)?))
     }
 }
 
 impl Stored for Value {
-    fn write(&self, out: &mut Vec<u8>) {
-        encode_value(self, out);
+    fn write(&self, out: &mut Output) {
+        encode_value(self, &mut out.bytes);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
-        decode_value(input)
+    fn read(input: &mut Input) -> Result<Self> {
+        decode_value(&mut input.bytes)
     }
 }
 
 impl Stored for Type {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         (self.base().oid(), self.is_array()).write(out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         let (oid, is_array) = <(u32, bool)>::read(input)?;
         let base = if oid < FIRST_USER_OID { Type::from_oid(oid).ok_or_else(corrupt)? } else { Type::enumeration(oid) };
         Ok(if is_array { base.array() } else { base })
@@ -166,24 +207,63 @@ impl Stored for Type {
 }
 
 impl Stored for Partition {
-    fn write(&self, out: &mut Vec<u8>) {
+    fn write(&self, out: &mut Output) {
         self.0.write(out);
     }
 
-    fn read(input: &mut &[u8]) -> Result<Self> {
+    fn read(input: &mut Input) -> Result<Self> {
         Some(u8::read(input)?).filter(|number| *number < Partition::COUNT).map(Partition).ok_or_else(corrupt)
     }
 }
 
+impl Stored for Index {
+    fn write(&self, out: &mut Output) {
+        self.oid.write(out);
+        self.name.write(out);
+        self.storage.write(out);
+        self.keys.write(out);
+        self.include.write(out);
+        invalid::stored_predicate(self).write(out);
+        [self.unique, self.nulls_not_distinct, self.deferrable, self.hash].iter().for_each(|flag| flag.write(out));
+        self.options.write(out);
+        self.comment.write(out);
+        out.write_added(&self.versions);
+    }
+
+    fn read(input: &mut Input) -> Result<Self> {
+        Ok(invalid::recognize(Index {
+            oid: Stored::read(input)?,
+            name: Stored::read(input)?,
+            storage: Stored::read(input)?,
+            keys: Stored::read(input)?,
+            include: Stored::read(input)?,
+            predicate: Stored::read(input)?,
+            unique: Stored::read(input)?,
+            nulls_not_distinct: Stored::read(input)?,
+            deferrable: Stored::read(input)?,
+            hash: Stored::read(input)?,
+            options: Stored::read(input)?,
+            comment: Stored::read(input)?,
+            versions: input.read_added()?,
+            is_invalid: false,
+        }))
+    }
+}
+
 macro_rules! records {
-    ($($name:ident { $($field:tt)+ } $([$unstored:ident])?)+) => {$(
+    ($($name:ident { $($field:tt)+ } $(+ { $($added:ident)+ })? $([$unstored:ident])?)+) => {$(
         impl Stored for $name {
-            fn write(&self, out: &mut Vec<u8>) {
+            fn write(&self, out: &mut $crate::schema::encoding::Output) {
                 $(self.$field.write(out);)+
+                $($(out.write_added(&self.$added);)+)?
             }
 
-            fn read(input: &mut &[u8]) -> Result<Self> {
-                Ok(Self { $($field: Stored::read(input)?,)+ $($unstored: Default::default())? })
+            fn read(input: &mut $crate::schema::encoding::Input) -> Result<Self> {
+                Ok(Self {
+                    $($field: Stored::read(input)?,)+
+                    $($($added: input.read_added()?,)+)?
+                    $($unstored: Default::default())?
+                })
             }
         }
     )+};
@@ -192,17 +272,17 @@ macro_rules! records {
 macro_rules! variants {
     ($($name:ident { $($tag:literal $variant:ident $(($content:ident))? $({ $($field:ident)+ })?),+ })+) => {$(
         impl Stored for $name {
-            fn write(&self, out: &mut Vec<u8>) {
+            fn write(&self, out: &mut $crate::schema::encoding::Output) {
                 match self {
                     $(Self::$variant $(($content))? $({ $($field),+ })? => {
-                        out.push($tag);
+                        u8::write(&$tag, out);
                         $($content.write(out);)?
                         $($($field.write(out);)+)?
                     })+
                 }
             }
 
-            fn read(input: &mut &[u8]) -> Result<Self> {
+            fn read(input: &mut $crate::schema::encoding::Input) -> Result<Self> {
                 match u8::read(input)? {
                     $($tag => {
                         $(let $content = Stored::read(input)?;)?
@@ -225,7 +305,6 @@ records! {
     Table { header storage columns last_column indexes constraints options locality partitions }
     Column { id name ty typmod not_null default missing hidden comment }
     Expression { sql columns objects }
-    Index { oid name storage keys include predicate unique nulls_not_distinct deferrable hash options comment }
     IndexKey { source ty descending nulls_first class }
     Constraint { oid name kind deferrable initially_deferred validated comment }
     ForeignKey { columns parent parent_columns parent_index match_full on_update on_delete }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, KeyRange, Partition, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{Direction, Format, KeyRange, Partition, Scan, Snapshot, StorageId, Transaction};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::foreign_key::Link;
@@ -12,7 +12,7 @@ use super::partitions::immovable;
 use super::rules::{IndexRules, bind};
 use super::task::{Work, in_partitions};
 use super::writer::{encode, has_more_than};
-use super::{Reader, RowId, check_interrupts_at, fetch, readable, violation};
+use super::{Reader, RowId, check_interrupts_at, fetch, readable, stale, violation};
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Column, ColumnId, Constraint, ConstraintKind, Index, Table};
@@ -37,6 +37,13 @@ pub(super) fn perform(
     work: &Work,
     is_task: bool,
 ) -> Result<bool> {
+    if let Work::BuildIndex(index) | Work::CompareKeys(index) = work
+        && is_task
+        && !IndexRules::bind(cx, table, index)?.is_usable
+    {
+        return Err(error!(FEATURE_NOT_SUPPORTED, "index \"{}\" cannot be built during an upgrade", index.name)
+            .with_hint("Retry when all nodes have the same release."));
+    }
     match work {
         Work::BuildIndex(index) => fill_index(cx, table, partition, index)?,
         Work::CompareKeys(index) => compare_keys(cx, table, index)?,
@@ -71,8 +78,33 @@ fn for_each_row(
     Ok(())
 }
 
-/// Fills the empty storage of an index.
-pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
+/// Fills the empty storage of an index by this node's rules, and records their versions.
+pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &mut Index) -> Result<()> {
+    let rule_sets = IndexRules::bind(cx, table, index)?.rule_sets;
+    (index.is_invalid, index.versions) = (false, Vec::new());
+    if cx.txn.format()? >= Format::Level15 {
+        index.versions.extend(rule_sets.iter().map(|rules| (rules.name().to_owned(), rules.version())));
+    }
+    if stale::is_usable(index, &rule_sets) {
+        return fill_and_compare(cx, table, index);
+    }
+    // Without versions, other nodes would take the entries for their own. They serve only to find duplicates.
+    if index.unique {
+        fill_and_compare(cx, table, index)?;
+    }
+    stale::invalidate(cx.txn, index)
+}
+
+/// Builds the index at a position of a locked table again, in new storage.
+pub(crate) fn rebuild_index(cx: &mut Context, table: &mut Table, at: usize) -> Result<()> {
+    let mut index = table.indexes[at].clone();
+    cx.txn.drop_storage(std::mem::replace(&mut index.storage, cx.txn.create_storage()?))?;
+    build_index(cx, table, &mut index)?;
+    table.indexes[at] = index;
+    Ok(())
+}
+
+fn fill_and_compare(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
     everywhere(cx, table, &Work::BuildIndex(index.clone()))?;
     if !index.unique || table.is_key_local(index) {
         return Ok(());
@@ -287,6 +319,7 @@ pub(crate) fn validate_not_null(cx: &mut Context, table: &Table, columns: &[Colu
 fn check_not_null(cx: &mut Context, table: &Table, partition: Partition, columns: &[ColumnId]) -> Result<()> {
     if let [id] = *columns
         && let Some(index) = table.indexes.iter().find(|it| it.predicate.is_none() && it.keys[0].column() == Some(id))
+        && index.has_current_entries()
     {
         let mut null = Vec::new();
         encode_prefix(index, [&Value::Null], &mut null);

@@ -9,6 +9,7 @@ use lc_sql_types::{Result, Value, bail};
 use super::children::{Removal, Unseen};
 use super::foreign_key::Links;
 use super::key::EntryKey;
+use super::scanned_keys::NewKeys;
 use super::unique::UniqueKey;
 use super::{Attempt, RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, violation};
 use crate::context::Context;
@@ -17,6 +18,7 @@ use crate::schema::{Action, ConstraintKind, Object, Oid, Schema};
 
 #[derive(Clone)]
 pub(super) struct Check {
+    /// For [`CheckKind::NewKey`], the index.
     pub constraint: Oid,
     pub kind: CheckKind,
 }
@@ -25,6 +27,8 @@ pub(super) struct Check {
 pub(super) enum CheckKind {
     /// The row had a duplicate in the index of a deferrable constraint.
     Unique(RowId),
+    /// The row has a new key in an invalid unique index.
+    NewKey(RowId),
     /// The row's parent was missing or locked.
     Child(RowId),
     Parent(Removal),
@@ -92,7 +96,7 @@ impl Queue {
             CheckKind::Parent(Removal { old, new, .. }) => {
                 old.iter().chain(new.iter().flatten()).map(Value::memory_bytes).sum()
             }
-            CheckKind::Unique(_) | CheckKind::Child(_) => 0,
+            CheckKind::Unique(_) | CheckKind::NewKey(_) | CheckKind::Child(_) => 0,
         };
         self.memory.get_or_insert_with(|| cx.reserve()).grow(size_of::<Check>() + values)?;
         self.checks.push(check);
@@ -200,11 +204,15 @@ fn verify(cx: &mut Context, checks: &[Check]) -> Result<()> {
 
 /// Runs checks and all their consequences with one batch of locks. Tasks need those locks, so they come last.
 fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> {
-    let (mut links, mut unseen) = (Links::default(), Unseen::default());
+    let (mut links, mut unseen, mut keys) = (Links::default(), Unseen::default(), NewKeys::default());
     let mut run = |cx: &mut Context, check: &Check, queue: &mut Queue| {
         cx.check_interrupts()?;
         match &check.kind {
             CheckKind::Unique(id) => require_unique(cx, check.constraint, *id),
+            CheckKind::NewKey(id) => {
+                keys.add(check.constraint, *id);
+                Ok(())
+            }
             CheckKind::Child(id) => require_parent(cx, &mut links, check.constraint, *id),
             CheckKind::Parent(removal) => {
                 let link = links.open_removal(cx, check.constraint, removal)?;
@@ -219,6 +227,7 @@ fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> 
         }
         Ok(())
     })?;
+    keys.require_unique(cx)?;
     unseen.require_none(cx)
 }
 

@@ -1,13 +1,13 @@
 //! The stored expressions of a table, bound once for each version of the schema.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_sql_syntax::parse_expr;
-use lc_sql_types::{Result, Type, Value};
+use lc_sql_types::{Result, RuleSet, Type, Value};
 use parking_lot::RwLock;
 
-use super::violation;
+use super::{stale, violation};
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
 use crate::schema::{Column, ColumnDefault, ConstraintKind, Index, KeySource, Oid, Table};
@@ -28,6 +28,10 @@ pub(crate) struct IndexRules {
     pub predicate: Option<RowExpr>,
     /// The position of each key that is a plain column.
     positions: Vec<usize>,
+    /// The versioned rules on which the entries depend.
+    pub rule_sets: BTreeSet<RuleSet>,
+    /// Whether the entries are those that this node would compute. Otherwise it neither reads nor maintains them.
+    pub is_usable: bool,
 }
 
 /// The rules of the tables that were used so far.
@@ -100,10 +104,12 @@ impl IndexRules {
             KeySource::Column(_) => Ok(None),
             KeySource::Expression(it) => bind(cx, &it.sql, Some(table), Clause::IndexKey, None).map(Some),
         });
-        let keys = keys.collect::<Result<_>>()?;
+        let keys: Vec<_> = keys.collect::<Result<_>>()?;
         let predicate = index.predicate.as_ref().map(|it| bind(cx, &it.sql, Some(table), Clause::IndexPredicate, None));
         let positions = index.keys.iter().map(|key| key.column().map_or(0, |id| table.position(id))).collect();
-        Ok(Self { keys, predicate: predicate.transpose()?, positions })
+        let predicate = predicate.transpose()?;
+        let rule_sets = stale::rule_sets(keys.iter().chain([&predicate]).flatten());
+        Ok(Self { keys, predicate, positions, is_usable: stale::is_usable(index, &rule_sets), rule_sets })
     }
 
     /// The value of one of the index's keys for a row.

@@ -99,7 +99,7 @@ fn send(cx: &Context, partition: Partition, task: Task) -> Result<Vec<u8>> {
     let settings =
         SETTINGS.iter().map(|name| cx.session.settings.get(name).map(str::to_owned)).collect::<Result<_>>()?;
     let times = (cx.session.transaction_micros, cx.session.statement_micros);
-    cx.txn.run_task(partition, encoding::encode(&Request { partition, times, settings, task }))
+    cx.txn.run_task(partition, encoding::encode_for(cx.txn, &Request { partition, times, settings, task })?)
 }
 
 /// Executes a task of another node's transaction.

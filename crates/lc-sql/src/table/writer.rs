@@ -14,10 +14,11 @@ use super::children::Removal;
 use super::foreign_key::{Links, values_of};
 use super::key::EntryKey;
 use super::partitions::is_within;
+use super::scanned_keys::ScannedIndex;
 use super::unique::UniqueKey;
 use super::{
     Attempt, RowId, Rules, batched, enter, fetch, is_wide, locked_schema, request_rerun, require_readable,
-    require_same_table, rerunnable, row_storage, rules, violation,
+    require_same_table, rerunnable, row_storage, rules, stale, violation,
 };
 use crate::access::{self, Use};
 use crate::context::Context;
@@ -55,14 +56,18 @@ impl Writer {
         Self::in_schema(cx, cx.schema.clone(), table)
     }
 
-    pub(super) fn in_schema(cx: &mut Context, schema: Arc<Schema>, table: &Arc<Table>) -> Result<Self> {
+    pub(super) fn in_schema(cx: &mut Context, mut schema: Arc<Schema>, table: &Arc<Table>) -> Result<Self> {
+        let (rules, mut table) = (rules(cx, table)?, table.clone());
+        if stale::must_invalidate(&table, &rules) {
+            stale::invalidate_all(cx, &mut schema, &mut table, &rules)?;
+        }
         let entered = if schema.regions().is_none() { table.partitions } else { Partitions::NONE };
-        access::note(cx, table, entered, Use::Write);
+        access::note(cx, &table, entered, Use::Write);
         Ok(Self {
-            table: table.clone(),
+            table,
             entered,
             schema,
-            rules: rules(cx, table)?,
+            rules,
             links: Links::default(),
             queue: Queue::default(),
             bulk: Bulk::No,
@@ -80,6 +85,9 @@ impl Writer {
         cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), &self.encoded)?;
         for at in 0..self.table.indexes.len() {
             let index = &self.table.indexes[at];
+            if index.is_invalid && !index.unique {
+                continue;
+            }
             self.key.set(cx, index, &self.rules.indexes[at], id, row)?;
             self.add_entry(cx, at, id, row, is_wide(&self.table, index, &self.random.inserted))?;
         }
@@ -121,10 +129,15 @@ impl Writer {
         cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), encode(&self.table, new, &mut self.encoded))?;
         for at in 0..self.table.indexes.len() {
             let (index, rules) = (&self.table.indexes[at], &self.rules.indexes[at]);
+            if index.is_invalid && !index.unique {
+                continue;
+            }
             self.old_key.set(cx, index, rules, old_id, old)?;
             self.key.set(cx, index, rules, id, new)?;
             if self.key != self.old_key || from != to {
-                remove_entry(cx.txn, index.storage.in_partition(from), &self.old_key)?;
+                if !index.is_invalid {
+                    remove_entry(cx.txn, index.storage.in_partition(from), &self.old_key)?;
+                }
                 // A key that only moves with its row is never free, so no other partition can have it.
                 let is_wide = self.key != self.old_key && is_wide(&self.table, index, &self.random.updated);
                 self.add_entry(cx, at, id, new, is_wide)?;
@@ -139,7 +152,8 @@ impl Writer {
         self.enter(cx, partition)?;
         self.table.note_lost_key(cx.txn, (row_storage(&self.table, id), id), old, None)?;
         cx.txn.remove(row_storage(&self.table, id), &id.to_be_bytes())?;
-        for (index, rules) in self.table.indexes.iter().zip(&self.rules.indexes) {
+        for (index, rules) in self.table.indexes.iter().zip(&self.rules.indexes).filter(|(index, _)| !index.is_invalid)
+        {
             self.old_key.set(cx, index, rules, id, old)?;
             remove_entry(cx.txn, index.storage.in_partition(partition), &self.old_key)?;
         }
@@ -189,8 +203,12 @@ impl Writer {
             self.key.set(cx, index, &self.rules.indexes[at], 0, row)?;
             let Some(key) = self.key.unique() else { continue };
             let is_wide = is_wide(&self.table, index, &self.random.inserted);
-            let unique = UniqueKey { table: &self.table, index, key, partition, is_wide };
-            let Some(id) = unique.find_owner(cx, for_update)? else { continue };
+            let (table, rules) = (&self.table, &self.rules.indexes[at]);
+            let owner = match index.is_invalid {
+                true => ScannedIndex { table, index, rules }.find_owner(cx, partition, key, for_update)?,
+                false => UniqueKey { table, index, key, partition, is_wide }.find_owner(cx, for_update)?,
+            };
+            let Some(id) = owner else { continue };
             let (storage, key) = (row_storage(&self.table, id), id.to_be_bytes());
             if cx.txn.isolation() != Isolation::ReadCommitted && !cx.txn.is_new(storage) {
                 // This fails for a row that the snapshot does not see.
@@ -215,7 +233,9 @@ impl Writer {
     /// Adds `self.key` to the index at position `at`. With `is_wide`, other partitions may have it.
     fn add_entry(&mut self, cx: &mut Context, at: usize, id: RowId, row: &[Value], is_wide: bool) -> Result<()> {
         let (table, index, partition) = (&*self.table, &self.table.indexes[at], Partition::of_row(id));
-        if self.key.bytes.is_empty() {
+        if index.is_invalid && self.key.unique().is_some() {
+            return self.queue.push(cx, Check { constraint: index.oid, kind: CheckKind::NewKey(id) });
+        } else if index.is_invalid || self.key.bytes.is_empty() {
             return Ok(());
         }
         match (self.key.unique().map(|key| UniqueKey { table, index, key, partition, is_wide }), &mut self.bulk) {

@@ -20,6 +20,7 @@ use lc_api::cost::{Cost, LinkTraffic, TableTraffic};
 use lc_api::webhooks::WebhookTests;
 use lc_http::Problem;
 use lc_node::{Node, Sample};
+use lc_pg_server::SqlServer;
 use lc_watch::{FIGURES, FILE_BYTES, Figures, News, ROW_BYTES, Reading, Thresholds, Watch};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -38,6 +39,7 @@ use super::reload::Reloads;
 /// A node under watch.
 pub struct Watcher {
     node: Arc<Node>,
+    sql: Arc<SqlServer>,
     reloads: Reloads,
     archiver: Option<Arc<Archiver>>,
     budgets: Vec<Budget>,
@@ -63,6 +65,7 @@ impl Watcher {
     /// Takes up what an earlier process has left in the data directory. Missing or damaged files are no obstacle: then there is nothing to take up.
     pub fn new(
         node: Arc<Node>,
+        sql: Arc<SqlServer>,
         reloads: Reloads,
         archiver: Option<Arc<Archiver>>,
         budgets: Vec<Budget>,
@@ -83,7 +86,7 @@ impl Watcher {
         webhooks.iter().for_each(|webhook| webhook.resume(&kept["webhooks"]));
         let survey = Survey::open(&node, archiver.as_ref(), config.shared_settings, &kept);
         let (thresholds, saving) = (config.thresholds, Arc::default());
-        Arc::new(Watcher { node, reloads, archiver, budgets, thresholds, webhooks, survey, state, saving })
+        Arc::new(Watcher { node, sql, reloads, archiver, budgets, thresholds, webhooks, survey, state, saving })
     }
 
     /// Watches for as long as the process lives.
@@ -111,6 +114,7 @@ impl Watcher {
         (reading.thresholds, reading.failing_webhooks) = (self.thresholds, failing.collect());
         self.survey.complete(&mut reading);
         reading.archive = self.archiver.as_deref().map(Archiver::reading);
+        reading.invalid_indexes = self.sql.invalid_indexes();
         let news = state.watch.step(&reading);
         news.iter().for_each(log);
         let (alarms, mut has_changed) = (state.watch.alarms(), !news.is_empty());

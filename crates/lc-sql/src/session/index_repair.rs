@@ -1,0 +1,50 @@
+//! Finds and rebuilds the indexes that other rules have made unusable. The main primary does this without a client.
+
+use std::time::Duration;
+
+use lc_sql_types::Result;
+
+use super::Session;
+use crate::context::Context;
+use crate::{ddl, table};
+
+/// New writers queue behind a rebuild that waits for a long transaction, so it gives up soon.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Session {
+    /// The oid and qualified name of each index that this node cannot use.
+    pub fn unusable_indexes(&mut self) -> Result<Vec<(u32, String)>> {
+        self.in_own_transaction(|cx| {
+            let (schema, mut found) = (cx.schema.clone(), Vec::new());
+            for table in schema.tables().filter(|table| !table.indexes.is_empty()) {
+                let Some(namespace) = schema.namespace(table.namespace).filter(|it| !it.temporary) else { continue };
+                // A table whose definition this release cannot bind must not keep the others from being repaired.
+                let Ok(rules) = table::rules(cx, table) else { continue };
+                let unusable = table.indexes.iter().zip(&rules.indexes).filter(|(_, rules)| !rules.is_usable);
+                found.extend(unusable.map(|(index, _)| (index.oid, format!("{}.{}", namespace.name, index.name))));
+            }
+            Ok(found)
+        })
+    }
+
+    /// Rebuilds one of them, and commits. Fails with 23505 if it is unique, and its rows now have duplicates.
+    pub fn repair_index(&mut self, oid: u32) -> Result<()> {
+        self.in_own_transaction(|cx| ddl::repair_index(cx, oid))
+    }
+
+    fn in_own_transaction<T>(&mut self, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {
+        self.state.process.activity.lock().is_hidden = true;
+        self.begin_request();
+        self.require_primary()?;
+        // At the database's default level, every write during the wait for the lock could fail the rebuild.
+        self.state.set("transaction_isolation", Some("read committed"), true)?;
+        self.txn.set_lock_timeout(Some(LOCK_TIMEOUT));
+        let outcome = self.schema_context().and_then(|mut cx| work(&mut cx));
+        self.state.meter.accesses.take();
+        match outcome {
+            Ok(_) => self.commit(None)?,
+            Err(_) => self.rollback(),
+        }
+        outcome
+    }
+}

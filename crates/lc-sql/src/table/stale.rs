@@ -1,0 +1,82 @@
+//! Indexes whose entries were computed with other rules than this node's, such as older time zone rules.
+//!
+//! The node does not read such a *stale* index. It cannot maintain it either, so a transaction that writes the table
+//! also makes the index *invalid* for all nodes. `session/index_repair.rs` rebuilds both kinds.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lc_sql_txn::{LockMode, LockName, Partition, StorageId, Transaction};
+use lc_sql_types::{Error, Result, RuleSet, Value, error};
+
+use super::attempt::unbatched;
+use super::{Rules, is_local, is_unchanged, locked_schema, request_rerun};
+use crate::bind::RowExpr;
+use crate::context::Context;
+use crate::plan::{Expr, Op};
+use crate::schema::{Index, Schema, Table};
+
+/// The rules on which the values of some expressions depend, also in the parts that are constant.
+pub(super) fn rule_sets<'a>(exprs: impl Iterator<Item = &'a RowExpr>) -> BTreeSet<RuleSet> {
+    let mut all = BTreeSet::new();
+    exprs.for_each(|expr| expr.expr().visit(&mut |part| all.extend(own_rule_sets(part))));
+    all
+}
+
+fn own_rule_sets(expr: &Expr) -> &'static [RuleSet] {
+    let is_utc = |arg: &Expr| matches!(arg.as_constant(), Some(Value::Text(zone)) if zone.eq_ignore_ascii_case("UTC"));
+    match &expr.op {
+        Op::Call(callee) if callee.function.signature.name == "timezone" && is_utc(&expr.args[0]) => &[],
+        Op::Call(callee) | Op::Variadic(callee) | Op::Quantified(callee, _) => {
+            RuleSet::of_function(callee.function.signature.name, &callee.types)
+        }
+        _ => &[],
+    }
+}
+
+pub(super) fn is_usable(index: &Index, rule_sets: &BTreeSet<RuleSet>) -> bool {
+    let is_recorded = |rules: &RuleSet| index.versions.iter().any(|(name, _)| name == rules.name());
+    index.has_current_entries() && rule_sets.iter().all(|it| is_recorded(it) || it.version() == it.first_version())
+}
+
+/// Whether a table has a stale index that other nodes may still read.
+pub(crate) fn must_invalidate(table: &Table, rules: &Rules) -> bool {
+    table.indexes.iter().zip(&rules.indexes).any(|(index, rules)| !index.is_invalid && !rules.is_usable)
+}
+
+/// Drops the entries, which would otherwise keep the values of deleted rows.
+pub(super) fn invalidate(txn: &Transaction, index: &mut Index) -> Result<()> {
+    (index.is_invalid, index.versions) = (true, Vec::new());
+    txn.drop_storage(std::mem::replace(&mut index.storage, txn.create_storage()?))
+}
+
+/// Stores a table of `schema` with its stale indexes as invalid, and brings both up to date.
+pub(super) fn invalidate_all(
+    cx: &mut Context,
+    schema: &mut Arc<Schema>,
+    table: &mut Arc<Table>,
+    rules: &Rules,
+) -> Result<()> {
+    if !is_local(cx, Partition::MAIN)? {
+        let text = format!("table \"{}\" has an index that was built by another release", table.name);
+        return Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "{text}").with_hint(
+            "Write to this table first in the transaction, or retry when all nodes have the same release.",
+        ));
+    }
+    let (partitions, lock) = (table.partitions | Partition::MAIN, LockName::Object(table.oid));
+    unbatched(cx, |cx| cx.txn.lock_in_all(partitions, lock, LockMode::Exclusive))?;
+    let known = std::mem::replace(schema, locked_schema(cx)?);
+    // Another writer of the same statement may have come first.
+    if !cx.txn.has_written(&cx.snapshot, StorageId::SCHEMA, &table.oid.to_be_bytes()) {
+        if !is_unchanged(&known, schema, table.oid) {
+            return Err(request_rerun(cx));
+        }
+        let mut changed = Table::clone(table);
+        for (index, _) in changed.indexes.iter_mut().zip(&rules.indexes).filter(|(_, rules)| !rules.is_usable) {
+            invalidate(cx.txn, index)?;
+        }
+        cx.session.schemas.write(cx.txn, schema, table.oid, Some(changed.into()))?;
+    }
+    *table = schema.table(table.oid).ok_or_else(|| Error::internal("a locked table is missing"))?.clone();
+    Ok(())
+}

@@ -52,6 +52,10 @@ impl Host for ClusterHost {
         RealRandom.u64()
     }
 
+    fn addresses(&self) -> Option<crate::socket::Addresses> {
+        self.identity.addresses
+    }
+
     fn access(&self) -> Option<&dyn Access> {
         Some(&self.access)
     }

@@ -43,8 +43,16 @@ pub(crate) fn review(server: &Arc<SqlServer>) {
 
 fn maintain(server: &Arc<SqlServer>, database: String, oid: u32, entry: Weak<()>) {
     let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
-    let identity =
-        Identity { user: OPERATOR.to_owned(), database, oid, pid, region, settings: vec![], is_operator: true };
+    let identity = Identity {
+        user: OPERATOR.to_owned(),
+        database,
+        oid,
+        pid,
+        region,
+        settings: vec![],
+        is_operator: true,
+        addresses: None,
+    };
     if let Ok(session) =
         sessions::open(server, &Arc::new(identity), Client::Node(Box::new(move || entry.strong_count() == 0)))
     {

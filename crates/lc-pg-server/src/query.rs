@@ -107,11 +107,11 @@ impl lc_pg::Server for Authenticated {
     }
 
     fn passes_on(&mut self, startup: &Startup) -> Result<bool> {
-        self.shard = shards::connect(&self.server, startup, self.is_operator)?;
+        self.shard = shards::connect(&self.server, startup, self.is_operator, None)?;
         Ok(self.shard.is_some())
     }
 
     fn open(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)> {
-        sign_in::open(&self.server, startup, self.is_operator, Client::Http(self.is_gone.clone()))
+        sign_in::open(&self.server, startup, self.is_operator, None, Client::Http(self.is_gone.clone()))
     }
 }

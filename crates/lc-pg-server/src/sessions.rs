@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::channel::Endpoint;
 use crate::databases::{self, ClusterHost};
 use crate::participants::Primaries;
-use crate::socket::Socket;
+use crate::socket::{Addresses, Socket};
 use crate::storage::{Reported, SessionStorage};
 use crate::threads::Origin;
 use crate::{SqlServer, driver, shards};
@@ -39,6 +39,8 @@ pub(crate) struct Identity {
     /// Whether the caller has an admin token in place of a user.
     #[serde(default)]
     pub is_operator: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Addresses>,
 }
 
 /// Where a session's requests come from.

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::databases::{self, ClusterHost};
 use crate::sessions::{self, Identity};
 use crate::sign_in::SignIn;
-use crate::socket::{ClientStream, Socket};
+use crate::socket::{Addresses, ClientStream, Socket};
 use crate::threads::{self, Origin};
 use crate::{SqlServer, monitor, peers};
 
@@ -37,6 +37,8 @@ enum Request {
         database: String,
         settings: Vec<(String, String)>,
         is_operator: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        addresses: Option<Addresses>,
     },
     Cancel {
         pid: u32,
@@ -66,10 +68,16 @@ pub(crate) fn owner(server: &SqlServer, database: &str) -> Result<Option<u16>> {
 }
 
 /// A stream on which another shard serves the client, unless this one has its database.
-pub(crate) fn connect(server: &SqlServer, startup: &Startup, is_operator: bool) -> Result<Option<UnixStream>> {
+pub(crate) fn connect(
+    server: &SqlServer,
+    startup: &Startup,
+    is_operator: bool,
+    addresses: Option<Addresses>,
+) -> Result<Option<UnixStream>> {
     let Some(shard) = owner(server, &startup.database)? else { return Ok(None) };
     let Startup { user, database, settings, .. } = startup.clone();
-    ask(server, shard, &Request::Connect { user, database, settings, is_operator }).map(|((), stream)| Some(stream))
+    ask(server, shard, &Request::Connect { user, database, settings, is_operator, addresses })
+        .map(|((), stream)| Some(stream))
 }
 
 /// The number of a session does not name its shard, so all get the request. Only one has the secret.
@@ -155,13 +163,13 @@ pub(crate) fn accept(server: &Arc<SqlServer>, stream: UnixStream) {
 
 fn serve(server: &Arc<SqlServer>, stream: UnixStream) -> io::Result<()> {
     match read(&stream, Some(peers::TIMEOUT))? {
-        Request::Connect { user, database, settings, is_operator } => {
+        Request::Connect { user, database, settings, is_operator, addresses } => {
             if let Err(error) = check_owner(server, &database) {
                 return answer::<()>(&stream, Err(error));
             }
             answer(&stream, Ok(()))?;
             let socket = Socket::of_shard(stream)?;
-            let mut sign_in = SignIn { is_operator, ..SignIn::new(server, &socket, false) };
+            let mut sign_in = SignIn { is_operator, addresses, ..SignIn::new(server, &socket, false) };
             let startup = Startup { user, database, settings, is_encrypted: true };
             lc_pg::serve_authenticated(&mut ClientStream::new(socket, None), &mut sign_in, startup);
             Ok(())

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 
 use crate::router::PrimaryRouter;
 use crate::sessions::{self, Client, Identity};
-use crate::socket::Socket;
+use crate::socket::{Addresses, Socket};
 use crate::{SqlServer, databases, shards};
 
 /// The name in the audit log.
@@ -28,6 +28,7 @@ pub(crate) struct SignIn {
     pub needs_tls: bool,
     /// Set for a query that the HTTP API of another shard has passed on.
     pub is_operator: bool,
+    pub addresses: Option<Addresses>,
     /// The stream to the shard that serves the client, if that is another one.
     pub shard: Option<UnixStream>,
 }
@@ -47,7 +48,8 @@ impl NodePassword {
 
 impl SignIn {
     pub fn new(server: &Arc<SqlServer>, socket: &Socket, needs_tls: bool) -> SignIn {
-        SignIn { server: server.clone(), socket: socket.clone(), needs_tls, is_operator: false, shard: None }
+        let (server, socket, addresses) = (server.clone(), socket.clone(), socket.addresses());
+        SignIn { server, socket, needs_tls, is_operator: false, addresses, shard: None }
     }
 
     /// While some users lack verifiers, half of all unknown names seem to lack them too.
@@ -114,13 +116,13 @@ impl lc_pg::Server for SignIn {
     }
 
     fn passes_on(&mut self, startup: &Startup) -> Result<bool> {
-        self.shard = shards::connect(&self.server, startup, false)?;
+        self.shard = shards::connect(&self.server, startup, false, self.addresses)?;
         Ok(self.shard.is_some())
     }
 
     fn open(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)> {
         self.socket.set_signed_in();
-        open(&self.server, startup, self.is_operator, Client::Own(self.socket.clone()))
+        open(&self.server, startup, self.is_operator, self.addresses, Client::Own(self.socket.clone()))
     }
 }
 
@@ -129,10 +131,11 @@ pub(crate) fn open(
     server: &Arc<SqlServer>,
     Startup { user, database, settings, .. }: Startup,
     is_operator: bool,
+    addresses: Option<Addresses>,
     client: Client,
 ) -> Result<(Session, Box<dyn Router>)> {
     let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
-    let identity = Identity { user, database, oid: 0, pid, region, settings, is_operator };
+    let identity = Identity { user, database, oid: 0, pid, region, settings, is_operator, addresses };
     if !crate::access::may_connect(server, &identity) {
         server.node.0.audit_refusal(&identity.user, ACTION, "NOPERM");
         return Err(identity.refusal(server, &identity.database, false));

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,9 @@ const LONG_REQUEST: Duration = Duration::from_millis(100);
 const READ_AHEAD_BYTES: usize = 64 << 10;
 /// `ReadyForQuery` outside a transaction.
 const IDLE: &[u8] = b"Z\0\0\0\x05I";
+
+/// The client's and the server's end of a connection.
+pub(crate) type Addresses = [SocketAddr; 2];
 
 /// Clones share the socket. Only the session's thread reads and writes.
 #[derive(Clone)]
@@ -72,6 +75,12 @@ impl Socket {
     pub fn without_blocking(&self) -> io::Result<tokio::net::TcpStream> {
         self.0.stream.set_nonblocking(true)?;
         tokio::net::TcpStream::from_std(self.0.stream.try_clone()?.into())
+    }
+
+    /// `None` for a stream from another shard.
+    pub fn addresses(&self) -> Option<Addresses> {
+        let stream = &self.0.stream;
+        Some([stream.peer_addr().ok()?.as_socket()?, stream.local_addr().ok()?.as_socket()?])
     }
 
     /// Lifts the time limit of a new connection.

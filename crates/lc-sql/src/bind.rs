@@ -104,6 +104,8 @@ pub(crate) struct Binder<'a, 'c> {
     memory: Reservation,
     /// The fields of slots that hold records, where they are known.
     records: BTreeMap<Slot, Fields>,
+    /// The fields of each whole row that has a [`scope::Range::row`], and the names by which the text selects them.
+    written_fields: Vec<(Fields, Fields)>,
     accepts_more_parameters: bool,
     /// The position and number of each mention of a parameter that has no type yet.
     untyped: BTreeSet<(u32, usize)>,
@@ -139,6 +141,7 @@ impl<'a, 'c> Binder<'a, 'c> {
             deepest: 0,
             operators: 0,
             records: BTreeMap::new(),
+            written_fields: vec![],
             accepts_more_parameters,
             untyped: BTreeSet::new(),
             parameters: declared.to_vec(),

@@ -6,7 +6,7 @@ use lc_sql_txn::{Snapshot, Transaction};
 use lc_sql_types::{EnumLabel, Environment, Moment, Result, Style, Type, Zone, error};
 
 use crate::memory::Reservation;
-use crate::schema::Schema;
+use crate::schema::{Oid, Schema};
 use crate::{session, system};
 
 pub(crate) struct Context<'a> {
@@ -22,6 +22,18 @@ impl Context<'_> {
     /// Fails if the statement was cancelled or has timed out, or if its client is gone.
     pub fn check_interrupts(&self) -> Result<()> {
         self.session.check_interrupts()
+    }
+
+    /// Fails in a read-only transaction, unless the table or sequence is a temporary one of this session.
+    pub fn check_read_write(&self, command: &str, relation: Oid) -> Result<()> {
+        self.session.check_read_write(command).or_else(|error| {
+            let namespace = self.schema.relation(relation).and_then(|it| self.schema.namespace(it.namespace()));
+            if namespace.is_some_and(|it| self.session.temporary.as_ref() == Some(&it.name)) {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        })
     }
 
     /// An empty reservation of the node's memory.

@@ -250,6 +250,7 @@ impl State {
             }
             Step::Functions(functions) => state!(Functions).next(functions, inputs, m),
             Step::Map(values) => Ok(inputs.next(0, m)? && m.assign(values.iter().map(|(slot, expr)| (slot, expr)))?),
+            Step::Gate(conditions) => Ok((!starting || m.holds(conditions)?) && inputs.next(0, m)?),
             Step::Join(join) => state!(Join).next(join, inputs, m),
             Step::Hash(hash) => state!(Hash).next(hash, inputs, m),
             Step::Aggregate(aggregate) => state!(Aggregate).next(aggregate, inputs, m),

@@ -43,8 +43,8 @@ fn find(schema: &Schema, oid: Oid) -> Result<Arc<Sequence>> {
 
 /// `ALTER SEQUENCE` copies the position, so it must not move meanwhile.
 fn lock(cx: &mut Context, function: &str, oid: &Value, any_of: Privileges) -> Result<Arc<Sequence>> {
-    cx.session.check_read_write(function)?;
     let oid = oid.as_int()? as Oid;
+    cx.check_read_write(function, oid)?;
     access::require_sequence(cx, oid, any_of)?;
     cx.txn.lock_in(cx.txn.home(), LockName::Object(oid), LockMode::Shared, LockWait::Wait)?;
     find(&*locked_schema(cx)?, oid)

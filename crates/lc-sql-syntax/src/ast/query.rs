@@ -208,6 +208,8 @@ pub enum ConflictAction {
 pub enum Assignment {
     /// `a = 1`. `(a, b) = (1, 2)` becomes two of these.
     Value(Target, Expr),
+    /// `(a, b) = ROW(v.*)`, whose number of values only the binder knows.
+    Row(Vec<Target>, Vec<Expr>),
     /// `(a, b) = (query)`.
     Query(Vec<Target>, Box<Query>),
 }

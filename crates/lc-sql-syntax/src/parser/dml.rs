@@ -100,6 +100,9 @@ impl Parser<'_> {
             let (targets, source) = (p.tuple(Self::target)?, p.expect("=")?.expr()?);
             match source.kind {
                 ExprKind::Subquery(query) => assignments.push(Assignment::Query(targets, query)),
+                ExprKind::Row(values) if values.iter().any(is_star) => {
+                    assignments.push(Assignment::Row(targets, values))
+                }
                 ExprKind::Row(values) if values.len() == targets.len() => {
                     assignments.extend(targets.into_iter().zip(values).map(|(to, value)| Assignment::Value(to, value)));
                 }
@@ -176,6 +179,10 @@ impl Parser<'_> {
         };
         Ok(Some(NamedOption { name: name.to_owned(), value, columns, pos }))
     }
+}
+
+fn is_star(expr: &Expr) -> bool {
+    matches!(expr.kind, ExprKind::Star(_) | ExprKind::Field { field: None, .. })
 }
 
 fn plain_alias(name: String) -> Alias {

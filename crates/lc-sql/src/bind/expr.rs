@@ -1,5 +1,7 @@
 //! Scalar expressions, other than operators, calls and subqueries.
 
+use std::sync::Arc;
+
 use lc_sql_syntax::ast::{self, ExprKind, IsTest, Literal, Subscript};
 use lc_sql_types::{Error, Result, Type, Value, error};
 
@@ -242,7 +244,10 @@ impl Binder<'_, '_> {
     pub(super) fn fields_of(&self, expr: &Expr) -> Option<Fields> {
         match &expr.op {
             _ if expr.ty.base() != Type::RECORD => None,
-            Op::Row(fields) | Op::JsonRecord(fields) => Some(fields.clone()),
+            Op::Row(fields) | Op::JsonRecord(fields) => {
+                let written = self.written_fields.iter().find(|(stored, _)| Arc::ptr_eq(stored, fields));
+                Some(written.map_or(fields, |(_, written)| written).clone())
+            }
             Op::Slot(slot) => self.records.get(slot).cloned(),
             Op::Subquery { id, .. } => self.fields_of(self.subplans[*id].outputs.first()?),
             Op::Call(callee) if !callee.function.signature.columns.is_empty() => Some(callee.fields()),

@@ -65,7 +65,8 @@ impl Binder<'_, '_> {
         };
         let mut name = String::new();
         for range in self.level.ranges.iter().rev() {
-            let column = range.columns.iter().find(|column| column.expr.as_slot() == Some(slot));
+            let column =
+                range.columns.iter().chain(range.row_columns()).find(|column| column.expr.as_slot() == Some(slot));
             if column.is_some() || range.marker == Some(slot) {
                 if !range.primary_key.is_empty() && range.primary_key.iter().all(is_key) {
                     self.dependencies.primary_keys.extend(range.relation.filter(|_| self.views.is_empty()));

@@ -19,6 +19,9 @@ use crate::table::{self, Random, Rules};
 /// New values by position in the row.
 type Values = Vec<(usize, Expr)>;
 
+/// A position in the text, and the value there unless it is `DEFAULT`.
+type Cell = (u32, Option<Expr>);
+
 /// The table that a statement changes.
 struct Target {
     table: Arc<Table>,
@@ -108,6 +111,13 @@ impl Binder<'_, '_> {
             match assignment {
                 Assignment::Value(place, value) if value.kind == ExprKind::Default => sources.push((place, None)),
                 Assignment::Value(place, value) => sources.push((place, Some(self.expr(value)?))),
+                Assignment::Row(places, items) => {
+                    let cells = self.cells(items)?;
+                    if cells.len() != places.len() {
+                        bail!(SYNTAX_ERROR, "number of columns does not match number of values");
+                    }
+                    sources.extend(places.iter().zip(cells.into_iter().map(|(_, value)| value)));
+                }
                 Assignment::Query(places, query) => {
                     let (node, outputs) = self.inner_query(query, 0)?;
                     if outputs.len() != places.len() {
@@ -150,6 +160,22 @@ impl Binder<'_, '_> {
         }
         values.sort_by_key(|(position, _)| *position);
         Ok(values)
+    }
+
+    /// The values of a row, with `*` expanded.
+    fn cells(&mut self, items: &[ast::Expr]) -> Result<Vec<Cell>> {
+        let mut cells = Vec::new();
+        for item in items {
+            match item.kind {
+                ExprKind::Default => cells.push((item.start().0, None)),
+                ExprKind::Star(_) | ExprKind::Field { field: None, .. } => {
+                    let values = self.expanded(std::slice::from_ref(item))?;
+                    cells.extend(values.into_iter().map(|value| (item.start().0, Some(value))));
+                }
+                _ => cells.push((item.start().0, Some(self.expr(item)?))),
+            }
+        }
+        Ok(cells)
     }
 
     fn set_element(&mut self, container: Expr, place: &ast::Target, source: Expr) -> Result<Expr> {
@@ -195,7 +221,8 @@ impl Binder<'_, '_> {
         let written = match &query.body {
             QueryBody::Values(rows) if query.with.is_none() && !has_tail(query) => rows,
             _ => {
-                let Relation { node, columns, .. } = self.open_query(query)?;
+                let Relation { node, mut columns, .. } = self.open_query(query)?;
+                let node = self.compute_effects(node, columns.iter_mut().map(|column| &mut column.expr));
                 let row = columns.into_iter().map(|column| (column.expr.pos, Some(column.expr))).collect();
                 return Ok((node, self.insert_row(target, insert, positions, row)?));
             }
@@ -203,11 +230,8 @@ impl Binder<'_, '_> {
         self.level.clause = if written.len() == 1 { Clause::InsertRow } else { Clause::Values };
         let mut rows = Vec::new();
         for row in written {
-            let bind = |cell: &ast::Expr| {
-                Ok((cell.start().0, (cell.kind != ExprKind::Default).then(|| self.expr(cell)).transpose()?))
-            };
-            let cells = row.iter().map(bind).collect::<Result<_>>()?;
-            check_row_length(row, row.len(), written[0].len())?;
+            let cells = self.cells(row)?;
+            check_row_length(row, cells.len(), rows.first().map_or(cells.len(), Vec::len))?;
             rows.push(self.insert_row(target, insert, positions, cells)?);
         }
         if let [row] = &mut rows[..] {
@@ -217,20 +241,20 @@ impl Binder<'_, '_> {
         Ok((Node::new(Step::Values { slots, rows }, vec![]), readers))
     }
 
-    /// Converts values to the types of their columns. Each cell has a position in the text, and no value for `DEFAULT`.
+    /// Converts values to the types of their columns.
     fn insert_row(
         &mut self,
         target: &Target,
         insert: &ast::Insert,
         positions: &[usize],
-        cells: Vec<(u32, Option<Expr>)>,
+        cells: Vec<Cell>,
     ) -> Result<Vec<Expr>> {
         if let Some((pos, _)) = cells.get(positions.len()) {
             return Err(error!(SYNTAX_ERROR, "INSERT has more expressions than target columns").at(*pos));
         } else if let Some(column) = insert.columns.get(cells.len()) {
             return Err(error!(SYNTAX_ERROR, "INSERT has more target columns than expressions").at(column.pos.0));
         }
-        let convert = |((_, cell), &position): ((u32, Option<Expr>), &usize)| {
+        let convert = |((_, cell), &position): (Cell, &usize)| {
             let column = &target.table.columns[position];
             let value =
                 cell.map(|value| self.assign(value, (column.ty, column.typmod), Some(&column.name))).transpose()?;

@@ -1,7 +1,7 @@
 //! Operators, and the predicates that are defined through them.
 
 use lc_sql_syntax::ast::{self, ExprKind, Literal, Quantifier};
-use lc_sql_types::{Coercion, Error, Result, Type, can_cast, common_type, error, resolve_operator};
+use lc_sql_types::{Coercion, Error, Result, Type, Value, can_cast, common_type, error, resolve_operator};
 
 use super::Binder;
 use super::call::at_call;
@@ -99,11 +99,17 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn null_if(&mut self, left: &ast::Expr, right: &ast::Expr, pos: u32) -> Result<Expr> {
-        let args = vec![self.expr(left)?, self.expr(right)?];
-        let (written, expr) = (args[0].ty, self.apply_operator("=", args, pos, Op::NullIf)?);
-        let result = Expr { ty: expr.args[0].ty, typmod: expr.args[0].typmod, ..expr };
-        // PostgreSQL compares these types with other timestamps without converting them.
-        if matches!(written, Type::DATE | Type::TIMESTAMP) { self.convert(result, written) } else { Ok(result) }
+        let (value, other) = (self.expr(left)?, self.expr(right)?);
+        let (ty, typmod) = (value.ty, value.typmod);
+        if ty == other.ty || !matches!(ty, Type::DATE | Type::TIMESTAMP) {
+            let expr = self.apply_operator("=", vec![value, other], pos, Op::NullIf)?;
+            return Ok(Expr { ty: expr.args[0].ty, typmod: expr.args[0].typmod, ..expr });
+        }
+        // Only the comparison converts the value. The way back would move a time that the time zone skips.
+        let operand = Expr::new(Op::Operand, vec![], ty);
+        let is_equal = self.operator("=", vec![operand.clone(), other], pos)?;
+        let case = Expr::new(Op::Case, vec![is_equal, Expr::constant(Value::Null, ty), operand], ty);
+        Ok(Expr::new(Op::Let, vec![value, case], ty).with_typmod(typmod))
     }
 
     pub(super) fn between(

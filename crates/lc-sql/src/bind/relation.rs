@@ -128,22 +128,22 @@ impl Binder<'_, '_> {
         if let Some(dependencies) = self.own_dependencies() {
             dependencies.relations.insert(relation.oid);
         }
-        let output = |(column, op): (&Column, Op)| {
-            let name =
-                self.views.last().map_or(Some(&*column.name), |view| view.source_name(relation.oid, column.id))?;
-            let expr = Expr::new(op, vec![], column.ty).with_typmod(column.typmod);
-            Some(Output {
-                origin: Some((relation.oid, column.id)),
-                is_hidden: column.hidden,
-                ..Output::new(name, expr)
-            })
+        let output = |(column, op): (&Column, Op)| Output {
+            origin: Some((relation.oid, column.id)),
+            is_hidden: column.hidden,
+            ..Output::new(&column.name, Expr::new(op, vec![], column.ty).with_typmod(column.typmod))
         };
         let namespace = self.cx.schema.namespace(relation.namespace).map(|namespace| namespace.name.clone());
-        Range {
-            namespace,
-            relation: Some(relation.oid),
-            ..Range::new(&relation.name, columns.filter_map(output).collect())
+        let mut range = Range::new(&relation.name, columns.map(output).collect());
+        if let Some(view) = self.views.last() {
+            let known = |column: &Output| {
+                let name = view.source_name(relation.oid, column.origin?.1)?;
+                Some(Output { name: name.to_owned(), ..column.clone() })
+            };
+            let known = range.columns.iter().filter_map(known).collect();
+            range.row = Some(mem::replace(&mut range.columns, known));
         }
+        Range { namespace, relation: Some(relation.oid), ..range }
     }
 
     /// Allocates slots for a table's columns and row id, and returns the first.
@@ -182,6 +182,7 @@ impl Binder<'_, '_> {
             Expr::new(Op::Routine(&SEQUENCE_ROW), vec![Expr::constant(sequence.oid, Type::REGCLASS)], Type::RECORD);
         let node = Node::default().map(vec![self.extract(&mut row)]);
         let fields = SEQUENCE_COLUMNS.iter().enumerate();
+        range.row = None;
         range.columns = fields
             .map(|(index, &(name, ty))| Output::new(name, Expr::new(Op::Field(index), vec![row.clone()], ty)))
             .collect();

@@ -10,7 +10,7 @@ use super::cte::Cte;
 use super::{Binder, Output};
 use crate::access::Privileges;
 use crate::plan::node::{AggregateCall, Window};
-use crate::plan::{Expr, Op, Slot};
+use crate::plan::{Expr, Fields, Op, Slot};
 use crate::schema::{Oid, Table};
 
 /// The hidden columns of PostgreSQL's tables.
@@ -109,6 +109,8 @@ pub(super) struct Range {
     /// The user's table or view.
     pub relation: Option<Oid>,
     pub columns: Vec<Output>,
+    /// The columns of the table or view as it is now, if an alias or a view's text has other names or fewer columns.
+    pub row: Option<Vec<Output>>,
     /// The columns need a qualifier, because a join lists them again.
     pub qualified_only: bool,
     /// In scope, but a lateral reference to it is an error.
@@ -128,6 +130,7 @@ impl Range {
             namespace: None,
             relation: None,
             columns,
+            row: None,
             qualified_only: false,
             forbidden: false,
             scalar: false,
@@ -139,6 +142,9 @@ impl Range {
 
     pub fn aliased(mut self, alias: Option<&ast::Alias>) -> Result<Range> {
         if let Some(alias) = alias {
+            if self.relation.is_some() && !alias.columns.is_empty() {
+                self.row.get_or_insert_with(|| self.columns.clone());
+            }
             rename(&mut self.columns, &alias.columns, "table", &alias.name)?;
             (self.name, self.namespace) = (alias.name.clone(), None);
         }
@@ -149,12 +155,17 @@ impl Range {
         self.columns.iter().filter(|column| !column.is_hidden)
     }
 
-    fn whole_row(&self) -> Expr {
+    pub fn row_columns(&self) -> &[Output] {
+        self.row.as_ref().unwrap_or(&self.columns)
+    }
+
+    /// `fields` are those of [`Range::row_columns`].
+    fn whole_row(&self, fields: Fields) -> Expr {
         if self.scalar {
             return self.columns[0].expr.clone();
         }
-        let fields = self.visible().map(|column| (column.name.clone(), column.expr.ty)).collect();
-        let row = Expr::new(Op::Row(fields), self.visible().map(|column| column.expr.clone()).collect(), Type::RECORD);
+        let values = self.row_columns().iter().filter(|column| !column.is_hidden).map(|column| column.expr.clone());
+        let row = Expr::new(Op::Row(fields), values.collect(), Type::RECORD);
         let Some(marker) = self.marker else { return row };
         Expr::new(
             Op::Case,
@@ -169,6 +180,10 @@ impl Range {
         }
         Ok(self)
     }
+}
+
+fn visible_fields(columns: &[Output]) -> Fields {
+    columns.iter().filter(|column| !column.is_hidden).map(|column| (column.name.clone(), column.expr.ty)).collect()
 }
 
 pub(super) fn rename(columns: &mut [Output], names: &[String], kind: &str, name: &str) -> Result<()> {
@@ -314,7 +329,12 @@ impl Binder<'_, '_> {
 
     pub(super) fn whole_row(&mut self, names: &[String], pos: u32) -> Result<Expr> {
         let range = self.find_range(names).map_err(|error| error.at(pos))?;
-        let (relation, row) = (range.relation, range.whole_row());
+        let (relation, fields) = (range.relation, visible_fields(range.row_columns()));
+        let row = range.whole_row(fields.clone());
+        if range.row.is_some() {
+            let written = visible_fields(&range.columns);
+            self.written_fields.push((fields, written));
+        }
         relation.into_iter().for_each(|relation| self.need(relation, Privileges::SELECT));
         Ok(self.refer(Output::new("", row), pos)?.expr)
     }

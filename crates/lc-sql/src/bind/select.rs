@@ -4,14 +4,14 @@ use std::mem;
 
 use lc_sql_syntax::ast::{self, Distinct, ExprKind, Literal, LockStrength};
 use lc_sql_txn::LockMode;
-use lc_sql_types::{KeyOrder, Result, Type, bail, error};
+use lc_sql_types::{KeyOrder, Result, Type, Volatility, bail, error};
 
 use super::call::key_order;
 use super::scope::Lockable;
 use super::{Binder, COLUMNS_MAX, Clause, Output, Relation};
 use crate::access::Privileges;
 use crate::plan::node::{Functions, Limit, Node, RowLock, SortKey, Step, Window};
-use crate::plan::{Expr, Slot};
+use crate::plan::{Expr, Op, Slot};
 
 /// The select list, followed by the other expressions by which the query sorts and groups.
 pub(super) struct Targets {
@@ -28,6 +28,16 @@ impl Targets {
 
     fn exprs(&mut self) -> Vec<&mut Expr> {
         self.columns.iter_mut().map(|column| &mut column.expr).collect()
+    }
+
+    /// Whether the query sorts or removes duplicates by this column.
+    fn is_key(&self, index: usize) -> bool {
+        self.order.iter().map(|key| &key.0).chain(self.distinct.iter().flatten()).any(|key| *key == index)
+    }
+
+    fn has_set_in_key(&self) -> bool {
+        let mut columns = self.columns.iter().enumerate();
+        columns.any(|(index, column)| self.is_key(index) && column.expr.find(&Expr::returns_set).is_some())
     }
 
     fn named(&self, name: &str, construct: &str) -> Result<Option<usize>> {
@@ -77,7 +87,10 @@ impl Binder<'_, '_> {
             let keys = window.partition.iter().map(SortKey::ascending).chain(window.order.iter().cloned());
             node = node.sort(keys.collect()).then(Step::Window(Box::new(window)));
         }
-        node = self.project_sets(node, targets.exprs())?;
+        // Otherwise the functions run after `ORDER BY` and `DISTINCT ON`, which then keeps all rows of a call.
+        if query.order_by.is_empty() || targets.has_set_in_key() {
+            node = self.project_sets(node, targets.exprs())?;
+        }
         self.conclude(node, targets, query, obstacles.iter().find(|obstacle| obstacle.0).map(|obstacle| obstacle.1))
     }
 
@@ -211,6 +224,12 @@ impl Binder<'_, '_> {
         node.map(keys.filter(|key| key.is_volatile() || key.has_subquery()).map(|key| self.extract(key)).collect())
     }
 
+    /// Makes the calls with side effects, such as `nextval`, before the steps that follow.
+    pub(super) fn compute_effects<'e>(&mut self, node: Node, exprs: impl Iterator<Item = &'e mut Expr>) -> Node {
+        let is_call = |part: &Expr| matches!(part.op, Op::Routine(_)) && part.op.volatility() == Volatility::Volatile;
+        node.map(exprs.filter(|expr| expr.find(&is_call).is_some()).map(|expr| self.extract(expr)).collect())
+    }
+
     /// Sorts, removes duplicates, locks and limits. `obstacle` is a construct that forbids locking.
     pub(super) fn conclude(
         &mut self,
@@ -219,13 +238,10 @@ impl Binder<'_, '_> {
         query: &ast::Query,
         obstacle: Option<&'static str>,
     ) -> Result<Relation> {
+        let is_key: Vec<_> = (0..targets.columns.len()).map(|index| targets.is_key(index)).collect();
         let Targets { mut columns, visible, order, distinct } = targets;
-        let is_key =
-            |index: &usize| order.iter().map(|key| &key.0).chain(distinct.iter().flatten()).any(|key| key == index);
-        node = self.compute_once(
-            node,
-            columns.iter_mut().enumerate().filter(|(index, _)| is_key(index)).map(|(_, column)| &mut column.expr),
-        );
+        let keys = columns.iter_mut().zip(is_key).filter(|(_, is_key)| *is_key);
+        node = self.compute_once(node, keys.map(|(column, _)| &mut column.expr));
         let keys: Vec<_> =
             order.iter().map(|&(index, order)| SortKey { expr: columns[index].expr.clone(), order }).collect();
         let ties = keys.iter().filter(|_| query.with_ties).map(|key| key.expr.clone()).collect();
@@ -238,11 +254,16 @@ impl Binder<'_, '_> {
             }
             Some(indexes) => node.sort(keys).then(unique(indexes)),
         };
+        node = self.project_sets(node, columns.iter_mut().map(|column| &mut column.expr).collect())?;
         let offset = self.row_count(query.offset.as_ref(), Clause::Offset)?;
         let count = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let locks = self.row_locks(&query.locking, obstacle)?;
         if !locks.is_empty() {
             node = node.then(Step::Lock(locks));
+        }
+        if offset.is_some() {
+            // The skipped rows have their side effects too.
+            node = self.compute_effects(node, columns.iter_mut().map(|column| &mut column.expr));
         }
         if offset.is_some() || count.is_some() {
             node = node.then(Step::Limit(Box::new(Limit { count, offset, ties })));

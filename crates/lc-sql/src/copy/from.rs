@@ -13,7 +13,8 @@ use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
 use crate::ddl::{clip, find_relation};
 use crate::memory::Reservation;
-use crate::schema::{Column, Relation, Table};
+use crate::plan::Op;
+use crate::schema::{Column, ColumnDefault, Relation, Table};
 use crate::statement::Route;
 use crate::table::{Attempt, Writer, check_interrupts_at, locked_schema, nearest, row_count, rules};
 
@@ -58,11 +59,21 @@ fn find_table(cx: &Context, name: &Name) -> Result<Arc<Table>> {
     access::require(cx, table.oid, Privileges::INSERT).map(|()| table.clone())
 }
 
+/// The filter sees a row before its generated columns are computed.
+fn refuse_generated(filter: &RowExpr, table: &Table) -> Result<()> {
+    let is_generated = |at: usize| matches!(table.columns[at].default, ColumnDefault::Generated(_));
+    if filter.expr().find(&|part| matches!(part.op, Op::Column(at) if is_generated(at))).is_some() {
+        bail!(INVALID_COLUMN_REFERENCE, "the WHERE condition of COPY FROM cannot read a generated column");
+    }
+    Ok(())
+}
+
 /// Finds a table, and locks it in one of its partitions.
 fn open_table(cx: &mut Context, name: &Name) -> Result<Arc<Table>> {
     loop {
         cx.session.attempt = Attempt::default();
         let table = find_table(cx, name)?;
+        cx.check_read_write("COPY FROM", table.oid)?;
         let partition = nearest(cx, table.partitions)?.unwrap_or(Partition::MAIN);
         cx.txn.lock_in(partition, LockName::Object(table.oid), LockMode::Shared, LockWait::Wait)?;
         cx.schema = locked_schema(cx)?;
@@ -102,6 +113,7 @@ impl CopyIn {
             .collect();
         let filter =
             copy.filter.as_ref().map(|it| RowExpr::bind(cx, it, Some(&table), Clause::Check, None)).transpose()?;
+        filter.iter().try_for_each(|filter| refuse_generated(filter, &table))?;
         let mut writer = Writer::new(cx, &table)?;
         writer.allow_bulk();
         let random = defaults.iter().filter(|(_, default)| default.expr().is_random_uuid());

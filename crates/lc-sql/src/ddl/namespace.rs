@@ -43,7 +43,8 @@ pub(crate) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
 /// Finds and locks the namespace in which an object is to be created.
 pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<Oid> {
     lookup::check_database(cx, name)?;
-    if name.schema.as_ref().map_or(temporary, |named| named == "pg_temp" || name.schema == cx.session.temporary) {
+    let is_own = |named: &String| named == "pg_temp" || name.schema == cx.session.temporary;
+    if name.schema.as_ref().map_or_else(|| temporary || creates_in_temporary(cx), is_own) {
         return own_temporary(cx);
     }
     let namespace = lookup::with_locks(cx, LockMode::Shared, |cx| {
@@ -64,6 +65,14 @@ pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<
     Ok(namespace)
 }
 
+/// Whether `search_path` lists `pg_temp` before any schema that exists.
+fn creates_in_temporary(cx: &Context) -> bool {
+    let mut rest = cx.session.search_path().iter().skip_while(|name| {
+        *name != "pg_temp" && cx.schema.find_namespace(name).is_none_or(|namespace| namespace.temporary)
+    });
+    rest.next().is_some_and(|name| name == "pg_temp")
+}
+
 fn existing_temporary(cx: &Context) -> Option<Oid> {
     Some(cx.schema.find_namespace(cx.session.temporary.as_ref()?)?.oid)
 }
@@ -79,7 +88,7 @@ fn own_temporary(cx: &mut Context) -> Result<Oid> {
     header.name = cx.session.temporary.clone().unwrap_or_else(|| format!("pg_temp_{oid}"));
     cx.txn.lock_for_session(names::lock_name(0, &header.name), LockMode::Exclusive, LockWait::Wait)?;
     cx.session.temporary = Some(header.name.clone());
-    cx.session.search_temporary_first();
+    cx.session.add_temporary_to_path();
     save(cx, Namespace { header, temporary: true })?;
     Ok(oid)
 }

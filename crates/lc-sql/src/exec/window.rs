@@ -100,6 +100,14 @@ impl State {
     }
 }
 
+fn is_nan(value: &Value) -> bool {
+    match value {
+        Value::Float(number) => number.is_nan(),
+        Value::Numeric(number) => number.to_f64().is_nan(),
+        _ => false,
+    }
+}
+
 fn frame_offset(offset: &Expr, m: &mut Machine) -> Result<Value> {
     let offset = m.eval(offset)?;
     let is_valid = match &offset {
@@ -148,7 +156,12 @@ impl Place<'_> {
             outcome => Some(outcome?),
         };
         let order = self.window.order[0].order;
-        let is_before = |first: &usize| match (&self.rows.get(*first)[self.window.partition.len()], &target) {
+        let key_of = |row: usize| &self.rows.get(row)[self.window.partition.len()];
+        // Infinity minus infinity: every number is within that distance.
+        let spans_all = target.as_ref().is_some_and(is_nan) && !is_nan(key_of(self.row));
+        let is_before = |first: &usize| match (key_of(*first), &target) {
+            (key, Some(_)) if spans_all && !key.is_null() && !is_nan(key) => end == 1,
+            (key, Some(_)) if spans_all && is_nan(key) => order.descending,
             (key, Some(target)) => order.compare(key, target).is_lt() || end == 1 && key == target,
             (Value::Null, None) => order.nulls_first,
             (_, None) => !preceding,

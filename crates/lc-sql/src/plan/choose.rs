@@ -34,6 +34,25 @@ fn is_function_of(expr: &Expr, keys: &[Expr], own: &Slots) -> bool {
             && expr.args.iter().all(|arg| is_function_of(arg, keys, own))
 }
 
+/// True if the condition only compares slots. It cannot fail for them, nor tell `1.0` from `1.00`.
+fn only_compares(condition: &Expr) -> bool {
+    let compares = matches!(condition.op, Op::Compare(_) | Op::Is { .. } | Op::And | Op::Or | Op::Not)
+        || condition.as_membership().is_some();
+    condition.as_slot().is_some() || !condition.reads(&|_| true) || compares && condition.args.iter().all(only_compares)
+}
+
+/// Removes the conditions that can be tested once, before the node runs.
+fn take_gate(conditions: &mut Vec<Expr>, node: &Node) -> Vec<Expr> {
+    if conditions.is_empty() || matches!(node.step, Step::Unit) {
+        return vec![];
+    }
+    let own = node.defined();
+    let is_fixed = |it: &mut Expr| !it.reads_any(&own) && !it.varies() && it.as_constant().is_none();
+    let mut gate: Vec<_> = conditions.extract_if(.., is_fixed).collect();
+    gate.sort_by_cached_key(evaluation_cost);
+    gate
+}
+
 /// A condition for each input, which together have the effect of `condition` on the node's rows.
 fn push_down(node: &Node, condition: &Expr) -> Option<Vec<Expr>> {
     let through_keys = |keys| is_function_of(condition, keys, &node.defined()).then(|| condition.clone());
@@ -46,6 +65,7 @@ fn push_down(node: &Node, condition: &Expr) -> Option<Vec<Expr>> {
         }
         Step::Window(window) => through_keys(&window.partition),
         Step::Distinct(keys) => through_keys(keys),
+        Step::Combine(Combine { op: SetOperator::Except, .. }) if !only_compares(condition) => None,
         Step::Combine(combine)
             if combine.recursion.is_none() && condition.size() * combine.sources.len() <= 20 * SUBSTITUTED_SIZE_MAX =>
         {
@@ -91,19 +111,21 @@ impl Planner<'_, '_> {
     /// Plans a node whose rows must also pass the conditions that were `pushed` from above.
     pub(super) fn choose(&mut self, mut node: Node, pushed: Vec<Expr>, goal: &Goal) -> Result<Node> {
         self.cx.check_interrupts()?;
-        let mut conditions: Vec<_> =
-            mem::take(&mut node.filter).into_iter().chain(pushed).flat_map(Expr::conjuncts).collect();
+        let mut conditions: Vec<_> = mem::take(&mut node.filter).into_iter().flat_map(Expr::conjuncts).collect();
+        let gate = take_gate(&mut conditions, &node);
+        conditions.extend(pushed.into_iter().flat_map(Expr::conjuncts));
         if conditions.extract_if(.., |it| matches!(it.op, Op::Constant(Value::Null | Value::Bool(false)))).count() > 0 {
             let empty = self.choose(node, conditions, &Goal::default())?.limit(0);
             return Ok(Node { estimate: Estimate { rows: 0.0, cost: 0.0, ordered: true }, ..empty });
         }
         conditions.sort_by_cached_key(evaluation_cost);
-        match node.step {
+        let planned = match node.step {
             Step::Scan(scan) => self.scan(scan, conditions, goal),
             Step::System(scan) => Ok(self.system_scan(scan, conditions, goal)),
             Step::Join(_) => self.joins(node, conditions, goal),
             _ => self.pass_through(node, conditions, goal),
-        }
+        }?;
+        Ok(if gate.is_empty() { planned } else { planned.then(Step::Gate(gate)) })
     }
 
     fn pass_through(&mut self, mut node: Node, conditions: Vec<Expr>, goal: &Goal) -> Result<Node> {

@@ -7,6 +7,16 @@ use lc_sql_types::{Comparison, Value};
 use super::node::{Node, Step, Subplan, Usage};
 use super::{Expr, Op, Planner, Slots};
 
+/// An `IN` or `EXISTS` whose rows are tied to the outer query only by equalities.
+struct SemiJoin {
+    /// The subquery without its conditions on outer values.
+    inner: Node,
+    /// The inner and the outer side of each equality.
+    pairs: Vec<(Expr, Expr)>,
+    /// The conditions that read only outer values.
+    guards: Vec<Expr>,
+}
+
 impl Planner<'_, '_> {
     pub(super) fn merge(&mut self, node: &mut Node) {
         if let Step::Cte { id, args, slots, .. } = &node.step
@@ -18,10 +28,11 @@ impl Planner<'_, '_> {
         node.inputs.iter_mut().for_each(|input| self.merge(input));
         let mut filter = Vec::new();
         for condition in mem::take(&mut node.filter) {
-            let Some((mut inner, mut pairs)) = self.semi_join(&condition) else {
+            let Some(SemiJoin { mut inner, mut pairs, guards }) = self.semi_join(&condition) else {
                 filter.push(condition);
                 continue;
             };
+            filter.extend(guards);
             // A semi-join is an inner join with the distinct keys, and so either side can come first.
             self.merge(&mut inner);
             let mut values = Vec::new();
@@ -38,9 +49,7 @@ impl Planner<'_, '_> {
         node.filter = filter;
     }
 
-    /// For an `IN` or `EXISTS` whose only ties to the outer query are equalities, returns the subquery without them,
-    /// and the inner and the outer side of each.
-    fn semi_join(&mut self, condition: &Expr) -> Option<(Node, Vec<(Expr, Expr)>)> {
+    fn semi_join(&mut self, condition: &Expr) -> Option<SemiJoin> {
         let (member, call) = match (&condition.op, &condition.args[..]) {
             (Op::RowMember, [row, sorted]) => (Some(row), &sorted.args[0]),
             _ => condition.as_membership().map_or((None, condition), |(member, array)| (Some(member), array)),
@@ -63,7 +72,13 @@ impl Planner<'_, '_> {
             None => skip_limit(&mut copy.node),
         }
         let definitions: Vec<_> = copy.inputs.iter().copied().zip(call.args.iter().cloned()).collect();
-        for tie in copy.node.filter.extract_if(.., |term| term.reads_any(&inputs) && !term.is_volatile()) {
+        let mut guards = Vec::new();
+        for mut tie in copy.node.filter.extract_if(.., |term| term.reads_any(&inputs) && !term.is_volatile()) {
+            if !tie.reads(&|slot| !inputs.contains(&slot)) && !tie.has_subquery() {
+                tie.substitute(&definitions);
+                guards.push(tie);
+                continue;
+            }
             let (key, probe) = tie
                 .equalities()
                 .find(|(key, probe)| !key.reads_any(&inputs) && !probe.reads(&|slot| !inputs.contains(&slot)))?;
@@ -75,7 +90,7 @@ impl Planner<'_, '_> {
             return None;
         }
         self.program.subplans[id] = Subplan::default();
-        Some((copy.node, pairs))
+        Some(SemiJoin { inner: copy.node, pairs, guards })
     }
 }
 

@@ -60,6 +60,8 @@ pub(crate) enum Step {
     },
     Functions(Functions),
     Map(Vec<(Slot, Expr)>),
+    /// Runs its input only if the conditions hold. They read none of its slots, and may guard a cast in it.
+    Gate(Vec<Expr>),
     Join(Join),
     Hash(Box<Hash>),
     Aggregate(Box<Aggregate>),

@@ -82,9 +82,10 @@ impl Step {
                 }
             }
             Step::System(scan) => all.extend(scan.key.as_mut().and_then(|(_, probe)| probe.expr())),
-            Step::Cte { args: list, .. } | Step::Distinct(list) | Step::Join(Join { condition: list, .. }) => {
-                all.extend(list)
-            }
+            Step::Cte { args: list, .. }
+            | Step::Gate(list)
+            | Step::Distinct(list)
+            | Step::Join(Join { condition: list, .. }) => all.extend(list),
             Step::WorkTable { round, .. } => all.push(round),
             Step::Functions(functions) => all.extend(functions.calls.iter_mut().map(|(call, _)| call)),
             Step::Map(values) => all.extend(assigned(values)),
@@ -132,6 +133,7 @@ impl Step {
                 }
             }
             Step::Unit
+            | Step::Gate(_)
             | Step::Join(_)
             | Step::Hash(_)
             | Step::Sort(_)

@@ -236,7 +236,7 @@ impl Session {
         self.txn.set_lock_timeout(self.state.settings.lock_timeout);
         self.txn.set_stay(self.state.settings.stays);
         self.block.is_follower_read = statement.and_then(Statement::as_of).is_some();
-        self.state.search_temporary_first();
+        self.state.add_temporary_to_path();
         match (self.block.status, statement) {
             (Status::Idle, _) => {
                 (self.block.status, self.state.transaction_micros) = (Status::Implicit, self.state.statement_micros);
@@ -275,6 +275,8 @@ impl Session {
             Transaction::Release(name) => {
                 let index = self.find_savepoint("RELEASE SAVEPOINT", name)?;
                 self.txn.release(self.block.savepoints[index].rows);
+                self.state.settings.restore_access_mode(&self.block.savepoints[index].settings);
+                self.state.add_temporary_to_path();
                 self.block.savepoints.truncate(index);
                 "RELEASE"
             }

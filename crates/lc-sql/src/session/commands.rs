@@ -164,7 +164,6 @@ impl Session {
     pub(super) fn start_copy(&mut self, statement: &ast::Copy, out: &mut dyn Output) -> Result<Outcome> {
         let mut cx = self.context()?;
         if statement.from_client {
-            cx.session.check_read_write("COPY FROM")?;
             let copy = CopyIn::start(&mut cx, statement)?;
             out.begin_copy(true, copy.is_binary(), copy.column_count())?;
             self.copy = Some((copy, Scope::of(cx)));

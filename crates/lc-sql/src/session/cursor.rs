@@ -1,6 +1,7 @@
 //! The rows of a portal, and `DECLARE`, `FETCH` and `MOVE`.
 //!
 //! A cursor computes its rows on demand. One with `SCROLL` stores them at once, and one with `HOLD` at the commit.
+//! One with neither `SCROLL` nor `NO SCROLL` keeps the rows that it has passed, and can go back, while they are few.
 
 use std::sync::Arc;
 
@@ -14,16 +15,20 @@ use crate::context::Context;
 use crate::memory::Reservation;
 use crate::statement::{Execution, Plan};
 
+/// The most that a cursor without `SCROLL` keeps in order to go back. Most are read once, from a large table.
+const PASSED_BYTES_MAX: usize = 4 << 20;
+
 /// The portal whose columns and formats apply, and where the rows go.
 type Destination<'a, 'b> = Option<(&'a Portal, &'a mut (dyn Output + 'b))>;
 
 pub(super) struct Cursor {
     execution: Option<Execution>,
     scope: Scope,
-    /// The rows after the first `skipped`, once the execution has ended.
+    /// The rows after the first `skipped` that have been computed.
     stored: Vec<Vec<Value>>,
     skipped: i64,
     memory: Option<Reservation>,
+    passed_bytes: usize,
     /// The number of the current row: 0 before the first, and the row count + 1 after the last.
     position: i64,
     is_scrollable: bool,
@@ -48,6 +53,7 @@ impl Cursor {
             stored: Vec::new(),
             skipped: 0,
             memory: None,
+            passed_bytes: 0,
             position: 0,
             is_scrollable: false,
             changed_rows: 0,
@@ -57,14 +63,14 @@ impl Cursor {
     /// Releases the execution's memory and snapshot.
     fn end_execution(&mut self) {
         self.changed_rows = self.execution.take().map_or(0, |execution| execution.count());
-        (self.skipped, self.scope.snapshot) = (self.position, Snapshot::latest());
+        self.scope.snapshot = Snapshot::latest();
     }
 
     fn store_rest(&mut self, cx: &mut Context) -> Result<()> {
         if let Some(execution) = &mut self.execution {
-            let memory = self.memory.insert(cx.reserve());
+            let memory = self.memory.get_or_insert_with(|| cx.reserve());
             while let Some(row) = execution.next(cx)? {
-                memory.grow(size_of::<Vec<Value>>() + row.iter().map(Value::memory_bytes).sum::<usize>())?;
+                memory.grow(stored_bytes(row))?;
                 self.stored.push(row.to_vec());
             }
             self.end_execution();
@@ -84,9 +90,20 @@ impl Cursor {
                 .with_hint("Declare it with SCROLL."));
         }
         for count in 0..distance.unsigned_abs() {
-            if let Some(execution) = &mut self.execution {
+            let is_ahead = distance > 0 && self.position == self.skipped + self.stored.len() as i64;
+            if let Some(execution) = self.execution.as_mut().filter(|_| is_ahead) {
                 if let Some(row) = execution.next(cx)? {
                     self.position += 1;
+                    if self.is_scrollable {
+                        self.passed_bytes += stored_bytes(row);
+                        self.is_scrollable = self.passed_bytes <= PASSED_BYTES_MAX
+                            && self.memory.get_or_insert_with(|| cx.reserve()).grow(stored_bytes(row)).is_ok();
+                    }
+                    if self.is_scrollable {
+                        self.stored.push(row.to_vec());
+                    } else {
+                        (self.skipped, self.stored, self.memory) = (self.position, Vec::new(), None);
+                    }
                     visit(cx, row)?;
                     continue;
                 }
@@ -151,8 +168,8 @@ impl Session {
             self.require_block("DECLARE CURSOR")?;
         }
         let mut cursor = self.start(plan, values, scope)?;
-        cursor.is_scrollable = declared.scroll == Some(true);
-        if cursor.is_scrollable {
+        cursor.is_scrollable = declared.scroll.unwrap_or(!plan.locks);
+        if declared.scroll == Some(true) {
             cursor.store_rest(&mut cursor.scope.clone().context(&self.txn, &mut self.state))?;
         }
         let mut portal =
@@ -179,6 +196,9 @@ impl Session {
             Stage::Started(cursor, tag) => (cursor, tag),
             _ => bail!(OBJECT_NOT_IN_PREREQUISITE_STATE, "portal \"{name}\" cannot be run"),
         };
+        if cursor.is_scrollable && matches!(direction, FetchDirection::Absolute(..0)) {
+            cursor.store_rest(&mut cursor.scope.clone().context(&self.txn, &mut self.state))?;
+        }
         let ((skipped, distance), returns_rows) = (cursor.distances(direction), portal.columns.is_some());
         if returns_rows && limit.is_some_and(|limit| limit < distance.unsigned_abs()) {
             return Err(Error::unsupported("FETCH of more rows than the Execute message allows"));
@@ -198,6 +218,10 @@ impl Session {
         }
         Ok(())
     }
+}
+
+fn stored_bytes(row: &[Value]) -> usize {
+    size_of::<Vec<Value>>() + row.iter().map(Value::memory_bytes).sum::<usize>()
 }
 
 pub(super) fn missing(name: &str) -> Error {

@@ -1,6 +1,7 @@
 //! What a session needs from the program that runs it.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use lc_sql_types::Result;
@@ -26,6 +27,10 @@ pub trait Host {
     }
     /// The users that the session's user may know of.
     fn users(&self) -> Vec<UserInfo>;
+    /// The client's and the server's end of the connection, if it is one over TCP in PostgreSQL's protocol.
+    fn addresses(&self) -> Option<[SocketAddr; 2]> {
+        None
+    }
     /// The user's privileges. Without them, everything is allowed.
     fn access(&self) -> Option<&dyn Access> {
         None

@@ -8,7 +8,7 @@ use lc_sql_types::{Error, Result, Type, Value, bail, error, utf8};
 
 use super::confirmation::{Confirmed, confirmed};
 use super::cursor::Cursor;
-use super::prepared::{Columns, Parsed, Planned};
+use super::prepared::{Columns, Parsed, Planned, executed};
 use super::{Scope, Session, Status};
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
@@ -167,16 +167,16 @@ impl Session {
     }
 
     fn bind_without_plan(&mut self, parsed: Arc<Parsed>) -> Result<Portal> {
-        let (columns, stage) = match &parsed.statement {
-            Some(Statement::Execute { name, args }) => self.bind_arguments(name, args)?,
-            _ => (self.columns_without_plan(&parsed), Stage::Unplanned),
+        let (columns, stage) = match parsed.statement.as_ref().and_then(|outer| Some((outer, executed(outer)?))) {
+            Some((outer, (name, arguments))) => self.bind_arguments(outer, name, arguments)?,
+            None => (self.columns_without_plan(&parsed), Stage::Unplanned),
         };
         Ok(Portal::new(parsed, columns, stage))
     }
 
-    fn bind_arguments(&mut self, name: &str, arguments: &[Expr]) -> Result<(Columns, Stage)> {
+    fn bind_arguments(&mut self, outer: &Statement, name: &str, arguments: &[Expr]) -> Result<(Columns, Stage)> {
         self.route_execute(name)?;
-        let (Planned { plan, columns, .. }, scope) = self.current_plan(name)?;
+        let (Planned { plan, columns, .. }, scope) = self.executed_plan(outer, name)?;
         if arguments.len() != plan.parameters.len() {
             bail!(SYNTAX_ERROR, "wrong number of parameters for prepared statement \"{name}\"");
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Access, Statement, Transaction};
+use lc_sql_syntax::ast::{Access, Expr, Statement, Transaction};
 use lc_sql_types::{Error, Result, Type, bail, error};
 
 use super::meter::Shape;
@@ -56,10 +56,11 @@ impl Parsed {
 
     pub(super) fn has_plan(&self) -> bool {
         use Statement as S;
-        matches!(
-            self.statement,
-            Some(S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::DeclareCursor(_))
-        )
+        match &self.statement {
+            Some(S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::DeclareCursor(_)) => true,
+            Some(explain @ S::Explain { .. }) => executed(explain).is_none(),
+            _ => false,
+        }
     }
 
     /// With `infers`, the statement may use more parameters than are declared.
@@ -73,6 +74,15 @@ impl Parsed {
         };
         let columns = plan.columns.as_deref().filter(|_| returns_rows).map(Arc::from);
         Ok(Planned { plan, columns, search_path: cx.session.settings.search_path.clone() })
+    }
+}
+
+/// The name and the arguments of an `EXECUTE`, also inside `EXPLAIN`.
+pub(super) fn executed(statement: &Statement) -> Option<(&String, &[Expr])> {
+    match statement {
+        Statement::Execute { name, args } => Some((name, args)),
+        Statement::Explain { statement, .. } => executed(statement),
+        _ => None,
     }
 }
 
@@ -276,14 +286,23 @@ impl Session {
         Ok((prepared.planned.insert(planned).clone(), scope))
     }
 
+    /// The plan of `outer`, which executes or explains the prepared statement `name`.
+    pub(super) fn executed_plan(&mut self, outer: &Statement, name: &str) -> Result<(Planned, Scope)> {
+        let Statement::Explain { options, .. } = outer else { return self.current_plan(name) };
+        let (parsed, declared) = (self.parsed(name)?, self.prepared(name)?.parameters.clone());
+        let statement = parsed.statement.clone().ok_or_else(|| Error::unsupported("EXPLAIN of an empty query"))?;
+        let explain = Statement::Explain { options: options.clone(), statement: Box::new(statement) };
+        self.resolve(|cx| parsed.part(&explain, &parsed.text).plan(cx, &declared, false))
+    }
+
     /// The types of a prepared statement's parameters, and its columns if it returns rows.
     pub fn describe_statement(&mut self, name: &str) -> Result<(Vec<Type>, Columns)> {
         let parsed = self.parsed(name)?;
         self.admit(parsed.statement.as_ref())?;
-        let columns = match &parsed.statement {
+        let columns = match parsed.statement.as_ref().and_then(|outer| Some((outer, executed(outer)?))) {
             _ if parsed.has_plan() => self.current_plan(name)?.0.columns,
-            Some(Statement::Execute { name, .. }) => self.current_plan(name)?.0.columns,
-            _ => self.columns_without_plan(&parsed),
+            Some((outer, (name, _))) => self.executed_plan(outer, name)?.0.columns,
+            None => self.columns_without_plan(&parsed),
         };
         Ok((self.prepared(name)?.parameters.clone(), columns))
     }

@@ -11,6 +11,7 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, error};
 use serde::{Deserialize, Serialize};
 
+use super::prepared::executed;
 use super::{Parsed, Role, Session, State};
 use crate::schema::{Object, Oid, Regions, Schema};
 use crate::system;
@@ -220,14 +221,12 @@ impl Session {
         let ((script, _memory), mut is_outdated) = (crate::parse::script(&self.state, text)?, false);
         let mut prepared = BTreeSet::new();
         for ((statement, _), tables) in script.statements.iter().zip(&script.tables) {
-            let executed = match statement {
-                Statement::Execute { name, .. } if !prepared.contains(name) => Some(self.prepared(name)?.text.clone()),
-                Statement::Prepare { name, .. } => {
-                    prepared.insert(name);
-                    None
-                }
-                _ => None,
-            };
+            let name = executed(statement).map(|(name, _)| name);
+            let source = name.filter(|name| !prepared.contains(name));
+            let source = source.map(|name| self.prepared(name).map(|it| it.text.clone())).transpose()?;
+            if let Statement::Prepare { name, .. } = statement {
+                prepared.insert(name);
+            }
             if let Statement::Ddl(ddl) = statement {
                 self.residency.reported.new.extend(new_name(ddl).cloned());
             }
@@ -236,10 +235,10 @@ impl Session {
                     is_outdated |= border.is_outdated_by(ddl, tables);
                     continue;
                 }
-                _ if is_outdated && (matches!(statement, Statement::Execute { .. }) || !tables.is_empty()) => {
+                _ if is_outdated && (name.is_some() || !tables.is_empty()) => {
                     Err(border.refusal("an earlier statement of the query may restrict its tables"))
                 }
-                _ => executed.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it)),
+                _ => source.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it)),
             };
             let outcome = outcome.and_then(|()| self.check_known(tables, &script.ctes));
             outcome.map_err(|refusal| self.check_not_failed().err().unwrap_or(refusal))?;

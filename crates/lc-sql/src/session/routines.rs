@@ -1,11 +1,12 @@
 //! The functions of sessions: settings, identities, signals and advisory locks.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use lc_sql_txn::LockMode::{self, Exclusive, Shared};
 use lc_sql_txn::LockWait::{self, NoWait, Wait};
 use lc_sql_txn::{LockName, Waiter};
-use lc_sql_types::{Result, Type, Value, bail, error};
+use lc_sql_types::{Inet, Result, Type, Value, bail, error};
 
 use super::Process;
 use crate::context::Context;
@@ -37,6 +38,10 @@ routines! {
     Routine::new("current_catalog", &[], Type::NAME, database),
     Routine::new("gateway_region", &[], Type::TEXT, |cx, _| Ok(Value::text(cx.session.region.as_str()))),
     Routine::new("pg_backend_pid", &[], Type::INT4, |cx, _| Ok(Value::Int(cx.session.pid.into()))),
+    Routine::new("inet_client_addr", &[], Type::INET, |cx, _| Ok(address(cx, |[client, _]| host(client)))),
+    Routine::new("inet_client_port", &[], Type::INT4, |cx, _| Ok(address(cx, |[client, _]| port(client)))),
+    Routine::new("inet_server_addr", &[], Type::INET, |cx, _| Ok(address(cx, |[_, server]| host(server)))),
+    Routine::new("inet_server_port", &[], Type::INT4, |cx, _| Ok(address(cx, |[_, server]| port(server)))),
     // Every node accepts writes, so none is a standby.
     Routine::new("pg_is_in_recovery", &[], Type::BOOL, |_, _| Ok(Value::Bool(false))),
     Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
@@ -80,6 +85,21 @@ fn user(cx: &mut Context, _: &[Value]) -> Result<Value> {
 
 fn database(cx: &mut Context, _: &[Value]) -> Result<Value> {
     Ok(Value::text(cx.session.database.name.as_str()))
+}
+
+fn address(cx: &Context, part: fn([SocketAddr; 2]) -> Value) -> Value {
+    cx.session.host.addresses().map_or(Value::Null, part)
+}
+
+fn host(address: SocketAddr) -> Value {
+    match address.ip().to_canonical() {
+        IpAddr::V4(ip) => Inet::new(&ip.octets(), 32).into(),
+        IpAddr::V6(ip) => Inet::new(&ip.octets(), 128).into(),
+    }
+}
+
+fn port(address: SocketAddr) -> Value {
+    Value::Int(address.port().into())
 }
 
 fn transaction_id(cx: &mut Context, _: &[Value]) -> Result<Value> {

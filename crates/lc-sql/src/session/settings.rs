@@ -157,6 +157,9 @@ impl Settings {
                 Arc::make_mut(values).entry(name.clone()).or_default();
             }
         }
+        // A style without an order of day and month keeps the order. Drivers set `ISO` on every new connection.
+        let keeps_order = name == "DateStyle" && value.is_some_and(|style| style.trim().eq_ignore_ascii_case("iso"));
+        let value = if keeps_order { Some(self.get(&name)?) } else { value };
         let count = if is_local || is_transaction_mode(&name) { 1 } else { 2 };
         for values in [&mut layers.current, &mut layers.session].into_iter().take(count).map(Arc::make_mut) {
             assign(values, &name, value)?;
@@ -195,6 +198,16 @@ impl Settings {
     /// Returns to the layers of a savepoint.
     pub(super) fn restore(&mut self, layers: Layers) {
         *self = Layers { reported: self.layers.reported.take(), ..layers }.into();
+    }
+
+    /// Unlike other settings, `READ ONLY` ends with the savepoint in which it was set, even if that is released.
+    pub(super) fn restore_access_mode(&mut self, savepoint: &Layers) {
+        const NAME: &str = "transaction_read_only";
+        if let Some(earlier) = savepoint.get(NAME).filter(|earlier| Some(*earlier) != self.layers.get(NAME)) {
+            let mut layers = self.layers.clone();
+            Arc::make_mut(&mut layers.current).insert(NAME.to_owned(), earlier.to_owned());
+            self.restore(layers);
+        }
     }
 
     /// The values that the client does not know yet.

@@ -104,7 +104,7 @@ impl State {
         })
     }
 
-    /// The schemas of `search_path`, with `$user` replaced. The temporary schema comes first.
+    /// The schemas of `search_path`, with `$user` replaced. The temporary schema precedes `pg_temp`, or is first.
     pub fn search_path(&self) -> &[String] {
         &self.settings.search_path
     }
@@ -189,14 +189,16 @@ impl State {
             bail!(ACTIVE_SQL_TRANSACTION, "transaction read-write mode must be set before any query");
         }
         self.settings = changed;
-        self.search_temporary_first();
+        self.add_temporary_to_path();
         Ok(())
     }
 
     /// Completes the search path after a change of the settings or of [`State::temporary`].
-    pub fn search_temporary_first(&mut self) {
-        if let Some(name) = self.temporary.as_ref().filter(|name| self.search_path().first() != Some(name)) {
-            self.settings.search_path = [name].into_iter().chain(self.search_path()).cloned().collect();
+    pub fn add_temporary_to_path(&mut self) {
+        if let Some(name) = self.temporary.as_ref().filter(|name| !self.search_path().contains(name)) {
+            let mut path = self.search_path().to_vec();
+            path.insert(path.iter().position(|listed| listed == "pg_temp").unwrap_or(0), name.clone());
+            self.settings.search_path = path.into();
         }
     }
 }

@@ -192,6 +192,7 @@ impl<'a> Describer<'a, '_> {
     fn step(&mut self, node: &Node) -> Entry<'a> {
         match &node.step {
             Step::Unit | Step::Map(_) => Entry::new("Result"),
+            Step::Gate(conditions) => Entry::new("Result").with("One-Time Filter", conjunction(self.list(conditions))),
             Step::Values { .. } => Entry::new("Values Scan"),
             Step::Scan(scan) => self.scan(scan),
             Step::System(scan) => {

@@ -211,9 +211,8 @@ fn current_schemas<'a>(cx: &'a Context, implicit: bool) -> Vec<&'a str> {
     let (mut found, temporary) = (Vec::new(), temporary_namespace(cx));
     let is_listed = |name: &str| cx.session.search_path().iter().any(|listed| listed == name);
     for name in names::full_path(cx) {
-        if names::namespace_oid(&cx.schema, name).is_ok_and(|oid| implicit || (oid != temporary && is_listed(name)))
-            && !found.contains(&name)
-        {
+        let is_shown = |oid| implicit || is_listed(if oid == temporary { "pg_temp" } else { name });
+        if names::namespace_oid(&cx.schema, name).is_ok_and(is_shown) && !found.contains(&name) {
             found.push(name);
         }
     }

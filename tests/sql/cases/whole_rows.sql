@@ -1,0 +1,21 @@
+-- A whole row has the columns that its table has now, whatever an alias or a view calls them.
+CREATE TABLE items (id int PRIMARY KEY, title text, note text);
+INSERT INTO items VALUES (1, 'lamp', 'old');
+SELECT to_json(i), (i).number, (i).* FROM items i (number, name);
+SELECT to_json(s) FROM (SELECT id FROM items) s (number);
+CREATE VIEW documents AS SELECT to_jsonb(items) AS document FROM items;
+CREATE VIEW lists AS SELECT json_agg(i.*) AS list FROM items i;
+CREATE VIEW grouped AS SELECT i::text AS line, count(*) FROM items i GROUP BY id;
+CREATE VIEW joined AS SELECT n, to_json(i) FROM generate_series(1, 2) n LEFT JOIN items i ON i.id = n;
+CREATE VIEW fields AS SELECT (i).title, (s.whole).id FROM items i, (SELECT items AS whole FROM items) s;
+CREATE VIEW ids AS SELECT id FROM items;
+CREATE VIEW nested AS SELECT to_json(ids) FROM ids;
+ALTER TABLE items ADD price numeric DEFAULT 9.50, DROP note;
+ALTER TABLE items RENAME title TO label;
+CREATE OR REPLACE VIEW ids AS SELECT id, price FROM items;
+TABLE documents;
+TABLE lists;
+TABLE grouped;
+TABLE joined;
+TABLE fields;
+TABLE nested;

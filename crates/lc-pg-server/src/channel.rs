@@ -184,6 +184,10 @@ impl Endpoint {
         self.state.lock().is_closed
     }
 
+    pub fn has_message(&self) -> bool {
+        !self.state.lock().queue.is_empty()
+    }
+
     /// The lock on the state keeps the frames in order. False if the frame has not left this node.
     fn send(&self, server: &SqlServer, state: &mut State, kind: Kind, body: &[u8], commit: Option<Dot>) -> bool {
         let head = Head { kind, channel: self.id, number: state.sent.frames, taken: state.received.taken, commit };

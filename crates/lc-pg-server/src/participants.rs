@@ -33,7 +33,8 @@ impl Peers for Primaries {
         if primary == server.node_id() {
             let [own, other] = LocalLink::pair();
             let alive = Arc::downgrade(&own.alive);
-            let run = move |server: &_| serve(server, other, &identity, partition, move || alive.strong_count() == 0);
+            let is_closed = move || alive.strong_count() == 0;
+            let run = move |server: &_| serve(server, other, &identity, partition, &|| false, is_closed);
             return if threads::spawn(server, Origin::Node, run) { Ok(Box::new(own)) } else { Err(unreachable()) };
         }
         let subject = subject(&identity, partition);
@@ -47,9 +48,9 @@ impl Peers for Primaries {
 
 /// Serves the link of a coordinator on another node.
 pub(crate) fn serve_channel(server: &Arc<SqlServer>, channel: Channel, identity: &Arc<Identity>, partition: Partition) {
-    let endpoint = channel.endpoint().clone();
+    let (endpoint, inbox) = (channel.endpoint().clone(), channel.endpoint().clone());
     channel.attach(subject(identity, partition), Weak::new());
-    serve(server, channel, identity, partition, move || endpoint.is_closed());
+    serve(server, channel, identity, partition, &|| inbox.has_message(), move || endpoint.is_closed());
 }
 
 fn serve(
@@ -57,11 +58,12 @@ fn serve(
     mut link: impl PeerLink,
     identity: &Arc<Identity>,
     partition: Partition,
+    has_request: &dyn Fn() -> bool,
     is_closed: impl Fn() -> bool + Send + Sync + 'static,
 ) {
     let Ok(session) = sessions::open(server, identity, Client::Node(Box::new(is_closed))) else { return };
     let process = session.process().clone();
-    session.participate(partition, |reply, has_locks| {
+    session.participate(partition, has_request, |reply, has_locks| {
         // A request that the node's stop has interrupted must go to the next primary.
         reply.filter(|_| !process.is_terminated()).map_or(Ok(()), |reply| link.send(reply)).ok()?;
         let deadline = server.now() + IDLE_MAX;

@@ -1,6 +1,6 @@
 //! What the sessions of one database share on one node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -8,14 +8,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::deadlock::Wait;
+use crate::history::History;
 use crate::locks::{Claim, LockTable, Owner};
 use crate::peers::{Encoding, Lock};
-use crate::read_set::Footprint;
 use crate::state::{self, StateKey};
 use crate::transaction::Counter;
 use crate::{
-    At, Direction, Fault, Freshness, KeyRange, LockInfo, Page, Partition, Partitions, PrimaryFault, Storage, StorageId,
-    Term, Waiter, Wanted, Write,
+    At, Direction, Fault, Freshness, KeyRange, LockInfo, LockMode, LockName, Page, Partition, Partitions, PrimaryFault,
+    Storage, StorageId, Term, Waiter, Wanted, Write,
 };
 
 /// The locks and counters of one database. A node has exactly one for each database that its sessions use.
@@ -25,6 +26,10 @@ pub struct Database {
     /// Blocks of sequences from the main partition's primary, each with the record of the sequence's last move.
     pub(crate) borrowed: Mutex<BTreeMap<StorageId, (Counter, Option<Bytes>)>>,
     sessions: AtomicU64,
+    /// For each session that holds locks for a transaction on another node, that transaction's session.
+    pub(crate) coordinators: Mutex<BTreeMap<Owner, Owner>>,
+    /// The number of transactions that have asked for a table without any readers.
+    pub(crate) excluding_readers: AtomicUsize,
 }
 
 /// The memory of a partition's primary. It is replaced as a whole, which aborts its transactions, when the term changes
@@ -39,8 +44,7 @@ pub(crate) struct Primary {
     pub garbage: Mutex<Vec<Garbage>>,
     /// By the id of their attempt.
     pub prepared: Mutex<BTreeMap<Bytes, Prepared>>,
-    /// The serializable transactions between their validation and their commit.
-    pub committing: Mutex<Vec<Arc<Footprint>>>,
+    pub history: Mutex<History>,
 }
 
 /// A table or index to delete.
@@ -66,11 +70,33 @@ impl Database {
 
     /// The locks that are held or awaited, by name.
     pub fn locks(&self) -> Vec<LockInfo> {
-        let primaries = self.primaries.lock().clone().into_values().filter(|primary| !primary.has_ended());
-        let mut locks: Vec<_> = primaries.flat_map(|primary| primary.locks.lock().list()).collect();
+        let mut locks: Vec<_> = self.all_active().flat_map(|primary| primary.locks.lock().list()).collect();
         locks.sort_unstable();
         locks.dedup();
         locks
+    }
+
+    /// The sessions that a session waits for on this node.
+    pub fn blockers(&self, session: u32) -> BTreeSet<u32> {
+        let waits = self.all_active().flat_map(|primary| primary.locks.lock().waits());
+        let own: Vec<Wait> = waits.filter(|wait| wait.waiter.session == session).collect();
+        own.iter().flat_map(Wait::blockers).map(|blocker| blocker.session).collect()
+    }
+
+    /// The waits in a partition, with each participant replaced by its coordinator.
+    pub(crate) fn waits_in(&self, primary: &Primary) -> Vec<Wait> {
+        let mut waits = primary.locks.lock().waits();
+        let coordinators = self.coordinators.lock();
+        for Wait { waiter, holders, ahead, .. } in &mut waits {
+            for owner in holders.iter_mut().chain(ahead).chain([waiter]) {
+                *owner = coordinators.get(owner).copied().unwrap_or(*owner);
+            }
+        }
+        waits
+    }
+
+    pub(crate) fn all_active(&self) -> impl Iterator<Item = Arc<Primary>> + use<> {
+        self.primaries.lock().clone().into_values().filter(|primary| !primary.has_ended())
     }
 
     pub(crate) fn new_owner(&self, session: u32) -> Owner {
@@ -121,7 +147,7 @@ impl Database {
             counters: Mutex::default(),
             garbage: Mutex::default(),
             prepared: Mutex::default(),
-            committing: Mutex::default(),
+            history: Mutex::default(),
         };
         // A transaction with new maps is anchored in the main partition, and so does not outlive its primary.
         for (key, _) in records(storage, At::Committed, StorageId::STATE.in_partition(term.0), &[state::GARBAGE])? {
@@ -131,7 +157,7 @@ impl Database {
         for (attempt, value) in records(storage, At::Committed, StorageId::PREPARED.in_partition(term.0), &[])? {
             let (owner, locks) = (self.new_owner(0), Vec::<Lock>::decode(value)?);
             for (name, mode) in &locks {
-                primary.locks.lock().request(name, Claim { owner, mode: *mode, outlasts_transaction: false }, None)?;
+                primary.locks.lock().request(name, Claim { owner, mode: *mode, outlasts_transaction: false });
             }
             primary.prepared.lock().insert(attempt, Prepared { owner, locks, wall_ms: 0 });
         }
@@ -163,10 +189,18 @@ impl Primary {
         self.garbage.lock().push(Garbage { id, unused_from, cleared: Partitions::NONE });
     }
 
+    pub(crate) fn release(&self, name: &LockName, claim: Claim) {
+        // A serializable transaction of several partitions, or of another node, has taken a snapshot or has committed.
+        if claim.mode == LockMode::Exclusive && *name == state::validation_lock(self.term.0) {
+            self.history.lock().note_unknown_reader(claim.owner);
+        }
+        self.locks.lock().release(name, claim);
+    }
+
     pub(crate) fn release_prepared(&self, attempt: &[u8]) {
         let Some(Prepared { owner, locks, .. }) = self.prepared.lock().remove(attempt) else { return };
         for (name, mode) in locks {
-            self.locks.lock().release(&name, Claim { owner, mode, outlasts_transaction: false });
+            self.release(&name, Claim { owner, mode, outlasts_transaction: false });
         }
     }
 }

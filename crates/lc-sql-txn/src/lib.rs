@@ -9,7 +9,10 @@
 
 mod buffer;
 mod database;
+mod deadlock;
 mod fault;
+mod history;
+mod lock_mode;
 mod locks;
 mod memory;
 mod partition;
@@ -22,7 +25,8 @@ mod transaction;
 
 pub use database::Database;
 pub use fault::{Fault, PrimaryFault};
-pub use locks::{LockInfo, LockMode, LockName, LockWait, Waiter};
+pub use lock_mode::LockMode;
+pub use locks::{LockInfo, LockName, LockWait, Waiter};
 pub use memory::MemoryStorage;
 pub use partition::{Partition, Partitions, Place};
 pub use peers::{PeerLink, Peers};
@@ -31,4 +35,4 @@ pub use state::{CommitId, SequenceState};
 pub use storage::{
     At, Change, Format, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write,
 };
-pub use transaction::{Isolation, Savepoint, Scan, SchemaVersion, Sequence, Served, Snapshot, Transaction};
+pub use transaction::{Isolation, ReadLock, Savepoint, Scan, SchemaVersion, Sequence, Served, Snapshot, Transaction};

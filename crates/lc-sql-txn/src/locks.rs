@@ -1,4 +1,4 @@
-//! Shared and exclusive locks with fair queues. A deadlock is found by the request that would complete it.
+//! The locks of one partition, with fair queues. A deadlock within it is found by the request that would complete it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use hashbrown::HashMap;
 use lc_sql_types::{Error, Result, SqlState};
 use smallvec::SmallVec;
 
-use crate::{Partition, StorageId};
+use crate::deadlock::{Wait, WaitGraph, WaitId};
+use crate::{LockMode, Partition, StorageId};
 
 /// How one session's thread waits.
 pub trait Waiter: Send + Sync {
@@ -59,15 +60,6 @@ impl LockName {
     }
 }
 
-/// Whether other sessions can hold a lock at the same time.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum LockMode {
-    /// They can share it.
-    Shared,
-    /// They cannot.
-    Exclusive,
-}
-
 /// What a request does if the lock is taken.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LockWait {
@@ -91,7 +83,7 @@ pub struct LockInfo {
 }
 
 /// A session. Sessions of different nodes may have the same number, so `id` tells them apart.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Owner {
     pub id: u64,
     pub session: u32,
@@ -109,38 +101,79 @@ pub(crate) struct Claim {
 pub(crate) enum Requested {
     AlreadyHeld,
     Granted,
-    Queued,
     Refused,
+}
+
+/// What has become of a queued request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WaitState {
+    Waiting,
+    Granted,
+    /// It is the victim of a deadlock over several partitions, and must be released.
+    Deadlocked,
 }
 
 #[derive(Default)]
 struct Lock {
     holders: SmallVec<[Claim; 1]>,
-    queue: VecDeque<Claim>,
+    queue: VecDeque<Queued>,
+}
+
+#[derive(Clone, Copy)]
+struct Queued {
+    claim: Claim,
+    /// It waits only for the holders, because its place in the queue has closed a cycle.
+    is_out_of_turn: bool,
 }
 
 impl Lock {
     fn conflicts(&self, claim: Claim) -> impl Iterator<Item = &Claim> {
-        let excludes = move |holder: &Claim| holder.mode == LockMode::Exclusive || claim.mode == LockMode::Exclusive;
-        self.holders.iter().filter(move |holder| holder.owner != claim.owner && excludes(holder))
+        self.holders.iter().filter(move |holder| holder.owner != claim.owner && holder.mode.conflicts_with(claim.mode))
     }
 
     fn admits(&self, claim: Claim, applied: &BTreeSet<Owner>) -> bool {
         self.conflicts(claim).all(|holder| !holder.outlasts_transaction && applied.contains(&holder.owner))
     }
 
+    /// A holder goes before the requests that wait for it anyway.
+    fn place_in_queue(&self, owner: Owner) -> usize {
+        let own = self.holders.iter().filter(|holder| holder.owner == owner);
+        let excluded = own.fold(0, |modes, holder| modes | holder.mode.conflicts());
+        self.queue.iter().position(|queued| queued.claim.mode.bit() & excluded != 0).unwrap_or(self.queue.len())
+    }
+
     fn grant_queued(&mut self, applied: &BTreeSet<Owner>, waiting: &mut BTreeMap<Owner, Waiting>) {
-        while let Some(&next) = self.queue.front().filter(|&&next| self.admits(next, applied)) {
-            self.queue.pop_front();
-            self.holders.push(next);
-            waiting.remove(&next.owner).inspect(|waiting| waiting.waiter.unpark());
+        let (mut at, mut excluded) = (0, 0);
+        while let Some(&Queued { claim, is_out_of_turn }) = self.queue.get(at) {
+            if (is_out_of_turn || claim.mode.bit() & excluded == 0) && self.admits(claim, applied) {
+                self.queue.remove(at);
+                self.holders.push(claim);
+                waiting.remove(&claim.owner).inspect(|waiting| waiting.waiter.unpark());
+            } else {
+                (at, excluded) = (at + 1, excluded | claim.mode.conflicts());
+            }
         }
+    }
+
+    /// The earlier requests that hold one back. The list ends with one that waits for all the remaining ones too.
+    fn ahead_of(&self, at: usize) -> Vec<Owner> {
+        let (Queued { claim, is_out_of_turn }, mut ahead) = (self.queue[at], Vec::new());
+        for earlier in
+            self.queue.range(..at).rev().filter(|it| !is_out_of_turn && it.claim.mode.conflicts_with(claim.mode))
+        {
+            ahead.push(earlier.claim.owner);
+            if !earlier.is_out_of_turn && claim.mode.conflicts() & !earlier.claim.mode.conflicts() == 0 {
+                break;
+            }
+        }
+        ahead
     }
 }
 
 struct Waiting {
     name: LockName,
-    claim: Claim,
+    id: WaitId,
+    is_victim: bool,
     waiter: Arc<dyn Waiter>,
 }
 
@@ -148,43 +181,54 @@ struct Waiting {
 pub(crate) struct LockTable {
     locks: HashMap<LockName, Lock, foldhash::fast::RandomState>,
     waiting: BTreeMap<Owner, Waiting>,
+    wait_count: u64,
     /// The transactions whose entry is applied. They keep their locks until it is committed, but block nobody.
     applied: BTreeSet<Owner>,
     memory_bytes: usize,
 }
 
 impl LockTable {
-    /// Without a waiter, the request is never queued.
-    pub(crate) fn request(
-        &mut self,
-        name: &LockName,
-        claim: Claim,
-        waiter: Option<&Arc<dyn Waiter>>,
-    ) -> Result<Requested> {
+    /// Grants a lock if it is free.
+    pub(crate) fn request(&mut self, name: &LockName, claim: Claim) -> Requested {
         let Some(lock) = self.locks.get_mut(name) else {
             self.memory_bytes += name.memory_bytes();
             self.locks.insert(name.clone(), Lock { holders: [claim].into(), queue: VecDeque::new() });
-            return Ok(Requested::Granted);
+            return Requested::Granted;
         };
         if lock.holders.contains(&claim) {
-            return Ok(Requested::AlreadyHeld);
+            return Requested::AlreadyHeld;
         }
-        // A holder goes first, because the queue waits for it anyway.
-        let is_holder = lock.holders.iter().any(|holder| holder.owner == claim.owner);
-        if lock.admits(claim, &self.applied) && (is_holder || lock.queue.is_empty()) {
-            lock.holders.push(claim);
-            return Ok(Requested::Granted);
+        let mut ahead = lock.queue.range(..lock.place_in_queue(claim.owner));
+        if ahead.any(|queued| queued.claim.mode.conflicts_with(claim.mode)) || !lock.admits(claim, &self.applied) {
+            return Requested::Refused;
         }
-        let Some(waiter) = waiter else { return Ok(Requested::Refused) };
-        lock.queue.insert(if is_holder { 0 } else { lock.queue.len() }, claim);
-        self.waiting.insert(claim.owner, Waiting { name: name.clone(), claim, waiter: waiter.clone() });
-        while let Some(cycle) = self.cycle_through(claim.owner) {
-            if !cycle.into_iter().any(|owner| self.grant_out_of_turn(owner)) {
+        lock.holders.push(claim);
+        Requested::Granted
+    }
+
+    /// Queues a request that has just been refused, unless it completes a deadlock.
+    pub(crate) fn enqueue(
+        &mut self,
+        name: &LockName,
+        claim: Claim,
+        waiter: Arc<dyn Waiter>,
+        now_ms: u64,
+    ) -> Result<()> {
+        let lock = self.locks.get_mut(name).ok_or_else(|| Error::internal("a refused lock has no holder"))?;
+        lock.queue.insert(lock.place_in_queue(claim.owner), Queued { claim, is_out_of_turn: false });
+        self.wait_count += 1;
+        let id = WaitId { began_ms: now_ms, number: self.wait_count };
+        self.waiting.insert(claim.owner, Waiting { name: name.clone(), id, is_victim: false, waiter });
+        while self.may_be_in_cycle(claim.owner) {
+            let graph = WaitGraph::new(self.waits());
+            if graph.is_deadlocked(claim.owner) {
                 self.release(name, claim);
-                return Err(Error::new(SqlState::DEADLOCK_DETECTED, "deadlock detected"));
+                return Err(deadlock());
             }
+            let Some(stuck) = graph.stuck_in_queue().next() else { break };
+            self.pass_queue(stuck.id);
         }
-        Ok(Requested::Queued)
+        Ok(())
     }
 
     /// Passes a transaction's locks on, because its entry is applied.
@@ -206,16 +250,18 @@ impl LockTable {
         !self.applied.is_empty() && self.locks.get(name).is_some_and(|lock| lock.conflicts(claim).next().is_some())
     }
 
-    /// Gives a transaction's claims of a lock to another owner.
-    pub(crate) fn transfer(&mut self, name: &LockName, from: Owner, to: Owner) {
+    /// Gives a claim to another owner.
+    pub(crate) fn transfer(&mut self, name: &LockName, claim: Claim, to: Owner) {
         let holders = self.locks.get_mut(name).into_iter().flat_map(|lock| &mut lock.holders);
-        holders
-            .filter(|holder| holder.owner == from && !holder.outlasts_transaction)
-            .for_each(|holder| holder.owner = to);
+        holders.filter(|holder| **holder == claim).for_each(|holder| holder.owner = to);
     }
 
-    pub(crate) fn is_waiting(&self, owner: Owner) -> bool {
-        self.waiting.contains_key(&owner)
+    pub(crate) fn wait_state(&self, owner: Owner) -> WaitState {
+        match self.waiting.get(&owner) {
+            None => WaitState::Granted,
+            Some(waiting) if waiting.is_victim => WaitState::Deadlocked,
+            Some(_) => WaitState::Waiting,
+        }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -227,7 +273,7 @@ impl LockTable {
         let Some(lock) = self.locks.get_mut(name) else { return };
         lock.holders.retain(|holder| *holder != claim);
         if self.waiting.remove(&claim.owner).is_some() {
-            lock.queue.retain(|queued| *queued != claim);
+            lock.queue.retain(|queued| queued.claim != claim);
         }
         lock.grant_queued(&self.applied, &mut self.waiting);
         if lock.holders.is_empty() {
@@ -239,35 +285,49 @@ impl LockTable {
         }
     }
 
-    /// A waiter depends on all other holders of its lock: directly, or through the waiters ahead of it.
-    fn cycle_through(&self, start: Owner) -> Option<Vec<Owner>> {
-        let (mut reached_from, mut pending) = (BTreeMap::new(), vec![start]);
+    /// A quick test, as if each waiter depended on all other holders of its lock. A long queue adds nothing to its cost.
+    fn may_be_in_cycle(&self, start: Owner) -> bool {
+        let (mut reached, mut pending) = (BTreeSet::new(), vec![start]);
         while let Some(owner) = pending.pop() {
             let Some(waiting) = self.waiting.get(&owner) else { continue };
             for holder in self.locks[&waiting.name].holders.iter().filter(|holder| holder.owner != owner) {
                 if holder.owner == start {
-                    return Some(std::iter::successors(Some(owner), |at| reached_from.get(at).copied()).collect());
+                    return true;
                 }
-                reached_from.entry(holder.owner).or_insert_with(|| {
-                    pending.push(holder.owner);
-                    owner
-                });
+                pending.extend(reached.insert(holder.owner).then_some(holder.owner));
             }
         }
-        None
+        false
     }
 
-    /// Grants a request that only the queue holds back. This breaks a cycle without aborting a transaction.
-    fn grant_out_of_turn(&mut self, owner: Owner) -> bool {
-        let Waiting { name, claim, waiter } = &self.waiting[&owner];
-        let Some(lock) = self.locks.get_mut(name).filter(|lock| lock.admits(*claim, &self.applied)) else {
-            return false;
-        };
-        lock.queue.retain(|queued| queued != claim);
-        lock.holders.push(*claim);
-        waiter.unpark();
-        self.waiting.remove(&owner);
-        true
+    /// Who waits for whom, apart from victims that are about to leave.
+    pub(crate) fn waits(&self) -> Vec<Wait> {
+        let awaited: BTreeSet<&LockName> = self.waiting.values().map(|waiting| &waiting.name).collect();
+        let mut waits = Vec::new();
+        for lock in awaited.into_iter().map(|name| &self.locks[name]) {
+            for (at, &Queued { claim, .. }) in lock.queue.iter().enumerate() {
+                let Some(waiting) = self.waiting.get(&claim.owner).filter(|it| !it.is_victim) else { continue };
+                let holders = lock.conflicts(claim).map(|holder| holder.owner).collect();
+                waits.push(Wait { id: waiting.id, waiter: claim.owner, holders, ahead: lock.ahead_of(at) });
+            }
+        }
+        waits
+    }
+
+    /// Lets a request ignore the earlier ones in its queue, if it still waits.
+    pub(crate) fn pass_queue(&mut self, id: WaitId) {
+        let Some((&owner, waiting)) = self.waiting.iter().find(|(_, waiting)| waiting.id == id) else { return };
+        let Some(lock) = self.locks.get_mut(&waiting.name) else { return };
+        lock.queue.iter_mut().filter(|queued| queued.claim.owner == owner).for_each(|it| it.is_out_of_turn = true);
+        lock.grant_queued(&self.applied, &mut self.waiting);
+    }
+
+    /// Makes a request fail as the victim of a deadlock, if it still waits.
+    pub(crate) fn abort_wait(&mut self, id: WaitId) {
+        if let Some(waiting) = self.waiting.values_mut().find(|waiting| waiting.id == id) {
+            waiting.is_victim = true;
+            waiting.waiter.unpark();
+        }
     }
 
     /// In no particular order.
@@ -281,10 +341,14 @@ impl LockTable {
                 is_granted,
             };
             listed.extend(lock.holders.iter().map(|claim| info(claim, true)));
-            listed.extend(lock.queue.iter().map(|claim| info(claim, false)));
+            listed.extend(lock.queue.iter().map(|queued| info(&queued.claim, false)));
         }
         listed
     }
+}
+
+pub(crate) fn deadlock() -> Error {
+    Error::new(SqlState::DEADLOCK_DETECTED, "deadlock detected")
 }
 
 /// A larger table returns its memory when it becomes sparse.

@@ -5,6 +5,8 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes};
 use lc_sql_types::{Error, Result, SqlState};
 
+use crate::deadlock::{Wait, WaitId};
+use crate::locks::Owner;
 use crate::{Fault, LockMode, LockName, Partition, PrimaryFault, Sequence, StorageId};
 
 /// How one session reaches the primaries of its database.
@@ -113,6 +115,14 @@ pub(crate) enum Request {
         created: Vec<StorageId>,
         position: Bytes,
     },
+    /// [`Request::Lock`] from format level 15 on. Deadlocks are detected, so only the timeout limits a wait.
+    LockFor {
+        coordinator: Owner,
+        locks: Vec<Lock>,
+        timeout_ms: Option<u64>,
+    },
+    /// The result is a list of [`Wait`].
+    Waits,
 }
 
 pub(crate) enum Reply {
@@ -129,6 +139,8 @@ tagged!(Request {
     6 => [Clear { maps, position }] maps position;
     7 => [Borrow { storage, sequence, count }] storage sequence count;
     8 => [Task { task, changes, created, position }] task changes created position;
+    9 => [LockFor { coordinator, locks, timeout_ms }] coordinator locks timeout_ms;
+    10 => [Waits];
 });
 tagged!(Reply {
     1 => [Done { position, result }] position result;
@@ -139,10 +151,22 @@ tagged!(LockName {
     2 => [Key(storage, key)] storage key;
     3 => [Advisory { key, is_pair }] key is_pair;
 });
-tagged!(LockMode {
-    1 => [Shared];
-    2 => [Exclusive];
-});
+
+/// The modes of format level 14 keep their tags, 1 and 2.
+impl Encoding for Lock {
+    fn write(&self, out: &mut Vec<u8>) {
+        let (name, mode) = self;
+        name.write(out);
+        let earlier = LockMode::of_level_14(name).iter().position(|earlier| earlier == mode);
+        out.push(earlier.map_or(3 + *mode as u8, |at| 1 + at as u8));
+    }
+
+    fn read(input: &mut Bytes) -> Option<Self> {
+        let name = LockName::read(input)?;
+        let mut modes = LockMode::of_level_14(&name).into_iter().chain(LockMode::ALL);
+        Some((name, modes.nth(usize::from(u8::read(input)?.checked_sub(1)?))?))
+    }
+}
 
 impl Reply {
     /// Leaves out the error's detail, which may have values of rows.
@@ -204,6 +228,10 @@ converted!(bool as u8: |flag| u8::from(*flag), |byte| byte != 0);
 converted!(StorageId as u64: |id| id.0, |id| StorageId(id));
 converted!(String as Bytes: |text| text.clone().into(), |bytes| String::from_utf8_lossy(&bytes).into_owned());
 converted!(crate::buffer::Key as Bytes: |key| Bytes::copy_from_slice(key), |bytes| Self::from_slice(&bytes));
+converted!(Owner as (u32, u64): |it| (it.session, it.id), |(session, id)| Owner { session, id });
+converted!(Wait as (((u64, u64), Owner), (Vec<Owner>, Vec<Owner>)):
+    |it| (((it.id.began_ms, it.id.number), it.waiter), (it.holders.clone(), it.ahead.clone())),
+    |(((began_ms, number), waiter), (holders, ahead))| Wait { id: WaitId { began_ms, number }, waiter, holders, ahead });
 converted!(Sequence as ((i64, i64), ((i64, i64), bool)):
     |it| ((it.start, it.increment), ((it.min, it.max), it.cycles)),
     |((start, increment), ((min, max), cycles))| Sequence { start, increment, min, max, cycles });

@@ -31,6 +31,11 @@ impl ReadSet {
     pub(crate) fn ranges(&self) -> impl Iterator<Item = (StorageId, &KeyRange)> {
         self.ranges.iter().flat_map(|(&storage, ranges)| ranges.iter().map(move |range| (storage, range)))
     }
+
+    pub(crate) fn includes_writes_of(&self, writer: &Footprint) -> bool {
+        let ranges = |id| self.ranges.get(&id).into_iter().flatten();
+        writer.writes.storages().any(|id| ranges(id).any(|range| writer.writes_to(id, range)))
+    }
 }
 
 /// The reads and writes of a transaction that is committing.
@@ -40,13 +45,11 @@ pub(crate) struct Footprint {
 }
 
 impl Footprint {
-    pub(crate) fn reads_writes_of(&self, other: &Footprint) -> bool {
-        self.reads.ranges().any(|(storage, range)| {
-            other.writes.map(storage).is_some_and(|map| map.range(range, u64::MAX).next().is_some())
-        })
+    pub(crate) fn writes_to(&self, storage: StorageId, range: &KeyRange) -> bool {
+        self.writes.map(storage).is_some_and(|map| map.range(range, u64::MAX).next().is_some())
     }
 }
 
-fn bytes_of(range: &KeyRange) -> usize {
+pub(crate) fn bytes_of(range: &KeyRange) -> usize {
     size_of::<KeyRange>() + range.start.len() + range.end.as_ref().map_or(0, Vec::len)
 }

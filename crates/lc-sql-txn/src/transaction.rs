@@ -2,13 +2,17 @@
 
 mod commit;
 mod counters;
+mod deadlocks;
 mod locking;
 mod participant;
 mod previous;
+mod read_locks;
 mod reads;
 mod remote;
 mod remote_locks;
 mod scan;
+mod serializable;
+mod session_locks;
 mod snapshots;
 mod two_phase;
 mod upkeep;
@@ -31,13 +35,16 @@ use crate::{
     Database, Fault, Format, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Version, Waiter, Write,
 };
 use locking::HeldLocks;
+use read_locks::ReadLocks;
 use remote::Links;
 use remote_locks::Deferred;
+use session_locks::SessionLocks;
 use writes::NewStorage;
 
 pub(crate) use counters::Counter;
 pub use counters::Sequence;
 pub use participant::Served;
+pub use read_locks::ReadLock;
 pub use scan::Scan;
 pub use snapshots::{SchemaVersion, Snapshot};
 
@@ -49,7 +56,7 @@ pub enum Isolation {
     ReadCommitted,
     /// All statements have one snapshot, and locking a row that has changed since fails.
     RepeatableRead,
-    /// In addition, a transaction that writes fails if anything that it has read has changed.
+    /// In addition, a commit fails unless the serializable transactions have the outcome of some serial order.
     Serializable,
 }
 
@@ -58,6 +65,7 @@ pub enum Isolation {
 pub struct Savepoint {
     position: u64,
     locks: usize,
+    read_locks: usize,
 }
 
 /// A session's current transaction. The next one begins when this one is committed or rolled back.
@@ -67,6 +75,8 @@ pub struct Transaction {
     waiter: Arc<dyn Waiter>,
     owner: Owner,
     lock_timeout: Cell<Option<Duration>>,
+    /// The highest that the session has seen.
+    known_format: Cell<Format>,
     fault: Cell<Option<PrimaryFault>>,
     /// Whether a write of this session has succeeded. Others may lack the right to delete garbage.
     is_writer: Cell<bool>,
@@ -82,6 +92,8 @@ pub struct Transaction {
     primaries: RefCell<Vec<Arc<Primary>>>,
     links: RefCell<Links>,
     locks: RefCell<HeldLocks>,
+    read_locks: RefCell<ReadLocks>,
+    session_locks: RefCell<SessionLocks>,
     buffer: RefCell<Buffer>,
     progress: RefCell<Progress>,
 }
@@ -90,6 +102,11 @@ pub struct Transaction {
 #[derive(Default)]
 struct Progress {
     isolation: Isolation,
+    is_deferrable: bool,
+    /// The primaries whose history has this serializable transaction.
+    histories: Vec<Arc<Primary>>,
+    /// The format of its locks, from the first one on.
+    lock_format: Option<Format>,
     /// The only version that is read above READ COMMITTED.
     version: Option<Version>,
     reads: ReadSet,
@@ -125,6 +142,7 @@ impl Transaction {
             storage: RefCell::new(storage),
             waiter,
             lock_timeout: Cell::new(None),
+            known_format: Cell::new(Format::Level14),
             fault: Cell::new(None),
             is_writer: Cell::new(false),
             home: Cell::default(),
@@ -135,6 +153,8 @@ impl Transaction {
             primaries: RefCell::default(),
             links: RefCell::default(),
             locks: RefCell::default(),
+            read_locks: RefCell::default(),
+            session_locks: RefCell::default(),
             buffer: RefCell::default(),
             progress: RefCell::default(),
         }
@@ -180,7 +200,10 @@ impl Transaction {
 
     /// What may be stored, and sent to other nodes.
     pub fn format(&self) -> Result<Format> {
-        self.access(|storage| storage.format())
+        if self.known_format.get() < Format::Level15 {
+            self.known_format.set(self.access(|storage| storage.format())?);
+        }
+        Ok(self.known_format.get())
     }
 
     /// Refuses a feature whose encoding some node may not read yet.
@@ -220,7 +243,7 @@ impl Transaction {
     pub fn savepoint(&self) -> Savepoint {
         let position = self.buffer.borrow_mut().advance();
         self.progress.borrow_mut().savepoints.push(position);
-        Savepoint { position, locks: self.locks.borrow().transaction.len() }
+        Savepoint { position, locks: self.locks.borrow().transaction.len(), read_locks: self.read_locks.borrow().len() }
     }
 
     /// Undoes the later writes, and releases the later locks and savepoints.
@@ -228,6 +251,7 @@ impl Transaction {
         self.forget_savepoints(savepoint.position + 1);
         self.undo(savepoint.position);
         self.release_locks(savepoint.locks);
+        self.release_read_locks(savepoint.read_locks);
     }
 
     /// Forgets this savepoint and the later ones.
@@ -240,7 +264,7 @@ impl Transaction {
         savepoints.truncate(savepoints.partition_point(|&position| position < from));
     }
 
-    /// Undoes the writes since a snapshot, but keeps the locks, so that the statement can run again.
+    /// Undoes the writes since a snapshot, but keeps the transaction's locks, so that the statement can run again.
     pub fn undo_statement(&self, snapshot: &Snapshot) -> Result<()> {
         if !self.progress.borrow().created.values().all(|new| new.can_undo(snapshot.position())) {
             return Err(not_serializable("concurrent update"));
@@ -280,12 +304,18 @@ impl Transaction {
         self.buffer.borrow_mut().take_all();
         self.undo(0);
         self.release_locks(0);
-        self.progress.take();
+        self.end_read_locks();
+        self.progress.take().histories.iter().for_each(|primary| primary.history.lock().end(self.owner));
         self.primaries.borrow_mut().retain(|primary| primary.term.0 == Partition::MAIN && self.has_session_locks());
     }
 
     fn joined(&self, partition: Partition) -> Option<Arc<Primary>> {
         self.primaries.borrow().iter().find(|primary| primary.term.0 == partition).cloned()
+    }
+
+    /// A partition's primary, if it is this node and ready. The transaction does not depend on it.
+    fn primary_here(&self, partition: Partition) -> Option<Arc<Primary>> {
+        self.database.primary(partition, &mut **self.storage.borrow_mut(), &*self.waiter).ok()
     }
 
     /// Ties the transaction to the current primary of a partition, which must be this node.
@@ -391,7 +421,13 @@ impl Transaction {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
+        self.end_attempt(true);
         self.release_session_locks(|_| true);
-        if std::thread::panicking() { self.end() } else { self.rollback() }
+        if std::thread::panicking() {
+            self.end()
+        } else {
+            self.rollback()
+        }
+        self.database.coordinators.lock().remove(&self.owner);
     }
 }

@@ -1,8 +1,9 @@
 //! The statements that change the schema.
 //!
-//! DDL always works on the latest schema. Until its transaction ends, it holds an exclusive lock on each object that
-//! it changes and each name that it takes, and a shared lock on each object that a new definition depends on.
-//! Unrelated DDL therefore runs concurrently. Exclusive locks cover every partition in which writers lock the object.
+//! DDL always works on the latest schema. Until its transaction ends, it locks each object that it changes in the mode
+//! that PostgreSQL takes, each name that it takes, and, as a reader, each object that a new definition depends on.
+//! Unrelated DDL therefore runs concurrently. A lock for a change covers every partition in which writers lock the
+//! object. Statements on regions, which PostgreSQL lacks, take `Exclusive`, so they do not wait for readers.
 
 mod alter;
 mod column;
@@ -36,6 +37,7 @@ pub(crate) use names::clip;
 pub(crate) use namespace::{drop_at_commit, drop_temporary, is_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 pub(crate) use reindex::repair_index;
+pub(crate) use view::with_sources;
 
 use crate::access::{self, Use};
 use crate::context::Context;

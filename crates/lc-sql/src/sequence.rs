@@ -46,7 +46,7 @@ fn lock(cx: &mut Context, function: &str, oid: &Value, any_of: Privileges) -> Re
     let oid = oid.as_int()? as Oid;
     cx.check_read_write(function, oid)?;
     access::require_sequence(cx, oid, any_of)?;
-    cx.txn.lock_in(cx.txn.home(), LockName::Object(oid), LockMode::Shared, LockWait::Wait)?;
+    cx.txn.lock_in(cx.txn.home(), LockName::Object(oid), LockMode::RowExclusive, LockWait::Wait)?;
     find(&*locked_schema(cx)?, oid)
 }
 

@@ -17,6 +17,7 @@ mod participant;
 mod portal;
 mod prepared;
 mod process;
+mod read_locks;
 mod regions;
 mod residency;
 mod routines;

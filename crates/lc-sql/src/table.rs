@@ -1,10 +1,7 @@
 //! The rows of tables: reading, locking, and writing with indexes and constraints.
 //!
-//! | lock | shared | exclusive |
-//! |---|---|---|
-//! | table | changing or locking rows | DDL |
-//! | row | `FOR SHARE` | changing the row, `FOR UPDATE` |
-//! | key of a unique index | referring to it by a foreign key | inserting or removing it |
+//! Tables and rows are locked in PostgreSQL's modes (`row_lock.rs`). The key of a unique index is locked in shared mode
+//! by a row that refers to it, and exclusively to insert or remove it.
 //!
 //! Constraints are checked after locking and against the latest rows, whatever the statement's snapshot.
 //! docs/internals/sql-regions.md says in which partitions the locks are.
@@ -18,6 +15,7 @@ mod foreign_key;
 mod key;
 mod partitions;
 mod reader;
+mod row_lock;
 mod rules;
 mod scanned_keys;
 mod stale;
@@ -28,8 +26,7 @@ mod writer;
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast;
-use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{Result, bail};
 
 pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable};
@@ -40,6 +37,7 @@ pub(crate) use foreign_key::can_refer;
 pub(crate) use key::index_range;
 pub(crate) use partitions::{nearest, require_readable, require_unrestricted};
 pub(crate) use reader::{Reader, fetch, likely_partition};
+pub(crate) use row_lock::{RowLock, lock_row, update_mode};
 pub(crate) use rules::{Rules, RulesCache, bind_default, rules};
 pub(crate) use stale::must_invalidate;
 pub(crate) use task::run_task;
@@ -52,40 +50,63 @@ use crate::schema::{Oid, Schema, Table};
 /// The hidden key of a row. An update keeps it, unless the row moves to another partition.
 pub(crate) type RowId = u64;
 
-/// The outcome of locking a row that a snapshot has seen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RowLock {
-    Locked,
-    /// Another transaction holds the lock, and the statement has `SKIP LOCKED`.
-    Skipped,
-    /// Another transaction has changed the row, so the statement must run again on a new snapshot.
-    Changed,
-    /// This statement has changed the row already.
-    Written,
-}
-
 /// Checks for interrupts at every 32nd row of a loop, because each check reads the clock.
 pub(crate) fn check_interrupts_at(cx: &Context, row: u64) -> Result<()> {
     if row.is_multiple_of(32) { cx.check_interrupts() } else { Ok(()) }
 }
 
 /// Locks a table in one more partition. Requests a rerun if it is no longer as in the schema `known`.
-pub(crate) fn enter(cx: &mut Context, known: &Schema, table: Oid, partition: Partition) -> Result<Arc<Schema>> {
-    cx.txn.lock_in(partition, LockName::Object(table), LockMode::Shared, LockWait::Wait)?;
+pub(crate) fn enter(
+    cx: &mut Context,
+    known: &Schema,
+    table: Oid,
+    partition: Partition,
+    mode: LockMode,
+) -> Result<Arc<Schema>> {
+    cx.txn.lock_in(partition, LockName::Object(table), mode, LockWait::Wait)?;
     let latest = locked_schema(cx)?;
     if is_unchanged(known, &latest, table) { Ok(latest) } else { Err(request_rerun(cx)) }
 }
 
 fn is_unchanged(known: &Schema, latest: &Schema, table: Oid) -> bool {
-    known.table(table).map(Arc::as_ptr) == latest.table(table).map(Arc::as_ptr)
+    match (known.table(table), latest.table(table)) {
+        (Some(known), Some(latest)) => Arc::ptr_eq(known, latest) || known.for_writers() == latest.for_writers(),
+        (known, latest) => known.is_none() && latest.is_none(),
+    }
 }
 
-/// For a statement that cannot be planned again.
-pub(crate) fn require_same_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()> {
+/// For a writer that cannot start again.
+fn require_same_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()> {
     if !is_unchanged(known, latest, table) {
         bail!(SERIALIZATION_FAILURE, "could not serialize access due to a concurrent change of the table's definition");
     }
     Ok(())
+}
+
+/// For a statement that was planned with the schema of an old snapshot. Its writers take the latest table, so that
+/// table may have more indexes, unless they are unique.
+pub(crate) fn require_fitting_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()> {
+    if let Some((old, new)) = known.table(table).zip(latest.table(table))
+        && new.indexes.len() > old.indexes.len()
+    {
+        let mut new = new.for_writers();
+        if new.indexes.drain(old.indexes.len()..).all(|index| !index.unique) && new == old.for_writers() {
+            return Ok(());
+        }
+    }
+    require_same_table(known, latest, table)
+}
+
+impl Table {
+    /// A copy without the parts that DDL can change while others write the table.
+    fn for_writers(&self) -> Table {
+        let mut table = self.clone();
+        (table.header.comment, table.options) = (None, Vec::new());
+        table.columns.iter_mut().for_each(|it| it.comment = None);
+        table.indexes.iter_mut().for_each(|it| (it.comment, it.options) = (None, Vec::new()));
+        table.constraints.iter_mut().for_each(|it| (it.comment, it.validated) = (None, false));
+        table
+    }
 }
 
 /// About how many keys a table or index has in some readable partitions.
@@ -100,28 +121,4 @@ pub(crate) fn row_storage(table: &Table, id: RowId) -> StorageId {
 /// A schema that is up to date for the objects that the transaction has locked.
 pub(crate) fn locked_schema(cx: &mut Context) -> Result<Arc<Schema>> {
     cx.session.schemas.since_last_lock(cx.txn, &cx.snapshot)
-}
-
-pub(crate) fn lock_row(
-    txn: &Transaction,
-    snapshot: &Snapshot,
-    table: &Table,
-    id: RowId,
-    mode: LockMode,
-    wait: ast::LockWait,
-) -> Result<RowLock> {
-    let (storage, key) = (row_storage(table, id), id.to_be_bytes());
-    let blocking = if wait == ast::LockWait::Block { LockWait::Wait } else { LockWait::NoWait };
-    if !txn.lock(LockName::key(storage, &key), mode, blocking)? {
-        if wait == ast::LockWait::NoWait {
-            bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on row in relation \"{}\"", table.name);
-        }
-        Ok(RowLock::Skipped)
-    } else if txn.has_written(snapshot, storage, &key) {
-        Ok(RowLock::Written)
-    } else if txn.has_changed(snapshot, storage, &key)? {
-        Ok(RowLock::Changed)
-    } else {
-        Ok(RowLock::Locked)
-    }
 }

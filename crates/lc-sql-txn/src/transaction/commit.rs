@@ -21,8 +21,10 @@ impl Transaction {
         let outcome = self.acquire_deferred().and_then(|has_changed| match self.has_writes() {
             _ if has_changed => Err(not_serializable("concurrent update")),
             true => self.commit_writes(id),
-            false if self.has_locks() => self.confirm().and_then(|()| self.check_locks()),
-            false => self.confirm(),
+            false if self.has_locks() => {
+                self.confirm().and_then(|()| self.check_locks()).and_then(|()| self.commit_reads())
+            }
+            false => self.confirm().and_then(|()| self.commit_reads()),
         });
         self.rollback();
         outcome
@@ -49,9 +51,7 @@ impl Transaction {
         let footprint = Arc::new(Footprint { reads, writes: self.buffer.borrow_mut().take_all() });
         let outcome = self.write_entry(&footprint);
         if self.isolation() == Isolation::Serializable {
-            for primary in self.primaries.borrow().iter() {
-                primary.committing.lock().retain(|other| !Arc::ptr_eq(other, &footprint));
-            }
+            self.end_serializable_commit(outcome.is_ok() || self.progress.borrow().is_committed);
         }
         let mut progress = self.progress.borrow_mut();
         if outcome.is_err() && !progress.is_committed {
@@ -88,7 +88,7 @@ impl Transaction {
         }
         unlocked.iter().try_for_each(|partition| self.share_now(state::writer_lock(partition)))?;
         if self.isolation() == Isolation::Serializable {
-            self.validate(footprint)?;
+            self.validate(footprint, is_ddl)?;
         }
         let others = self.locks.borrow().partitions() - anchor;
         if !others.is_empty() || followed.is_some_and(|(partition, _)| partition != anchor) {
@@ -115,38 +115,6 @@ impl Transaction {
             buffer.take_maps_of(id);
             buffer.write(state::change(Partition::MAIN, &state::key(state::GARBAGE, id.0), Some(state::MARKER)));
         }
-    }
-
-    /// Checks that the reads are still current. Concurrent commits of one partition are applied in any order, so they
-    /// must be independent in both directions.
-    fn validate(&self, footprint: &Arc<Footprint>) -> Result<()> {
-        let conflict = || Err(not_serializable("read/write dependencies among transactions"));
-        let used = footprint.reads.partitions() | footprint.writes.partitions();
-        if let Some(partition) = used.only().filter(|&partition| partition != Partition::GLOBAL)
-            && let Some(primary) = self.local(partition)?
-        {
-            self.share_now(state::validation_lock(partition))?;
-            let mut committing = primary.committing.lock();
-            if committing.iter().any(|other| footprint.reads_writes_of(other) || other.reads_writes_of(footprint)) {
-                return conflict();
-            }
-            committing.push(footprint.clone());
-        } else {
-            self.lock_for_validation(used, footprint.writes.partitions())?;
-        }
-        match &self.progress.borrow().version {
-            Some(version) if self.has_stale_reads(&footprint.reads, version)? => conflict(),
-            _ => Ok(()),
-        }
-    }
-
-    /// Keeps other serializable transactions from committing changes to these partitions.
-    pub(super) fn lock_for_validation(&self, used: Partitions, written: Partitions) -> Result<()> {
-        let is_shared = |partition| partition == Partition::GLOBAL && !written.contains(partition);
-        let lock =
-            |it| (state::validation_lock(it), if is_shared(it) { LockMode::Shared } else { LockMode::Exclusive });
-        let earlier_locks = self.locks.borrow().transaction.len();
-        self.lock_batch(used.iter().map(|it| (it, [lock(it)].into())).collect(), earlier_locks).map(drop)
     }
 
     /// The number and the reply of the last commit of the id's session. The answer is final: from now on, no commit

@@ -1,15 +1,16 @@
-//! A session's locks, and its waits for them.
+//! A transaction's locks, and its waits for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lc_sql_types::{Error, Result, SqlState};
+use parking_lot::MutexGuard;
 
 use super::Transaction;
 use crate::database::Primary;
-use crate::locks::{Claim, Requested};
+use crate::locks::{Claim, LockTable, Requested, WaitState, deadlock};
 use crate::peers::Lock;
-use crate::{Fault, LockMode, LockName, LockWait, Partition, Partitions};
+use crate::{Fault, Format, LockMode, LockName, LockWait, Partition, Partitions, StorageId};
 
 #[derive(Default)]
 pub(super) struct HeldLocks {
@@ -17,10 +18,16 @@ pub(super) struct HeldLocks {
     pub transaction: Vec<(Partition, Lock)>,
     /// Those of them that are on other nodes; no set is empty.
     pub remote: BTreeMap<Partition, BTreeSet<Lock>>,
-    /// With the number of times that each was taken.
-    session: BTreeMap<Lock, u64>,
     pub object_grants: u64,
     memory_bytes: usize,
+}
+
+/// When a wait ends without the lock, apart from interrupts and deadlocks.
+#[derive(Clone, Copy, Default)]
+pub(super) struct WaitLimit<'a> {
+    pub timeout: Option<Duration>,
+    /// Whether the coordinator has stopped waiting for this participant.
+    pub is_abandoned: Option<&'a dyn Fn() -> bool>,
 }
 
 impl HeldLocks {
@@ -60,10 +67,55 @@ impl Transaction {
         if matches!(&name, LockName::Key(id, _) if self.progress.borrow().created.contains_key(&id.base())) {
             return Ok(true);
         }
+        let mode = self.usable_mode(&name, mode)?;
         match self.local(partition)? {
             Some(_) => self.lock_local(partition, name, mode, wait),
             None => self.lock_remote(partition, (name, mode), wait),
         }
+    }
+
+    /// Locks one key of a map in several partitions. While it waits in one, it holds none of the others, so their
+    /// holders can go on as they could if there were only one lock.
+    pub fn lock_key_in_all(
+        &self,
+        partitions: Partitions,
+        (storage, key): (StorageId, &[u8]),
+        mode: LockMode,
+        wait: LockWait,
+    ) -> Result<bool> {
+        let name = |partition| LockName::key(storage.in_partition(partition), key);
+        if let Some(only) = partitions.only() {
+            return self.lock(name(only), mode, wait);
+        } else if self.progress.borrow().created.contains_key(&storage.base()) {
+            return Ok(true);
+        }
+        let (mut now, mut collected) = (Vec::new(), Vec::new());
+        for partition in partitions.iter() {
+            let is_deferred = wait == LockWait::Wait && self.progress.borrow().deferred.is_some();
+            let list = if is_deferred && self.local(partition)?.is_none() { &mut collected } else { &mut now };
+            list.push((partition, (name(partition), self.usable_mode(&name(partition), mode)?)));
+        }
+        if !self.try_locks(&now)? {
+            if wait == LockWait::NoWait {
+                return Ok(false);
+            }
+            self.wait_for_each_alone(&now)?;
+        }
+        collected.into_iter().try_for_each(|(partition, lock)| self.lock_remote(partition, lock, wait).map(drop))?;
+        Ok(true)
+    }
+
+    /// False during an upgrade from format level 14, which has only a shared and an exclusive mode. The answer is the
+    /// same for a whole transaction.
+    pub fn has_all_lock_modes(&self) -> Result<bool> {
+        let fixed = self.progress.borrow().lock_format;
+        let format = fixed.map_or_else(|| self.format(), Ok)?;
+        self.progress.borrow_mut().lock_format = Some(format);
+        Ok(format >= Format::Level15)
+    }
+
+    pub(super) fn usable_mode(&self, name: &LockName, mode: LockMode) -> Result<LockMode> {
+        Ok(if self.has_all_lock_modes()? { mode } else { mode.at_level_14(name) })
     }
 
     pub(super) fn lock_local(
@@ -73,17 +125,26 @@ impl Transaction {
         mode: LockMode,
         wait: LockWait,
     ) -> Result<bool> {
-        let requested = self.acquire(partition, &name, self.claim(mode, false), wait, self.lock_timeout.get())?;
+        self.lock_within(partition, (name, mode), self.limit_of(wait))
+    }
+
+    /// Without a limit, the request does not wait.
+    pub(super) fn lock_within(&self, partition: Partition, lock: Lock, limit: Option<WaitLimit<'_>>) -> Result<bool> {
+        let requested = self.acquire(partition, &lock.0, self.claim(lock.1, false), limit)?;
         if requested == Requested::Granted {
-            self.locks.borrow_mut().transaction.push((partition, (name, mode)));
+            self.locks.borrow_mut().transaction.push((partition, lock));
         }
         Ok(requested != Requested::Refused)
+    }
+
+    pub(super) fn limit_of(&self, wait: LockWait) -> Option<WaitLimit<'static>> {
+        (wait == LockWait::Wait).then(|| WaitLimit { timeout: self.lock_timeout.get(), is_abandoned: None })
     }
 
     /// Takes a shared lock at once, even while others are collected.
     pub(super) fn share_now(&self, name: LockName) -> Result<()> {
         let deferred = self.progress.borrow_mut().deferred.take();
-        let outcome = self.lock(name, LockMode::Shared, LockWait::Wait);
+        let outcome = self.lock(name, LockMode::Share, LockWait::Wait);
         self.progress.borrow_mut().deferred = deferred;
         outcome.map(drop)
     }
@@ -108,56 +169,9 @@ impl Transaction {
         self.share_now(name).map(|()| self.release_locks(kept))
     }
 
-    /// Takes a lock until it has been unlocked as often as it was taken.
-    pub fn lock_for_session(&self, name: LockName, mode: LockMode, wait: LockWait) -> Result<bool> {
-        self.join_main()?;
-        let requested = self.acquire(Partition::MAIN, &name, self.claim(mode, true), wait, self.lock_timeout.get())?;
-        let is_held = requested != Requested::Refused;
-        if is_held {
-            *self.locks.borrow_mut().session.entry((name, mode)).or_default() += 1;
-        }
-        Ok(is_held)
-    }
-
-    /// False if the session does not hold that lock.
-    pub fn unlock_for_session(&self, name: &LockName, mode: LockMode) -> bool {
-        let lock = (name.clone(), mode);
-        let Some(count) = self.locks.borrow_mut().session.remove(&lock) else { return false };
-        match count {
-            1 => self.give_up(Partition::MAIN, &lock, true),
-            _ => _ = self.locks.borrow_mut().session.insert(lock, count - 1),
-        }
-        true
-    }
-
-    /// Releases the session's advisory locks.
-    pub fn unlock_all_for_session(&self) {
-        self.release_session_locks(|name| matches!(name, LockName::Advisory { .. }));
-    }
-
-    pub(super) fn release_session_locks(&self, is_released: fn(&LockName) -> bool) {
-        let all = std::mem::take(&mut self.locks.borrow_mut().session);
-        let (locks, kept) = all.into_iter().partition(|((name, _), _)| is_released(name));
-        self.locks.borrow_mut().session = kept;
-        locks.keys().for_each(|lock| self.give_up(Partition::MAIN, lock, true));
-    }
-
-    /// Whether the session has taken locks that it has not released. They may have ended with their primary.
-    pub fn has_session_locks(&self) -> bool {
-        !self.locks.borrow().session.is_empty()
-    }
-
-    /// Whether the session has taken locks whose primary has ended.
-    pub fn has_lost_session_locks(&self) -> bool {
-        let is_current =
-            |main: &Primary| self.storage.borrow_mut().term(main.term.0).is_ok_and(|term| term == main.term);
-        self.has_session_locks()
-            && self.joined(Partition::MAIN).is_none_or(|main| main.has_ended() || !is_current(&main))
-    }
-
     /// Runs something that takes no other lock, while it has this one to itself.
     pub(super) fn exclusively<T>(&self, name: LockName, run: impl FnOnce() -> Result<T>) -> Result<T> {
-        self.acquire(name.partition(), &name, self.claim(LockMode::Exclusive, true), LockWait::Wait, None)?;
+        self.acquire(name.partition(), &name, self.claim(LockMode::Exclusive, true), Some(WaitLimit::default()))?;
         let outcome = run();
         self.give_up(name.partition(), &(name, LockMode::Exclusive), true);
         outcome
@@ -179,55 +193,66 @@ impl Transaction {
         }
     }
 
-    fn give_up(&self, partition: Partition, (name, mode): &Lock, outlasts_transaction: bool) {
+    pub(super) fn give_up(&self, partition: Partition, (name, mode): &Lock, outlasts_transaction: bool) {
         if let Some(primary) = self.joined(partition) {
-            primary.locks.lock().release(name, self.claim(*mode, outlasts_transaction));
+            primary.release(name, self.claim(*mode, outlasts_transaction));
             self.locks.borrow_mut().memory_bytes -= name.memory_bytes();
         }
     }
 
-    fn claim(&self, mode: LockMode, outlasts_transaction: bool) -> Claim {
+    pub(super) fn claim(&self, mode: LockMode, outlasts_transaction: bool) -> Claim {
         Claim { owner: self.owner, mode, outlasts_transaction }
     }
 
-    fn acquire(
+    pub(super) fn acquire(
         &self,
         partition: Partition,
         name: &LockName,
         claim: Claim,
-        wait: LockWait,
-        timeout: Option<Duration>,
+        limit: Option<WaitLimit<'_>>,
     ) -> Result<Requested> {
         let primary = self.join(partition)?;
         let mut table = primary.locks.lock();
         if table.memory_bytes() > TABLE_BYTES_MAX && self.locks.borrow().memory_bytes > SESSION_BYTES_MIN {
             return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory for locks; lock fewer rows at a time"));
         }
-        let requested = table.request(name, claim, (wait == LockWait::Wait).then_some(&self.waiter))?;
-        let follows_uncommitted = requested == Requested::Granted && table.follows_uncommitted(name, claim);
-        drop(table);
-        let granted = match requested {
-            Requested::AlreadyHeld | Requested::Refused => return Ok(requested),
-            Requested::Granted => Ok(follows_uncommitted),
-            Requested::Queued => {
-                self.await_grant(&primary, timeout).map(|()| primary.locks.lock().follows_uncommitted(name, claim))
-            }
+        let follows_uncommitted = match (table.request(name, claim), limit) {
+            (Requested::Granted, _) => table.follows_uncommitted(name, claim),
+            (Requested::Refused, Some(limit)) => self.await_grant(&primary, &mut table, name, claim, limit)?,
+            (requested, _) => return Ok(requested),
         };
-        match granted {
+        drop(table);
+        match follows_uncommitted {
             // The previous holder may have left a write with an unknown outcome.
-            Ok(_) if primary.has_ended() => Err(self.report(Fault::lost())),
-            Ok(true) => self.follow_uncommitted(partition),
-            outcome => outcome.map(drop),
+            _ if primary.has_ended() => Err(self.report(Fault::lost())),
+            true => self.follow_uncommitted(partition),
+            false => Ok(()),
         }
-        .inspect_err(|_| primary.locks.lock().release(name, claim))?;
+        .inspect_err(|_| primary.release(name, claim))?;
         self.locks.borrow_mut().object_grants += u64::from(matches!(name, LockName::Object(_)));
         self.locks.borrow_mut().memory_bytes += name.memory_bytes();
         Ok(Requested::Granted)
     }
 
-    fn await_grant(&self, primary: &Primary, timeout: Option<Duration>) -> Result<()> {
+    /// Queues a refused request, and waits for it. Returns whether it has passed a holder whose commit is not complete.
+    pub(super) fn await_grant(
+        &self,
+        primary: &Primary,
+        table: &mut MutexGuard<'_, LockTable>,
+        name: &LockName,
+        claim: Claim,
+        limit: WaitLimit<'_>,
+    ) -> Result<bool> {
+        table.enqueue(name, claim, self.waiter.clone(), self.storage.borrow().wall_ms())?;
+        MutexGuard::unlocked(table, || self.park_until_granted(primary, limit))
+            .inspect_err(|_| table.release(name, claim))?;
+        Ok(table.follows_uncommitted(name, claim))
+    }
+
+    fn park_until_granted(&self, primary: &Primary, WaitLimit { timeout, is_abandoned }: WaitLimit<'_>) -> Result<()> {
         let deadline = timeout.map(|timeout| self.waiter.now().saturating_add(timeout));
-        let spanning_deadline = self.spans_partitions(primary.term.0).then(|| self.waiter.now() + SPANNING_TIMEOUT);
+        let is_undetected = !self.has_all_lock_modes()? && self.spans_partitions(primary.term.0);
+        let spanning_deadline = is_undetected.then(|| self.waiter.now() + SPANNING_TIMEOUT);
         loop {
             if spanning_deadline.is_some_and(|deadline| deadline <= self.waiter.now()) {
                 let message = format!("deadlock assumed after waiting {SPANNING_TIMEOUT:?} for a lock across regions");
@@ -238,16 +263,23 @@ impl Transaction {
                 return Err(Error::new(SqlState::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
             }
             self.waiter.park(left.min(CHECK_EVERY));
-            if !primary.locks.lock().is_waiting(self.owner) {
-                return Ok(());
+            match primary.locks.lock().wait_state(self.owner) {
+                WaitState::Granted => return Ok(()),
+                WaitState::Deadlocked => return Err(deadlock()),
+                WaitState::Waiting => {}
             }
             self.waiter.check_interrupt()?;
             self.check_term()?;
+            if primary.has_ended() {
+                return Err(self.report(Fault::lost()));
+            } else if is_abandoned.is_some_and(|is_abandoned| is_abandoned()) {
+                return Err(Error::new(SqlState::QUERY_CANCELED, "the coordinator has stopped waiting for the lock"));
+            }
         }
     }
 }
 
-/// Nobody sees a cycle through several partitions, so a wait that may be part of one ends after this.
+/// At format level 14 nobody sees a cycle through several partitions, so a wait that may be part of one ends after this.
 pub(super) const SPANNING_TIMEOUT: Duration = Duration::from_secs(5);
 /// About 700,000 row locks in one partition.
 const TABLE_BYTES_MAX: usize = 128 << 20;

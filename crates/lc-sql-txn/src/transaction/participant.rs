@@ -6,10 +6,10 @@ use bytes::Bytes;
 use lc_sql_types::Result;
 
 use super::Transaction;
-use super::locking::SPANNING_TIMEOUT;
+use super::locking::{SPANNING_TIMEOUT, WaitLimit};
 use super::writes::NewStorage;
 use crate::peers::{Encoding, Lock, OwnedChange, Reply, Request};
-use crate::{Change, Freshness, LockWait, StorageId, Wanted, Write};
+use crate::{Change, Format, Freshness, StorageId, Wanted, Write};
 
 /// The outcome of [`Transaction::serve`].
 pub enum Served {
@@ -20,12 +20,13 @@ pub enum Served {
 }
 
 impl Transaction {
-    /// Answers a request of a [`crate::PeerLink`].
-    pub fn serve(&self, request: &[u8]) -> Served {
+    /// Answers a request of a [`crate::PeerLink`]. `has_next` tells whether another one has arrived, which ends a wait
+    /// for a lock.
+    pub fn serve(&self, request: &[u8], has_next: &dyn Fn() -> bool) -> Served {
         let request = Request::decode(Bytes::copy_from_slice(request));
         let is_task = matches!(request, Ok(Request::Task { .. }));
         self.progress.borrow_mut().participant_locks = Some(self.locks.borrow().transaction.len());
-        match request.and_then(|request| self.execute(request)) {
+        match request.and_then(|request| self.execute(request, has_next)) {
             Ok(task) if is_task => Served::Task(task),
             outcome => Served::Reply(self.reply(outcome)),
         }
@@ -48,17 +49,20 @@ impl Transaction {
         !self.locks.borrow().transaction.is_empty()
     }
 
-    fn execute(&self, request: Request) -> Result<Bytes> {
+    fn execute(&self, request: Request, has_next: &dyn Fn() -> bool) -> Result<Bytes> {
         let home = self.home();
-        self.join(home)?;
+        let primary = self.join(home)?;
+        let limit = |timeout| WaitLimit { timeout, is_abandoned: Some(has_next) };
         match request {
             Request::Lock { locks, timeout_ms } => {
-                let outcome = self.grant(locks, timeout_ms.map(Duration::from_millis));
-                if outcome != Ok(true) {
-                    self.release_request_locks();
-                }
-                return outcome.map(|is_granted| is_granted.encode());
+                let shorter = |ms| Some(Duration::from_millis(ms)).filter(|&timeout| timeout < SPANNING_TIMEOUT);
+                return self.grant(locks, Format::Level14, timeout_ms.map(|ms| limit(shorter(ms))));
             }
+            Request::LockFor { coordinator, locks, timeout_ms } => {
+                self.database.coordinators.lock().insert(self.owner, coordinator);
+                return self.grant(locks, Format::Level15, timeout_ms.map(|ms| limit(Some(Duration::from_millis(ms)))));
+            }
+            Request::Waits => return Ok(self.database.waits_in(&primary).encode()),
             Request::Release { kept } => {
                 self.release_locks(kept as usize);
                 self.check_term()?;
@@ -90,11 +94,19 @@ impl Transaction {
         Ok(Bytes::new())
     }
 
-    fn grant(&self, locks: Vec<Lock>, timeout: Option<Duration>) -> Result<bool> {
-        let (home, wait) = (self.home(), if timeout.is_some() { LockWait::Wait } else { LockWait::NoWait });
-        self.set_lock_timeout(timeout.filter(|&timeout| timeout < SPANNING_TIMEOUT));
-        for (name, mode) in locks {
-            if !self.lock_local(home, name, mode, wait)? {
+    fn grant(&self, locks: Vec<Lock>, format: Format, limit: Option<WaitLimit<'_>>) -> Result<Bytes> {
+        self.progress.borrow_mut().lock_format = Some(format);
+        let outcome = self.grant_all(locks, limit);
+        if outcome != Ok(true) {
+            self.release_request_locks();
+        }
+        outcome.map(|is_granted| is_granted.encode())
+    }
+
+    fn grant_all(&self, locks: Vec<Lock>, limit: Option<WaitLimit<'_>>) -> Result<bool> {
+        let home = self.home();
+        for lock in locks {
+            if !self.lock_within(home, lock, limit)? {
                 return Ok(false);
             }
         }

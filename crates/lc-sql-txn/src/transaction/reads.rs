@@ -5,7 +5,6 @@ use lc_sql_types::{Result, bail};
 
 use super::{Isolation, Snapshot, Transaction};
 use crate::fault::not_serializable;
-use crate::read_set::ReadSet;
 use crate::{At, KeyRange, StorageId, Version, state};
 
 impl Transaction {
@@ -109,12 +108,16 @@ impl Transaction {
     }
 
     /// Whether a later write has changed or dropped anything that was read at a version.
-    pub(super) fn has_stale_reads(&self, reads: &ReadSet, version: &Version) -> Result<bool> {
+    pub(super) fn has_stale_reads<'a>(
+        &self,
+        reads: impl Iterator<Item = (StorageId, &'a KeyRange)>,
+        version: &Version,
+    ) -> Result<bool> {
         let has_changed = |id: StorageId, range: &KeyRange| {
             self.access(|storage| storage.has_changed(version.number(id.partition()), id, range))
         };
         let mut previous = None;
-        for (id, range) in reads.ranges() {
+        for (id, range) in reads {
             let was_dropped =
                 || has_changed(StorageId::STATE, &KeyRange::key(&state::key(state::GARBAGE, id.base().0)));
             if has_changed(id, range)? || previous.replace(id) != Some(id) && was_dropped()? {

@@ -1,6 +1,7 @@
 //! Locks on other nodes, and a statement's batch of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use lc_sql_types::{Result, bail};
 
@@ -10,14 +11,17 @@ use crate::peers::{Encoding, Lock, Request};
 use crate::read_set::ReadSet;
 use crate::{Fault, KeyRange, LockMode, LockName, LockWait, Partition, Partitions, StorageId, Version};
 
-type Batch = BTreeMap<Partition, BTreeSet<Lock>>;
+/// A lock, and the partition in which it is requested.
+pub(super) type Placed = (Partition, Lock);
 
 /// The requests that a statement has collected, and what it has read as if they were granted.
 #[derive(Default)]
 pub(super) struct Deferred {
     /// The number of locks that the transaction had before the statement.
     earlier_locks: usize,
-    batch: Batch,
+    /// In the statement's order, each with the number of locks that the transaction had at that time.
+    batch: Vec<(usize, Placed)>,
+    collected: BTreeSet<Placed>,
     /// The version of the schema when the first request was collected.
     schema: u64,
     memory_bytes: usize,
@@ -38,9 +42,13 @@ impl Transaction {
         let deferred = self.progress.borrow_mut().deferred.take();
         let Some(deferred) = deferred.filter(|deferred| !deferred.batch.is_empty()) else { return Ok(false) };
         self.confirm()?;
-        if !self.lock_batch(deferred.batch, deferred.earlier_locks)?
-            || self.current_version(Partitions::NONE)?.schema != deferred.schema
-        {
+        let collected: Vec<Placed> = deferred.batch.iter().map(|(_, lock)| lock.clone()).collect();
+        if !self.try_locks(&collected)? {
+            // The statement must not hold a lock while it waits for one that it has asked for earlier.
+            let all = self.with_granted(deferred.batch, deferred.earlier_locks);
+            self.release_locks(deferred.earlier_locks);
+            return self.wait_in_order(&all).map(|()| true);
+        } else if self.current_version(Partitions::NONE)?.schema != deferred.schema {
             return Ok(true);
         }
         for (id, range) in deferred.checks.ranges() {
@@ -57,25 +65,60 @@ impl Transaction {
         if partitions.len() <= 1 || self.progress.borrow().deferred.is_some() {
             return partitions.iter().try_for_each(|it| self.lock_in(it, name.clone(), mode, LockWait::Wait).map(drop));
         }
-        let earlier_locks = self.locks.borrow().transaction.len();
-        self.lock_batch(partitions.iter().map(|it| (it, [(name.clone(), mode)].into())).collect(), earlier_locks)
-            .map(drop)
+        let mode = self.usable_mode(&name, mode)?;
+        self.lock_batch(&partitions.iter().map(|it| (it, (name.clone(), mode))).collect::<Vec<_>>())
     }
 
-    /// Tries all locks at once. If one is taken, gives up all but the earlier ones, waits for them in the order of their
-    /// partitions, and returns false. So two statements do not deadlock over the locks that are nearest to each.
-    pub(super) fn lock_batch(&self, mut batch: Batch, earlier_locks: usize) -> Result<bool> {
-        if self.through_failover(|| self.request_locks(&batch, LockWait::NoWait))? {
-            return Ok(true);
+    /// Takes locks in their order, with one round trip if all are free.
+    pub(super) fn lock_batch(&self, locks: &[Placed]) -> Result<()> {
+        if self.try_locks(locks)? { Ok(()) } else { self.wait_in_order(locks) }
+    }
+
+    /// Takes all of the locks or none, without waiting.
+    pub(super) fn try_locks(&self, locks: &[Placed]) -> Result<bool> {
+        let earlier_locks = self.locks.borrow().transaction.len();
+        let is_granted = self.through_failover(|| self.request_locks(locks, LockWait::NoWait))?;
+        if !is_granted {
+            self.release_locks(earlier_locks);
         }
-        for (partition, lock) in &self.locks.borrow().transaction[earlier_locks..] {
-            batch.entry(*partition).or_default().insert(lock.clone());
+        Ok(is_granted)
+    }
+
+    /// Halves the list until it can wait in one partition, so that the free parts take few round trips.
+    fn wait_in_order(&self, locks: &[Placed]) -> Result<()> {
+        if locks.iter().all(|(partition, _)| *partition == locks[0].0) {
+            return self.through_failover(|| self.request_locks(locks, LockWait::Wait)).map(drop);
         }
-        self.release_locks(earlier_locks);
-        for of_partition in batch.into_iter().map(|entry| Batch::from([entry])) {
-            self.through_failover(|| self.request_locks(&of_partition, LockWait::Wait))?;
+        let mut boundaries = (1..locks.len()).filter(|&at| !is_same_key(&locks[at - 1], &locks[at]));
+        let middle = boundaries.clone().find(|&at| at >= locks.len() / 2).or_else(|| boundaries.next_back());
+        let Some((first, second)) = middle.map(|at| locks.split_at(at)) else { return self.wait_for_each_alone(locks) };
+        self.lock_batch(first).and_then(|()| self.lock_batch(second))
+    }
+
+    /// Waits for one lock at a time while it holds none of the others, until those are free too.
+    pub(super) fn wait_for_each_alone(&self, locks: &[Placed]) -> Result<()> {
+        let earlier_locks = self.locks.borrow().transaction.len();
+        for lock in locks.chunks(1).cycle() {
+            self.through_failover(|| self.request_locks(lock, LockWait::Wait))?;
+            if self.try_locks(locks)? {
+                break;
+            }
+            self.release_locks(earlier_locks);
+            self.waiter.check_interrupt()?;
         }
-        Ok(false)
+        Ok(())
+    }
+
+    /// Merges collected requests with the locks that the statement was granted at once.
+    fn with_granted(&self, batch: Vec<(usize, Placed)>, earlier_locks: usize) -> Vec<Placed> {
+        let held = self.locks.borrow();
+        let (mut granted, mut all) = (held.transaction.iter().enumerate().skip(earlier_locks).peekable(), Vec::new());
+        for (position, lock) in batch {
+            all.extend(std::iter::from_fn(|| granted.next_if(|(at, _)| *at < position)).map(|(_, it)| it.clone()));
+            all.push(lock);
+        }
+        all.extend(granted.map(|(_, it)| it.clone()));
+        all
     }
 
     pub(super) fn lock_remote(&self, partition: Partition, lock: Lock, wait: LockWait) -> Result<bool> {
@@ -87,7 +130,8 @@ impl Transaction {
         if let Some(deferred) = self.progress.borrow_mut().deferred.as_mut().filter(|_| wait == LockWait::Wait) {
             deferred.schema = schema.unwrap_or(deferred.schema);
             let (bytes, is_object) = (lock.0.memory_bytes(), matches!(lock.0, LockName::Object(_)));
-            if deferred.batch.entry(partition).or_default().insert(lock) {
+            if deferred.collected.insert((partition, lock.clone())) {
+                deferred.batch.push((self.locks.borrow().transaction.len(), (partition, lock)));
                 deferred.memory_bytes += bytes;
                 // The statement then rereads the schema, which covers the changes before `deferred.schema`.
                 self.locks.borrow_mut().object_grants += u64::from(is_object);
@@ -97,26 +141,27 @@ impl Transaction {
             }
             return Ok(true);
         }
-        let batch = Batch::from([(partition, [lock].into())]);
-        self.through_failover(|| self.request_locks(&batch, wait))
+        let locks = [(partition, lock)];
+        self.through_failover(|| self.request_locks(&locks, wait))
     }
 
     /// Asks all primaries in parallel. False if one of them has refused; the others' locks are held then.
-    pub(super) fn request_locks(&self, batch: &Batch, wait: LockWait) -> Result<bool, Fault> {
-        let timeout = self.lock_timeout.get().unwrap_or(SPANNING_TIMEOUT).min(SPANNING_TIMEOUT);
-        let timeout_ms = (wait == LockWait::Wait).then_some(timeout.as_millis() as u64);
+    pub(super) fn request_locks(&self, locks: &[Placed], wait: LockWait) -> Result<bool, Fault> {
         let (mut sent, mut is_granted) = (Vec::new(), true);
-        let mut outcome = batch.iter().try_for_each(|(&partition, locks)| {
+        let mut outcome = locks.iter().map(|it| it.0).collect::<Partitions>().iter().try_for_each(|partition| {
+            let locks = locks.iter().filter(|it| it.0 == partition).map(|(_, lock)| lock);
             if self.local(partition)?.is_some() {
                 for (name, mode) in locks {
                     is_granted = is_granted && self.lock_local(partition, name.clone(), *mode, wait)?;
                 }
                 return Ok(());
             }
-            let (held, none) = (self.locks.borrow(), BTreeSet::new());
-            let locks: Vec<Lock> = locks.difference(held.remote.get(&partition).unwrap_or(&none)).cloned().collect();
+            // Both nodes count the locks, so none may be requested twice.
+            let is_held = |lock| self.locks.borrow().remote.get(&partition).is_some_and(|it| it.contains(lock));
+            let mut seen = BTreeSet::new();
+            let locks: Vec<Lock> = locks.filter(|&lock| !is_held(lock) && seen.insert(lock)).cloned().collect();
             if !locks.is_empty() {
-                self.send(partition, &Request::Lock { locks: locks.clone(), timeout_ms })?;
+                self.send(partition, &self.lock_request(locks.clone(), wait)?)?;
                 sent.push((partition, locks));
             }
             Ok(())
@@ -132,11 +177,22 @@ impl Transaction {
             match outcome {
                 Ok(()) => {}
                 Err(_) if self.has_remote_locks(partition) => _ = self.send_release(partition),
-                // The participant may still be waiting, and the next request must not queue behind it.
+                // The participant may still be waiting. Both the release and the end of the link stop that.
                 Err(_) => self.close_link(partition),
             }
         }
         outcome.map(|()| is_granted)
+    }
+
+    fn lock_request(&self, locks: Vec<Lock>, wait: LockWait) -> Result<Request> {
+        let timeout_ms = |limit: Duration| {
+            let timeout = self.lock_timeout.get().map_or(limit, |timeout| timeout.min(limit));
+            (wait == LockWait::Wait).then_some(timeout.as_millis() as u64)
+        };
+        Ok(match self.has_all_lock_modes()? {
+            true => Request::LockFor { coordinator: self.owner, locks, timeout_ms: timeout_ms(NO_TIMEOUT) },
+            false => Request::Lock { locks, timeout_ms: timeout_ms(SPANNING_TIMEOUT) },
+        })
     }
 
     /// Makes a participant release whatever this transaction does not list as held.
@@ -183,5 +239,13 @@ impl Transaction {
     }
 }
 
+/// Whether two locks come from one call of [`Transaction::lock_key_in_all`]. The locks of this crate's own records have
+/// equal keys too, but keep their places in the queues.
+fn is_same_key((_, (first, first_mode)): &Placed, (_, (second, second_mode)): &Placed) -> bool {
+    let (LockName::Key(a, first), LockName::Key(b, second)) = (first, second) else { return false };
+    (a.base(), first, first_mode) == (b.base(), second, second_mode) && a.base() != StorageId::STATE
+}
+
+const NO_TIMEOUT: Duration = Duration::from_millis(u64::MAX);
 /// About 150,000 locks, which fit into one request and one prepared record.
 const DEFERRED_BYTES_MAX: usize = 32 << 20;

@@ -68,32 +68,19 @@ impl Transaction {
     fn fix_version(&self, earlier: Option<Version>, more: Partitions, freshness: Freshness) -> Result<Version> {
         let partitions = earlier.as_ref().map_or_else(|| self.retry_partitions.take(), |it| it.partitions) | more;
         let is_ordered = self.isolation() == Isolation::Serializable && freshness == Freshness::Strong;
-        let version = if is_ordered && partitions.len() > 1 {
-            self.exclude_writers(partitions)?
+        let version = if is_ordered {
+            self.serializable_version(partitions)?
         } else {
             self.fresh_version(partitions, freshness)?
         };
         if let Some(earlier) = earlier
-            && self.has_stale_reads(&self.progress.borrow().reads, &earlier)?
+            && self.has_stale_reads(self.progress.borrow().reads.ranges(), &earlier)?
         {
             self.retry_partitions.set(partitions);
             return Err(not_serializable("concurrent update"));
         }
         self.progress.borrow_mut().version = Some(version.clone());
         Ok(version)
-    }
-
-    /// A version from a moment at which no serializable transaction was committing in these partitions.
-    fn exclude_writers(&self, partitions: Partitions) -> Result<Version> {
-        let earlier_locks = self.locks.borrow().transaction.len();
-        let version = self.lock_for_validation(partitions, Partitions::NONE).and_then(|()| {
-            let checked = partitions.iter().filter(|&partition| !self.has_remote_locks(partition)).collect();
-            let wanted = Wanted { checked, ..Wanted::new(partitions, Freshness::Strong) };
-            let version = self.access(|storage| storage.version(wanted))?;
-            self.check_locks().map(|()| version)
-        });
-        self.release_locks(earlier_locks);
-        version
     }
 
     fn fresh_version(&self, partitions: Partitions, freshness: Freshness) -> Result<Version> {

@@ -96,7 +96,7 @@ impl Transaction {
     pub(super) fn prepare(&self, partition: Partition, attempt: &Bytes) -> Result<()> {
         let (primary, owner) = (self.join(partition)?, self.database.new_owner(self.owner.session));
         let locks = self.locks.borrow_mut().take_partition(partition);
-        locks.iter().for_each(|(name, _)| primary.locks.lock().transfer(name, self.owner, owner));
+        locks.iter().for_each(|(name, mode)| primary.locks.lock().transfer(name, self.claim(*mode, false), owner));
         let (value, wall_ms) = (locks.encode(), self.storage.borrow().wall_ms());
         let outcome = match value.len() {
             ..RECORD_BYTES_MAX => self.write_early(partition, Write::Note(&[record(partition, attempt, Some(&value))])),
@@ -146,14 +146,15 @@ impl Transaction {
 
     /// Whether a row that a snapshot shows may have moved to another partition, and changed there.
     pub fn may_have_moved(&self, storage: StorageId, key: &[u8]) -> Result<bool> {
-        let (partition, lock) = (storage.partition(), (LockName::key(storage, key), LockMode::Exclusive));
+        let (partition, row) = (storage.partition(), LockName::key(storage, key));
         if self.buffer.borrow().map(storage).is_some_and(|map| map.is_written_since(key, 0)) {
             return Ok(false);
         }
         let prepared = StorageId::PREPARED.in_partition(partition);
         if self.count(prepared)? > 0 {
             for (_, record) in self.access(|stored| records(stored, At::Applied, prepared, &[]))? {
-                if Vec::<Lock>::decode(record)?.contains(&lock) {
+                if Vec::<Lock>::decode(record)?.iter().any(|(name, mode)| *name == row && *mode >= LockMode::Exclusive)
+                {
                     return Ok(true);
                 }
             }
@@ -202,7 +203,7 @@ impl Transaction {
         if !self.partitions()?.contains(anchor) {
             return Ok(true);
         }
-        let is_free = self.request_locks(&[(anchor, [(attempt, LockMode::Shared)].into())].into(), LockWait::NoWait)?;
+        let is_free = self.request_locks(&[(anchor, (attempt, LockMode::Share))], LockWait::NoWait)?;
         if self.local(anchor)?.is_some() {
             self.storage.borrow_mut().version(Wanted::new(anchor.into(), Freshness::Strong))?;
             self.check_term()?;

@@ -1,4 +1,4 @@
-//! The work that no client waits for: deleting garbage, and recovering the locks of failed coordinators.
+//! The work that no client waits for: ending deadlocks, recovering the locks of failed coordinators, and deleting garbage.
 
 use lc_sql_types::Result;
 
@@ -10,6 +10,7 @@ use crate::{Fault, LockMode, LockWait, Partition, Partitions, StorageId, Write, 
 impl Transaction {
     /// Does the pending work of this node's primaries, between transactions. The next call repeats whatever fails.
     pub fn maintain(&self) {
+        self.end_deadlocks();
         for partition in self.partitions().unwrap_or_default().iter() {
             if self.place(partition).is_ok_and(|place| place.is_primary) {
                 _ = self.recover(partition);

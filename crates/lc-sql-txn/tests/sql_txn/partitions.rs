@@ -76,7 +76,7 @@ impl Peers for Cluster {
 impl PeerLink for Link {
     fn send(&mut self, request: Bytes) -> Result<(), Fault> {
         self.0.requests_left.set(self.0.requests_left.get().checked_sub(1).ok_or_else(Fault::lost)?);
-        let Served::Reply(reply) = self.1.serve(&request) else { panic!("no test runs a task") };
+        let Served::Reply(reply) = self.1.serve(&request, &|| false) else { panic!("no test runs a task") };
         self.2.push_back(reply);
         Ok(())
     }
@@ -141,7 +141,7 @@ fn a_savepoint_releases_later_locks_on_another_node_and_a_wait_there_ends() {
     session.rollback_to(savepoint);
     assert_eq!([cluster.is_free(EAST, b"kept"), cluster.is_free(EAST, b"later")], [false, true]);
     let name = LockName::key(cluster.map.in_partition(EAST), b"kept");
-    assert_eq!(code(cluster.session(WEST).lock(name, LockMode::Shared, LockWait::Wait)), "40P01");
+    assert_eq!(code(cluster.session(WEST).lock(name, LockMode::Share, LockWait::Wait)), "40P01");
 }
 
 #[test]

@@ -304,10 +304,11 @@ impl Binder<'_, '_> {
     fn row_locks(&mut self, clauses: &[ast::Locking], obstacle: Option<&'static str>) -> Result<Vec<RowLock>> {
         let mut locks: Vec<RowLock> = Vec::new();
         for clause in clauses {
-            let (mode, name) = if clause.strength > LockStrength::Share {
-                (LockMode::Exclusive, "FOR UPDATE")
-            } else {
-                (LockMode::Shared, "FOR SHARE")
+            let (mode, name) = match clause.strength {
+                LockStrength::KeyShare => (LockMode::FOR_KEY_SHARE, "FOR KEY SHARE"),
+                LockStrength::Share => (LockMode::FOR_SHARE, "FOR SHARE"),
+                LockStrength::NoKeyUpdate => (LockMode::FOR_NO_KEY_UPDATE, "FOR NO KEY UPDATE"),
+                LockStrength::Update => (LockMode::FOR_UPDATE, "FOR UPDATE"),
             };
             let tables = obstacle.map_or_else(|| self.lockable(0, &clause.of), Err);
             let tables =

@@ -75,7 +75,7 @@ fn open_table(cx: &mut Context, name: &Name) -> Result<Arc<Table>> {
         let table = find_table(cx, name)?;
         cx.check_read_write("COPY FROM", table.oid)?;
         let partition = nearest(cx, table.partitions)?.unwrap_or(Partition::MAIN);
-        cx.txn.lock_in(partition, LockName::Object(table.oid), LockMode::Shared, LockWait::Wait)?;
+        cx.txn.lock_in(partition, LockName::Object(table.oid), LockMode::RowExclusive, LockWait::Wait)?;
         cx.schema = locked_schema(cx)?;
         if Arc::ptr_eq(&table, &find_table(cx, name)?) {
             return Ok(table);

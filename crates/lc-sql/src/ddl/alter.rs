@@ -43,6 +43,20 @@ fn phase(action: &AlterAction) -> Phase {
     }
 }
 
+/// Each of these modes covers the smaller ones. An index has no lock of its own, so its table's stands for it.
+fn lock_mode(kind: ObjectKind, action: &AlterAction) -> LockMode {
+    match action {
+        AlterAction::ValidateConstraint(_) | AlterAction::SetOptions(_) | AlterAction::ResetOptions(_) => {
+            LockMode::ShareUpdateExclusive
+        }
+        AlterAction::AddConstraint(ast::Constraint { kind: ast::ConstraintKind::ForeignKey(_), .. })
+        | AlterAction::Sequence(_) => LockMode::ShareRowExclusive,
+        AlterAction::SetLocality(_) | AlterAction::ConfigureZone(_) => LockMode::Exclusive,
+        AlterAction::Rename(_) if kind == ObjectKind::Index => LockMode::Exclusive,
+        _ => LockMode::AccessExclusive,
+    }
+}
+
 pub(super) fn alter(
     cx: &mut Context,
     kind: ObjectKind,
@@ -51,11 +65,12 @@ pub(super) fn alter(
     actions: &[AlterAction],
 ) -> Result<()> {
     match actions {
-        [AlterAction::SetLocality(_)] => _ = locality::lock_regions(cx, LockMode::Shared)?,
-        [AlterAction::ConfigureZone(_)] => _ = locality::lock_regions(cx, LockMode::Exclusive)?,
+        [AlterAction::SetLocality(_)] => _ = locality::lock_regions(cx, LockMode::AccessShare)?,
+        [AlterAction::ConfigureZone(_)] => _ = locality::lock_regions(cx, LockMode::AccessExclusive)?,
         _ => {}
     }
-    let opened = lookup::open(cx, kind, name, LockMode::Exclusive);
+    let mode = actions.iter().map(|action| lock_mode(kind, action)).max().unwrap_or(LockMode::AccessExclusive);
+    let opened = lookup::open(cx, kind, name, mode);
     let Some(oid) = lookup::optional(cx, if_exists, opened)? else { return Ok(()) };
     if !matches!((kind, actions), (ObjectKind::Table, _) | (ObjectKind::Index, [AlterAction::Rename(_)])) {
         lookup::require_kind(&cx.schema, oid, kind)?;
@@ -179,7 +194,7 @@ pub(super) fn comment(
     member: Option<&str>,
     text: Option<String>,
 ) -> Result<()> {
-    let oid = lookup::open(cx, kind, name, LockMode::Exclusive)?;
+    let oid = lookup::open(cx, kind, name, LockMode::ShareUpdateExclusive)?;
     let (mut object, text) = (lookup::object(cx, oid)?, text.filter(|text| !text.is_empty()));
     let expected = match (kind, &object) {
         (ObjectKind::Column, Object::View(_)) => ObjectKind::View,

@@ -70,16 +70,18 @@ pub(super) fn of_query(cx: &mut Context, plan: &Plan, names: &[String]) -> Resul
         bail!(SYNTAX_ERROR, "too many column names were specified");
     }
     let enums: Vec<_> = columns.iter().filter_map(|column| enum_of(column.ty)).collect();
-    lookup::with_locks(cx, LockMode::Shared, |cx| match enums.iter().find(|oid| cx.schema.object(**oid).is_none()) {
-        Some(oid) => bail!(UNDEFINED_OBJECT, "type with OID {oid} does not exist"),
-        None => Ok(((), enums.clone())),
+    lookup::with_locks(cx, LockMode::AccessShare, |cx| {
+        match enums.iter().find(|oid| cx.schema.object(**oid).is_none()) {
+            Some(oid) => bail!(UNDEFINED_OBJECT, "type with OID {oid} does not exist"),
+            None => Ok(((), enums.clone())),
+        }
     })?;
     Ok(columns)
 }
 
 /// Resolves and locks the type of a column.
 pub(super) fn lock_type(cx: &mut Context, name: &TypeName, collation: Option<&Name>) -> Result<(Type, i32)> {
-    lookup::with_locks(cx, LockMode::Shared, |cx| {
+    lookup::with_locks(cx, LockMode::AccessShare, |cx| {
         let (ty, typmod) = resolve_type(cx, name)?;
         options::check_collation(collation, ty)?;
         Ok(((ty, typmod), enum_of(ty).into_iter().collect()))

@@ -181,7 +181,7 @@ fn is_plain_unique(index: &Index) -> bool {
 }
 
 fn foreign_key(cx: &mut Context, table: &Table, name: &str, given: &ast::ForeignKey) -> Result<ForeignKey> {
-    let parent = lookup::open_table(cx, &given.table, LockMode::Exclusive)?;
+    let parent = lookup::open_table(cx, &given.table, LockMode::ShareRowExclusive)?;
     let temporary = is_temporary(&cx.schema, table.namespace);
     if parent.namespace != table.namespace && (temporary || is_temporary(&cx.schema, parent.namespace)) {
         let kind = if temporary { "temporary" } else { "permanent" };
@@ -273,7 +273,7 @@ pub(super) fn validate(cx: &mut Context, mut table: Table, name: &str) -> Result
             );
         }
         _ if table.constraints[at].validated => return Ok(()),
-        ConstraintKind::ForeignKey(key) => lookup::with_locks(cx, LockMode::Exclusive, |_| Ok(((), vec![key.parent])))?,
+        ConstraintKind::ForeignKey(key) => lookup::with_locks(cx, LockMode::RowShare, |_| Ok(((), vec![key.parent])))?,
         ConstraintKind::Check(_) => {}
     }
     // Tasks see the transaction's other writes once it has changed the schema.

@@ -74,7 +74,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
 
 /// Appends the columns of a `LIKE` clause, and returns their table or view.
 fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Object> {
-    let oid = lookup::open(cx, ObjectKind::Table, &like.table, LockMode::Shared)
+    let oid = lookup::open(cx, ObjectKind::Table, &like.table, LockMode::AccessShare)
         .map_err(|error| error.at(like.table.pos.0))?;
     let Some(model @ (Object::Table(_) | Object::View(_))) = cx.schema.object(oid).cloned() else {
         bail!(WRONG_OBJECT_TYPE, "relation \"{}\" is invalid in LIKE clause", like.table.name);

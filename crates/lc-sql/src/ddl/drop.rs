@@ -25,15 +25,16 @@ pub(super) fn drop_named(
 ) -> Result<()> {
     let mut targets = Vec::new();
     for name in names {
-        let opened = lookup::open(cx, kind, name, LockMode::Exclusive).map_err(|error| match (error.state, kind) {
-            (SqlState::UNDEFINED_TABLE, ObjectKind::Index) => {
-                error!(UNDEFINED_OBJECT, "index \"{}\" does not exist", name.name)
-            }
-            (SqlState::UNDEFINED_TABLE, _) => {
-                error!(UNDEFINED_TABLE, "{} \"{}\" does not exist", noun(kind), name.name)
-            }
-            _ => error,
-        });
+        let opened =
+            lookup::open(cx, kind, name, LockMode::AccessExclusive).map_err(|error| match (error.state, kind) {
+                (SqlState::UNDEFINED_TABLE, ObjectKind::Index) => {
+                    error!(UNDEFINED_OBJECT, "index \"{}\" does not exist", name.name)
+                }
+                (SqlState::UNDEFINED_TABLE, _) => {
+                    error!(UNDEFINED_TABLE, "{} \"{}\" does not exist", noun(kind), name.name)
+                }
+                _ => error,
+            });
         if let Some(oid) = lookup::optional(cx, if_exists, opened)? {
             lookup::require_kind(&cx.schema, oid, kind)?;
             require_independent(cx, oid)?;
@@ -92,7 +93,7 @@ pub(super) fn drop_quietly(cx: &mut Context, target: Item) -> Result<()> {
 }
 
 fn lock_closure(cx: &mut Context, targets: &[Item]) -> Result<(BTreeSet<Item>, Vec<Edge>)> {
-    lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+    lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let closure = Graph::new(&cx.schema).closure(targets);
         let oids = closure.0.iter().map(|item| item.object).collect();
         Ok((closure, oids))
@@ -134,12 +135,12 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
     let mut named = Vec::new();
     for name in names {
         access::require(cx, lookup::find_relation(cx, name)?.oid(), Privileges::TRUNCATE)?;
-        let oid = lookup::open_table(cx, name, LockMode::Exclusive)?.oid;
+        let oid = lookup::open_table(cx, name, LockMode::AccessExclusive)?.oid;
         if !named.contains(&oid) {
             named.push(oid);
         }
     }
-    let all = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+    let all = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let all = with_children(cx, named.clone(), cascade)?;
         all.iter().try_for_each(|oid| access::require(cx, *oid, Privileges::TRUNCATE))?;
         Ok((all.clone(), all))

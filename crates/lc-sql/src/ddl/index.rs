@@ -2,7 +2,6 @@
 
 use lc_sql_syntax::ast::{CreateIndex, Expr, ExprKind, IndexElement, ObjectKind};
 use lc_sql_syntax::parse_expr;
-use lc_sql_txn::LockMode;
 use lc_sql_types::{Error, Result, Type, TypeKind, bail, error};
 
 use super::{lookup, names, options, save, text, without_position};
@@ -14,7 +13,7 @@ use crate::table::build_index;
 pub(super) const COLUMNS_MAX: usize = 32;
 
 pub(super) fn create(cx: &mut Context, create: &CreateIndex) -> Result<()> {
-    let mut table = lookup::open_table(cx, &create.table, LockMode::Exclusive)?;
+    let mut table = lookup::open_for_index(cx, &create.table)?;
     let hash = match create.method.as_deref().unwrap_or("btree") {
         "btree" => false,
         "hash" => true,

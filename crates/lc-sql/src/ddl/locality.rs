@@ -55,7 +55,7 @@ pub(super) fn lock_with_relatives(cx: &mut Context, tables: &[Oid]) -> Result<()
 
 /// Adds the region column to the table if that is needed.
 pub(super) fn resolve(cx: &mut Context, table: &mut Table, given: &ast::Locality) -> Result<Locality> {
-    let regions = lock_regions(cx, LockMode::Shared)?;
+    let regions = lock_regions(cx, LockMode::AccessShare)?;
     let name = match given {
         ast::Locality::Global => return Ok(Locality::Global),
         ast::Locality::RegionalByTable(region) => {

@@ -55,9 +55,10 @@ fn lock_in_partitions(cx: &Context, oids: &[Oid], mode: LockMode) -> Result<()> 
 
 /// The partitions in which a lock can conflict with others. A sequence is locked in its user's home partition.
 fn lock_partitions(schema: &Schema, oid: Oid, mode: LockMode) -> Partitions {
-    let others = match (schema.object(oid), schema.regions(), mode) {
-        (Some(Object::Table(table)), _, LockMode::Exclusive) => table.partitions,
-        (Some(Object::Sequence(_)), Some(regions), LockMode::Exclusive) => regions.partitions(),
+    let others = match (schema.object(oid), schema.regions()) {
+        _ if mode < LockMode::ShareUpdateExclusive => Partitions::NONE,
+        (Some(Object::Table(table)), _) => table.partitions,
+        (Some(Object::Sequence(_)), Some(regions)) => regions.partitions(),
         _ => Partitions::NONE,
     };
     others | Partition::MAIN
@@ -180,6 +181,14 @@ pub(super) fn open_table(cx: &mut Context, name: &Name, mode: LockMode) -> Resul
     table(cx, oid)
 }
 
+/// Locks a table for a new index. That mode admits other such statements, so they take turns on the descriptor.
+pub(super) fn open_for_index(cx: &mut Context, name: &Name) -> Result<Table> {
+    let oid = open(cx, ObjectKind::Table, name, LockMode::Share)?;
+    cx.txn.lock(LockName::key(StorageId::SCHEMA, &oid.to_be_bytes()), LockMode::Exclusive, LockWait::Wait)?;
+    refresh(cx)?;
+    open_table(cx, name, LockMode::Share)
+}
+
 /// The position of a column of the named relation.
 pub(crate) fn find_column(relation: &str, columns: &[Column], name: &str) -> Result<usize> {
     let position = columns.iter().position(|column| column.name == name);
@@ -194,27 +203,37 @@ pub(super) fn require_no_deferred_checks(cx: &Context, command: &str, oid: Oid) 
     Ok(())
 }
 
-/// `LOCK TABLE`. The modes that keep writers out are exclusive, and the others are shared.
+/// `LOCK TABLE`.
 pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode, nowait: bool) -> Result<()> {
-    let privileges = access::for_lock(mode);
-    let mode = if mode >= ast::LockMode::Share { LockMode::Exclusive } else { LockMode::Shared };
+    let (privileges, mode) = (access::for_lock(mode), LockMode::ALL[mode as usize]);
+    if mode == LockMode::AccessExclusive {
+        cx.txn.exclude_readers();
+    }
+    // A child locks its parent table in its own partition.
+    let partitions = |schema: &Schema, oid: Oid| {
+        let children = schema.references_to(oid).filter(|_| mode.conflicts_with(LockMode::RowShare));
+        children.fold(lock_partitions(schema, oid, mode), |all, (child, ..)| all | child.partitions)
+    };
     for name in names {
-        with_locks(cx, mode, |cx| {
+        let oids = with_locks(cx, mode, |cx| {
             let relation = find_relation(cx, name)?;
             if !matches!(relation, Relation::Table(_) | Relation::View(_)) {
                 bail!(WRONG_OBJECT_TYPE, "cannot lock relation \"{}\"", name.name);
             }
             access::require(cx, relation.oid(), privileges)?;
-            let oids = super::view::with_sources(&cx.schema, relation.oid());
+            let oids = Vec::from_iter(super::view::with_sources(&cx.schema, relation.oid()));
             for oid in oids.iter().filter(|_| nowait) {
-                for partition in lock_partitions(&cx.schema, *oid, mode).iter() {
+                for partition in partitions(&cx.schema, *oid).iter() {
                     if !cx.txn.lock_in(partition, LockName::Object(*oid), mode, LockWait::NoWait)? {
                         bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on relation \"{}\"", name.name);
                     }
                 }
             }
-            Ok(((), oids.into_iter().collect()))
+            Ok((oids.clone(), oids))
         })?;
+        for oid in oids.into_iter().filter(|_| cx.schema.regions().is_some()) {
+            cx.txn.lock_in_all(partitions(&cx.schema, oid), LockName::Object(oid), mode)?;
+        }
     }
     Ok(())
 }

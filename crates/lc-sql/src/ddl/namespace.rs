@@ -47,7 +47,7 @@ pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<
     if name.schema.as_ref().map_or_else(|| temporary || creates_in_temporary(cx), is_own) {
         return own_temporary(cx);
     }
-    let namespace = lookup::with_locks(cx, LockMode::Shared, |cx| {
+    let namespace = lookup::with_locks(cx, LockMode::AccessShare, |cx| {
         let permanent = |oid| (!is_temporary(&cx.schema, oid)).then_some(oid);
         let oid = match (&name.schema, cx.schema.search(cx.session.search_path(), None, permanent)) {
             (Some(named), _) => lookup::find_namespace(cx, named)?,

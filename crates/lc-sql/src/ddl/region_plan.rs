@@ -131,7 +131,7 @@ impl RegionPlan {
     }
 
     fn unchanged(cx: &mut Context) -> Result<Self> {
-        lookup::with_locks(cx, LockMode::Exclusive, |_| Ok(((), vec![REGIONS])))?;
+        lookup::with_locks(cx, LockMode::AccessExclusive, |_| Ok(((), vec![REGIONS])))?;
         let old = cx.schema.regions().cloned();
         let mut new = old.as_deref().cloned().unwrap_or_else(|| Regions {
             header: Header {

@@ -54,7 +54,7 @@ pub(super) fn store(cx: &mut Context, old: Option<&Regions>, mut new: Regions) -
 }
 
 fn change_labels(cx: &mut Context, old: &Regions, new: &Regions) -> Result<()> {
-    lookup::with_locks(cx, LockMode::Exclusive, |_| Ok(((), vec![new.enum_type])))?;
+    lookup::with_locks(cx, LockMode::AccessExclusive, |_| Ok(((), vec![new.enum_type])))?;
     let before = cx.schema.enum_type(new.enum_type).ok_or_else(|| Error::internal("the enum of regions is missing"))?;
     let after = with_labels(cx, before, new)?;
     let Some(dropped) = old.regions.iter().find(|it| new.partition_of(&it.name).is_none()) else {

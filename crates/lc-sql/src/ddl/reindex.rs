@@ -1,4 +1,6 @@
 //! `REINDEX`. Also with `CONCURRENTLY`, it keeps writers out until its transaction ends. Readers continue.
+//!
+//! It takes `Exclusive`, because the checks of foreign keys, which hold only `RowShare`, read the old entries.
 
 use lc_sql_syntax::ast::{Name, ObjectKind, ReindexScope};
 use lc_sql_txn::LockMode;

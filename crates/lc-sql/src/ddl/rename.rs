@@ -15,7 +15,7 @@ use crate::schema::{Object, Oid, Table};
 /// Stores an object whose name, namespace, labels or index names have changed, and updates the text that uses them.
 pub(super) fn save_renamed(cx: &mut Context, object: Object) -> Result<()> {
     let oid = object.header().oid;
-    let dependents = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+    let dependents = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let graph = Graph::new(&cx.schema);
         let renamed = cx.schema.objects().map(Object::header).filter(|it| it.oid == oid || it.namespace == oid);
         let edges = renamed.flat_map(|it| graph.dependents(Item::whole(it.oid))).filter(|edge| !edge.automatic);

@@ -158,7 +158,7 @@ fn convert_default(
 
 /// Checks the foreign keys that have a changed column on either side.
 fn check_foreign_keys(cx: &mut Context, oid: Oid, changed: &[ColumnId], rewritten: &[ColumnId]) -> Result<()> {
-    let affected = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+    let affected = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let own = cx
             .schema
             .table(oid)

@@ -70,7 +70,7 @@ fn define(
 }
 
 pub(super) fn alter(cx: &mut Context, oid: Oid, options: &[SequenceOption]) -> Result<()> {
-    lookup::with_locks(cx, LockMode::Exclusive, |_| Ok(((), vec![oid])))?;
+    lookup::with_locks(cx, LockMode::ShareRowExclusive, |_| Ok(((), vec![oid])))?;
     let Object::Sequence(old) = lookup::object(cx, oid)? else { return Err(Error::internal("a sequence is missing")) };
     let mut sequence = Sequence::clone(&old);
     let restart = apply(cx, &mut sequence, false, options)?;
@@ -152,7 +152,7 @@ fn find_owner(
         bail!(FEATURE_NOT_SUPPORTED, "cannot change ownership of identity sequence");
     }
     let Some((name, column)) = owner else { return Ok(None) };
-    let table = lookup::open_table(cx, name, LockMode::Shared)?;
+    let table = lookup::open_table(cx, name, LockMode::AccessShare)?;
     if table.namespace != sequence.namespace {
         bail!(OBJECT_NOT_IN_PREREQUISITE_STATE, "sequence must be in same schema as table it is linked to");
     }
@@ -198,7 +198,7 @@ pub(super) fn is_identity(schema: &Schema, sequence: &Sequence) -> bool {
 
 /// Locks and returns the sequences that a table's columns own.
 pub(super) fn lock_owned(cx: &mut Context, table: Oid) -> Result<Vec<Oid>> {
-    lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+    lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let is_owned = |object: &&Object| match object {
             Object::Sequence(it) => it.owned_by.is_some_and(|(owner, _)| owner == table),
             _ => false,

@@ -24,7 +24,7 @@ pub(super) fn store(
     clause: Clause,
     target: Option<(Type, i32)>,
 ) -> Result<(Expression, Type)> {
-    lookup::with_locks(cx, LockMode::Shared, |cx| {
+    lookup::with_locks(cx, LockMode::AccessShare, |cx| {
         let bound = RowExpr::bind(cx, expr, table, clause, target)?;
         let (mut expr, mut columns) = (expr.clone(), BTreeSet::new());
         let mut unqualify = EachColumn(|path: &mut Vec<String>| {

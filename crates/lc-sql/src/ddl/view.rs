@@ -16,7 +16,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateView) -> Result<()> {
     if ctes.any(|cte| !matches!(cte.statement, Statement::Query(_))) {
         bail!(FEATURE_NOT_SUPPORTED, "views must not contain data-modifying statements in WITH");
     }
-    let (plan, query) = lookup::with_locks(cx, LockMode::Shared, |cx| {
+    let (plan, query) = lookup::with_locks(cx, LockMode::AccessShare, |cx| {
         let plan = Plan::of_query(cx, &create.query)?;
         let mut query = text::store_query(cx, &create.query, &plan.dependencies)?;
         let keys = plan.dependencies.primary_keys.iter().filter_map(|table| cx.schema.table(*table)?.primary_key());
@@ -38,7 +38,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateView) -> Result<()> {
     }
     let namespace = namespace::for_new(cx, &create.name, create.temporary || reads_temporary)?;
     names::lock(cx, namespace, name)?;
-    let replaced = lookup::with_locks(cx, LockMode::Exclusive, |cx| {
+    let replaced = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         match cx.schema.relation_in(namespace, name).filter(|_| create.or_replace) {
             Some(Relation::View(view)) => Ok((Some(view.clone()), vec![view.oid])),
             Some(_) => bail!(WRONG_OBJECT_TYPE, "\"{name}\" is not a view"),
@@ -74,7 +74,7 @@ fn keep_columns(old: &[Column], new: &mut [Column]) -> Result<()> {
 }
 
 /// A relation and, for a view, all tables and views that it reads.
-pub(super) fn with_sources(schema: &Schema, relation: Oid) -> BTreeSet<Oid> {
+pub(crate) fn with_sources(schema: &Schema, relation: Oid) -> BTreeSet<Oid> {
     let (mut found, mut pending) = (BTreeSet::new(), vec![relation]);
     while let Some(oid) = pending.pop() {
         if found.insert(oid)

@@ -26,7 +26,7 @@ pub(super) fn configure(cx: &mut Context, table: &Table, given: &ast::ZoneConfig
         (ast::ZoneConfig::Discard, Locality::Zone(_)) => Locality::Primary,
         (ast::ZoneConfig::Discard, _) => return Ok(()),
         (ast::ZoneConfig::Using(options), _) => {
-            let zone = resolve(&*locality::lock_regions(cx, LockMode::Exclusive)?, table, options)?;
+            let zone = resolve(&*locality::lock_regions(cx, LockMode::AccessExclusive)?, table, options)?;
             let plan = RegionPlan::with_zone(cx, &zone)?;
             plan.place(cx)?;
             plan.store(cx)?;

@@ -8,21 +8,23 @@ use super::{Inputs, Machine};
 use crate::plan::node::{self, Change, Conflict, Modify, Usage};
 use crate::plan::{Expr, Slot};
 use crate::schema::Table;
-use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun};
+use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun, update_mode};
 
-fn lock(table: &Table, row_id: Slot, mode: LockMode, wait: LockWait, m: &mut Machine) -> Result<(RowId, RowLock)> {
+/// Locks the table in a row's partition, and returns the row's id.
+fn enter_row(table: &Table, row_id: Slot, mode: LockMode, m: &mut Machine) -> Result<RowId> {
     let id = m.vars.slots[row_id].as_int()? as RowId;
     let partition = Partition::of_row(id);
     if m.cx.schema.regions().is_some() && m.vars.entered.insert((table.oid, partition)) {
-        enter(m.cx, &m.cx.schema.clone(), table.oid, partition)?;
+        enter(m.cx, &m.cx.schema.clone(), table.oid, partition, mode)?;
     }
-    Ok((id, lock_row(m.cx.txn, m.snapshot, table, id, mode, wait)?))
+    Ok(id)
 }
 
 pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
     'rows: while inputs.next(0, m)? {
         for wanted in locks {
-            match lock(&wanted.table, wanted.row_id, wanted.mode, wanted.wait, m)?.1 {
+            let id = enter_row(&wanted.table, wanted.row_id, LockMode::RowShare, m)?;
+            match lock_row(m.cx, m.snapshot, &wanted.table, id, wanted.mode, wanted.wait)? {
                 RowLock::Locked => {}
                 RowLock::Skipped | RowLock::Written => continue 'rows,
                 RowLock::Changed => return Err(request_rerun(m.cx)),
@@ -62,13 +64,20 @@ impl State {
                 }
                 continue;
             }
-            match lock(&modify.table, row.end, LockMode::Exclusive, LockWait::Block, m)? {
-                // The remaining rows are still locked, so that none of them can cause another rerun.
-                (_, RowLock::Changed) => is_stale = true,
-                (id, RowLock::Locked) if !is_stale && modify.change == Change::Update => {
-                    return self.update(modify, id, &modify.values, m);
+            let id = enter_row(&modify.table, row.end, LockMode::RowExclusive, m)?;
+            let mode = match modify.change {
+                Change::Update if is_stale => LockMode::FOR_NO_KEY_UPDATE,
+                Change::Update => {
+                    self.compute(modify, &modify.values, m)?;
+                    update_mode(&modify.table, &m.vars.slots[row.clone()], &self.new)
                 }
-                (id, RowLock::Locked) if !is_stale => {
+                _ => LockMode::FOR_UPDATE,
+            };
+            match lock_row(m.cx, m.snapshot, &modify.table, id, mode, LockWait::Block)? {
+                // The remaining rows are still locked, so that none of them can cause another rerun.
+                RowLock::Changed => is_stale = true,
+                RowLock::Locked if !is_stale && modify.change == Change::Update => return self.update(modify, id, m),
+                RowLock::Locked if !is_stale => {
                     return m.vars.writers[self.writer].delete(m.cx, id, &m.vars.slots[row]).map(|()| true);
                 }
                 _ => {}
@@ -90,20 +99,25 @@ impl State {
             }
             m.vars.slots[modify.first..][..width].swap_with_slice(&mut existing);
             m.vars.slots[*excluded..][..width].swap_with_slice(&mut self.new);
-            return Ok(m.holds(filter)? && self.update(modify, id, values, m)?);
+            return Ok(m.holds(filter)? && self.compute(modify, values, m).and_then(|()| self.update(modify, id, m))?);
         }
         writer.insert(m.cx, &mut self.new)?;
         m.vars.slots[modify.first..][..width].swap_with_slice(&mut self.new);
         Ok(true)
     }
 
-    /// Changes the row that is in the table's slots.
-    fn update(&mut self, modify: &Modify, id: RowId, values: &[(usize, Expr)], m: &mut Machine) -> Result<bool> {
-        let row = modify.first..modify.first + modify.table.columns.len();
-        m.vars.slots[row.clone()].clone_into(&mut self.new);
+    /// Computes the new values of the row that is in the table's slots.
+    fn compute(&mut self, modify: &Modify, values: &[(usize, Expr)], m: &mut Machine) -> Result<()> {
+        m.vars.slots[modify.first..][..modify.table.columns.len()].clone_into(&mut self.new);
         for (position, value) in values {
             self.new[*position] = m.eval(value)?;
         }
+        Ok(())
+    }
+
+    /// Stores those values.
+    fn update(&mut self, modify: &Modify, id: RowId, m: &mut Machine) -> Result<bool> {
+        let row = modify.first..modify.first + modify.table.columns.len();
         m.vars.writers[self.writer].update(m.cx, id, &m.vars.slots[row.clone()], &mut self.new)?;
         m.vars.slots[row].swap_with_slice(&mut self.new);
         Ok(true)

@@ -28,7 +28,7 @@ pub(crate) enum Object {
 }
 
 /// The fields that all objects have. Each descriptor dereferences to its header.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Header {
     pub oid: Oid,
     /// 0 for a namespace.
@@ -49,7 +49,7 @@ pub(crate) struct Namespace {
 }
 
 /// A table. A row is a slice of values in the order of `columns`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Table {
     pub header: Header,
     pub storage: StorageId,
@@ -65,7 +65,7 @@ pub(crate) struct Table {
     pub partitions: Partitions,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Column {
     pub id: ColumnId,
     pub name: String,
@@ -82,7 +82,7 @@ pub(crate) struct Column {
 }
 
 /// The source of a value that a statement leaves out.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ColumnDefault {
     Null,
     /// Needs an assignment cast to the column's type.
@@ -96,7 +96,7 @@ pub(crate) enum ColumnDefault {
 }
 
 /// SQL text, with the things that it depends on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Expression {
     pub sql: String,
     /// Columns of the table that the expression belongs to.
@@ -105,7 +105,7 @@ pub(crate) struct Expression {
     pub objects: Vec<Oid>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Index {
     pub oid: Oid,
     pub name: String,
@@ -127,7 +127,7 @@ pub(crate) struct Index {
     pub is_invalid: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct IndexKey {
     pub source: KeySource,
     pub ty: Type,
@@ -137,13 +137,13 @@ pub(crate) struct IndexKey {
     pub class: Option<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum KeySource {
     Column(ColumnId),
     Expression(Expression),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Constraint {
     pub oid: Oid,
     pub name: String,
@@ -155,7 +155,7 @@ pub(crate) struct Constraint {
     pub comment: Option<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ConstraintKind {
     Check(Expression),
     PrimaryKey { index: Oid },
@@ -163,7 +163,7 @@ pub(crate) enum ConstraintKind {
     ForeignKey(ForeignKey),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ForeignKey {
     pub columns: Vec<ColumnId>,
     pub parent: Oid,

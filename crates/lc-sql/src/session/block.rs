@@ -127,7 +127,7 @@ impl Session {
             crate::ddl::drop_at_commit(&mut self.schema_context()?)?;
         }
         if let Some(cluster) = self.state.host.cluster().filter(|_| !self.state.moved_into.is_empty()) {
-            self.txn.lock(MOVES_LOCK, LockMode::Shared, LockWait::Wait)?;
+            self.txn.lock(MOVES_LOCK, LockMode::RowExclusive, LockWait::Wait)?;
             cluster.begin_move(self.state.moved_into)?;
         }
         Ok(())
@@ -139,7 +139,7 @@ impl Session {
         let Some((cluster, count)) = self.state.host.cluster().and_then(|it| Some((it, it.open_moves()?))) else {
             return;
         };
-        let is_free = self.txn.lock(MOVES_LOCK, LockMode::Exclusive, wait).unwrap_or(false);
+        let is_free = self.txn.lock(MOVES_LOCK, LockMode::AccessExclusive, wait).unwrap_or(false);
         // The commit has no writes. It confirms that the lock came from the present primary.
         if self.txn.commit(None).is_ok() && is_free {
             _ = cluster.end_moves(count);

@@ -162,13 +162,15 @@ impl Session {
     }
 
     pub(super) fn start_copy(&mut self, statement: &ast::Copy, out: &mut dyn Output) -> Result<Outcome> {
-        let mut cx = self.context()?;
         if statement.from_client {
+            let mut cx = self.context()?;
             let copy = CopyIn::start(&mut cx, statement)?;
             out.begin_copy(true, copy.is_binary(), copy.column_count())?;
             self.copy = Some((copy, Scope::of(cx)));
             return Ok(Outcome::CopyIn);
         }
+        self.lock_copy_source(&statement.source)?;
+        let mut cx = self.context()?;
         let mut copy = CopyOut::start(&mut cx, statement)?;
         out.begin_copy(false, copy.is_binary(), copy.column_count())?;
         while let Some(data) = copy.next(&mut cx)? {

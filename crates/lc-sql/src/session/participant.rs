@@ -23,7 +23,13 @@ impl Session {
 
     /// Answers a coordinator's requests. `exchange` sends the last reply, if there is one, and waits for the next
     /// request. It returns `None` once the link is closed. Its second argument tells whether the session has locks.
-    pub fn participate(mut self, partition: Partition, mut exchange: impl FnMut(Option<Bytes>, bool) -> Option<Bytes>) {
+    /// `has_request` tells whether the next request has arrived.
+    pub fn participate(
+        mut self,
+        partition: Partition,
+        has_request: &dyn Fn() -> bool,
+        mut exchange: impl FnMut(Option<Bytes>, bool) -> Option<Bytes>,
+    ) {
         // The coordinator's session has the same number, and stands for both.
         self.state.process.activity.lock().is_hidden = true;
         self.txn.set_home(partition);
@@ -31,7 +37,7 @@ impl Session {
         while let Some(request) = exchange(reply, self.txn.has_locks()) {
             self.begin_request();
             self.state.transaction_micros = self.state.statement_micros;
-            reply = Some(match self.txn.serve(&request) {
+            reply = Some(match self.txn.serve(&request, has_request) {
                 Served::Reply(reply) => reply,
                 Served::Task(task) => {
                     let scope = self.txn.current_in(Partitions::NONE).and_then(|snapshot| self.scope_of(snapshot));

@@ -118,7 +118,8 @@ impl Session {
         self.admit(parsed.statement.as_ref())?;
         self.block.has_several |= !is_alone;
         let mut portal = if parsed.has_plan() {
-            let (Planned { plan, columns, .. }, scope) = self.resolve(|cx| parsed.plan(cx, &[], false))?;
+            let (Planned { plan, columns, .. }, scope) =
+                self.with_read_locks(|it| it.resolve(|cx| parsed.plan(cx, &[], false)))?;
             Portal::new(parsed, columns, Stage::Bound(plan, Vec::new(), scope))
         } else {
             self.bind_without_plan(parsed)?
@@ -152,7 +153,7 @@ impl Session {
         self.begin_statement(&parsed);
         self.admit(parsed.statement.as_ref())?;
         let portal = if parsed.has_plan() {
-            let (Planned { plan, columns, .. }, scope) = self.current_plan(statement)?;
+            let (Planned { plan, columns, .. }, scope) = self.with_read_locks(|it| it.current_plan(statement))?;
             let cx = scope.context(&self.txn, &mut self.state);
             let values = values.iter().zip(&plan.parameters).enumerate();
             let values = values
@@ -176,7 +177,7 @@ impl Session {
 
     fn bind_arguments(&mut self, outer: &Statement, name: &str, arguments: &[Expr]) -> Result<(Columns, Stage)> {
         self.route_execute(name)?;
-        let (Planned { plan, columns, .. }, scope) = self.executed_plan(outer, name)?;
+        let (Planned { plan, columns, .. }, scope) = self.with_read_locks(|it| it.executed_plan(outer, name))?;
         if arguments.len() != plan.parameters.len() {
             bail!(SYNTAX_ERROR, "wrong number of parameters for prepared statement \"{name}\"");
         }

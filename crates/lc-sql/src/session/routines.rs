@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use lc_sql_txn::LockMode::{self, Exclusive, Shared};
+use lc_sql_txn::LockMode::{self, Exclusive, Share};
 use lc_sql_txn::LockWait::{self, NoWait, Wait};
 use lc_sql_txn::{LockName, Waiter};
 use lc_sql_types::{Inet, Result, Type, Value, bail, error};
@@ -53,15 +53,15 @@ routines! {
     Routine::new("pg_advisory_unlock_all", &[], Type::VOID, unlock_all).volatile(),
     ;
     "pg_advisory_lock" VOID at_main |cx, key| lock_for_session(cx, key, Exclusive, Wait),
-    "pg_advisory_lock_shared" VOID at_main |cx, key| lock_for_session(cx, key, Shared, Wait),
+    "pg_advisory_lock_shared" VOID at_main |cx, key| lock_for_session(cx, key, Share, Wait),
     "pg_try_advisory_lock" BOOL at_main |cx, key| lock_for_session(cx, key, Exclusive, NoWait),
-    "pg_try_advisory_lock_shared" BOOL at_main |cx, key| lock_for_session(cx, key, Shared, NoWait),
+    "pg_try_advisory_lock_shared" BOOL at_main |cx, key| lock_for_session(cx, key, Share, NoWait),
     "pg_advisory_xact_lock" VOID at_primary |cx, key| lock(cx, key, Exclusive, Wait),
-    "pg_advisory_xact_lock_shared" VOID at_primary |cx, key| lock(cx, key, Shared, Wait),
+    "pg_advisory_xact_lock_shared" VOID at_primary |cx, key| lock(cx, key, Share, Wait),
     "pg_try_advisory_xact_lock" BOOL at_primary |cx, key| lock(cx, key, Exclusive, NoWait),
-    "pg_try_advisory_xact_lock_shared" BOOL at_primary |cx, key| lock(cx, key, Shared, NoWait),
+    "pg_try_advisory_xact_lock_shared" BOOL at_primary |cx, key| lock(cx, key, Share, NoWait),
     "pg_advisory_unlock" BOOL at_main |cx, key| unlock(cx, key, Exclusive),
-    "pg_advisory_unlock_shared" BOOL at_main |cx, key| unlock(cx, key, Shared),
+    "pg_advisory_unlock_shared" BOOL at_main |cx, key| unlock(cx, key, Share),
 }
 
 fn current_setting(cx: &mut Context, arguments: &[Value]) -> Result<Value> {

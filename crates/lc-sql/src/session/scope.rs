@@ -33,6 +33,9 @@ impl Session {
         let (is_stable, is_read_only) = (settings.isolation != Isolation::ReadCommitted, settings.is_read_only);
         if !self.state.has_queried {
             self.txn.set_isolation(settings.isolation);
+            if is_stable && is_read_only && settings.get("transaction_deferrable")? == "on" {
+                self.txn.set_deferrable();
+            }
         }
         let regional = self.regional_scope()?;
         if !self.block.is_pinned {

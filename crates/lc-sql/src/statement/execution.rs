@@ -13,7 +13,7 @@ use crate::exec::{Cursor, Footprint, Machine, Rows, Variables};
 use crate::schema::Oid;
 use crate::session::State;
 use crate::table::{
-    Attempt, batched, local, locked_schema, readable, request_rerun, require_readable, require_same_table,
+    Attempt, batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
     require_unrestricted, rerunnable,
 };
 
@@ -47,6 +47,11 @@ struct Start {
 }
 
 impl Plan {
+    /// The relations that it names, except those in which it changes or locks rows.
+    pub fn only_read(&self) -> impl Iterator<Item = Oid> {
+        self.accesses.iter().map(|(oid, _)| *oid).filter(|oid| !self.locked_tables.contains(oid))
+    }
+
     /// For a statement that changes or locks rows.
     pub fn check_read_write(&self, session: &State) -> Result<()> {
         session.check_read_write(match self.command {
@@ -77,7 +82,10 @@ impl Execution {
                 && plan.locked_tables.is_empty()
                 && cx.txn.isolation() == Isolation::ReadCommitted;
             let unread = start.possible - cx.snapshot.partitions();
-            if rerunnable(cx, |cx| execution.run_ahead(cx, unread))?.is_some() {
+            cx.txn.begin_attempt();
+            let outcome = rerunnable(cx, |cx| execution.run_ahead(cx, unread));
+            cx.txn.end_attempt(!matches!(outcome, Ok(None)));
+            if outcome?.is_some() {
                 if let Some((explain, began)) = plan.explain.as_ref().zip(began) {
                     let (plan, cursor, rows, m) = &mut execution.parts(cx);
                     let lines = explain.lines(&plan.program, cursor, m, began, expected)?;
@@ -197,7 +205,7 @@ impl Start {
             }
             if plan.is_for(&cx.schema) {
                 if let Some(latest) = latest.filter(|_| cx.txn.isolation() != Isolation::ReadCommitted) {
-                    plan.locked_tables.iter().try_for_each(|oid| require_same_table(&cx.schema, &latest, *oid))?;
+                    plan.locked_tables.iter().try_for_each(|oid| require_fitting_table(&cx.schema, &latest, *oid))?;
                     cx.schema = latest;
                 }
                 return Ok(());
@@ -233,7 +241,8 @@ impl Start {
     }
 
     fn lock_table(&mut self, cx: &Context, table: Oid, partition: Partition) -> Result<()> {
-        let lock = |wait| cx.txn.lock_in(partition, LockName::Object(table), LockMode::Shared, wait);
+        let mode = if self.plan.writes.contains(&table) { LockMode::RowExclusive } else { LockMode::RowShare };
+        let lock = |wait| cx.txn.lock_in(partition, LockName::Object(table), mode, wait);
         if !lock(LockWait::NoWait)? {
             // The statement must see what the holder of the lock commits.
             self.is_stale |= lock(LockWait::Wait)?;

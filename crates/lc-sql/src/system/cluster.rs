@@ -1,6 +1,6 @@
 //! The catalogs of databases, roles and sessions.
 
-use lc_sql_txn::{LockMode, LockName, Partition};
+use lc_sql_txn::{LockName, Partition};
 use lc_sql_types::{Result, Value};
 
 use super::built_in::TABLESPACE;
@@ -116,12 +116,7 @@ pub(super) fn locks(rows: &mut Rows) -> Result<()> {
                 (None, Some([(key >> 32) as u32, key as u32, 1 + u32::from(is_pair)]))
             }
         };
-        let mode = match (&lock.name, lock.mode) {
-            (LockName::Object(_), LockMode::Shared) => "RowExclusiveLock",
-            (LockName::Object(_), LockMode::Exclusive) => "AccessExclusiveLock",
-            (_, LockMode::Shared) => "ShareLock",
-            (_, LockMode::Exclusive) => "ExclusiveLock",
-        };
+        let mode = format!("{:?}Lock", lock.mode);
         let [high, low, parts] = key.map_or([None; 3], |key| key.map(Some));
         row! { rows;
             locktype: lock_type(&lock.name), database: database.oid, relation: relation,

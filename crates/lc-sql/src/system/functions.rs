@@ -1,7 +1,6 @@
 //! The functions that read the catalog.
 
 use lc_sql_syntax::parse_name;
-use lc_sql_txn::LockMode;
 use lc_sql_types::{Error, Result, SqlState, Type, Value, bail};
 
 use super::cluster::UTF8;
@@ -245,10 +244,5 @@ fn size(cx: &Context, wanted: &Value, with_itself: bool, with_indexes: bool) -> 
 }
 
 fn blocking_sessions(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    let (pid, locks) = (args[0].as_int()? as u32, cx.session.database.txn.locks());
-    let awaited = locks.iter().find(|lock| lock.session == pid && !lock.is_granted);
-    let blocking = locks.iter().filter(|held| held.is_granted && held.session != pid).filter(|held| {
-        awaited.is_some_and(|it| it.name == held.name && [it.mode, held.mode].contains(&LockMode::Exclusive))
-    });
-    Ok(array(blocking.map(|held| held.session)))
+    Ok(array(cx.session.database.txn.blockers(args[0].as_int()? as u32).into_iter()))
 }

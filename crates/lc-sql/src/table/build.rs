@@ -1,9 +1,9 @@
-//! Work on all rows of a table under its exclusive lock: new indexes, rewrites and validation.
+//! Work on all rows of a table under a lock: new indexes, rewrites and validation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, Format, KeyRange, Partition, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{Direction, Format, KeyRange, LockWait, Partition, Scan, Snapshot, StorageId, Transaction};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::foreign_key::Link;
@@ -366,7 +366,21 @@ fn check_constraint(cx: &mut Context, table: &Table, partition: Partition, const
                 cx.txn.catch_up(readable(cx, parent.partitions)?)?;
             }
             let mut link = Link::for_validation(cx, constraint.oid)?;
-            for_each_row(cx, table, partition, &key.columns, |cx, _, row| link.require_parent(cx, partition, row))
+            for_each_row(cx, table, partition, &key.columns, |cx, id, row| {
+                if link.has_parent(cx, partition, row, LockWait::Wait)? {
+                    return Ok(());
+                }
+                // Writers continue, so the row may have left its parent since the scan read it.
+                let mut latest = fetch(cx.txn, &Snapshot::latest(), table, id)?;
+                while let Some(row) = latest {
+                    let outcome = link.require_parent(cx, partition, &row);
+                    latest = fetch(cx.txn, &Snapshot::latest(), table, id)?;
+                    if outcome.is_ok() || latest.as_ref() == Some(&row) {
+                        return outcome;
+                    }
+                }
+                Ok(())
+            })
         }
         ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => Ok(()),
     }

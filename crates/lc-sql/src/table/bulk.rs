@@ -127,7 +127,8 @@ impl Writer {
     }
 
     fn move_table(&mut self, cx: &mut Context) -> Result<()> {
-        let mut table = Table::clone(&self.table);
+        // Its comments and options may have changed before the exclusive lock.
+        let mut table = Table::clone(locked_schema(cx)?.table(self.table.oid).unwrap_or(&self.table));
         move_to_new_storage(cx.txn, &mut table)?;
         self.table = Arc::new(table.clone());
         self.links = Links::default();

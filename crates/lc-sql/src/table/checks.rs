@@ -233,7 +233,7 @@ fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> 
 
 fn require_parent(cx: &mut Context, links: &mut Links, constraint: Oid, id: RowId) -> Result<()> {
     let partition = Partition::of_row(id);
-    let Some(link) = links.open(cx, constraint, |_| partition.into())? else { return Ok(()) };
+    let Some(link) = links.open_child(cx, constraint, partition)? else { return Ok(()) };
     fetch(cx.txn, &Snapshot::latest(), &link.child, id)?.map_or(Ok(()), |row| link.require_parent(cx, partition, &row))
 }
 
@@ -247,6 +247,7 @@ fn require_unique(cx: &mut Context, constraint: Oid, id: RowId) -> Result<()> {
     let (partition, is_wide) = (Partition::of_row(id), is_wide(table, index, &[]));
     match key.unique().map(|key| UniqueKey { table, index, key, partition, is_wide }) {
         Some(unique) if unique.has_duplicate(cx, id)? => {
+            unique.check_serializable(cx)?;
             Err(violation::unique(cx, table, index, &rules.indexes[at], &row)?)
         }
         _ => Ok(()),

@@ -8,7 +8,7 @@ use lc_sql_types::{Error, Result, Value, error};
 use super::checks::Queue;
 use super::foreign_key::{Link, Links, leading_keys};
 use super::partitions::{restriction, within};
-use super::{Reader, RowId, Writer, fetch, readable, row_storage, rules, task, violation};
+use super::{Reader, RowId, Writer, fetch, readable, row_lock, row_storage, rules, task, violation};
 use crate::access::{self, Use};
 use crate::context::Context;
 use crate::schema::{Action, ForeignKey, Oid, Schema, Table};
@@ -103,7 +103,12 @@ impl Unseen {
 impl Links {
     /// Locks a removed key wherever it may have children. None if the constraint was dropped.
     pub fn open_removal(&mut self, cx: &mut Context, constraint: Oid, removal: &Removal) -> Result<Option<&Link>> {
-        let Some(link) = self.open(cx, constraint, |link| removal.partitions(link))? else { return Ok(None) };
+        let only_checks = |action| matches!(action, Action::Check | Action::Restrict);
+        let mode = |key: &ForeignKey| match only_checks(key.on_update) && only_checks(key.on_delete) {
+            true => LockMode::RowShare,
+            false => LockMode::RowExclusive,
+        };
+        let Some(link) = self.open(cx, constraint, mode, |link| removal.partitions(link))? else { return Ok(None) };
         for partition in (removal.partitions(link) - removal.from).iter() {
             let name = LockName::key(link.index.in_partition(partition), &link.parent_key(&removal.old));
             cx.txn.lock(name, LockMode::Exclusive, LockWait::Wait)?;
@@ -127,8 +132,10 @@ impl Link {
         if !matches!(action, Action::Check | Action::Restrict) {
             let mut writer = Writer::in_schema(cx, self.schema.clone(), &self.child)?;
             writer.queue = std::mem::take(queue);
-            self.for_each_child(cx, visible, old, LockMode::Exclusive, &mut |cx, id, row| {
-                if action == Action::Cascade && new.is_none() {
+            let deletes = action == Action::Cascade && new.is_none();
+            let mode = if deletes { LockMode::FOR_UPDATE } else { LockMode::FOR_NO_KEY_UPDATE };
+            self.for_each_child(cx, visible, old, mode, &mut |cx, id, row| {
+                if deletes {
                     return writer.delete(cx, id, row);
                 }
                 let mut changed = self.changed_child(cx, action, new, row)?;
@@ -145,7 +152,7 @@ impl Link {
         let orphaned = successor.map_or(partitions, |parent| partitions - within(&self.schema, partitions, parent));
         let obstacle = successor.map_or(Obstacle::Removed, Obstacle::MovedTo);
         ask_later(orphaned, obstacle);
-        self.for_each_child(cx, orphaned & visible, old, LockMode::Shared, &mut |cx, id, _| {
+        self.for_each_child(cx, orphaned & visible, old, LockMode::FOR_KEY_SHARE, &mut |cx, id, _| {
             Err(self.refusal(cx, old, Partition::of_row(id), obstacle))
         })
     }
@@ -212,8 +219,10 @@ impl Link {
         let (table, mut reader) = (&self.child, self.children(cx, partitions, parent)?);
         while let Some(id) = self.next_child(cx, &mut reader, parent)? {
             let storage = row_storage(table, id);
-            cx.txn.lock(LockName::key(storage, &id.to_be_bytes()), mode, LockWait::Wait)?;
-            if mode == LockMode::Exclusive && cx.txn.isolation() != Isolation::ReadCommitted && !cx.txn.is_new(storage)
+            row_lock::acquire(cx.txn, &self.schema, table, id, mode, LockWait::Wait)?;
+            if mode != LockMode::FOR_KEY_SHARE
+                && cx.txn.isolation() != Isolation::ReadCommitted
+                && !cx.txn.is_new(storage)
             {
                 // These fail if the snapshot shows another version of the table or the row.
                 cx.txn.has_changed(&cx.snapshot, StorageId::SCHEMA, &table.oid.to_be_bytes())?;

@@ -2,20 +2,21 @@
 //!
 //! A child locks its parent's index key in shared mode, in the child's partition. Removing that key needs the exclusive
 //! lock in every partition that may have children. So the remover sees every child that was checked against the key,
-//! and a parent that the child's replica has still exists.
+//! and a parent that the child's replica has still exists. Before the key, the child locks the parent's row, which
+//! makes it wait for a `FOR UPDATE`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId};
-use lc_sql_types::{Cast, Coercion, Error, Result, Type, Value, can_cast, error};
+use lc_sql_txn::{Isolation, LockMode, LockName, LockWait, Partition, Partitions, StorageId};
+use lc_sql_types::{Cast, Coercion, Error, Result, Type, Value, bail, can_cast, error};
 
 use super::attempt::{catch_up, enclosing};
 use super::key::encode_prefix;
 use super::partitions::restriction;
-use super::unique::find_latest;
-use super::{Attempt, is_local, locked_schema, readable, row_count, violation};
+use super::unique::{find_entry, find_latest};
+use super::{Attempt, RowId, is_local, locked_schema, readable, row_count, violation};
 use crate::access::{self, Use};
 use crate::context::Context;
 use crate::schema::{ColumnId, Constraint, ConstraintKind, ForeignKey, Index, Oid, Schema, Table};
@@ -44,8 +45,7 @@ pub(super) struct Link {
     /// The partitions in which both tables are locked, and those in which the parent's lock is exclusive.
     entered: Partitions,
     owned: Partitions,
-    /// True if nobody else can change the parent table, which makes locks on its keys unnecessary.
-    owns_parent: bool,
+    is_validation: bool,
 }
 
 /// True if a column of type `child` can refer to one of type `parent`.
@@ -68,11 +68,17 @@ pub(super) fn leading_keys(index: &Index, columns: &[ColumnId]) -> impl Iterator
 }
 
 impl Links {
+    /// Locks both tables in the partition of a new or changed child.
+    pub fn open_child(&mut self, cx: &mut Context, constraint: Oid, child: Partition) -> Result<Option<&mut Link>> {
+        self.open(cx, constraint, |_| LockMode::RowExclusive, |_| child.into())
+    }
+
     /// Locks both tables in the partitions of some children. None if the constraint was dropped.
     pub fn open(
         &mut self,
         cx: &mut Context,
         constraint: Oid,
+        child_mode: impl Fn(&ForeignKey) -> LockMode,
         partitions: impl Fn(&Link) -> Partitions,
     ) -> Result<Option<&mut Link>> {
         let cached = match self.0.entry(constraint) {
@@ -82,8 +88,8 @@ impl Links {
         while let Some(link) = cached
             && let Some(partition) = (partitions(link) - link.entered).first()
         {
-            for table in [link.child.oid, link.parent.oid] {
-                cx.txn.lock_in(partition, LockName::Object(table), LockMode::Shared, LockWait::Wait)?;
+            for (table, mode) in [(link.child.oid, child_mode(&link.key)), (link.parent.oid, LockMode::RowShare)] {
+                cx.txn.lock_in(partition, LockName::Object(table), mode, LockWait::Wait)?;
             }
             link.entered.insert(partition);
             if !Arc::ptr_eq(&link.schema, &locked_schema(cx)?) {
@@ -100,11 +106,11 @@ impl Link {
         Self::in_schema(&locked_schema(cx)?, oid)
     }
 
-    /// For tables that nobody else can change.
+    /// For a check that locks no parents: the constraint already protects the keys that it finds.
     pub fn for_validation(cx: &mut Context, oid: Oid) -> Result<Self> {
         cx.session.attempt = Attempt::default();
         let link = Self::in_schema(&cx.schema, oid)?.ok_or_else(|| Error::internal("a foreign key is missing"))?;
-        Ok(Self { owns_parent: true, ..link })
+        Ok(Self { is_validation: true, ..link })
     }
 
     fn in_schema(schema: &Arc<Schema>, oid: Oid) -> Result<Option<Self>> {
@@ -132,7 +138,7 @@ impl Link {
             owned: Partitions::default(),
             casts: casts.collect(),
             key_locks: 0,
-            owns_parent: false,
+            is_validation: false,
         }))
     }
 
@@ -146,24 +152,62 @@ impl Link {
         // A child repeats its parent's key, so it must be within the parent's placement.
         let partitions = enclosing(cx, &self.schema, child, self.parent_partitions(&values))?;
         access::note(cx, &self.parent, partitions, Use::Read);
-        let exists = || Ok(find_latest(txn, self.index, partitions, child, &key)?.is_some());
-        if self.owns_parent || self.owned.contains(child) {
-            return exists();
-        }
-        // Only a request that waits can join the batch for another primary.
-        let wait = if is_local(cx, child)? { wait } else { LockWait::Wait };
+        let find = || find_latest(txn, self.index, partitions, child, &key);
         // A missing key is not locked: that would wait for its uncommitted insert, or block a later one.
-        if !exists()? || !txn.lock(LockName::key(self.index.in_partition(child), &key), LockMode::Shared, wait)? {
-            return Ok(false);
+        let mut parent = find()?;
+        if parent.is_some() && !self.is_validation && !self.owned.contains(child) {
+            // Only a request that waits can join the batch for another primary.
+            let wait = if is_local(cx, child)? { wait } else { LockWait::Wait };
+            while let Some(id) = parent {
+                let row = LockName::key(self.parent.storage.in_partition(child), &id.to_be_bytes());
+                if txn.has_all_lock_modes()? && !txn.lock(row, LockMode::FOR_KEY_SHARE, wait)?
+                    || !txn.lock(LockName::key(self.index.in_partition(child), &key), LockMode::Share, wait)?
+                {
+                    return Ok(false);
+                } else if std::mem::replace(&mut parent, find()?) == parent {
+                    break;
+                }
+            }
+            self.count_lock(cx, child, partitions)?;
         }
+        Ok(parent.is_some() && self.agrees_with_snapshot(cx, partitions, &key, parent)?)
+    }
+
+    fn count_lock(&mut self, cx: &Context, child: Partition, parents: Partitions) -> Result<()> {
         self.key_locks += 1;
         if self.key_locks.is_multiple_of(KEY_LOCKS_MAX)
-            && row_count(txn, self.index, partitions)? > KEY_LOCKS_MAX as u64
-            && txn.lock_in(child, LockName::Object(self.parent.oid), LockMode::Exclusive, LockWait::NoWait)?
+            && row_count(cx.txn, self.index, parents)? > KEY_LOCKS_MAX as u64
+            && cx.txn.lock_in(child, LockName::Object(self.parent.oid), LockMode::Exclusive, LockWait::NoWait)?
         {
             self.owned.insert(child);
         }
-        exists()
+        Ok(())
+    }
+
+    /// A transaction with one snapshot can only refer to a parent that it sees. False if that snapshot lacks the
+    /// `latest` owner of a key, and 40001 if it has an earlier one.
+    fn agrees_with_snapshot(
+        &self,
+        cx: &Context,
+        partitions: Partitions,
+        key: &[u8],
+        latest: Option<RowId>,
+    ) -> Result<bool> {
+        let txn = cx.txn;
+        if txn.isolation() == Isolation::ReadCommitted
+            || self.is_validation
+            || txn.is_new(self.index)
+            || !(partitions - cx.snapshot.partitions()).is_empty()
+        {
+            return Ok(true);
+        }
+        let snapshot = txn.refreshed(&cx.snapshot);
+        match find_entry(txn, &snapshot, self.index, partitions, key)? {
+            seen if seen == latest => Ok(true),
+            Some(_) => bail!(SERIALIZATION_FAILURE, "could not serialize access due to concurrent delete"),
+            // This fails if the index may be younger than the snapshot.
+            None => txn.has_changed(&snapshot, StorageId::SCHEMA, &self.parent.oid.to_be_bytes()).map(|_| false),
+        }
     }
 
     pub fn require_parent(&mut self, cx: &mut Context, child: Partition, row: &[Value]) -> Result<()> {
@@ -173,10 +217,12 @@ impl Link {
         let values = self.parent_values(cx, row)?;
         let all = self.parent_partitions(&values);
         let permitted = enclosing(cx, &self.schema, child, all)?;
-        if !self.owns_parent {
+        if !self.is_validation {
             catch_up(cx, permitted)?;
             if self.has_parent(cx, child, row, LockWait::Wait)? {
                 return Ok(());
+            } else if !values.iter().any(Value::is_null) {
+                self.agrees_with_snapshot(cx, permitted, &self.parent_key(&values), None)?;
             }
         }
         let error = self.missing_parent(cx, row);

@@ -64,7 +64,7 @@ impl ScannedIndex<'_> {
             let Some(id) = owner.filter(|_| lock_row && owner != locked) else { return Ok(owner) };
             // The row may lose the key during the wait.
             let row = LockName::key(row_storage(self.table, id), &id.to_be_bytes());
-            unbatched(cx, |cx| cx.txn.lock(row, LockMode::Exclusive, LockWait::Wait))?;
+            unbatched(cx, |cx| cx.txn.lock(row, LockMode::FOR_NO_KEY_UPDATE, LockWait::Wait))?;
             locked = owner;
         }
     }

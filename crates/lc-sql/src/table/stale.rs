@@ -71,7 +71,7 @@ pub(super) fn invalidate_all(
         if !is_unchanged(&known, schema, table.oid) {
             return Err(request_rerun(cx));
         }
-        let mut changed = Table::clone(table);
+        let mut changed = Table::clone(schema.table(table.oid).unwrap_or(table));
         for (index, _) in changed.indexes.iter_mut().zip(&rules.indexes).filter(|(_, rules)| !rules.is_usable) {
             invalidate(cx.txn, index)?;
         }

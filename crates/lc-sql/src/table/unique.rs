@@ -98,7 +98,7 @@ impl UniqueKey<'_> {
                 None => self.lock(cx)?,
                 Some(id) if lock_row => {
                     let row = LockName::key(row_storage(self.table, id), &id.to_be_bytes());
-                    cx.txn.lock(row, LockMode::Exclusive, LockWait::Wait)?;
+                    cx.txn.lock(row, LockMode::FOR_NO_KEY_UPDATE, LockWait::Wait)?;
                 }
                 Some(id) => self.await_removal(cx, id)?,
             }
@@ -135,6 +135,12 @@ impl UniqueKey<'_> {
         Ok(false)
     }
 
+    /// Call this before reporting a duplicate. It fails with 40001 if a retry may choose another key.
+    pub fn check_serializable(&self, cx: &Context) -> Result<()> {
+        let maps: Vec<_> = self.table.indexes.iter().map(|index| index.storage).chain([self.table.storage]).collect();
+        cx.txn.check_duplicate(&maps, self.index.storage, &KeyRange::prefix(self.key))
+    }
+
     fn find(&self, cx: &mut Context) -> Result<Option<RowId>> {
         find_latest(cx.txn, self.index.storage, self.searched(cx)?, self.partition, self.key)
     }
@@ -166,7 +172,7 @@ impl UniqueKey<'_> {
         if is_local(cx, partition)? {
             cx.txn.wait_for_writer(self.name(partition))
         } else {
-            cx.txn.lock(self.name(partition), LockMode::Shared, LockWait::Wait).map(drop)
+            cx.txn.lock(self.name(partition), LockMode::Share, LockWait::Wait).map(drop)
         }
     }
 

@@ -18,7 +18,7 @@ use super::scanned_keys::ScannedIndex;
 use super::unique::UniqueKey;
 use super::{
     Attempt, RowId, Rules, batched, enter, fetch, is_wide, locked_schema, request_rerun, require_readable,
-    require_same_table, rerunnable, row_storage, rules, stale, violation,
+    require_same_table, rerunnable, row_lock, row_storage, rules, stale, update_mode, violation,
 };
 use crate::access::{self, Use};
 use crate::context::Context;
@@ -53,7 +53,9 @@ pub(crate) struct Writer {
 impl Writer {
     /// In a database without regions, the caller must have locked the table, and then read the context's schema.
     pub fn new(cx: &mut Context, table: &Arc<Table>) -> Result<Self> {
-        Self::in_schema(cx, cx.schema.clone(), table)
+        let schema = cx.schema.clone();
+        let latest = schema.table(table.oid).filter(|latest| latest.indexes.len() > table.indexes.len());
+        Self::in_schema(cx, schema.clone(), latest.unwrap_or(table))
     }
 
     pub(super) fn in_schema(cx: &mut Context, mut schema: Arc<Schema>, table: &Arc<Table>) -> Result<Self> {
@@ -121,6 +123,10 @@ impl Writer {
     pub fn update(&mut self, cx: &mut Context, old_id: RowId, old: &[Value], new: &mut [Value]) -> Result<()> {
         let (from, to, mut id) = (Partition::of_row(old_id), self.place(cx, new)?, old_id);
         self.enter(cx, from)?;
+        // The caller knows no generated values, and an upsert locks its row before it has any new values.
+        if update_mode(&self.table, old, new) == LockMode::FOR_UPDATE {
+            row_lock::acquire(cx.txn, &self.schema, &self.table, id, LockMode::FOR_UPDATE, LockWait::Wait)?;
+        }
         self.table.note_lost_key(cx.txn, (row_storage(&self.table, id), id), old, (from == to).then_some(new))?;
         if from != to {
             cx.txn.remove(row_storage(&self.table, id), &id.to_be_bytes())?;
@@ -170,7 +176,7 @@ impl Writer {
     fn enter(&mut self, cx: &mut Context, partition: Partition) -> Result<()> {
         if !self.entered.contains(partition) {
             require_readable(cx, &self.table, partition.into())?;
-            self.schema = enter(cx, &self.schema, self.table.oid, partition)?;
+            self.schema = enter(cx, &self.schema, self.table.oid, partition, LockMode::RowExclusive)?;
             access::note(cx, &self.table, partition.into(), Use::Write);
             self.entered.insert(partition);
         }
@@ -253,6 +259,7 @@ impl Writer {
             }
             (Some(unique), _) => {
                 if !unique.reserve(cx)? {
+                    unique.check_serializable(cx)?;
                     return Err(violation::unique(cx, table, index, &self.rules.indexes[at], row)?);
                 }
             }
@@ -268,7 +275,7 @@ impl Writer {
             if positions.all(|at| old.map_or(new[at].is_null(), |old| old[at] == new[at])) {
                 continue;
             }
-            if let Some(link) = self.links.open(cx, constraint.oid, |_| partition.into())?
+            if let Some(link) = self.links.open_child(cx, constraint.oid, partition)?
                 && !link.has_parent(cx, partition, new, LockWait::NoWait)?
             {
                 self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Child(id) })?;

@@ -65,7 +65,8 @@ impl SqlBug {
     /// The request that another primary gets instead. docs/formats/sql-storage.md has the encoding.
     pub(super) fn falsified(self, request: &[u8]) -> Option<Bytes> {
         const LOCK_NOTHING: &[u8] = &[1, 1, 0, 0, 0, 0, 0];
-        (self == Self::RemoteLocksIgnored && request.starts_with(&LOCK_NOTHING[..2])).then(|| LOCK_NOTHING.into())
+        // The version of the message, and the tag of `Lock` or `LockFor`.
+        (self == Self::RemoteLocksIgnored && matches!(request, [1, 1 | 9, ..])).then(|| LOCK_NOTHING.into())
     }
 }
 

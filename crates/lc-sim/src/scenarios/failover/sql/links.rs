@@ -54,8 +54,10 @@ impl Peers for Links {
         let own = End { fiber: self.fiber.clone(), link: link.clone(), side: COORDINATOR };
         self.fiber.spawn(move |fiber| {
             let mut end = End { fiber: fiber.clone(), link: link.clone(), side: PARTICIPANT };
+            let (inbox, world) = (link.clone(), fiber.clone());
+            let has_request = move || inbox.lock().has_arrival(&world.world(), PARTICIPANT);
             *fiber.is_client_gone.lock() = Some(Box::new(move |world| link.lock().is_closed(world, PARTICIPANT)));
-            connection::open(&fiber, peer, pid, None).participate(partition, |reply, has_locks| {
+            connection::open(&fiber, peer, pid, None).participate(partition, &has_request, |reply, has_locks| {
                 reply.map_or(Ok(()), |reply| end.send(reply)).ok()?;
                 end.receive(if has_locks { LONGER_THAN_A_RUN } else { IDLE_MAX }).ok()?
             });

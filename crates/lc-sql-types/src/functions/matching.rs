@@ -1,13 +1,12 @@
 //! The operators and functions of pattern matching.
 
+use std::ops::Range;
 use std::rc::Rc;
-
-use regex::{Captures, Match, Regex};
 
 use super::strings::lower;
 use super::{Call, Definition, checked_text, count, int_or, ok, scalar, set, text_or, unnest};
 use crate::array::collect;
-use crate::pattern::{self, like_escape, regex, similar_to_regex};
+use crate::pattern::{self, Options, Regex, Search, like_escape, similar_to_regex};
 use crate::scanner::Scanner;
 use crate::value::check_size;
 use crate::{Result, Value};
@@ -25,24 +24,25 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("similar_to_escape", "(text, text?) text", |_, a| {
         checked_text(similar_to_regex(a[0].as_str()?, text_or(a, 1, "\\")?)?)
     }),
-    scalar("~", TEST, |_, a| ok(Search::new(a, "")?.is_match())),
-    scalar("!~", TEST, |_, a| ok(!Search::new(a, "")?.is_match())),
-    scalar("~*", TEST, |_, a| ok(Search::new(a, "i")?.is_match())),
-    scalar("!~*", TEST, |_, a| ok(!Search::new(a, "i")?.is_match())),
-    scalar("regexp_like", "(text, text, text?) bool", |_, a| ok(Search::new(a, flags(a, 2)?)?.is_match())),
-    scalar("substring", "(text, text) text", |_, a| substring(a[0].as_str()?, a[1].as_str()?)),
-    scalar("substring", "(text, text, text) text", |_, a| {
-        substring(a[0].as_str()?, &similar_to_regex(a[1].as_str()?, a[2].as_str()?)?)
+    scalar("~", TEST, |c, a| ok(is_match(c, a, "")?)),
+    scalar("!~", TEST, |c, a| ok(!is_match(c, a, "")?)),
+    scalar("~*", TEST, |c, a| ok(is_match(c, a, "i")?)),
+    scalar("!~*", TEST, |c, a| ok(!is_match(c, a, "i")?)),
+    scalar("regexp_like", "(text, text, text?) bool", |c, a| ok(is_match(c, a, flags(a, 2)?)?)),
+    scalar("substring", "(text, text) text", |c, a| substring(c, a[0].as_str()?, a[1].as_str()?)),
+    scalar("substring", "(text, text, text) text", |c, a| {
+        substring(c, a[0].as_str()?, &similar_to_regex(a[1].as_str()?, a[2].as_str()?)?)
     }),
     scalar("regexp_match", "(text, text, text?) text[]", |c, a| {
-        Search::new(a, flags(a, 2)?)?.matches(c, 1).next().map_or(Ok(Value::Null), groups)
+        let regex = regex(a, flags(a, 2)?)?;
+        next_groups(&mut regex.search(a[0].as_str()?, c.env)?).unwrap_or(Ok(Value::Null))
     }),
     set("regexp_matches", "(text, text, text?) text[]", |c, a| {
         let flags = text_or(a, 2, "")?;
-        unnest(collect(
-            1,
-            Search::new(a, flags)?.matches(c, 1).take(if flags.contains('g') { usize::MAX } else { 1 }).map(groups),
-        )?)
+        let regex = regex(a, flags)?;
+        let mut search = regex.search(a[0].as_str()?, c.env)?;
+        let matches = std::iter::from_fn(|| next_groups(&mut search));
+        unnest(collect(1, matches.take(if flags.contains('g') { usize::MAX } else { 1 }))?)
     }),
     scalar("regexp_replace", "(text, text, text, text?) text", |c, a| {
         let flags = text_or(a, 3, "")?;
@@ -52,15 +52,17 @@ pub(super) const TABLE: &[Definition] = &[
         replace(c, a, text_or(a, 5, "")?, at_least(a, 3, 1)?, if a.len() > 4 { at_least(a, 4, 0)? } else { 1 })
     }),
     scalar("regexp_count", "(text, text, int4?, text?) int4", |c, a| {
-        count(
-            Search::new(a, flags(a, 3)?)?
-                .matches(c, at_least(a, 2, 1)?)
-                .map(|found| found.map(|_| 1))
-                .sum::<Result<usize>>()?,
-        )
+        let (position, regex) = (at_least(a, 2, 1)?, regex(a, flags(a, 3)?)?);
+        let (mut search, mut matches) = (regex.search(a[0].as_str()?, c.env)?, 0);
+        search.skip(position - 1);
+        while search.advance(false)? {
+            matches += 1;
+        }
+        count(matches)
     }),
     scalar("regexp_substr", "(text, text, int4?, int4?, text?, int4?) text", |c, a| {
-        ok(nth_match(c, a, 4)?.map(|found| found.as_str()))
+        let text = a[0].as_str()?;
+        ok(nth_match(c, a, 4)?.map(|found| &text[found]))
     }),
     scalar("regexp_instr", "(text, text, int4?, int4?, int4?, text?, int4?) int4", |c, a| {
         let (text, after) = match at_least(a, 4, 0)? {
@@ -69,7 +71,7 @@ pub(super) const TABLE: &[Definition] = &[
         };
         count(
             nth_match(c, a, 5)?
-                .map_or(0, |found| text[..if after { found.end() } else { found.start() }].chars().count() + 1),
+                .map_or(0, |found| text[..if after { found.end } else { found.start }].chars().count() + 1),
         )
     }),
     scalar("regexp_split_to_array", "(text, text, text?) text[]", split),
@@ -100,70 +102,60 @@ fn at_least(args: &[Value], index: usize, least: i64) -> Result<usize> {
     }
 }
 
-/// The first two arguments of every function here.
-struct Search<'a> {
-    text: &'a str,
-    regex: Rc<Regex>,
+/// The pattern, which is the second argument of every function here.
+fn regex(args: &[Value], flags: &str) -> Result<Rc<Regex>> {
+    Regex::cached(args[1].as_str()?, Options::from_flags(flags)?)
 }
 
-impl<'a> Search<'a> {
-    fn new(args: &'a [Value], flags: &str) -> Result<Search<'a>> {
-        let text = args[0].as_str()?;
-        Ok(Search { text, regex: regex(args[1].as_str()?, flags, text)? })
+fn is_match(call: &Call, args: &[Value], flags: &str) -> Result<bool> {
+    regex(args, flags)?.search(args[0].as_str()?, call.env)?.is_match()
+}
+
+/// The groups of the next match, or all of it if the pattern has none.
+fn next_groups(search: &mut Search) -> Option<Result<Value>> {
+    let groups = search.groups().min(1)..=search.groups();
+    let found = search.advance(true).map(|is_found| is_found.then_some(groups)).transpose()?;
+    Some(found.and_then(|groups| collect(1, groups.map(|group| ok(search.text(group))))))
+}
+
+fn substring(call: &Call, text: &str, pattern: &str) -> Result<Value> {
+    let regex = Regex::cached(pattern, Options::default())?;
+    let mut search = regex.search(text, call.env)?;
+    ok(if search.advance(true)? { search.text(search.groups().min(1)) } else { None })
+}
+
+fn nth_match(call: &Call, args: &[Value], flags_index: usize) -> Result<Option<Range<usize>>> {
+    let (position, wanted, group) = (at_least(args, 2, 1)?, at_least(args, 3, 1)?, at_least(args, flags_index + 1, 0)?);
+    let regex = regex(args, flags(args, flags_index)?)?;
+    let mut search = regex.search(args[0].as_str()?, call.env)?;
+    search.skip(position - 1);
+    for number in 1..=wanted {
+        if !search.advance(number == wanted && group > 0)? {
+            return Ok(None);
+        }
     }
-
-    fn is_match(&self) -> bool {
-        self.regex.is_match(self.text)
-    }
-
-    /// The matches from the character at `position` on. An empty one can directly follow another.
-    fn matches(self, call: &Call, position: usize) -> impl Iterator<Item = Result<Captures<'a>>> {
-        let mut from = self.text.char_indices().map(|(start, _)| start).chain([self.text.len()]).nth(position - 1);
-        std::iter::from_fn(move || {
-            let captures = self.regex.captures_at(self.text, from?)?;
-            let whole = captures.get(0)?;
-            let step =
-                if whole.is_empty() { self.text[whole.end()..].chars().next().map(char::len_utf8) } else { Some(0) };
-            from = step.map(|step| whole.end() + step);
-            Some(call.env.check_interrupt().map(|()| captures))
-        })
-    }
-}
-
-/// The groups, or the whole match if there are none.
-fn groups(captures: Result<Captures>) -> Result<Value> {
-    let captures = captures?;
-    collect(1, captures.iter().skip(usize::from(captures.len() > 1)).map(|group| ok(group.map(|group| group.as_str()))))
-}
-
-fn substring(text: &str, pattern: &str) -> Result<Value> {
-    let captures = regex(pattern, "", text)?.captures(text);
-    ok(captures.and_then(|captures| captures.get(usize::from(captures.len() > 1))).map(|group| group.as_str()))
-}
-
-fn nth_match<'a>(call: &Call, args: &'a [Value], flags_index: usize) -> Result<Option<Match<'a>>> {
-    let (wanted, group) = (at_least(args, 3, 1)?, at_least(args, flags_index + 1, 0)?);
-    let mut matches = Search::new(args, flags(args, flags_index)?)?.matches(call, at_least(args, 2, 1)?).zip(1..);
-    let found = matches.find(|(found, number)| found.is_err() || *number == wanted);
-    found.map_or(Ok(None), |(captures, _)| Ok(captures?.get(group)))
+    // In a pattern without groups, the whole match counts as the first.
+    Ok(search.span(if group == 1 { search.groups().min(1) } else { group }))
 }
 
 /// Replaces the match with the number `only`, or all of them if that is 0.
 fn replace(call: &Call, args: &[Value], flags: &str, position: usize, only: usize) -> Result<Value> {
-    let (text, mut copied, mut out) = (args[0].as_str()?, 0, String::new());
-    for (number, captures) in
-        (1..=if only == 0 { usize::MAX } else { only }).zip(Search::new(args, flags)?.matches(call, position))
-    {
-        let (captures, mut template) = (captures?, Scanner(args[2].as_str()?));
-        let Some(whole) = captures.get(0).filter(|_| number >= only) else { continue };
-        out += &text[copied..whole.start()];
-        copied = whole.end();
+    let (text, replacement, regex) = (args[0].as_str()?, args[2].as_str()?, regex(args, flags)?);
+    let (mut search, mut copied, mut out) = (regex.search(text, call.env)?, 0, String::new());
+    let needs_groups = replacement.contains('\\');
+    search.skip(position - 1);
+    for number in 1..=if only == 0 { usize::MAX } else { only } {
+        if !search.advance(needs_groups && number >= only)? {
+            break;
+        }
+        let Some(whole) = search.span(0).filter(|_| number >= only) else { continue };
+        search.spend(replacement.len())?;
+        out += &text[std::mem::replace(&mut copied, whole.end)..whole.start];
+        let mut template = Scanner(replacement);
         while let Some(next) = template.advance() {
             match (next == '\\').then(|| template.advance()).flatten() {
-                Some(digit @ '1'..='9') => {
-                    out.extend(captures.get(digit as usize - '0' as usize).map(|group| group.as_str()))
-                }
-                Some('&') => out += whole.as_str(),
+                Some(digit @ '1'..='9') => out.extend(search.text(digit as usize - '0' as usize)),
+                Some('&') => out.extend(search.text(0)),
                 Some('\\') | None => out.push(next),
                 Some(other) => out.extend([next, other]),
             }
@@ -173,14 +165,23 @@ fn replace(call: &Call, args: &[Value], flags: &str, position: usize, only: usiz
     checked_text(out + &text[copied..])
 }
 
+/// An empty match does not split at either end of the text, or directly after another match.
 fn split(call: &Call, args: &[Value]) -> Result<Value> {
-    let (Search { text, regex }, mut start) = (Search::new(args, flags(args, 2)?)?, 0);
-    let separators = regex.find_iter(text).filter(|found| found.end() > 0 && found.start() < text.len());
-    let parts = separators.map(|found| (found.start(), found.end())).chain([(text.len(), text.len())]);
-    collect(
-        1,
-        parts.map(|(end, next)| {
-            call.env.check_interrupt().map(|()| text[std::mem::replace(&mut start, next)..end].into())
-        }),
-    )
+    let (text, regex) = (args[0].as_str()?, regex(args, flags(args, 2)?)?);
+    let (mut search, mut next_start) = (regex.search(text, call.env)?, Some(0));
+    let mut next_part = |start: usize| {
+        while search.advance(false)? {
+            if let Some(separator) = search.span(0).filter(|found| found.end > start && found.start < text.len()) {
+                return Ok((&text[start..separator.start], Some(separator.end)));
+            }
+        }
+        Ok((&text[start..], None))
+    };
+    let parts = std::iter::from_fn(|| {
+        Some(next_part(next_start.take()?).map(|(part, next)| {
+            next_start = next;
+            part.into()
+        }))
+    });
+    collect(1, parts)
 }

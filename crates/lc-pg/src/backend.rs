@@ -4,7 +4,7 @@ use std::vec;
 
 use lc_sql::{Checkpoint, Formats, Outcome, Parsed, Session, Severity, Status};
 use lc_sql_txn::{CommitId, PrimaryFault};
-use lc_sql_types::{Error, Result, SqlState, bail, error, utf8};
+use lc_sql_types::{Error, Result, SqlState, bail, error};
 use pgwire::messages::copy::CopyFail;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
@@ -12,9 +12,8 @@ use pgwire::messages::extendedquery::{
 };
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::simplequery::Query;
-use pgwire::messages::startup::ParameterStatus;
 
-use crate::client::{decode, first_message};
+use crate::client::{decode, first_message, in_utf8};
 use crate::forwarding::receipt;
 use crate::replies::{Replies, Sink};
 
@@ -168,21 +167,19 @@ impl<S: Sink> Backend<S> {
         if std::mem::replace(&mut self.phase, next) == Phase::Ready {
             self.session.begin_request();
         }
+        self.replies.encoding = self.session.encoding();
         self.has_executed = !matches!(kind, b'Q' | b'P' | b'B' | b'D');
         Ok(true)
     }
 
     fn dispatch(&mut self, message: &[u8]) -> Result<()> {
-        // pgwire would replace invalid UTF-8 in the text of a statement.
-        let check_text = |position| utf8(message[5..].split(|byte| *byte == 0).nth(position).unwrap_or_default());
+        let message = &*in_utf8(message, self.session.encoding())?;
         match message[0] {
             b'Q' => {
-                check_text(0)?;
                 self.pending = self.session.begin_query(&decode::<Query>(message)?.query)?.into_iter();
                 self.run_pending(self.pending.len() == 1)?;
             }
             b'P' => {
-                check_text(1)?;
                 let Parse { name, query, type_oids, .. } = decode(message)?;
                 self.session.prepare(&name.unwrap_or_default(), &query, &type_oids)?;
                 self.replies.add(ParseComplete::new());
@@ -221,7 +218,7 @@ impl<S: Sink> Backend<S> {
             self.session.open(parsed, is_alone)?;
             self.has_executed = true;
             if let Some((columns, formats)) = self.session.describe_portal("")? {
-                self.replies.columns(columns, formats);
+                self.replies.columns(columns, formats)?;
             }
             self.execute("", None)?;
         }
@@ -245,7 +242,7 @@ impl<S: Sink> Backend<S> {
         } else {
             self.session.describe_portal(&name)?.map(|(columns, formats)| self.replies.columns(columns, formats))
         };
-        if described.is_none() {
+        if described.transpose()?.is_none() {
             self.replies.add(NoData::new());
         }
         Ok(())
@@ -320,7 +317,7 @@ impl<S: Sink> Backend<S> {
     pub fn ready(&mut self) {
         self.add_notices();
         for (name, value) in self.session.end_request() {
-            self.replies.add(ParameterStatus::new(name.to_owned(), value));
+            self.replies.setting(name, &value);
         }
         self.replies.add(ReadyForQuery::new(match self.session.status() {
             Status::Idle | Status::Implicit => TransactionStatus::Idle,
@@ -330,7 +327,9 @@ impl<S: Sink> Backend<S> {
         (self.phase, self.attempt) = (Phase::Ready, None);
     }
 
+    /// Follows every statement, any of which can change the encoding.
     fn add_notices(&mut self) {
+        self.replies.encoding = self.session.encoding();
         for (severity, notice) in self.session.take_notices() {
             self.replies.notice(if severity == Severity::Warning { "WARNING" } else { "NOTICE" }, &notice);
         }

@@ -1,9 +1,10 @@
 //! A client's stream, divided into messages.
 
+use std::borrow::Cow;
 use std::io::{ErrorKind, Read, Write};
 
 use bytes::BytesMut;
-use lc_sql_types::{Error, Result, bail, error};
+use lc_sql_types::{Encoding, Error, Result, bail, error};
 use pgwire::messages::{DecodeContext, Message, ProtocolVersion};
 
 use crate::replies::Sink;
@@ -107,6 +108,29 @@ pub(crate) fn framed(bytes: &[u8], offset: usize, bytes_max: usize) -> Result<Op
         bail!(PROTOCOL_VIOLATION, "invalid message length {length}; the limit is {bytes_max} bytes");
     }
     Ok(bytes.get(..offset + length))
+}
+
+/// Checks the names and the statement in a message, and converts them to UTF-8. Values stay as they are.
+pub(crate) fn in_utf8(message: &[u8], encoding: Encoding) -> Result<Cow<'_, [u8]>> {
+    let (start, strings) = match message[0] {
+        b'Q' | b'E' | b'f' => (5, 1),
+        b'P' | b'B' => (5, 2),
+        b'D' | b'C' => (6, 1),
+        _ => return Ok(message.into()),
+    };
+    let (head, mut rest) = message.split_at(start.min(message.len()));
+    let mut converted = encoding.needs_conversion().then(|| head.to_vec());
+    for _ in 0..strings {
+        let Some(length) = rest.iter().position(|byte| *byte == 0) else { break };
+        let text = encoding.decode(&rest[..length])?;
+        converted.iter_mut().for_each(|bytes| bytes.extend(text.bytes().chain([0])));
+        rest = &rest[length + 1..];
+    }
+    let Some(mut bytes) = converted else { return Ok(message.into()) };
+    bytes.extend_from_slice(rest);
+    let length = bytes.len() as u32 - 1;
+    bytes[1..5].copy_from_slice(&length.to_be_bytes());
+    Ok(bytes.into())
 }
 
 /// Decodes one complete message.

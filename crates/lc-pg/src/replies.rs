@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use lc_sql::{Formats, Output, Process, ResultColumn};
-use lc_sql_types::{Error, Result};
+use lc_sql_types::{Encoding, Error, Result};
 use pgwire::messages::Message;
 use pgwire::messages::copy::{CopyDone, CopyInResponse, CopyOutResponse};
-use pgwire::messages::data::{FieldDescription, RowDescription};
-use pgwire::messages::response::{ErrorResponse, NoticeResponse};
 
 use crate::client::disconnected;
 
@@ -33,11 +31,21 @@ pub(crate) struct Replies<S> {
     pub process: Option<Arc<Process>>,
     /// After a failed write, the stream may end inside a message.
     pub is_broken: bool,
+    /// For names and messages. pgwire writes only UTF-8, so the replies that have them are written here.
+    pub encoding: Encoding,
 }
 
 impl<S: Sink> Replies<S> {
     pub fn new(sink: S) -> Replies<S> {
-        Replies { buffer: BytesMut::new(), sink, has_flushed: false, mark: None, process: None, is_broken: false }
+        Replies {
+            buffer: BytesMut::new(),
+            sink,
+            has_flushed: false,
+            mark: None,
+            process: None,
+            is_broken: false,
+            encoding: Encoding::UTF8,
+        }
     }
 
     pub fn add(&mut self, message: impl Message) {
@@ -46,27 +54,31 @@ impl<S: Sink> Replies<S> {
 
     /// `severity` is `ERROR`, or `FATAL` before the connection is closed.
     pub fn error(&mut self, severity: &str, error: &Error) {
-        self.add(ErrorResponse::new(fields(severity, error)));
+        self.put(b'E', &[], &fields(severity, error, self.encoding));
     }
 
     pub fn notice(&mut self, severity: &str, notice: &Error) {
-        self.add(NoticeResponse::new(fields(severity, notice)));
+        self.put(b'N', &[], &fields(severity, notice, self.encoding));
     }
 
-    pub fn columns(&mut self, columns: &[ResultColumn], formats: &Formats) {
-        let field = |(position, it): (usize, &ResultColumn)| {
-            let format = formats.is_binary(position).into();
-            FieldDescription::new(
-                it.name.clone(),
-                it.table as i32,
-                it.attribute,
-                it.ty.oid(),
-                it.ty.length(),
-                it.typmod,
-                format,
-            )
-        };
-        self.add(RowDescription::new(columns.iter().enumerate().map(field).collect()));
+    pub fn setting(&mut self, name: &str, value: &str) {
+        self.put(b'S', &[], &self.encoding.encode_lossy(&format!("{name}\0{value}\0")));
+    }
+
+    pub fn columns(&mut self, columns: &[ResultColumn], formats: &Formats) -> Result<()> {
+        let mut body = Vec::new();
+        for (position, column) in columns.iter().enumerate() {
+            body.put_slice(&self.encoding.encode(&column.name)?);
+            body.put_u8(0);
+            body.put_u32(column.table);
+            body.put_i16(column.attribute);
+            body.put_u32(column.ty.oid());
+            body.put_i16(column.ty.length());
+            body.put_i32(column.typmod);
+            body.put_i16(formats.is_binary(position).into());
+        }
+        self.put(b'T', &(columns.len() as u16).to_be_bytes(), &body);
+        Ok(())
     }
 
     pub fn flush(&mut self) -> Result<()> {
@@ -88,11 +100,15 @@ impl<S: Sink> Replies<S> {
 
     /// pgwire's rows own their bytes, which would cost an allocation each.
     fn add_data(&mut self, kind: u8, head: &[u8], data: &[u8]) -> Result<()> {
+        self.put(kind, head, data);
+        self.flush_if_full()
+    }
+
+    fn put(&mut self, kind: u8, head: &[u8], data: &[u8]) {
         self.buffer.put_u8(kind);
         self.buffer.put_u32((4 + head.len() + data.len()) as u32);
         self.buffer.put_slice(head);
         self.buffer.put_slice(data);
-        self.flush_if_full()
     }
 }
 
@@ -120,7 +136,7 @@ impl<S: Sink> Output for Replies<S> {
     }
 }
 
-fn fields(severity: &str, error: &Error) -> Vec<(u8, String)> {
+fn fields(severity: &str, error: &Error, encoding: Encoding) -> Vec<u8> {
     let position = error.position.map(|position| position.to_string());
     let fields = [
         (b'S', Some(severity)),
@@ -137,6 +153,10 @@ fn fields(severity: &str, error: &Error) -> Vec<(u8, String)> {
         (b'n', error.constraint.as_deref()),
         (b'R', error.routine),
     ];
-    let shortened = |text: &str| text.chars().filter(|letter| *letter != '\0').take(FIELD_LETTERS_MAX).collect();
-    fields.into_iter().filter_map(|(code, text)| Some((code, shortened(text?)))).collect()
+    let mut body = String::new();
+    for (code, text) in fields.into_iter().filter_map(|(code, text)| Some((code, text?))) {
+        body.push(code.into());
+        body.extend(text.chars().filter(|letter| *letter != '\0').take(FIELD_LETTERS_MAX).chain(['\0']));
+    }
+    encoding.encode_lossy(&(body + "\0"))
 }

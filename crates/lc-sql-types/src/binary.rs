@@ -3,7 +3,7 @@
 use crate::array::{collect, multidimensional};
 use crate::numeric::{Rounding, SCALE_MAX};
 use crate::text::{char_from_byte, char_to_byte};
-use crate::{Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time, utf8};
+use crate::{Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time};
 
 const NEGATIVE: u16 = 0x4000;
 const NAN: u16 = 0xc000;
@@ -28,7 +28,7 @@ impl Value {
         match self {
             Value::Null => {}
             Value::Bool(truth) => out.push((*truth).into()),
-            Value::Int(_) if ty.kind() == TypeKind::Enum => self.write_text(ty, env, out)?,
+            Value::Int(_) if ty.kind() == TypeKind::Enum => self.write_client_text(ty, env, out)?,
             Value::Int(integer) => {
                 out.extend_from_slice(&integer.to_be_bytes()[8 - ty.length().clamp(2, 8) as usize..])
             }
@@ -36,7 +36,7 @@ impl Value {
             Value::Float(float) => out.extend(float.to_be_bytes()),
             Value::Numeric(number) => write_numeric(number, out),
             Value::Text(text) if ty == Type::CHAR => out.push(char_to_byte(text)),
-            Value::Text(text) | Value::Padded(text) => out.extend_from_slice(text.as_bytes()),
+            Value::Text(text) | Value::Padded(text) => out.extend_from_slice(&env.style().encoding.encode(text)?),
             Value::Bytes(bytes) => out.extend_from_slice(bytes),
             Value::Uuid(bytes) => out.extend(bytes),
             Value::Date(days) => out.extend(days.to_be_bytes()),
@@ -58,7 +58,7 @@ impl Value {
             }
             Value::Jsonb(_) => {
                 out.push(JSONB_VERSION);
-                self.write_text(ty, env, out)?;
+                self.write_client_text(ty, env, out)?;
             }
             Value::Array(array) => {
                 let (element, length) = (ty.element().unwrap_or(ty), array.items.len() as i32);
@@ -81,6 +81,14 @@ impl Value {
             }
         }
         Ok(())
+    }
+
+    /// Appends the text form in the client's encoding.
+    #[inline]
+    pub fn write_client_text(&self, ty: Type, env: &dyn Environment, out: &mut Vec<u8>) -> Result<()> {
+        let start = out.len();
+        self.write_text(ty, env, out)?;
+        env.style().encoding.encode_from(start, out)
     }
 
     fn write_with_length(&self, ty: Type, env: &dyn Environment, out: &mut Vec<u8>) -> Result<()> {
@@ -170,7 +178,9 @@ impl<'a> Reader<'a> {
                 inet.filter(|inet| ty == Type::INET || inet.is_network()).ok_or_else(|| invalid(ty))?.into()
             }
             Type::JSONB if self.take()? != [JSONB_VERSION] => return Err(invalid(ty)),
-            Type::NAME if self.0.len() > 63 => bail!(NAME_TOO_LONG, "identifier too long"),
+            Type::NAME if env.style().encoding.decode(self.0)?.len() > 63 => {
+                bail!(NAME_TOO_LONG, "identifier too long")
+            }
             Type::RECORD => return Err(Error::unsupported("input of anonymous composite types")),
             _ if ty.is_reg() || matches!(ty, Type::OID | Type::XID) => (self.i32()? as u32).into(),
             _ => match ty.element() {
@@ -181,7 +191,7 @@ impl<'a> Reader<'a> {
                     }
                     _ => return Err(invalid(ty)),
                 },
-                None => Value::from_text(utf8(self.rest())?, ty, env)?,
+                None => Value::from_text(&env.style().encoding.decode(self.rest())?, ty, env)?,
             },
         })
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Result, Type, Zone};
+use crate::{Encoding, Result, Type, Zone};
 
 /// The settings, clock, randomness and names of a running statement.
 pub trait Environment {
@@ -46,11 +46,19 @@ pub struct Style {
     pub iso_intervals: bool,
     /// `bytea_output` is `escape` instead of `hex`.
     pub escape_bytea: bool,
+    /// `client_encoding`, which also applies to the strings in binary forms.
+    pub encoding: Encoding,
 }
 
 impl Default for Style {
     fn default() -> Style {
-        Style { extra_float_digits: 1, day_first: false, iso_intervals: false, escape_bytea: false }
+        Style {
+            extra_float_digits: 1,
+            day_first: false,
+            iso_intervals: false,
+            escape_bytea: false,
+            encoding: Encoding::UTF8,
+        }
     }
 }
 

@@ -12,7 +12,7 @@ mod error;
 mod array;
 mod binary;
 mod cast;
-pub mod encoding;
+mod encoding;
 mod environment;
 mod functions;
 mod inet;
@@ -32,6 +32,7 @@ mod typmod;
 mod value;
 
 pub use cast::{Cast, Coercion, can_cast};
+pub use encoding::Encoding;
 pub use environment::{EnumLabel, Environment, Moment, Style};
 pub use error::{Error, ErrorFields, Result, SqlState};
 pub use functions::comparisons::Comparison;

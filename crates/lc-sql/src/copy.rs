@@ -1,5 +1,6 @@
 //! `COPY ... FROM STDIN` and `COPY ... TO STDOUT`, in the text, CSV and binary formats.
 
+mod decoder;
 mod from;
 mod options;
 mod records;

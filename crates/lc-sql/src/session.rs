@@ -39,7 +39,7 @@ pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
 pub use host::{DatabaseChange, DatabaseInfo, Host, Login, STACK_BYTES, Thread, UserInfo};
 use lc_sql_txn::{Storage, Transaction};
-use lc_sql_types::{Error, Result, bail};
+use lc_sql_types::{Encoding, Error, Result, bail};
 pub use meter::{Finished, Monitor, StatementTotals};
 pub use portal::{Formats, Outcome, Output};
 pub use prepared::Parsed;
@@ -82,6 +82,7 @@ impl Session {
     ) -> Result<Session> {
         let state = State::new(engine, database, host, thread, login)?;
         let txn = Transaction::new(state.database.txn.clone(), storage, state.process.clone(), state.pid);
+        settings::require_format(&txn, "client_encoding", Some(state.style().encoding.name()))?;
         let (portals, block, transferred, routing, residency, row) = Default::default();
         Ok(Session { portals, copy: None, block, transferred, routing, residency, row, state, txn: Rc::new(txn) })
     }
@@ -89,6 +90,11 @@ impl Session {
     /// The handle with which other threads cancel or end this session.
     pub fn process(&self) -> &Arc<Process> {
         &self.state.process
+    }
+
+    /// The setting `client_encoding`. Statements and names are UTF-8 here, while values are in this encoding.
+    pub fn encoding(&self) -> Encoding {
+        self.state.style().encoding
     }
 
     /// The cluster.

@@ -38,7 +38,7 @@ SHOW application_name;
 -- refused
 SET standard_conforming_strings = off;
 -- refused
-SET client_encoding = 'LATIN1';
+SET client_encoding = 'MULE_INTERNAL';
 
 -- Transaction blocks.
 CREATE TABLE t (a int PRIMARY KEY);

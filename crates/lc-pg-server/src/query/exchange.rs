@@ -30,10 +30,15 @@ impl Exchange {
     /// No text may contain NUL.
     pub fn new(user: &str, SqlQuery { database, sql }: &SqlQuery) -> Exchange {
         let frame = |kind: &[u8], body: &str| [kind, &(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat();
-        let startup =
-            ["user", user, "database", database, "application_name", "HTTP API", "statement_timeout", TIMEOUT];
+        let startup = [
+            ["user", user],
+            ["database", database],
+            ["application_name", "HTTP API"],
+            ["client_encoding", "UTF8"],
+            ["statement_timeout", TIMEOUT],
+        ];
         let messages = [
-            frame(b"", &format!("\0\x03\0\0{}\0\0", startup.join("\0"))),
+            frame(b"", &format!("\0\x03\0\0{}\0\0", startup.concat().join("\0"))),
             frame(b"Q", &format!("{sql}\0")),
             // Ignored unless the query starts a `COPY FROM`.
             frame(b"f", "the HTTP API cannot send data; use psql\0"),

@@ -6,7 +6,7 @@ use pgwire::messages::extendedquery::{Bind, Describe, Parse};
 use pgwire::messages::simplequery::Query;
 
 use crate::backend::Phase;
-use crate::client::{decode, first_message};
+use crate::client::{decode, first_message, in_utf8};
 
 /// The length of the first messages that may be sent. They execute one statement, because its DDL can move the border.
 /// An error refuses the first message, and 0 means that the primary would ignore it.
@@ -32,6 +32,7 @@ pub(super) fn admitted(session: &mut Session, border: &Border, phase: Phase, inp
 
 /// `parsed` names the statement of the last `Parse`, which the session does not have yet.
 fn check(session: &mut Session, border: &Border, message: &[u8], parsed: &mut Option<String>) -> Result<()> {
+    let message = &*in_utf8(message, session.encoding())?;
     let name = match message[0] {
         b'Q' => return session.check_text(border, &decode::<Query>(message)?.query),
         b'P' => {

@@ -5,12 +5,14 @@ use lc_sql_types::Result;
 use pgwire::messages::extendedquery::{Bind, Execute, Parse};
 use pgwire::messages::simplequery::Query;
 
-use crate::client::{decode, first_message};
+use crate::client::{decode, first_message, in_utf8};
 
 /// Whether the messages run only queries that change no rows.
 pub(super) fn only_reads(session: &mut Session, mut input: &[u8]) -> Result<bool> {
     let (mut parsed, mut bound) = (None, None);
     while let Some(message) = first_message(input)? {
+        input = &input[message.len()..];
+        let message = &*in_utf8(message, session.encoding())?;
         let is_read = match message[0] {
             b'Q' => session.text_only_reads(&decode::<Query>(message)?.query)?,
             b'P' => {
@@ -30,7 +32,6 @@ pub(super) fn only_reads(session: &mut Session, mut input: &[u8]) -> Result<bool
         if !is_read {
             return Ok(false);
         }
-        input = &input[message.len()..];
     }
     Ok(true)
 }

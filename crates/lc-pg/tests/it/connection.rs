@@ -58,14 +58,14 @@ impl Connection {
         }
     }
 
-    fn send(&mut self, tag: &[u8], body: &[u8]) {
+    pub fn send(&mut self, tag: &[u8], body: &[u8]) {
         let mut message = tag.to_vec();
         message.put_u32(body.len() as u32 + 4);
         message.put_slice(body);
         self.0.write_all(&message).expect("the server reads");
     }
 
-    fn receive(&mut self) -> (u8, Bytes) {
+    pub fn receive(&mut self) -> (u8, Bytes) {
         let mut head = [0; 5];
         self.0.read_exact(&mut head).expect("the server answers");
         let mut body = vec![0; (&head[1..]).get_u32() as usize - 4];
@@ -89,7 +89,7 @@ fn text(body: &mut Bytes) -> String {
     String::from_utf8_lossy(&taken).trim_end_matches('\0').to_owned()
 }
 
-fn field(error: &[u8], code: u8) -> String {
+pub fn field(error: &[u8], code: u8) -> String {
     let found = error.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code]));
     String::from_utf8_lossy(found.unwrap_or_default()).into_owned()
 }

@@ -3,5 +3,6 @@
 mod cases;
 mod connection;
 mod descriptors;
+mod encodings;
 #[path = "../../../../tests/golden_file.rs"]
 mod golden_file;

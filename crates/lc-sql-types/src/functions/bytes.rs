@@ -6,10 +6,10 @@ use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::strings::{join, overlay_range, substring_range};
-use super::{Call, Definition, count, ok, scalar};
+use super::{Definition, checked_text, count, ok, scalar};
 use crate::text::{bytea, is_space};
 use crate::value::check_size;
-use crate::{Error, Result, Value, utf8};
+use crate::{Encoding, Result, Value};
 
 pub(super) const TABLE: &[Definition] = &[
     scalar("||", "(bytea, bytea) bytea", |_, a| concatenate(&[a[0].as_bytes()?, a[1].as_bytes()?])),
@@ -42,11 +42,14 @@ pub(super) const TABLE: &[Definition] = &[
     }),
     scalar("encode", "(bytea, text) text", encode),
     scalar("decode", "(text, text) bytea", decode),
+    scalar("convert", "(bytea, name, name) bytea", |_, a| convert(&a[0], encoding(&a[1])?, encoding(&a[2])?)).stable(),
+    scalar("convert_to", "(text, name) bytea", |_, a| convert(&a[0], Encoding::UTF8, encoding(&a[1])?)).stable(),
     scalar("convert_from", "(bytea, name) text", |_, a| {
-        if is_latin1(&a[1])? { ok(utf8(latin1(&a[0])?.as_bytes())?) } else { ok(utf8(a[0].as_bytes()?)?) }
+        checked_text(encoding(&a[1])?.decode(a[0].as_bytes()?)?.into_owned())
     })
     .stable(),
-    scalar("convert_to", "(text, name) bytea", convert_to).stable(),
+    scalar("length", "(bytea, name) int4", |_, a| count(encoding(&a[1])?.decode(a[0].as_bytes()?)?.chars().count()))
+        .stable(),
     scalar("md5", "(text) text; (bytea) text", |_, a| ok(bytea::to_hex(&Md5::digest(content(&a[0])?))?)),
     scalar("sha224", "(bytea) bytea", |_, a| ok(&Sha224::digest(a[0].as_bytes()?)[..])),
     scalar("sha256", "(bytea) bytea", |_, a| ok(&Sha256::digest(a[0].as_bytes()?)[..])),
@@ -121,25 +124,11 @@ fn decode(_: &Call, args: &[Value]) -> Result<Value> {
     })
 }
 
-fn latin1(bytes: &Value) -> Result<String> {
-    Ok(bytes.as_bytes()?.iter().copied().map(char::from).collect())
+fn encoding(name: &Value) -> Result<Encoding> {
+    Encoding::named(name.as_str()?)
 }
 
-fn is_latin1(encoding: &Value) -> Result<bool> {
-    match encoding.as_str()?.to_ascii_uppercase().replace(['-', '_'], "").as_str() {
-        "UTF8" | "UNICODE" | "SQLASCII" => Ok(false),
-        "LATIN1" | "ISO88591" => Ok(true),
-        other => Err(Error::unsupported(format_args!("the encoding {other}"))),
-    }
-}
-
-fn convert_to(_: &Call, args: &[Value]) -> Result<Value> {
-    let narrow = |next: char| {
-        u8::try_from(next).map_err(|_| error!(UNTRANSLATABLE_CHARACTER, "\"{next}\" has no equivalent in LATIN1"))
-    };
-    if is_latin1(&args[1])? {
-        ok(args[0].as_str()?.chars().map(narrow).collect::<Result<Vec<u8>>>()?)
-    } else {
-        ok(content(&args[0])?)
-    }
+fn convert(value: &Value, from: Encoding, to: Encoding) -> Result<Value> {
+    let bytes = from.convert(content(value)?, to)?;
+    check_size(bytes.len()).map(|()| bytes.into())
 }

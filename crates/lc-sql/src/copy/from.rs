@@ -105,7 +105,7 @@ impl CopyIn {
         let table = open_table(cx, name)?;
         let positions = super::positions(&table, columns)?;
         let names: Vec<_> = positions.iter().map(|at| &*table.columns[*at].name).collect();
-        let options = Options::new(copy, Some(&table), &names)?;
+        let options = Options::new(copy, Some(&table), &names, cx.session.style().encoding)?;
         let defaults = rules(cx, &table)?.defaults.clone().into_iter().enumerate();
         let defaults: Vec<_> = defaults
             .filter_map(|(at, default)| Some((at, default?)))

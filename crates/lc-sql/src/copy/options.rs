@@ -1,7 +1,7 @@
 //! The options of `COPY`.
 
 use lc_sql_syntax::ast::{Copy, NamedOption};
-use lc_sql_types::{Error, Result, bail, error};
+use lc_sql_types::{Encoding, Result, bail, error};
 
 use crate::schema::Table;
 
@@ -23,6 +23,8 @@ pub(super) enum Header {
 pub(super) struct Options {
     pub format: Format,
     pub header: Header,
+    /// The binary format ignores it, and follows `client_encoding`.
+    pub encoding: Encoding,
     pub delimiter: u8,
     pub quote: u8,
     pub escape: u8,
@@ -34,14 +36,15 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// `columns` are the names of the copied columns.
-    pub fn new(copy: &Copy, table: Option<&Table>, columns: &[&str]) -> Result<Self> {
+    /// `columns` are the names of the copied columns, and `encoding` is the client's.
+    pub fn new(copy: &Copy, table: Option<&Table>, columns: &[&str], encoding: Encoding) -> Result<Self> {
         let format = copy.options.iter().find(|option| option.name == "format").map_or(Ok(Format::Text), format)?;
         let (delimiter, null) = if format == Format::Csv { (b',', Vec::new()) } else { (b'\t', b"\\N".to_vec()) };
         let (force_quote, force_null, force_not_null) = Default::default();
         let mut options = Self {
             format,
             header: Header::Absent,
+            encoding,
             delimiter,
             quote: b'"',
             escape: 0,
@@ -60,7 +63,9 @@ impl Options {
                 "format" => {}
                 // Rows have no versions to freeze.
                 "freeze" => _ = boolean(option)?,
-                "encoding" => check_encoding(text(option)?)?,
+                "encoding" => {
+                    options.encoding = Encoding::named(text(option)?).map_err(|error| error.at(option.pos.0))?
+                }
                 "header" => options.header = header(option, format, copy.from_client)?,
                 "delimiter" => options.delimiter = byte(option)?,
                 "quote" => options.quote = byte(option)?,
@@ -113,13 +118,6 @@ fn check_applies(name: &str, format: Format, from_client: bool) -> Result<()> {
             bail!(FEATURE_NOT_SUPPORTED, "COPY {name} only available using COPY FROM")
         }
         _ => Ok(()),
-    }
-}
-
-fn check_encoding(name: &str) -> Result<()> {
-    match &*name.to_lowercase().replace(['-', '_'], "") {
-        "utf8" | "unicode" => Ok(()),
-        _ => Err(Error::unsupported(format_args!("encoding \"{name}\""))),
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
-use lc_sql_types::{Result, bail};
+use lc_sql_types::{Result, bail, utf8};
 use memchr::{memchr2, memchr3};
 
+use super::decoder::Decoder;
 use super::options::{Format, Options};
 use super::{ESCAPES, SIGNATURE};
 
@@ -14,6 +15,7 @@ const RECORD_BYTES_MAX: usize = 32 << 20;
 pub(super) struct Records {
     options: Options,
     columns: usize,
+    decoder: Option<Decoder>,
     input: Vec<u8>,
     /// Where the next record starts in `input`.
     start: usize,
@@ -42,7 +44,9 @@ pub(super) struct Fields {
 impl Records {
     pub fn new(options: Options, columns: usize) -> Self {
         let stage = if options.format == Format::Binary { Stage::Signature } else { Stage::Rows };
+        let converts = options.format != Format::Binary && options.encoding.needs_conversion();
         Self {
+            decoder: converts.then(|| Decoder::new(options.encoding)),
             options,
             columns,
             input: Vec::new(),
@@ -59,7 +63,10 @@ impl Records {
         if self.input.len() > RECORD_BYTES_MAX {
             bail!(PROGRAM_LIMIT_EXCEEDED, "a row of COPY data exceeds the limit of {} MiB", RECORD_BYTES_MAX >> 20);
         }
-        self.input.extend_from_slice(chunk);
+        match &mut self.decoder {
+            Some(decoder) => decoder.push(chunk, false, &mut self.input),
+            None => self.input.extend_from_slice(chunk),
+        }
         Ok(())
     }
 
@@ -71,10 +78,16 @@ impl Records {
     pub fn next(&mut self, is_last: bool) -> Result<Option<&Fields>> {
         self.fields.bytes.clear();
         self.fields.ranges.clear();
-        let is_binary = self.options.format == Format::Binary;
+        if let Some(decoder) = self.decoder.as_mut().filter(|_| is_last) {
+            decoder.push(&[], true, &mut self.input);
+        }
+        let error = self.decoder.as_ref().and_then(|decoder| decoder.error.clone());
+        let (is_binary, is_last) = (self.options.format == Format::Binary, is_last && error.is_none());
         let found = self.stage != Stage::Ended && if is_binary { self.next_tuple()? } else { self.next_line(is_last)? };
         if found {
             return Ok(Some(&self.fields));
+        } else if let Some(error) = error.filter(|_| self.stage != Stage::Ended) {
+            return Err(error);
         }
         let has_rest = self.start < self.input.len();
         match self.stage {
@@ -130,7 +143,7 @@ impl Records {
     }
 
     fn next_line(&mut self, is_last: bool) -> Result<bool> {
-        let rest = &self.input[self.start..];
+        let (rest, is_csv) = (&self.input[self.start..], self.options.format == Format::Csv);
         let length = find_line_end(rest, &self.options, &mut self.scanned).unwrap_or(rest.len());
         let end: &[u8] = match rest[length..] {
             [] | [b'\r'] if !is_last || rest.is_empty() => return Ok(false),
@@ -139,8 +152,12 @@ impl Records {
             [b'\r', ..] => b"\r",
             _ => b"\n",
         };
+        if self.line_end.is_none() {
+            // A header has no values that would be checked, and it can be all that arrives of a file in UTF-16.
+            utf8(&rest[..length])?;
+        }
         if !end.is_empty() && *self.line_end.get_or_insert(end) != end {
-            let problem = if self.options.format == Format::Csv { "unquoted" } else { "literal" };
+            let problem = if is_csv { "unquoted" } else { "literal" };
             bail!(
                 BAD_COPY_FILE_FORMAT,
                 "{problem} {} found in data",
@@ -149,11 +166,13 @@ impl Records {
         }
         (self.start, self.scanned) = (self.start + length + end.len(), (0, false));
         let mut line = &rest[..length];
-        if line == b"\\." {
-            self.stage = Stage::Ended;
-            return Ok(false);
+        if let Some(before) = before_end_marker(line, self.options.format).filter(|_| !is_csv || !end.is_empty()) {
+            (line, self.stage) = (before, Stage::Ended);
+            if line.is_empty() {
+                return Ok(false);
+            }
         }
-        let read = if self.options.format == Format::Csv { Fields::read_csv } else { Fields::read_text };
+        let read = if is_csv { Fields::read_csv } else { Fields::read_text };
         let mut has_more = self.columns > 0 || !line.is_empty();
         while has_more && self.fields.ranges.len() <= self.columns {
             let start = self.fields.bytes.len();
@@ -163,6 +182,13 @@ impl Records {
         }
         Ok(true)
     }
+}
+
+/// The rest of a line that ends with `\.`. In CSV, that is data unless it is the whole line.
+fn before_end_marker(line: &[u8], format: Format) -> Option<&[u8]> {
+    let before = line.strip_suffix(b"\\.")?;
+    let is_escaped = before.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1;
+    (before.is_empty() || format == Format::Text && !is_escaped).then_some(before)
 }
 
 fn take<const N: usize>(input: &mut &[u8]) -> Option<[u8; N]> {

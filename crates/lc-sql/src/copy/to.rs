@@ -38,7 +38,8 @@ impl CopyOut {
             bail!(FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause")
         };
         let (names, types): (Vec<_>, Vec<_>) = columns.iter().map(|column| (&*column.name, column.ty)).unzip();
-        let (options, mut header) = (Options::new(copy, table.as_deref(), &names)?, Vec::new());
+        let (options, mut header) =
+            (Options::new(copy, table.as_deref(), &names, cx.session.style().encoding)?, Vec::new());
         if options.format == Format::Binary {
             header.extend(SIGNATURE.iter().chain(&[0; 8]));
         } else if options.header != Header::Absent {
@@ -47,6 +48,7 @@ impl CopyOut {
                 write_field(&options, name.as_bytes(), false, &mut header);
             }
             header.push(b'\n');
+            options.encoding.encode_from(0, &mut header)?;
         }
         let execution = Some(Execution::start(cx, &plan, Vec::new())?);
         Ok(Self { execution, types, options, header, message: Vec::new(), field: Vec::new(), count: 0 })
@@ -103,7 +105,10 @@ impl CopyOut {
                 bail!(PROGRAM_LIMIT_EXCEEDED, "a row of COPY data exceeds the limit of {} MiB", VALUE_BYTES_MAX >> 20);
             }
         }
-        message.extend((!is_binary).then_some(b'\n'));
+        if !is_binary {
+            message.push(b'\n');
+            options.encoding.encode_from(0, message)?;
+        }
         self.count += 1;
         Ok(Some(&self.message))
     }

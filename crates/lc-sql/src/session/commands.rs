@@ -64,7 +64,9 @@ impl Session {
                 if set.local {
                     self.warn_outside_block("SET LOCAL");
                 }
-                self.state.set(&set.name, settings::value_of(set)?.as_deref(), set.local).map(|()| "SET")?
+                let value = settings::value_of(set)?;
+                settings::require_format(&self.txn, &set.name, value.as_deref())?;
+                self.state.set(&set.name, value.as_deref(), set.local).map(|()| "SET")?
             }
             Statement::SetTransaction { modes, session: true } => self.set_modes(*modes, "default_").map(|()| "SET")?,
             Statement::SetTransaction { modes, session: false } => {

@@ -238,7 +238,7 @@ fn encode(cx: &Context, portal: &Portal, values: &[Value], row: &mut Vec<u8>) ->
         match value {
             Value::Null => continue,
             _ if portal.formats.is_binary(position) => value.write_binary(column.ty, cx, row)?,
-            _ => value.write_text(column.ty, cx, row)?,
+            _ => value.write_client_text(column.ty, cx, row)?,
         }
         if row.len() > VALUE_BYTES_MAX {
             bail!(

@@ -99,7 +99,11 @@ impl Session {
     pub(super) fn alter_database(&mut self, name: &str, set: Option<&Set>) -> Result<&'static str> {
         let (tag, mut values) = (self.admit_change("ALTER DATABASE")?, self.find_database(name)?.settings);
         match set {
-            Some(set) => settings::assign(&mut values, &set.name, settings::value_of(set)?.as_deref())?,
+            Some(set) => {
+                let value = settings::value_of(set)?;
+                settings::require_format(&self.txn, &set.name, value.as_deref())?;
+                settings::assign(&mut values, &set.name, value.as_deref())?;
+            }
             None => values.clear(),
         }
         self.state.host.change_database(name, DatabaseChange::Settings(values)).map(|()| tag)

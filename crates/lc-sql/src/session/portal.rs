@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_sql_syntax::ast::{Expr, Statement};
-use lc_sql_types::{Error, Result, Type, Value, bail, error, utf8};
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::confirmation::{Confirmed, confirmed};
 use super::cursor::Cursor;
@@ -291,6 +291,6 @@ fn decode(cx: &Context, bytes: Option<&[u8]>, ty: Type, is_binary: bool) -> Resu
     match bytes {
         None => Ok(Value::Null),
         Some(bytes) if is_binary => Value::from_binary(bytes, ty, cx),
-        Some(bytes) => Value::from_text(utf8(bytes)?, ty, cx),
+        Some(bytes) => Value::from_text(&cx.session.style().encoding.decode(bytes)?, ty, cx),
     }
 }

@@ -75,6 +75,7 @@ fn set_config(cx: &mut Context, arguments: &[Value]) -> Result<Value> {
     let [Value::Text(name), value, is_local] = arguments else {
         bail!(NULL_VALUE_NOT_ALLOWED, "SET requires parameter name")
     };
+    super::settings::require_format(cx.txn, name, value.as_str().ok())?;
     cx.session.set(name, value.as_str().ok(), matches!(is_local, Value::Bool(true)))?;
     cx.session.settings.get(name).map(Value::text)
 }

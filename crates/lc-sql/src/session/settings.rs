@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use definitions::{DEFINITIONS, Definition, Kind, names_in, timeout};
 use lc_sql_syntax::ast::{Set, SetValue};
-use lc_sql_txn::Isolation;
-use lc_sql_types::{Error, Result, Style, Zone, bail, error, quote_ident};
+use lc_sql_txn::{Format, Isolation, Transaction};
+use lc_sql_types::{Encoding, Error, Result, Style, Zone, bail, error, quote_ident};
 use serde::{Deserialize, Serialize};
 
 /// Applications may invent settings, so their total size needs a limit.
@@ -96,6 +96,7 @@ impl From<Layers> for Settings {
                 day_first: get("DateStyle").ends_with("DMY"),
                 iso_intervals: get("IntervalStyle") == "iso_8601",
                 escape_bytea: get("bytea_output") == "escape",
+                encoding: Encoding::named(get("client_encoding")).unwrap_or_default(),
             },
             isolation: match get("transaction_isolation") {
                 "serializable" => Isolation::Serializable,
@@ -235,6 +236,15 @@ pub(super) fn assign(values: &mut BTreeMap<String, String>, name: &str, value: O
         bail!(PROGRAM_LIMIT_EXCEEDED, "the settings would exceed the limit of {} KiB", BYTES_MAX >> 10);
     }
     values.extend(value.map(|_| (name, normal)));
+    Ok(())
+}
+
+/// Refuses a value that a node of release 76bd8ea would ignore if it took the session over.
+pub(super) fn require_format(txn: &Transaction, name: &str, value: Option<&str>) -> Result<()> {
+    let converts = || value.is_some_and(|value| Encoding::named(value).is_ok_and(Encoding::needs_conversion));
+    if name.eq_ignore_ascii_case("client_encoding") && converts() {
+        txn.require_format(Format::Level15, "a client encoding other than UTF8")?;
+    }
     Ok(())
 }
 

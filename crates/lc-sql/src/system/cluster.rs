@@ -11,7 +11,7 @@ use crate::schema::Oid;
 use crate::session::UserInfo;
 
 /// The number of the only encoding.
-pub(super) const UTF8: i64 = 6;
+const UTF8: i64 = 6;
 
 /// The users, and the role that owns the namespace `public`.
 pub(super) fn all_roles(cx: &Context) -> Vec<UserInfo> {

@@ -1,9 +1,8 @@
 //! The functions that read the catalog.
 
 use lc_sql_syntax::parse_name;
-use lc_sql_types::{Error, Result, SqlState, Type, Value, bail};
+use lc_sql_types::{Encoding, Error, Result, SqlState, Type, Value, bail};
 
-use super::cluster::UTF8;
 use super::scan::{all_relations, array};
 use super::{acl, built_in, cluster, definition, deparse, names, privileges, relations, sizes, table_named, types};
 use crate::context::Context;
@@ -115,10 +114,9 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
         None => bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a sequence", args[0].to_text(Type::REGCLASS, cx)?),
     };
     pg_blocking_pids (INT4) -> [INT4] = blocking_sessions;
-    pg_encoding_to_char (INT4) -> NAME = |_, args| Ok(deparse::when(args[0].as_int()? == UTF8, "UTF8").into());
-    pg_char_to_encoding (NAME) -> INT4 = |_, args| {
-        Ok(Value::Int(if args[0].as_str()?.replace('-', "").eq_ignore_ascii_case("utf8") { UTF8 } else { -1 }))
-    };
+    pg_encoding_to_char (INT4) -> NAME = |_, args| Ok(Encoding::name_of(args[0].as_int()?).unwrap_or_default().into());
+    pg_char_to_encoding (NAME) -> INT4 = |_, args| Ok(Encoding::number_of(args[0].as_str()?).unwrap_or(-1).into());
+    pg_client_encoding () -> NAME = |cx, _| Ok(cx.session.style().encoding.name().into());
     getdatabaseencoding () -> NAME = |_, _| Ok("UTF8".into());
     ..Routine::new("format_type", &[Type::OID, Type::INT4], Type::TEXT, format_type).lax()
 };

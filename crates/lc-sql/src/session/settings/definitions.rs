@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use Kind::{Bool, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Text, TimeZone};
-use lc_sql_types::{Error, Result, Zone, bail, error, parse_bool, truncate_name};
+use Kind::{Bool, Charset, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Text, TimeZone};
+use lc_sql_types::{Encoding, Error, Result, SqlState, Zone, bail, error, parse_bool, truncate_name};
 
 pub(super) struct Definition {
     pub name: &'static str,
@@ -15,6 +15,8 @@ pub(super) struct Definition {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
     Bool,
+    /// The name of an encoding.
+    Charset,
     Choice(&'static [&'static str]),
     DateStyle,
     Fixed,
@@ -46,7 +48,7 @@ definitions! {
     "block_size" Fixed, "8192", "The unit of pg_class.relpages.";
     "bytea_output" Choice(&["hex", "escape"]), "hex", "The text form of bytea.";
     "check_function_bodies" Bool, "on", NO_EFFECT;
-    "client_encoding" Only(&["utf-8", "'utf-8'", "unicode", "sql_ascii"]), "UTF8", "The encoding of messages.";
+    "client_encoding" Charset, "UTF8", "The encoding of messages.";
     "client_min_messages" Choice(LEVELS), "notice", "The least severe messages that the client receives.";
     "DateStyle" DateStyle, "ISO, MDY", "The order of day and month in ambiguous input.";
     "default_table_access_method" Only(&[]), "heap", NO_EFFECT;
@@ -107,6 +109,10 @@ impl Definition {
         let is = |other: &&&str| other.eq_ignore_ascii_case(value);
         let normal = match self.kind {
             Bool => parse_bool(value).map(|on| if on { "on" } else { "off" }.to_owned()),
+            Charset => match Encoding::named(value) {
+                Err(error) if error.state == SqlState::INVALID_PARAMETER_VALUE => None,
+                named => Some(named?.name().to_owned()),
+            },
             Choice(_)
                 if self.name == "IntervalStyle" && ["postgres_verbose", "sql_standard"].iter().any(|it| is(&it)) =>
             {

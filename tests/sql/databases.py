@@ -80,7 +80,7 @@ def running_postgresql(port: int, is_durable: bool = False) -> Iterator[Database
             command = [PROGRAMS / program, "-D", directory, *arguments]
             subprocess.run(command, user=user, cwd=directory, stdout=subprocess.DEVNULL, check=True)
 
-        run("initdb", "-E", "UTF8", "--locale=C", "-A", "trust", "-U", "default", "--no-sync")
+        run("initdb", "-E", "UTF8", "--locale=C", "--lc-ctype=C.UTF-8", "-A", "trust", "-U", "default", "--no-sync")
         options = f"-p {port} -h 127.0.0.1 -k {directory} -c timezone=UTC"
         run("pg_ctl", "start", "-l", "log", "-o", options if is_durable else f"{options} -c fsync=off -c jit=off")
         try:

@@ -75,6 +75,9 @@ pub enum DatabaseChange {
         owner: String,
         /// The table's dials.
         policy: Box<Policy>,
+        /// Its first [`Database::settings`]. They need level 15.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        settings: BTreeMap<String, String>,
     },
     /// Declares the table of a partition, unless it exists. It begins with the database's placement.
     AddPartition {

@@ -108,8 +108,8 @@ fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8], known: u8, bytes_max: u
 const RECENT_COMMAND_BYTES_MAX: usize = 320 * 1024;
 /// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the
 /// node of an arrival. 7: homes. 8: failover. 12: handovers, reports of primaries, and the `failback` dial.
-/// 13: consensus tables. 14: the changes of [`Level::LIFECYCLE`].
-const COMMAND_VERSION: u8 = 14;
+/// 13: consensus tables. 14: the changes of [`Level::LIFECYCLE`]. 15: new databases with settings.
+const COMMAND_VERSION: u8 = 15;
 /// 2: results for revoked invitations and arrivals, and addresses in use. 3: results of preparations. 4: the format
 /// level. 5: zones. 6: failover. 7: steps of primaries.
 const ANSWER_VERSION: u8 = 7;

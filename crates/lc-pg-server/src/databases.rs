@@ -1,5 +1,6 @@
 //! The cluster's databases and users, as a session sees and changes them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -87,7 +88,8 @@ impl Host for ClusterHost {
         }
         self.access.require_owner(name)?;
         match change {
-            DatabaseChange::Create => create(server, user, name),
+            DatabaseChange::Create => create(server, user, name, BTreeMap::new()),
+            DatabaseChange::CreateWith(settings) => create(server, user, name, settings),
             DatabaseChange::Settings(settings) => {
                 propose(server, user, name, find(server, name)?.oid, Step::Settings(settings))
             }
@@ -116,7 +118,7 @@ pub(crate) fn is_open(server: &SqlServer, name: &str, oid: u32) -> bool {
 /// The database that a client has named.
 pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32> {
     if name == POSTGRES && find(server, name).is_err_and(|error| error.state == SqlState::INVALID_CATALOG_NAME) {
-        match create(server, DEFAULT_USER, name) {
+        match create(server, DEFAULT_USER, name, BTreeMap::new()) {
             // Another client was faster, perhaps on another node.
             Err(error) if error.state == SqlState::DUPLICATE_DATABASE => {
                 _ = server.wait_until(peers::TIMEOUT, || find(server, name).is_ok())
@@ -132,12 +134,12 @@ fn find(server: &SqlServer, name: &str) -> Result<Database> {
     found.ok_or_else(|| shards::missing(server, name))
 }
 
-fn create(server: &Arc<SqlServer>, user: &str, name: &str) -> Result<()> {
+fn create(server: &Arc<SqlServer>, user: &str, name: &str, settings: BTreeMap<String, String>) -> Result<()> {
     let is_deleted = || server.node.catalogue().database(name).is_none_or(|it| it.state != DatabaseState::Dropped);
     if !server.wait_until(DELETION_TIMEOUT, is_deleted) {
         bail!(OBJECT_IN_USE, "the rows of the dropped database \"{name}\" are not deleted yet; retry later");
     }
-    let step = Step::Create { owner: user.to_owned(), policy: Box::new(server.node.new_policy()) };
+    let step = Step::Create { owner: user.to_owned(), policy: Box::new(server.node.new_policy()), settings };
     propose(server, user, name, oid_from(RealRandom.u64() as u32), step)
 }
 

@@ -122,7 +122,14 @@ impl Host for MemoryServer {
         let mut databases = self.0.databases.lock();
         match (change, databases.get_mut(name)) {
             (DatabaseChange::Create, None) => databases.extend([new_database(name, self.next_number())]),
-            (DatabaseChange::Create, Some(_)) => bail!(DUPLICATE_DATABASE, "database \"{name}\" already exists"),
+            (DatabaseChange::CreateWith(settings), None) => {
+                let (name, mut entry) = new_database(name, self.next_number());
+                entry.0.settings = settings;
+                databases.insert(name, entry);
+            }
+            (DatabaseChange::Create | DatabaseChange::CreateWith(_), Some(_)) => {
+                bail!(DUPLICATE_DATABASE, "database \"{name}\" already exists")
+            }
             (DatabaseChange::Settings(settings), Some(entry)) => entry.0.settings = settings,
             (DatabaseChange::Drop { .. }, Some(_)) => {
                 self.0.engine.processes().iter().filter(|it| it.database() == name).for_each(|it| it.terminate());

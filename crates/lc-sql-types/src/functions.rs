@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
-use crate::{Comparison, Environment, Error, Result, Signature, Type, Value};
+use crate::{Collation, Comparison, Environment, Error, Letters, Result, Signature, Type, Value};
 
 /// One overload of a built-in function, operator or aggregate.
 pub struct Function {
@@ -73,6 +73,8 @@ pub struct Call<'a> {
     pub types: &'a [Type],
     /// The resolved type of the result.
     pub result: Type,
+    /// The collation of the arguments, if the function [depends on it](Function::collation_for).
+    pub collation: Collation,
 }
 
 /// The state of an aggregate for one group.
@@ -97,6 +99,16 @@ impl Function {
             _ if self.strict && args.iter().any(Value::is_null) => Ok(Value::Null),
             Body::Scalar(body) => body(call, args),
             _ => Err(Error::internal("a function that is not scalar was called as one")),
+        }
+    }
+
+    /// If the result for these types depends on a collation, the way to reduce one to the part that matters.
+    pub fn collation_for(&self, types: &[Type]) -> Option<fn(Collation) -> Collation> {
+        match (self.signature.name, types) {
+            ("<" | "<=" | ">" | ">=" | "min" | "max", [ty, ..]) if Collation::orders(*ty) => Some(Collation::for_order),
+            ("substring", [_, Type::INT4, ..]) => None,
+            (name, [ty, ..]) if ty.is_string() && Letters::matter_to(name) => Some(Collation::for_letters),
+            _ => None,
         }
     }
 

@@ -12,6 +12,7 @@ mod error;
 mod array;
 mod binary;
 mod cast;
+mod collation;
 mod encoding;
 mod environment;
 mod functions;
@@ -32,6 +33,7 @@ mod typmod;
 mod value;
 
 pub use cast::{Cast, Coercion, can_cast};
+pub use collation::{Collation, Letters};
 pub use encoding::Encoding;
 pub use environment::{EnumLabel, Environment, Moment, Style};
 pub use error::{Error, ErrorFields, Result, SqlState};

@@ -2,6 +2,7 @@
 
 mod call;
 mod coerce;
+mod collation;
 mod cte;
 mod expr;
 mod from;
@@ -25,6 +26,7 @@ use lc_sql_syntax::ast;
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 pub(crate) use coerce::resolve_type;
+pub(crate) use collation::resolve_collation;
 pub(crate) use region::ROUTINES;
 pub(crate) use row::RowExpr;
 pub(crate) use scope::Clause;
@@ -185,7 +187,7 @@ impl<'a, 'c> Binder<'a, 'c> {
     fn slot_for(&mut self, expr: &Expr) -> (Slot, Expr) {
         let slot = self.allocate(1);
         self.records.extend(self.fields_of(expr).map(|fields| (slot, fields)));
-        (slot, Expr::slot(slot, expr.ty).with_typmod(expr.typmod).at(expr.pos))
+        (slot, Expr::slot(slot, expr.ty).with_typmod(expr.typmod).with_collation(expr.collation).at(expr.pos))
     }
 
     /// Replaces an expression by a new slot, and returns the slot's definition.

@@ -6,6 +6,7 @@
 //! object. Statements on regions, which PostgreSQL lacks, take `Exclusive`, so they do not wait for readers.
 
 mod alter;
+mod collation;
 mod column;
 mod constraint;
 mod create_table;

@@ -4,6 +4,7 @@
 
 mod access;
 mod choose;
+mod derivation;
 mod estimate;
 mod expr;
 mod finish;
@@ -21,6 +22,7 @@ use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Error, Result};
 
 pub(crate) use access::IndexShape;
+pub(crate) use derivation::Derivation;
 use estimate::{Goal, Spread};
 pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots, identical};
 pub(crate) use logic::simplify;

@@ -20,8 +20,8 @@ pub(crate) use route::{Route, freshness_of};
 use crate::access::Privileges;
 use crate::bind::{Binder, Dependencies, Output};
 use crate::context::Context;
-use crate::plan::Program;
 use crate::plan::node::{Subplan, Usage};
+use crate::plan::{Derivation, Program};
 use crate::schema::{Oid, Schema};
 use crate::table::{Attempt, must_invalidate, rules};
 
@@ -54,6 +54,8 @@ pub(crate) struct Plan {
     pub parameters: Vec<Type>,
     /// None if the statement returns no rows.
     pub columns: Option<Vec<ResultColumn>>,
+    /// Those of the columns of a query.
+    pub collations: Vec<Derivation>,
     pub dependencies: Dependencies,
     /// The tables that the statement changes.
     pub writes: BTreeSet<Oid>,
@@ -121,6 +123,7 @@ impl Plan {
             Some(explain) => vec![explain.column()],
             None => relation.columns.iter().map(ResultColumn::from).collect(),
         };
+        let collations = relation.columns.iter().map(|column| column.expr.collation).collect();
         let outputs = relation.columns.into_iter().map(|column| column.expr).collect();
         let main = Subplan { usage: Usage::Rows, node: relation.node, inputs: vec![], outputs };
         let runs = explain.as_ref().is_none_or(|explain| explain.analyze);
@@ -135,6 +138,7 @@ impl Plan {
             command,
             parameters,
             columns: (command == Command::Select || !columns.is_empty()).then_some(columns),
+            collations,
             dependencies,
             writes: effects.writes,
             locks: !effects.locks.is_empty(),

@@ -125,7 +125,5 @@ SELECT regexp_match(E'a\nB', '^b', 'z');
 SELECT regexp_match(E'a\nB', 'a.b', 'g');
 SELECT regexp_match(E'a\nB', 'a.b', 'z');
 SELECT regexp_matches('a1b2', '(.)(\d)', 'g'), regexp_split_to_table('a b c', ' '), string_to_table('a,b', ',');
--- refused
 SELECT 'aa' ~ '(a)\1';
--- refused
 SELECT 'ab' ~ 'a(?=b)';

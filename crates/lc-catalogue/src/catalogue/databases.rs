@@ -107,7 +107,8 @@ impl Catalogue {
     ) -> Result<Done, Refused> {
         let (table, before) = (sql_table(name), self.database(name));
         let after = match (change, before.clone().filter(|known| known.oid == oid)) {
-            (DatabaseChange::Create { owner, policy }, None) => {
+            (DatabaseChange::Create { owner, policy, settings }, None) => {
+                check_settings_size(settings)?;
                 names::check_text("owner", owner, limits::ACTOR_BYTES_MAX)?;
                 if before.as_ref().is_none_or(|known| known.state != Emptied) {
                     self.declare_database(command, name, policy)?;
@@ -115,6 +116,7 @@ impl Catalogue {
                 Some(Database {
                     created_ms: command.at_ms,
                     dropped_ms: self.free_name(name),
+                    settings: settings.clone(),
                     ..new_database(oid, owner)
                 })
             }
@@ -302,7 +304,8 @@ mod tests {
     fn a_name_is_free_once_its_rows_are_deleted_and_late_commands_spare_the_next_database() {
         let policy = Box::new(Policy::from_words([("writers", "consensus(oslo)")]).unwrap());
         let add = |number| AddPartition { number, policy: policy.clone() };
-        let (create, mut catalogue) = (Create { owner: "ann".to_owned(), policy: policy.clone() }, three_regions());
+        let (create, mut catalogue) =
+            (Create { owner: "ann".to_owned(), policy: policy.clone(), settings: [].into() }, three_regions());
         let of_shop = |oid, change| Change::Database { name: "Shop".to_owned(), oid, change };
         apply(&mut catalogue, 20, of_shop(1, create.clone())).expect_err("the level is too low");
         let level = Change::Level { level: Level::LIFECYCLE.0, nodes: [1, 2, 3].map(NodeId).to_vec() };

@@ -105,8 +105,8 @@ impl Extreme {
 }
 
 impl Accumulator for Extreme {
-    fn add(&mut self, _: &Call, args: &[Value]) -> Result<()> {
-        if self.best.is_null() || args[0].cmp(&self.best) != self.worse {
+    fn add(&mut self, call: &Call, args: &[Value]) -> Result<()> {
+        if self.best.is_null() || call.collation.compare(&args[0], &self.best) != self.worse {
             (self.best, self.bytes) = (args[0].clone(), args[0].memory_bytes());
         }
         Ok(())

@@ -6,7 +6,7 @@ use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::strings::{join, overlay_range, substring_range};
-use super::{Definition, checked_text, count, ok, scalar};
+use super::{Call, Definition, checked_text, count, ok, scalar};
 use crate::text::{bytea, is_space};
 use crate::value::check_size;
 use crate::{Encoding, Result, Value};
@@ -27,7 +27,10 @@ pub(super) const TABLE: &[Definition] = &[
     }),
     // Strings have a search in linear time, and slices do not.
     scalar("position", "(bytea, bytea) int4", |_, a| {
-        count(latin1(&a[0])?.split_once(&latin1(&a[1])?).map_or(0, |(before, _)| before.chars().count() + 1))
+        // The search for text takes linear time.
+        let as_text =
+            |bytes: &Value| bytes.as_bytes().map(|bytes| String::from_iter(bytes.iter().copied().map(char::from)));
+        count(as_text(&a[0])?.split_once(&as_text(&a[1])?).map_or(0, |(before, _)| before.chars().count() + 1))
     }),
     scalar("btrim", "(bytea, bytea) bytea", |_, a| trim(a, true, true)),
     scalar("ltrim", "(bytea, bytea) bytea", |_, a| trim(a, true, false)),

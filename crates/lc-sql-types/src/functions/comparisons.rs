@@ -58,10 +58,10 @@ const PAIRS: &str = "($, $) bool; (int2, int4) bool; (int2, int8) bool; (int4, i
 pub(super) const TABLE: &[Definition] = &[
     scalar("=", PAIRS, |_, a| ok(a[0] == a[1])).over(ORDERED),
     scalar("<>", PAIRS, |_, a| ok(a[0] != a[1])).over(ORDERED),
-    scalar("<", PAIRS, |_, a| ok(a[0] < a[1])).over(ORDERED),
-    scalar("<=", PAIRS, |_, a| ok(a[0] <= a[1])).over(ORDERED),
-    scalar(">", PAIRS, |_, a| ok(a[0] > a[1])).over(ORDERED),
-    scalar(">=", PAIRS, |_, a| ok(a[0] >= a[1])).over(ORDERED),
+    scalar("<", PAIRS, |c, a| ok(c.collation.compare(&a[0], &a[1]).is_lt())).over(ORDERED),
+    scalar("<=", PAIRS, |c, a| ok(c.collation.compare(&a[0], &a[1]).is_le())).over(ORDERED),
+    scalar(">", PAIRS, |c, a| ok(c.collation.compare(&a[0], &a[1]).is_gt())).over(ORDERED),
+    scalar(">=", PAIRS, |c, a| ok(c.collation.compare(&a[0], &a[1]).is_ge())).over(ORDERED),
     scalar("=", "(xid, xid) bool; (xid, int4) bool; (aclitem, aclitem) bool", |_, a| ok(a[0] == a[1])),
     scalar("<>", "(xid, xid) bool; (xid, int4) bool", |_, a| ok(a[0] != a[1])),
 ];

@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::strings::lower;
 use super::{Call, Definition, checked_text, count, int_or, ok, scalar, set, text_or, unnest};
 use crate::array::collect;
 use crate::pattern::{self, Options, Regex, Search, like_escape, similar_to_regex};
@@ -16,8 +15,8 @@ const TEST: &str = "(text, text) bool; (bpchar, text) bool; (name, text) bool";
 pub(super) const TABLE: &[Definition] = &[
     scalar("~~", TEST, |c, a| ok(like(c, a[0].as_str()?, a[1].as_str()?)?)),
     scalar("!~~", TEST, |c, a| ok(!like(c, a[0].as_str()?, a[1].as_str()?)?)),
-    scalar("~~*", TEST, |c, a| ok(like(c, &lower(a[0].as_str()?), &lower(a[1].as_str()?))?)),
-    scalar("!~~*", TEST, |c, a| ok(!like(c, &lower(a[0].as_str()?), &lower(a[1].as_str()?))?)),
+    scalar("~~*", TEST, |c, a| ok(like_in_any_case(c, a)?)),
+    scalar("!~~*", TEST, |c, a| ok(!like_in_any_case(c, a)?)),
     scalar("~~", "(bytea, bytea) bool", |c, a| ok(pattern::like(a[0].as_bytes()?, a[1].as_bytes()?, false, c.env)?)),
     scalar("!~~", "(bytea, bytea) bool", |c, a| ok(!pattern::like(a[0].as_bytes()?, a[1].as_bytes()?, false, c.env)?)),
     scalar("like_escape", "(text, text) text", |_, a| checked_text(like_escape(a[0].as_str()?, a[1].as_str()?)?)),
@@ -34,12 +33,12 @@ pub(super) const TABLE: &[Definition] = &[
         substring(c, a[0].as_str()?, &similar_to_regex(a[1].as_str()?, a[2].as_str()?)?)
     }),
     scalar("regexp_match", "(text, text, text?) text[]", |c, a| {
-        let regex = regex(a, flags(a, 2)?)?;
+        let regex = regex(c, a, flags(a, 2)?)?;
         next_groups(&mut regex.search(a[0].as_str()?, c.env)?).unwrap_or(Ok(Value::Null))
     }),
     set("regexp_matches", "(text, text, text?) text[]", |c, a| {
         let flags = text_or(a, 2, "")?;
-        let regex = regex(a, flags)?;
+        let regex = regex(c, a, flags)?;
         let mut search = regex.search(a[0].as_str()?, c.env)?;
         let matches = std::iter::from_fn(|| next_groups(&mut search));
         unnest(collect(1, matches.take(if flags.contains('g') { usize::MAX } else { 1 }))?)
@@ -52,7 +51,7 @@ pub(super) const TABLE: &[Definition] = &[
         replace(c, a, text_or(a, 5, "")?, at_least(a, 3, 1)?, if a.len() > 4 { at_least(a, 4, 0)? } else { 1 })
     }),
     scalar("regexp_count", "(text, text, int4?, text?) int4", |c, a| {
-        let (position, regex) = (at_least(a, 2, 1)?, regex(a, flags(a, 3)?)?);
+        let (position, regex) = (at_least(a, 2, 1)?, regex(c, a, flags(a, 3)?)?);
         let (mut search, mut matches) = (regex.search(a[0].as_str()?, c.env)?, 0);
         search.skip(position - 1);
         while search.advance(false)? {
@@ -82,6 +81,11 @@ fn like(call: &Call, text: &str, pattern: &str) -> Result<bool> {
     pattern::like(text.as_bytes(), pattern.as_bytes(), true, call.env)
 }
 
+fn like_in_any_case(call: &Call, args: &[Value]) -> Result<bool> {
+    let letters = call.collation.letters();
+    like(call, &letters.lower(args[0].as_str()?), &letters.lower(args[1].as_str()?))
+}
+
 /// The flags of a function that does not take `g`.
 fn flags(args: &[Value], index: usize) -> Result<&str> {
     match text_or(args, index, "")? {
@@ -103,12 +107,12 @@ fn at_least(args: &[Value], index: usize, least: i64) -> Result<usize> {
 }
 
 /// The pattern, which is the second argument of every function here.
-fn regex(args: &[Value], flags: &str) -> Result<Rc<Regex>> {
-    Regex::cached(args[1].as_str()?, Options::from_flags(flags)?)
+fn regex(call: &Call, args: &[Value], flags: &str) -> Result<Rc<Regex>> {
+    Regex::cached(args[1].as_str()?, Options::new(flags, call.collation.letters())?)
 }
 
 fn is_match(call: &Call, args: &[Value], flags: &str) -> Result<bool> {
-    regex(args, flags)?.search(args[0].as_str()?, call.env)?.is_match()
+    regex(call, args, flags)?.search(args[0].as_str()?, call.env)?.is_match()
 }
 
 /// The groups of the next match, or all of it if the pattern has none.
@@ -119,14 +123,14 @@ fn next_groups(search: &mut Search) -> Option<Result<Value>> {
 }
 
 fn substring(call: &Call, text: &str, pattern: &str) -> Result<Value> {
-    let regex = Regex::cached(pattern, Options::default())?;
+    let regex = Regex::cached(pattern, Options::new("", call.collation.letters())?)?;
     let mut search = regex.search(text, call.env)?;
     ok(if search.advance(true)? { search.text(search.groups().min(1)) } else { None })
 }
 
 fn nth_match(call: &Call, args: &[Value], flags_index: usize) -> Result<Option<Range<usize>>> {
     let (position, wanted, group) = (at_least(args, 2, 1)?, at_least(args, 3, 1)?, at_least(args, flags_index + 1, 0)?);
-    let regex = regex(args, flags(args, flags_index)?)?;
+    let regex = regex(call, args, flags(args, flags_index)?)?;
     let mut search = regex.search(args[0].as_str()?, call.env)?;
     search.skip(position - 1);
     for number in 1..=wanted {
@@ -140,7 +144,7 @@ fn nth_match(call: &Call, args: &[Value], flags_index: usize) -> Result<Option<R
 
 /// Replaces the match with the number `only`, or all of them if that is 0.
 fn replace(call: &Call, args: &[Value], flags: &str, position: usize, only: usize) -> Result<Value> {
-    let (text, replacement, regex) = (args[0].as_str()?, args[2].as_str()?, regex(args, flags)?);
+    let (text, replacement, regex) = (args[0].as_str()?, args[2].as_str()?, regex(call, args, flags)?);
     let (mut search, mut copied, mut out) = (regex.search(text, call.env)?, 0, String::new());
     let needs_groups = replacement.contains('\\');
     search.skip(position - 1);
@@ -167,7 +171,7 @@ fn replace(call: &Call, args: &[Value], flags: &str, position: usize, only: usiz
 
 /// An empty match does not split at either end of the text, or directly after another match.
 fn split(call: &Call, args: &[Value]) -> Result<Value> {
-    let (text, regex) = (args[0].as_str()?, regex(args, flags(args, 2)?)?);
+    let (text, regex) = (args[0].as_str()?, regex(call, args, flags(args, 2)?)?);
     let (mut search, mut next_start) = (regex.search(text, call.env)?, Some(0));
     let mut next_part = |start: usize| {
         while search.advance(false)? {

@@ -26,9 +26,9 @@ pub(super) const TABLE: &[Definition] = &[
     }),
     scalar("octet_length", "(text) int4; (bpchar) int4", |_, a| count(a[0].as_str()?.len())),
     scalar("bit_length", "(text) int4", |_, a| count(8 * a[0].as_str()?.len())),
-    scalar("lower", "(text) text", |_, a| ok(lower(a[0].as_str()?))),
-    scalar("upper", "(text) text", |_, a| ok(upper(a[0].as_str()?))),
-    scalar("initcap", "(text) text", |_, a| ok(initcap(a[0].as_str()?))),
+    scalar("lower", "(text) text", |c, a| ok(c.collation.letters().lower(a[0].as_str()?))),
+    scalar("upper", "(text) text", |c, a| ok(c.collation.letters().upper(a[0].as_str()?))),
+    scalar("initcap", "(text) text", |c, a| ok(c.collation.letters().initcap(a[0].as_str()?))),
     scalar("reverse", "(text) text", |_, a| ok(a[0].as_str()?.chars().rev().collect::<String>())),
     scalar("ascii", "(text) int4", |_, a| ok(a[0].as_str()?.chars().next().map_or(0, u32::from))),
     scalar("chr", "(int4) text", chr),
@@ -128,25 +128,6 @@ fn quote_nullable(call: &Call, args: &[Value]) -> Result<Value> {
 }
 
 /// Each character becomes one character, as in the locale C.UTF-8.
-pub(super) fn lower(text: &str) -> String {
-    if text.is_ascii() {
-        text.to_ascii_lowercase()
-    } else {
-        text.chars().filter_map(|letter| letter.to_lowercase().next()).collect()
-    }
-}
-
-fn upper(text: &str) -> String {
-    let single =
-        |letter: char| if letter.to_uppercase().len() == 1 { letter.to_uppercase().next() } else { Some(letter) };
-    if text.is_ascii() { text.to_ascii_uppercase() } else { text.chars().filter_map(single).collect() }
-}
-
-fn initcap(text: &str) -> String {
-    let words = text.split_inclusive(|next: char| !next.is_alphanumeric());
-    words.map(|word| split_chars(word, 1)).map(|(first, rest)| upper(first) + &lower(rest)).collect()
-}
-
 fn chr(_: &Call, args: &[Value]) -> Result<Value> {
     match u32::try_from(args[0].as_int()?).map(char::from_u32) {
         Err(_) => bail!(INVALID_PARAMETER_VALUE, "character number must be positive"),

@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use super::Options;
+
 /// A named class, such as `[:alpha:]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
@@ -99,12 +101,15 @@ pub(super) struct CharSet {
     /// Each class, and whether its members or all other characters are meant.
     classes: Vec<(Class, bool)>,
     is_negated: bool,
+    /// The classes have no members outside ASCII.
+    pub is_ascii: bool,
 }
 
 impl CharSet {
-    pub fn add_range(&mut self, first: u32, last: u32, ignores_case: bool) {
+    pub fn add_range(&mut self, first: u32, last: u32, options: Options) {
         self.ranges.push((first, last));
-        if !ignores_case {
+        let last = if options.is_ascii { last.min(0x7f) } else { last };
+        if !options.ignores_case || first > last {
             return;
         }
         let mut add_cases = |letter| {
@@ -141,8 +146,9 @@ impl CharSet {
 
     pub fn contains(&self, it: char) -> bool {
         let range = self.ranges.get(self.ranges.partition_point(|range| range.1 < u32::from(it)));
+        let is_member = |class: Class| class.contains(it) && (it.is_ascii() || !self.is_ascii);
         let is_listed = range.is_some_and(|range| range.0 <= u32::from(it))
-            || self.classes.iter().any(|(class, wants_members)| class.contains(it) == *wants_members);
+            || self.classes.iter().any(|(class, wants_members)| is_member(*class) == *wants_members);
         is_listed != self.is_negated
     }
 

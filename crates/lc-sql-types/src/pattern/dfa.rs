@@ -27,11 +27,11 @@ enum Side {
 }
 
 impl Side {
-    fn of(character: Option<char>) -> Side {
+    fn of(character: Option<char>, nfa: &Nfa) -> Side {
         match character {
             None => Side::Edge,
             Some('\n') => Side::Newline,
-            Some(other) if Class::Word.contains(other) => Side::Word,
+            Some(other) if Class::Word.contains(other) && (other.is_ascii() || !nfa.options.is_ascii) => Side::Word,
             Some(_) => Side::Other,
         }
     }
@@ -90,7 +90,7 @@ impl Dfa {
 
     fn learn_symbol(&mut self, nfa: &Nfa, character: char) {
         let (code, next) = (character as usize, self.symbols.len() as u32 + 2);
-        let key = (Side::of(Some(character)), nfa.sets.iter().map(|set| set.contains(character)).collect());
+        let key = (Side::of(Some(character), nfa), nfa.sets.iter().map(|set| set.contains(character)).collect());
         let symbol = *self.symbols.entry(key).or_insert_with(|| {
             self.bytes += nfa.sets.len() + 64;
             next
@@ -202,7 +202,7 @@ impl<'a> Runner<'a> {
         let (before, after) = self.text.split_at(from);
         let behind = if is_backward { after.chars().next() } else { before.chars().next_back() };
         let mut characters = if is_backward { before.chars() } else { after.chars() };
-        let (mut state, mut position) = (dfa.start(self.nfa, scan, Side::of(behind)), from);
+        let (mut state, mut position) = (dfa.start(self.nfa, scan, Side::of(behind, self.nfa)), from);
         loop {
             self.spend(1)?;
             let character = if is_backward { characters.next_back() } else { characters.next() };
@@ -246,7 +246,7 @@ impl<'a> Runner<'a> {
 
     /// Computes a transition from the NFA. Also returns whether a lookaround was involved.
     fn advance(&mut self, dfa: &mut Dfa, state: &State, next: Option<char>, at: usize) -> Result<(Transition, bool)> {
-        let (nfa, scan, ahead) = (self.nfa, self.nfa.scans[state.scan], Side::of(next));
+        let (nfa, scan, ahead) = (self.nfa, self.nfa.scans[state.scan], Side::of(next, self.nfa));
         let (edges, sides) = match scan.is_backward {
             true => (&nfa.backward, (ahead, state.consumed)),
             false => (&nfa.forward, (state.consumed, ahead)),

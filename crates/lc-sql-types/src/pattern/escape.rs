@@ -95,11 +95,11 @@ pub(super) fn bracket(pattern: &mut Scanner, options: Options, groups: usize) ->
             Member::Character(first) if at_range(pattern) => {
                 pattern.advance();
                 match member(pattern, options, groups)? {
-                    Member::Character(last) if first <= last => set.add_range(first, last, options.ignores_case),
+                    Member::Character(last) if first <= last => set.add_range(first, last, options),
                     _ => return Err(invalid_range()),
                 }
             }
-            Member::Character(code) | Member::Equivalent(code) => set.add_range(code, code, options.ignores_case),
+            Member::Character(code) | Member::Equivalent(code) => set.add_range(code, code, options),
             Member::Class(Class::Lower | Class::Upper, _) if options.ignores_case => set.add_class(Class::Alpha, true),
             Member::Class(class, wants_members) => set.add_class(class, wants_members),
         }
@@ -110,7 +110,7 @@ pub(super) fn bracket(pattern: &mut Scanner, options: Options, groups: usize) ->
         }
     }
     if is_negated && options.stays_in_line {
-        set.add_range('\n'.into(), '\n'.into(), false);
+        set.add_range('\n'.into(), '\n'.into(), Options::default());
     }
     Ok(set.finish(is_negated))
 }

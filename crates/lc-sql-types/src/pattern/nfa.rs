@@ -94,7 +94,7 @@ pub(super) struct Nfa {
     pub lookarounds: Vec<ScanId>,
     pub groups: usize,
     pub is_anchored: bool,
-    pub ignores_case: bool,
+    pub options: super::Options,
 }
 
 impl Nfa {
@@ -122,7 +122,7 @@ impl Nfa {
             lookarounds,
             groups: syntax.groups.len(),
             is_anchored,
-            ignores_case: syntax.ignores_case,
+            options: syntax.options,
         })
     }
 

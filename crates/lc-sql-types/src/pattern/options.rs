@@ -1,8 +1,8 @@
 //! The options of a regular expression: a function's flags, and the prefixes of the pattern that override them.
 
 use super::invalid;
-use crate::Result;
 use crate::scanner::Scanner;
+use crate::{Letters, Result};
 
 /// The syntax of a pattern.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub(super) enum Flavor {
 pub(crate) struct Options {
     pub(super) flavor: Flavor,
     pub(super) ignores_case: bool,
+    /// Only the characters of ASCII have cases and belong to classes.
+    pub(super) is_ascii: bool,
     /// White space and comments in the pattern are ignored.
     pub(super) is_expanded: bool,
     /// `^` and `$` match at each line.
@@ -31,8 +33,8 @@ pub(crate) struct Options {
 
 impl Options {
     /// Reads the flags of a function. `g` is left to the caller.
-    pub fn from_flags(flags: &str) -> Result<Options> {
-        let mut options = Options::default();
+    pub fn new(flags: &str, letters: Letters) -> Result<Options> {
+        let mut options = Options { is_ascii: letters == Letters::Ascii, ..Options::default() };
         for flag in flags.chars().filter(|flag| *flag != 'g') {
             // In PostgreSQL, the flag `e` selects the basic syntax, although `(?e)` selects the extended one.
             if !options.set(if flag == 'e' { 'b' } else { flag }) {

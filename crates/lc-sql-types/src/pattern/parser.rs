@@ -33,12 +33,13 @@ pub(super) fn parse(pattern: &str, mut options: Options) -> Result<Syntax> {
     let root = parser.choice()?;
     let mut sets: Vec<_> = parser.sets.into_iter().collect();
     sets.sort_by_key(|(_, index)| *index);
+    sets.iter_mut().for_each(|(set, _)| set.is_ascii = options.is_ascii);
     Ok(Syntax {
         root,
         sets: sets.into_iter().map(|(set, _)| set).collect(),
         groups: parser.groups.into_iter().flatten().collect(),
         lookarounds: parser.lookarounds,
-        ignores_case: options.ignores_case,
+        options,
     })
 }
 
@@ -182,7 +183,7 @@ impl Parser<'_> {
         } else if self.rest.eat(".") {
             let mut excluded = CharSet::default();
             if self.options.stays_in_line {
-                excluded.add_range('\n'.into(), '\n'.into(), false);
+                excluded.add_range('\n'.into(), '\n'.into(), Options::default());
             }
             Ok(self.set(excluded.finish(true)))
         } else {
@@ -205,7 +206,7 @@ impl Parser<'_> {
 
     fn character(&mut self, code: u32) -> Atom {
         let mut set = CharSet::default();
-        set.add_range(code, code, self.options.ignores_case);
+        set.add_range(code, code, self.options);
         self.set(set.finish(false))
     }
 

@@ -137,8 +137,9 @@ impl<'a> Search<'a> {
     /// Reports each position in `span` where copies of a group's text can end, until `visit` returns false.
     fn copies(&mut self, group: usize, count: Count, span: Span, visit: &mut dyn FnMut(usize) -> bool) -> Result<()> {
         let Some(wanted) = self.text(group) else { return Ok(()) };
-        let ignores_case = self.runner.nfa.ignores_case;
-        let is_same = |left: char, right: char| left == right || (ignores_case && to_lower(left) == to_lower(right));
+        let options = self.runner.nfa.options;
+        let has_cases = |letter: char| options.ignores_case && (letter.is_ascii() || !options.is_ascii);
+        let is_same = |left: char, right: char| left == right || (has_cases(left) && to_lower(left) == to_lower(right));
         let (mut rest, mut copies) = (self.runner.text[span.start..].chars(), 0);
         let max = if wanted.is_empty() { Some(count.min) } else { count.max };
         loop {

@@ -13,7 +13,7 @@ pub(super) struct Syntax {
     pub groups: Vec<Rc<Node>>,
     /// Inner ones come before those that contain them.
     pub lookarounds: Vec<Lookaround>,
-    pub ignores_case: bool,
+    pub options: super::Options,
 }
 
 pub(super) struct Lookaround {

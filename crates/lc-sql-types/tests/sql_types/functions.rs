@@ -70,7 +70,7 @@ fn every_overload_can_be_chosen_and_handles_extreme_arguments() {
                 }
             };
             assert_eq!(resolved.function, function);
-            let call = Call { env: ENV, types: &types, result: resolved.result };
+            let call = Call { env: ENV, types: &types, result: resolved.result, collation: Default::default() };
             let mut outcomes =
                 combinations(&types, !function.strict).into_iter().map(|args| (run(function, &call, &args), args));
             let failure = outcomes.find(|(outcome, _)| !is_sound(outcome, call.result));
@@ -90,7 +90,7 @@ fn every_cast_handles_extreme_values() {
 }
 
 fn matches(operator: &str, text: &str, pattern: &str, env: &Session) -> Result<bool> {
-    let call = Call { env, types: &[Type::TEXT; 2], result: Type::BOOL };
+    let call = Call { env, types: &[Type::TEXT; 2], result: Type::BOOL, collation: Default::default() };
     resolve_operator(operator, call.types, env)?.function.call(&call, &[text.into(), pattern.into()])?.as_bool()
 }
 

@@ -99,7 +99,7 @@ impl Binder<'_, '_> {
                 self.effects.calls_volatile |= routine.volatility == lc_sql_types::Volatility::Volatile;
                 Op::Routine(routine)
             }
-            Callable::Function(function) => match (function.body, Callee { function, types }) {
+            Callable::Function(function) => match (function.body, self.callee(function, types, &args)?) {
                 (Body::Aggregate(_) | Body::OrderedSet(_), callee) => {
                     return self.aggregate(call, callee, args, result);
                 }
@@ -124,6 +124,10 @@ impl Binder<'_, '_> {
             Ok(SortKey { expr, order: key_order(key) })
         };
         keys.iter().map(bind).collect()
+    }
+
+    pub(super) fn keys_in_order(&self, keys: Vec<SortKey>) -> Result<Vec<SortKey>> {
+        keys.into_iter().map(|key| Ok(SortKey { expr: self.in_order(key.expr)?, order: key.order })).collect()
     }
 
     pub(super) fn call_filter(&mut self, call: &ast::Call) -> Result<Option<Expr>> {
@@ -171,6 +175,7 @@ impl Binder<'_, '_> {
                 order.extend(args.iter().map(SortKey::ascending));
             }
         }
+        let order = self.keys_in_order(order)?;
         let mut bound = AggregateCall {
             callee,
             result,
@@ -186,7 +191,7 @@ impl Binder<'_, '_> {
         let (slot, reader) = self.slot_for(&Expr::new(Op::Call(bound.callee.clone()), bound.args.clone(), result));
         let aggregates = &mut self.level_at(distance).aggregates;
         if let Some((earlier, _)) = aggregates.iter().find(|(_, other)| !is_volatile && *other == bound) {
-            return Ok(Expr::slot(*earlier, result));
+            return Ok(Expr { op: Op::Slot(*earlier), ..reader });
         }
         aggregates.push((slot, bound));
         Ok(reader)

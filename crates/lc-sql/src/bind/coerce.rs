@@ -3,11 +3,12 @@
 use std::mem;
 
 use lc_sql_syntax::ast;
-use lc_sql_types::{Cast, Coercion, Result, Type, TypeKind, Value, bail, can_cast, common_type, error};
+use lc_sql_types::{Cast, Coercion, Collation, Result, Type, TypeKind, Value, bail, can_cast, common_type, error};
 
 use super::Binder;
+use super::collation::check_explicit;
 use crate::context::Context;
-use crate::plan::{Expr, Op};
+use crate::plan::{Derivation, Expr, Op};
 
 /// The protocol counts parameters in 16 bits.
 const PARAMETERS_MAX: usize = 65535;
@@ -98,7 +99,11 @@ impl Binder<'_, '_> {
         match (&expr.op, expr.ty) {
             (_, from) if from == to => Ok(expr),
             (Op::Constant(Value::Null), Type::UNKNOWN) => Ok(Expr { ty: to, ..expr }),
-            (Op::Constant(Value::Text(text)), Type::UNKNOWN) => self.literal_as(text, to, typmod, expr.pos),
+            (Op::Constant(Value::Text(text)), Type::UNKNOWN) => {
+                let literal = self.literal_as(text, to, typmod, expr.pos)?;
+                let is_collated = expr.collation != Derivation::Default && Collation::applies_to(to);
+                Ok(if is_collated { literal.with_collation(expr.collation) } else { literal })
+            }
             (&Op::Parameter(index), Type::UNKNOWN) => {
                 let known = mem::replace(&mut self.parameters[index], to);
                 if known != Type::UNKNOWN && known != to {
@@ -197,6 +202,7 @@ impl Binder<'_, '_> {
             }
             **expr = self.convert(mem::take(expr), ty)?;
         }
+        check_explicit(exprs.iter().map(|expr| &**expr))?;
         Ok((ty, exprs.iter().map(|expr| expr.typmod).reduce(|a, b| if a == b { a } else { -1 }).unwrap_or(-1)))
     }
 }

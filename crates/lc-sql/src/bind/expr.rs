@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{self, ExprKind, IsTest, Literal, Subscript};
-use lc_sql_types::{Error, Result, Type, Value, error};
+use lc_sql_types::{Collation, Error, Result, Type, Value, error};
 
-use super::coerce::is_built_in;
 use super::{Binder, COLUMNS_MAX, Clause, Output, resolve_type};
 use crate::plan::node::Usage;
 use crate::plan::{Expr, Fields, Op};
@@ -101,8 +100,8 @@ impl Binder<'_, '_> {
                 self.case(operand.as_deref(), branches, otherwise.as_deref())
             }
             ExprKind::Coalesce(items) => self.alternatives(Op::Coalesce, items, "COALESCE"),
-            ExprKind::Greatest(items) => self.alternatives(Op::Greatest, items, "GREATEST"),
-            ExprKind::Least(items) => self.alternatives(Op::Least, items, "LEAST"),
+            ExprKind::Greatest(items) => self.extreme(Op::Greatest, items, "GREATEST"),
+            ExprKind::Least(items) => self.extreme(Op::Least, items, "LEAST"),
             ExprKind::NullIf(left, right) => self.null_if(left, right, pos),
             ExprKind::Cast { operand, ty } => self.written_cast(operand, ty, pos),
             ExprKind::Collate { operand, collation } => self.collate(operand, collation, pos),
@@ -133,6 +132,11 @@ impl Binder<'_, '_> {
         Ok(expr)
     }
 
+    fn extreme(&mut self, op: fn(Collation) -> Op, items: &[ast::Expr], construct: &str) -> Result<Expr> {
+        let expr = self.alternatives(op(Collation::DEFAULT), items, construct)?;
+        Ok(Expr { op: op(self.order_of(expr.ty, expr.collation)?), ..expr })
+    }
+
     fn case(
         &mut self,
         operand: Option<&ast::Expr>,
@@ -157,7 +161,8 @@ impl Binder<'_, '_> {
         args.push(otherwise);
         let mut case = Expr::new(Op::Case, args, ty);
         if let Some(operand) = operand {
-            case = Expr::new(Op::Let, vec![operand, case], ty);
+            let collation = case.collation;
+            case = Expr::new(Op::Let, vec![operand, case], ty).with_collation(collation);
         }
         refuse_sets(&case, "CASE")?;
         Ok(case.with_typmod(typmod))
@@ -180,22 +185,6 @@ impl Binder<'_, '_> {
             _ => self.expr(operand)?,
         };
         self.cast(operand, (ty, typmod), pos)
-    }
-
-    /// All collations that exist sort by bytes.
-    fn collate(&mut self, operand: &ast::Expr, collation: &ast::Name, pos: u32) -> Result<Expr> {
-        let operand = self.expr(operand)?;
-        if !operand.ty.base().is_string() && operand.ty != Type::UNKNOWN {
-            return Err(error!(DATATYPE_MISMATCH, "collations are not supported by type {}", operand.ty).at(pos));
-        }
-        if !is_built_in(collation) || !["default", "C", "POSIX", "ucs_basic"].contains(&&*collation.name) {
-            return Err(error!(
-                UNDEFINED_OBJECT,
-                "collation \"{}\" for encoding \"UTF8\" does not exist", collation.name
-            )
-            .at(pos));
-        }
-        Ok(operand)
     }
 
     pub(super) fn subscript(&mut self, operand: Expr, subscripts: &[Subscript]) -> Result<Expr> {

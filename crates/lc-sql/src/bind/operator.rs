@@ -22,25 +22,27 @@ fn pairs(left: Vec<Expr>, right: Vec<Expr>, pos: u32) -> Result<Vec<Vec<Expr>>> 
 
 impl Binder<'_, '_> {
     pub(super) fn operator(&mut self, symbol: &str, args: Vec<Expr>, pos: u32) -> Result<Expr> {
-        self.apply_operator(symbol, args, pos, |callee| {
-            callee.function.comparison().map_or(Op::Call(callee), Op::Compare)
-        })
+        let call = self.apply_operator(symbol, args, pos, Op::Call)?;
+        let Op::Call(Callee { function, collation, .. }) = call.op else { return Ok(call) };
+        let Some(comparison) = function.comparison() else { return Ok(call) };
+        let sides = call.args.into_iter().map(|side| side.sort_key(collation));
+        Ok(Expr::new(Op::Compare(comparison), sides.collect(), call.ty))
     }
 
     fn apply_operator(&mut self, symbol: &str, args: Vec<Expr>, pos: u32, op: fn(Callee) -> Op) -> Result<Expr> {
         let types: Vec<_> = args.iter().map(|arg| arg.ty).collect();
         let resolved = resolve_operator(symbol, &types, self.cx).map_err(|error| at_call(error, pos))?;
         let args = self.convert_all(args, &resolved.args)?;
-        Ok(Expr::new(op(Callee { function: resolved.function, types: resolved.args }), args, resolved.result))
+        Ok(Expr::new(op(self.callee(resolved.function, resolved.args, &args)?), args, resolved.result))
     }
 
     /// The operator of an `ANY` or `ALL`.
-    pub(super) fn predicate(&mut self, symbol: &str, types: [Type; 2], pos: u32) -> Result<Callee> {
+    pub(super) fn predicate(&mut self, symbol: &str, types: [Type; 2], args: &[Expr], pos: u32) -> Result<Callee> {
         let resolved = resolve_operator(symbol, &types, self.cx).map_err(|error| at_call(error, pos))?;
         if resolved.result != Type::BOOL {
             return Err(error!(WRONG_OBJECT_TYPE, "op ANY/ALL requires operator to yield boolean").at(pos));
         }
-        Ok(Callee { function: resolved.function, types: resolved.args })
+        self.callee(resolved.function, resolved.args, args)
     }
 
     pub(super) fn binary(&mut self, symbol: &str, left: &ast::Expr, right: &ast::Expr, pos: u32) -> Result<Expr> {
@@ -172,15 +174,16 @@ impl Binder<'_, '_> {
         &mut self,
         symbol: &str,
         quantifier: Quantifier,
-        [left, array]: [Expr; 2],
+        operands: [Expr; 2],
         pos: u32,
     ) -> Result<Expr> {
+        let [left, array] = &operands;
         let Some(element) = array.ty.element().or((array.ty == Type::UNKNOWN).then_some(Type::UNKNOWN)) else {
             return Err(error!(WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side").at(pos));
         };
-        let callee = self.predicate(symbol, [left.ty, element], pos)?;
+        let callee = self.predicate(symbol, [left.ty, element], &operands, pos)?;
         let array_type = if element == callee.types[1] { array.ty } else { array_of(callee.types[1])? };
-        let args = self.convert_all(vec![left, array], &[callee.types[0], array_type])?;
+        let args = self.convert_all(operands.into(), &[callee.types[0], array_type])?;
         Ok(Expr::boolean(Op::Quantified(callee, quantifier), args))
     }
 }

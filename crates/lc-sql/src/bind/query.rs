@@ -68,6 +68,7 @@ impl Binder<'_, '_> {
         for index in 0..rows.first().map_or(0, Vec::len) {
             let (_, typmod) = self.unify(rows.iter_mut().map(|row| &mut row[index]).collect(), "VALUES")?;
             let (slot, reader) = self.slot_for(&rows[0][index]);
+            let reader = reader.with_collation(Expr::common_collation(rows.iter().map(|row| &row[index])));
             slots.push(slot);
             columns.push(Output::new(format!("column{}", index + 1), reader.with_typmod(typmod).at(0)));
         }
@@ -92,6 +93,7 @@ impl Binder<'_, '_> {
             let (ty, typmod) = self.unify(vec![&mut a.expr, &mut b.expr], &construct)?;
             let (slot, mut reader) =
                 self.slot_for(if ty == first_type || ty == Type::TEXT { &a.expr } else { &b.expr });
+            reader.collation = a.expr.collation.merge(b.expr.collation);
             if op != SetOperator::Union || !all {
                 self.comparable(&mut reader, "equality")?;
             }

@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use lc_sql_syntax::{ast, parse_query_within};
-use lc_sql_types::{Error, Result, Type, Value, error};
+use lc_sql_types::{Collation, Error, Result, Type, Value, error};
 
 use super::coerce::check_database;
 use super::scope::{Level, Range};
@@ -12,7 +12,7 @@ use super::{Binder, Output};
 use crate::access::Privileges;
 use crate::context::Context;
 use crate::plan::node::{Node, Scan, Step, SystemScan};
-use crate::plan::{Expr, Fields, Op, Slot};
+use crate::plan::{Derivation, Expr, Fields, Op, Slot};
 use crate::routine::Routine;
 use crate::schema::{Column, Header, Relation, Schema, Table, View};
 use crate::system::{self, SystemTable};
@@ -42,6 +42,12 @@ pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot) -> Node {
         })),
         vec![],
     )
+}
+
+/// The text in system tables sorts by bytes in every database.
+fn system_column(slot: Slot, ty: Type) -> Expr {
+    let collation = if Collation::applies_to(ty) { Collation::C } else { Collation::DEFAULT };
+    Expr::slot(slot, ty).with_collation(Derivation::of_column(collation, ty))
 }
 
 enum Found<'a> {
@@ -94,7 +100,7 @@ impl Binder<'_, '_> {
                 let column = |(index, &(name, ty)): (usize, &(&str, Type))| Output {
                     origin: Some((table.oid, index as u16 + 1)),
                     is_hidden: name == "tableoid",
-                    ..Output::new(name, Expr::slot(first + index, ty))
+                    ..Output::new(name, system_column(first + index, ty))
                 };
                 let mut range = Range::new(&name.name, table.columns.iter().enumerate().map(column).collect());
                 range.namespace = Some(namespace);
@@ -128,10 +134,14 @@ impl Binder<'_, '_> {
         if let Some(dependencies) = self.own_dependencies() {
             dependencies.relations.insert(relation.oid);
         }
-        let output = |(column, op): (&Column, Op)| Output {
-            origin: Some((relation.oid, column.id)),
-            is_hidden: column.hidden,
-            ..Output::new(&column.name, Expr::new(op, vec![], column.ty).with_typmod(column.typmod))
+        let output = |(column, op): (&Column, Op)| {
+            let collation = Derivation::of_column(column.collation, column.ty);
+            let expr = Expr::new(op, vec![], column.ty).with_typmod(column.typmod).with_collation(collation);
+            Output {
+                origin: Some((relation.oid, column.id)),
+                is_hidden: column.hidden,
+                ..Output::new(&column.name, expr)
+            }
         };
         let namespace = self.cx.schema.namespace(relation.namespace).map(|namespace| namespace.name.clone());
         let mut range = Range::new(&relation.name, columns.map(output).collect());

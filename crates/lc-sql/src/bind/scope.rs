@@ -359,6 +359,7 @@ impl Binder<'_, '_> {
             expr.args.iter_mut().for_each(|arg| place(arg, pos));
         }
         place(&mut column.expr, pos);
+        column.expr.collation = column.expr.collation.weakened();
         self.charge(column.expr.size())?;
         if let Some(dependencies) = self.own_dependencies() {
             dependencies.columns.extend(column.origin);

@@ -11,13 +11,14 @@ use super::scope::Lockable;
 use super::{Binder, COLUMNS_MAX, Clause, Output, Relation};
 use crate::access::Privileges;
 use crate::plan::node::{Functions, Limit, Node, RowLock, SortKey, Step, Window};
-use crate::plan::{Expr, Op, Slot};
+use crate::plan::{Derivation, Expr, Op, Slot};
 
 /// The select list, followed by the other expressions by which the query sorts and groups.
 pub(super) struct Targets {
     pub columns: Vec<Output>,
     pub visible: usize,
-    order: Vec<(usize, KeyOrder)>,
+    /// An expression can be sorted in another collation than the one that it has in the select list.
+    order: Vec<(usize, KeyOrder, Derivation)>,
     distinct: Option<Vec<usize>>,
 }
 
@@ -102,8 +103,14 @@ impl Binder<'_, '_> {
         Ok(columns)
     }
 
-    /// Finds a key among the targets by name, number or value, or else adds it.
-    fn target(&mut self, targets: &mut Targets, key: &ast::Expr, clause: Clause, construct: &str) -> Result<usize> {
+    /// Finds a key among the targets by name, number or value, or else adds it. Also returns its collation.
+    fn target(
+        &mut self,
+        targets: &mut Targets,
+        key: &ast::Expr,
+        clause: Clause,
+        construct: &str,
+    ) -> Result<(usize, Derivation)> {
         let is_input =
             |name: &str| self.level.open_ranges().flat_map(|range| &range.columns).any(|column| column.name == name);
         let listed = match &key.kind {
@@ -119,13 +126,14 @@ impl Binder<'_, '_> {
             ExprKind::Literal(_) => Err(error!(SYNTAX_ERROR, "non-integer constant in {construct}")),
             _ => Ok(None),
         };
-        let index = match listed.map_err(|error| error.at(key.pos.0))? {
-            Some(index) => index,
+        let (index, collation) = match listed.map_err(|error| error.at(key.pos.0))? {
+            Some(index) => (index, targets.columns[index].expr.collation),
             None => {
                 let expr = self.in_clause(clause, |binder| binder.expr(key))?;
                 let earlier = targets.columns.iter().position(|column| column.expr == expr);
+                let collation = expr.collation;
                 targets.columns.extend(earlier.is_none().then(|| Output::new("", expr)));
-                earlier.unwrap_or(targets.columns.len() - 1)
+                (earlier.unwrap_or(targets.columns.len() - 1), collation)
             }
         };
         if index >= COLUMNS_MAX {
@@ -135,21 +143,21 @@ impl Binder<'_, '_> {
         self.settle(expr)?;
         let mut key = self.copy(expr)?.at(key.start().0);
         self.comparable(&mut key, if construct == "ORDER BY" { "ordering" } else { "equality" })?;
-        Ok(index)
+        Ok((index, collation))
     }
 
     pub(super) fn order_by(&mut self, targets: &mut Targets, keys: &[ast::OrderBy], clause: Clause) -> Result<()> {
         for key in keys {
-            let index = self.target(targets, &key.expr, clause, "ORDER BY")?;
-            if targets.order.iter().all(|(earlier, _)| *earlier != index) {
-                targets.order.push((index, key_order(key)));
+            let (index, collation) = self.target(targets, &key.expr, clause, "ORDER BY")?;
+            if targets.order.iter().all(|earlier| earlier.0 != index) {
+                targets.order.push((index, key_order(key), collation));
             }
         }
         Ok(())
     }
 
     fn group_key(&mut self, targets: &mut Targets, key: &ast::Expr) -> Result<Expr> {
-        let index = self.target(targets, key, Clause::GroupBy, "GROUP BY")?;
+        let (index, _) = self.target(targets, key, Clause::GroupBy, "GROUP BY")?;
         let key = &targets.columns[index].expr;
         if let Some(call) = self.level.find_aggregate(key) {
             return Err(error!(GROUPING_ERROR, "aggregate functions are not allowed in GROUP BY").at(call.pos));
@@ -164,7 +172,7 @@ impl Binder<'_, '_> {
         match distinct {
             Distinct::No => {}
             Distinct::Rows => {
-                if let Some((hidden, _)) = targets.order.iter().find(|(index, _)| *index >= targets.visible) {
+                if let Some((hidden, ..)) = targets.order.iter().find(|key| key.0 >= targets.visible) {
                     let error = error!(
                         INVALID_COLUMN_REFERENCE,
                         "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
@@ -177,7 +185,7 @@ impl Binder<'_, '_> {
             Distinct::On(written) => {
                 let keys = written
                     .iter()
-                    .map(|key| self.target(targets, key, Clause::Select, "DISTINCT ON"))
+                    .map(|key| Ok(self.target(targets, key, Clause::Select, "DISTINCT ON")?.0))
                     .collect::<Result<Vec<_>>>()?;
                 let leading: Vec<_> =
                     targets.order.iter().map(|key| key.0).take_while(|index| keys.contains(index)).collect();
@@ -190,7 +198,7 @@ impl Binder<'_, '_> {
                         );
                         return Err(error.at(key.start().0));
                     }
-                    targets.order.push((*index, KeyOrder::default()));
+                    targets.order.push((*index, KeyOrder::default(), targets.columns[*index].expr.collation));
                 }
                 targets.distinct = Some(keys);
             }
@@ -242,16 +250,17 @@ impl Binder<'_, '_> {
         let Targets { mut columns, visible, order, distinct } = targets;
         let keys = columns.iter_mut().zip(is_key).filter(|(_, is_key)| *is_key);
         node = self.compute_once(node, keys.map(|(column, _)| &mut column.expr));
-        let keys: Vec<_> =
-            order.iter().map(|&(index, order)| SortKey { expr: columns[index].expr.clone(), order }).collect();
+        let key = |&(index, order, collation): &(usize, _, _)| SortKey {
+            expr: columns[index].expr.clone().with_collation(collation),
+            order,
+        };
+        let keys = self.keys_in_order(order.iter().map(key).collect())?;
         let ties = keys.iter().filter(|_| query.with_ties).map(|key| key.expr.clone()).collect();
         let unique =
             |indexes: &[usize]| Step::Distinct(indexes.iter().map(|index| columns[*index].expr.clone()).collect());
         node = match &distinct {
             None => node.sort(keys),
-            Some(indexes) if order.iter().all(|(index, _)| indexes.contains(index)) => {
-                node.then(unique(indexes)).sort(keys)
-            }
+            Some(indexes) if order.iter().all(|key| indexes.contains(&key.0)) => node.then(unique(indexes)).sort(keys),
             Some(indexes) => node.sort(keys).then(unique(indexes)),
         };
         node = self.project_sets(node, columns.iter_mut().map(|column| &mut column.expr).collect())?;

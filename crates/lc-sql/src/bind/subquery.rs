@@ -28,7 +28,7 @@ impl Binder<'_, '_> {
                     inputs.push(self.slot_for(part).0);
                     args.push(part.clone());
                 }
-                Some(Expr::slot(inputs[index], part.ty))
+                Some(Expr::slot(inputs[index], part.ty).with_collation(part.collation))
             });
         });
         subplan.inputs = inputs;
@@ -39,8 +39,9 @@ impl Binder<'_, '_> {
         let mut subplan = Subplan { usage, node, inputs: vec![], outputs };
         let op = Op::Subquery { id: self.subplans.len(), volatile: subplan.is_volatile() };
         let args = self.close(&mut subplan);
+        let collation = Expr::common_collation(&subplan.outputs).weakened();
         self.subplans.push(subplan);
-        Expr::new(op, args, ty)
+        Expr::new(op, args, ty).with_collation(collation)
     }
 
     pub(super) fn inner_query(&mut self, query: &ast::Query, pos: u32) -> Result<(Node, Vec<Expr>)> {
@@ -100,7 +101,9 @@ impl Binder<'_, '_> {
         let (node, outputs) = self.inner_query(query, pos)?;
         let left = self.expr(left)?;
         check_width(outputs.len(), 1, pos)?;
-        let callee = self.predicate(symbol, [left.ty, outputs[0].ty], pos)?;
+        let column = Expr::default().with_collation(outputs[0].collation.weakened());
+        let operands = [self.copy(&left)?, column];
+        let callee = self.predicate(symbol, [left.ty, outputs[0].ty], &operands, pos)?;
         let outputs = self.convert_all(outputs, &callee.types[1..])?;
         let array = self.add_subplan(Usage::Array, node, outputs, callee.types[1].array());
         let args = vec![self.convert(left, callee.types[0])?, self.shared(query, array)];

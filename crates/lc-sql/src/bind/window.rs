@@ -1,7 +1,7 @@
 //! Window functions, their windows and their frames.
 
 use lc_sql_syntax::ast::{self, FrameBound, FrameExclusion, FrameUnit};
-use lc_sql_types::{Coercion, Error, Result, Type, bail, can_cast, error};
+use lc_sql_types::{Coercion, Collation, Error, Result, Type, bail, can_cast, error};
 
 use super::expr::refuse_sets;
 use super::{Binder, Clause};
@@ -68,6 +68,7 @@ impl Binder<'_, '_> {
         self.count_operator()?;
         let (window, frame) =
             self.inherit(over).and_then(|over| self.window(&over)).map_err(|error| error.at(over.pos.0))?;
+        let collation = if Collation::applies_to(result) { Expr::common_collation(&args) } else { Default::default() };
         let bound = WindowCall { function, result, args, filter: self.call_filter(call)?, frame };
         let slot = self.allocate(1);
         let windows = &mut self.level.windows;
@@ -76,7 +77,7 @@ impl Binder<'_, '_> {
         windows.extend(same.is_none().then_some(window));
         let earlier = windows[index].calls.iter().find(|(_, other)| *other == bound).map(|(slot, _)| *slot);
         windows[index].calls.extend(earlier.is_none().then_some((slot, bound)));
-        Ok(Expr::slot(earlier.unwrap_or(slot), result))
+        Ok(Expr::slot(earlier.unwrap_or(slot), result).with_collation(collation))
     }
 
     fn window(&mut self, window: &ast::Window) -> Result<(Window, Frame)> {
@@ -97,7 +98,7 @@ impl Binder<'_, '_> {
                 Frame { unit: *unit, edges, exclusion: *exclusion }
             }
         };
-        Ok((Window { partition, order, calls: vec![], saved: vec![] }, frame))
+        Ok((Window { partition, order: self.keys_in_order(order)?, calls: vec![], saved: vec![] }, frame))
     }
 
     fn edge(&mut self, bound: &FrameBound, unit: FrameUnit, order: &mut [SortKey]) -> Result<Edge> {

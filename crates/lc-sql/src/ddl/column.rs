@@ -1,13 +1,13 @@
 //! Defines columns, and changes their defaults, identities and nullability.
 
-use lc_sql_syntax::ast::{ColumnAction, ColumnDef, Expr, ExprKind, Identity, Literal, Name, TypeName};
+use lc_sql_syntax::ast::{ColumnAction, ColumnDef, Expr, ExprKind, Identity, Literal, TypeName};
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Volatility, bail, can_cast};
 
 use super::dependency::Item;
 use super::lookup::{self, enum_of};
-use super::{drop, locality, options, save, sequence, skip_missing, text, without_position};
+use super::{collation, drop, locality, save, sequence, skip_missing, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
 use crate::schema::{Column, ColumnDefault, ColumnId, Object, Table};
@@ -58,11 +58,19 @@ pub(super) fn push(table: &mut Table, name: &str, (ty, typmod): (Type, i32), not
     Ok(table.columns.len() - 1)
 }
 
+/// Appends a column with the name, type and collation of another, and returns its position.
+pub(super) fn push_like(table: &mut Table, model: &Column) -> Result<usize> {
+    let at = push(table, &model.name, (model.ty, model.typmod), model.not_null)?;
+    table.columns[at].collation = model.collation;
+    Ok(at)
+}
+
 /// The columns for a query's output, of which the first ones get other names. Locks their types.
 pub(super) fn of_query(cx: &mut Context, plan: &Plan, names: &[String]) -> Result<Vec<Column>> {
     let mut columns = Vec::new();
-    for (output, id) in plan.columns.iter().flatten().zip(1..) {
-        let column = Column::new(id, names.get(columns.len()).unwrap_or(&output.name), output.ty, output.typmod);
+    for ((output, derivation), id) in plan.columns.iter().flatten().zip(&plan.collations).zip(1..) {
+        let mut column = Column::new(id, names.get(columns.len()).unwrap_or(&output.name), output.ty, output.typmod);
+        column.collation = collation::inherited(cx, *derivation)?;
         check_new(&columns, &column)?;
         columns.push(column);
     }
@@ -80,10 +88,9 @@ pub(super) fn of_query(cx: &mut Context, plan: &Plan, names: &[String]) -> Resul
 }
 
 /// Resolves and locks the type of a column.
-pub(super) fn lock_type(cx: &mut Context, name: &TypeName, collation: Option<&Name>) -> Result<(Type, i32)> {
+pub(super) fn lock_type(cx: &mut Context, name: &TypeName) -> Result<(Type, i32)> {
     lookup::with_locks(cx, LockMode::AccessShare, |cx| {
         let (ty, typmod) = resolve_type(cx, name)?;
-        options::check_collation(collation, ty)?;
         Ok(((ty, typmod), enum_of(ty).into_iter().collect()))
     })
 }
@@ -101,7 +108,9 @@ fn serial_type(name: &TypeName) -> Option<Type> {
 pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDef) -> Result<usize> {
     let ColumnDef { name, ty, collation, not_null, default, identity, generated, hidden: _ } = definition;
     let Some(serial) = serial_type(ty) else {
-        return push(table, &name.name, lock_type(cx, ty, collation.as_ref())?, *not_null || identity.is_some());
+        let at = push(table, &name.name, lock_type(cx, ty)?, *not_null || identity.is_some())?;
+        table.columns[at].collation = collation::written(cx, collation.as_ref(), table.columns[at].ty)?;
+        return Ok(at);
     };
     if ty.array {
         return Err(Error::unsupported("an array of serial").at(ty.name.pos.0));
@@ -114,7 +123,7 @@ pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDe
             table.name
         );
     }
-    options::check_collation(collation.as_ref(), serial)?;
+    collation::written(cx, collation.as_ref(), serial)?;
     push(table, &name.name, (serial, serial.typmod(&ty.modifiers)?), true)
 }
 

@@ -81,7 +81,7 @@ fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Obje
     };
     let (first, includes) = (table.columns.len(), |what| like.including.contains(&what));
     for original in model.columns() {
-        let at = column::push(table, &original.name, (original.ty, original.typmod), original.not_null)?;
+        let at = column::push_like(table, original)?;
         table.columns[at].hidden = original.hidden;
         table.columns[at].comment = original.comment.clone().filter(|_| includes("comments"));
     }
@@ -165,7 +165,7 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     let execution = create.with_data.then(|| Execution::start(cx, &plan, Vec::new())).transpose()?;
     let mut table = empty(cx, header, &create.options)?;
     for column in columns {
-        column::push(&mut table, &column.name, (column.ty, column.typmod), false)?;
+        column::push_like(&mut table, &column)?;
     }
     save(cx, table.clone())?;
     let Some(mut execution) = execution else { return Ok(None) };

@@ -2,9 +2,9 @@
 
 use lc_sql_syntax::ast::{CreateIndex, Expr, ExprKind, IndexElement, ObjectKind};
 use lc_sql_syntax::parse_expr;
-use lc_sql_types::{Error, Result, Type, TypeKind, bail, error};
+use lc_sql_types::{Collation, Error, Result, Type, TypeKind, bail, error};
 
-use super::{lookup, names, options, save, text, without_position};
+use super::{collation, lookup, names, options, save, text, without_position};
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, KeySource, Table};
@@ -109,29 +109,47 @@ fn predicate(cx: &mut Context, table: &Table, expr: &Expr) -> Result<Expression>
     Ok(text::store(cx, expr, Some(table), Clause::IndexPredicate, None)?.0)
 }
 
-fn source(cx: &mut Context, table: &Table, expr: &Expr) -> Result<(KeySource, Type)> {
+/// An ascending key with the collation of its source, and without an order.
+fn plain_key(cx: &mut Context, table: &Table, expr: &Expr) -> Result<IndexKey> {
     if let ExprKind::Column(path) = &expr.kind
         && let [name] = &path[..]
     {
-        return column(table, name).map(|column| (KeySource::Column(column.id), column.ty));
+        return column(table, name).map(|column| new_key(KeySource::Column(column.id), column.ty, column.collation));
     }
-    let (expression, ty) = text::store(cx, expr, Some(table), Clause::IndexKey, None)?;
-    Ok(match (&expr.kind, &expression.columns[..]) {
-        (ExprKind::Column(_), [id]) => (KeySource::Column(*id), ty),
-        _ => (KeySource::Expression(expression), ty),
-    })
+    let (expression, bound) = text::store(cx, expr, Some(table), Clause::IndexKey, None)?;
+    let source = match (&expr.kind, &expression.columns[..]) {
+        (ExprKind::Column(_), [id]) => KeySource::Column(*id),
+        _ => KeySource::Expression(expression),
+    };
+    Ok(new_key(source, bound.ty(), collation::inherited(cx, bound.expr().collation)?))
+}
+
+fn new_key(source: KeySource, ty: Type, collation: Collation) -> IndexKey {
+    let (descending, nulls_first, names_collation, order) = (false, false, false, Collation::DEFAULT);
+    IndexKey { source, ty, descending, nulls_first, class: None, collation, names_collation, order }
+}
+
+/// Completes a key with the collation and the operator class that its definition names.
+fn ordered(cx: &Context, mut key: IndexKey, named: Option<Collation>, operators: Option<&str>) -> Result<IndexKey> {
+    key.class = class(cx, key.ty, operators)?;
+    if let Some(named) = named.filter(|named| *named != key.collation && Collation::applies_to(key.ty)) {
+        (key.collation, key.names_collation) = (named, true);
+    }
+    if Collation::orders(key.ty) && !key.class.as_ref().is_some_and(|class| class.ends_with("_pattern_ops")) {
+        key.order = key.collation.or(Collation::of_type(key.ty)).or(cx.session.settings.collation).for_order();
+    }
+    Ok(key)
 }
 
 fn key(cx: &mut Context, table: &Table, element: &IndexElement) -> Result<IndexKey> {
-    let (source, ty) = source(cx, table, &element.expr)?;
-    options::check_collation(element.collation.as_ref(), ty).map_err(without_position)?;
-    let class = class(cx, ty, element.operator_class.as_ref().map(|class| &*class.name))?;
-    Ok(IndexKey { source, ty, descending: element.descending, nulls_first: element.nulls_first, class })
+    let (descending, nulls_first) = (element.descending, element.nulls_first);
+    let key = IndexKey { descending, nulls_first, ..plain_key(cx, table, &element.expr)? };
+    let named = collation::written(cx, element.collation.as_ref(), key.ty).map_err(without_position)?;
+    ordered(cx, key, element.collation.as_ref().map(|_| named), element.operator_class.as_ref().map(|it| &*it.name))
 }
 
 pub(super) fn column_key(cx: &Context, column: &Column) -> Result<IndexKey> {
-    let (source, class) = (KeySource::Column(column.id), class(cx, column.ty, None)?);
-    Ok(IndexKey { source, ty: column.ty, descending: false, nulls_first: false, class })
+    ordered(cx, new_key(KeySource::Column(column.id), column.ty, column.collation), None, None)
 }
 
 /// Checks an operator class. None is the type's default.
@@ -166,8 +184,8 @@ pub(super) fn rebind(cx: &mut Context, from: &Table, index: &Index, to: &Table) 
             KeySource::Column(id) => Expr::new(ExprKind::Column(vec![from.column(*id).name.clone()])),
             KeySource::Expression(expression) => parse_expr(&expression.sql)?,
         };
-        (key.source, key.ty) = source(cx, to, &expr)?;
-        key.class = class(cx, key.ty, key.class.as_deref())?;
+        let plain = IndexKey { descending: key.descending, nulls_first: key.nulls_first, ..plain_key(cx, to, &expr)? };
+        *key = ordered(cx, plain, key.names_collation.then_some(key.collation), key.class.as_deref())?;
     }
     for id in &mut index.include {
         *id = column(to, &from.column(*id).name)?.id;

@@ -1,7 +1,7 @@
-//! Storage parameters and collations. Only those that cannot affect results are accepted.
+//! Storage parameters. Only those that cannot affect results are accepted.
 
-use lc_sql_syntax::ast::{Name, NamedOption};
-use lc_sql_types::{Error, Result, Type, bail, error, parse_bool};
+use lc_sql_syntax::ast::NamedOption;
+use lc_sql_types::{Result, bail, parse_bool};
 
 /// The numeric parameters with their ranges.
 const NUMBERS: &[(&str, f64, f64)] = &[
@@ -57,16 +57,4 @@ pub(super) fn set(options: &mut Vec<String>, given: &[NamedOption]) -> Result<()
 
 pub(super) fn reset(options: &mut Vec<String>, given: &[NamedOption]) {
     options.retain(|option| !given.iter().any(|given| option.split('=').next() == Some(&given.name)));
-}
-
-/// Accepts the collations that sort by bytes.
-pub(super) fn check_collation(collation: Option<&Name>, ty: Type) -> Result<()> {
-    let Some(collation) = collation else { return Ok(()) };
-    if !ty.base().is_string() {
-        return Err(error!(DATATYPE_MISMATCH, "collations are not supported by type {ty}").at(collation.pos.0));
-    }
-    if !["C", "POSIX", "default", "ucs_basic"].contains(&&*collation.name) {
-        return Err(Error::unsupported(format_args!("collation \"{}\"", collation.name)));
-    }
-    Ok(())
 }

@@ -5,7 +5,7 @@ use lc_sql_syntax::{parse_expr, quote_ident};
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Cast, Coercion, Result, SqlState, Type, bail, can_cast, error};
 
-use super::{column, constraint, index, locality, lookup, save, sequence, text, without_position};
+use super::{collation, column, constraint, index, locality, lookup, save, sequence, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
 use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Table};
@@ -18,8 +18,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
             continue;
         };
         let at = lookup::find_column(&old.name, &old.columns, name)?;
-        let (column, target) =
-            (&old.columns[at], column::lock_type(cx, ty, collation.as_ref()).map_err(without_position)?);
+        let (column, target) = (&old.columns[at], column::lock_type(cx, ty).map_err(without_position)?);
         locality::require_other_column(old, column.id)?;
         column::require_storable(name, target.0)?;
         conversions.extend(conversion(cx, old, column, target, using.as_ref())?.map(|value| (at, value)));
@@ -28,6 +27,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
         }
         changed.push(column.id);
         (table.columns[at].ty, table.columns[at].typmod) = target;
+        table.columns[at].collation = collation::written(cx, collation.as_ref(), target.0).map_err(without_position)?;
         table.columns[at].default = convert_default(cx, &table, &table.columns[at], column.ty, ty)?;
         require_unused(cx, old, column)?;
     }
@@ -63,7 +63,8 @@ fn renew_checks_and_indexes(
     {
         table.indexes[at] = index::rebind(cx, old, index, table)?;
         // An expression can give other results for the same values of another type.
-        if index.columns().any(|id| rewritten.contains(&id)) || index.expressions().next().is_some() {
+        let is_reordered = index.keys.iter().zip(&table.indexes[at].keys).any(|(old, new)| old.order != new.order);
+        if is_reordered || index.columns().any(|id| rewritten.contains(&id)) || index.expressions().next().is_some() {
             rebuild_index(cx, table, at)?;
         }
     }

@@ -16,14 +16,14 @@ use crate::bind::{Clause, Dependencies, RowExpr, resolve_type};
 use crate::context::Context;
 use crate::schema::{ColumnDefault, ConstraintKind, Expression, KeySource, Object, Oid, Schema, Table};
 
-/// Checks an expression over a table's row, and locks the objects that it names. Also returns its type.
+/// Checks an expression over a table's row, and locks the objects that it names. Also returns it bound.
 pub(super) fn store(
     cx: &mut Context,
     expr: &Expr,
     table: Option<&Table>,
     clause: Clause,
     target: Option<(Type, i32)>,
-) -> Result<(Expression, Type)> {
+) -> Result<(Expression, RowExpr)> {
     lookup::with_locks(cx, LockMode::AccessShare, |cx| {
         let bound = RowExpr::bind(cx, expr, table, clause, target)?;
         let (mut expr, mut columns) = (expr.clone(), BTreeSet::new());
@@ -38,7 +38,7 @@ pub(super) fn store(
         let sql = expr.to_string();
         // Text that exceeds a limit of the parser would make the table unusable.
         parse_expr(&sql).map_err(without_position)?;
-        Ok(((Expression { sql, columns, objects: objects.clone() }, bound.ty()), objects))
+        Ok(((Expression { sql, columns, objects: objects.clone() }, bound), objects))
     })
 }
 

@@ -68,6 +68,14 @@ fn keep_columns(old: &[Column], new: &mut [Column]) -> Result<()> {
             let (from, to) = (old.ty.format(old.typmod), new.ty.format(new.typmod));
             bail!(INVALID_TABLE_DEFINITION, "cannot change data type of view column \"{name}\" from {from} to {to}");
         }
+        // The views of release 76bd8ea record no collation.
+        if old.collation.or(new.collation) != new.collation {
+            let (from, to) = (old.collation.name(), new.collation.name());
+            bail!(
+                INVALID_TABLE_DEFINITION,
+                "cannot change collation of view column \"{name}\" from \"{from}\" to \"{to}\""
+            );
+        }
         new.comment = old.comment.clone();
     }
     Ok(())

@@ -77,7 +77,7 @@ impl Machine<'_, '_> {
     }
 
     pub(super) fn call<'v>(&'v self, callee: &'v Callee, result: Type) -> Call<'v> {
-        Call { env: self.cx, types: &callee.types, result }
+        Call { env: self.cx, types: &callee.types, result, collation: callee.collation }
     }
 
     /// Handles the operations that do not simply evaluate all of their arguments.
@@ -151,8 +151,11 @@ impl Machine<'_, '_> {
                     .map(|item| self.tick().and_then(|()| self.predicate(callee, &[value.clone(), item.clone()])));
                 connect(*quantifier == Quantifier::Any, results)?
             }
-            (Op::Greatest, args) => args.iter().rev().filter_map(Value::non_null).max().cloned().into(),
-            (Op::Least, args) => args.iter().min().cloned().into(),
+            (Op::SortKey(collation), [value]) => collation.sort_key(value),
+            (Op::Greatest(order), args) => {
+                args.iter().rev().filter_map(Value::non_null).max_by(|a, b| order.compare(a, b)).cloned().into()
+            }
+            (Op::Least(order), args) => args.iter().min_by(|a, b| order.compare(a, b)).cloned().into(),
             (_, args) => self.apply_to_container(expr, args)?,
         };
         if value.memory_bytes() >= LARGE_BYTES {

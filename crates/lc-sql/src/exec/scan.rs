@@ -101,8 +101,12 @@ impl Lookups {
                 let Some(path) = scan.paths.get(self.started_paths) else { return Ok(false) };
                 self.started_paths += 1;
                 self.choices.clear();
-                for probe in &path.equal {
-                    self.choices.push(choices(probe, m)?);
+                for (probe, key) in path.equal.iter().zip(&scan.table.indexes[path.index].keys) {
+                    let mut values = choices(probe, m)?;
+                    if key.order.is_linguistic() {
+                        values.sort_by_cached_key(|value| key.order.sort_key(value));
+                    }
+                    self.choices.push(values);
                 }
                 self.combinations = 0..self.choices.iter().map(Choices::len).product();
                 continue;

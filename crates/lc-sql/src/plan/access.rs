@@ -114,7 +114,7 @@ impl Search<'_> {
         let excluded = self.compared(key, strict).map(|(index, value)| (index, Bound::Excluded(value)));
         let found = excluded.or_else(|| self.compared(key, weak).map(|(index, value)| (index, Bound::Included(value))));
         used.extend(found.as_ref().map(|(index, _)| index));
-        found.map_or(Bound::Unbounded, |(_, bound)| bound)
+        found.map_or(Bound::Unbounded, |(_, bound)| bound.map(|value| value.without_sort_key().clone()))
     }
 
     /// The conditions that select partitions.
@@ -174,12 +174,12 @@ impl Source<'_> {
         let (table, varies) = (&self.scan.table, |key: &Expr| search.single(key).is_none());
         let mut keys = self.shapes[index].keys.iter().zip(&table.indexes[index].keys).filter(|(key, _)| varies(key));
         let mut backward = None;
-        for wanted in goal.order.iter().filter(|wanted| varies(&wanted.expr)) {
-            let (_, key) = keys.next().filter(|(key, _)| **key == wanted.expr)?;
+        for wanted in goal.order.iter().filter(|wanted| varies(wanted.expr.without_sort_key())) {
+            let (value, key) = keys.next().filter(|&(value, key)| value.clone().sort_key(key.order) == wanted.expr)?;
             let reversed = key.descending != wanted.order.descending;
             let has_no_nulls = || {
                 key.column().is_some_and(|id| table.column(id).not_null)
-                    || implies(search.conditions, &wanted.expr.clone().null_test(true))
+                    || implies(search.conditions, &value.clone().null_test(true))
             };
             if *backward.get_or_insert(reversed) != reversed
                 || (key.nulls_first != wanted.order.nulls_first) != reversed && !has_no_nulls()
@@ -262,9 +262,13 @@ impl Planner<'_, '_> {
         }
         let mut rechecked = None;
         if let Some(key) = shape.keys.get(path.equal.len()) {
-            path.low = search.bound(key, Comparison::Gt, Comparison::Ge, &mut used);
-            path.high = search.bound(key, Comparison::Lt, Comparison::Le, &mut used);
-            (rechecked, path.pattern) = search.pattern(key).filter(|_| used.len() == path.equal.len()).unzip();
+            let order = descriptor.keys[path.equal.len()].order;
+            let sorted = key.clone().sort_key(order);
+            path.low = search.bound(&sorted, Comparison::Gt, Comparison::Ge, &mut used);
+            path.high = search.bound(&sorted, Comparison::Lt, Comparison::Le, &mut used);
+            // Only byte order keeps the texts with one prefix together.
+            let is_open = used.len() == path.equal.len() && !order.is_linguistic();
+            (rechecked, path.pattern) = search.pattern(key).filter(|_| is_open).unzip();
         }
         path.conditions = used.iter().chain(&rechecked).map(|index| search.conditions[*index].clone()).collect();
         let is_unique = descriptor.unique

@@ -230,7 +230,8 @@ impl Planner<'_, '_> {
             };
             let Some(scan) = self.duplicate(input).filter(|_| !arg.is_volatile()) else { return Ok(None) };
             let order = KeyOrder { descending: name == "max", nulls_first: false };
-            let goal = Goal { order: vec![SortKey { expr: arg.clone(), order }], limit: Some(1.0) };
+            let expr = arg.clone().sort_key(call.callee.collation);
+            let goal = Goal { order: vec![SortKey { expr, order }], limit: Some(1.0) };
             let end = self.choose(scan, vec![arg.clone().null_test(true)], &goal)?;
             if !end.estimate.ordered {
                 return Ok(None);

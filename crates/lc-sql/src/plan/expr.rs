@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{IsTest, Quantifier};
-use lc_sql_types::{Body, Cast, Comparison, Function, Type, Value, Volatility};
+use lc_sql_types::{Body, Cast, Collation, Comparison, Function, Type, Value, Volatility};
 
+use super::Derivation;
 use crate::routine::Routine;
 
 /// The number of a variable. Each column of each scan, and each computed value, has its own within a statement.
@@ -21,6 +22,8 @@ pub(crate) struct Expr {
     pub args: Vec<Expr>,
     pub ty: Type,
     pub typmod: i32,
+    /// Only the binder reads it. An operation that depends on a collation names it itself.
+    pub collation: Derivation,
     /// The leftmost position in the statement's text, or 0.
     pub pos: u32,
 }
@@ -39,6 +42,8 @@ pub(crate) enum Op {
     Routine(&'static Routine),
     /// An operator that follows the order of `Value`.
     Compare(Comparison),
+    /// A value that compares as the argument does in a linguistic collation. It is only ever compared.
+    SortKey(Collation),
     Cast {
         cast: Cast,
         explicit: bool,
@@ -65,8 +70,8 @@ pub(crate) enum Op {
     Let,
     Operand,
     Coalesce,
-    Greatest,
-    Least,
+    Greatest(Collation),
+    Least(Collation),
     Array,
     Row(Fields),
     Field(usize),
@@ -101,6 +106,7 @@ pub(crate) enum Op {
 pub(crate) struct Callee {
     pub function: &'static Function,
     pub types: Vec<Type>,
+    pub collation: Collation,
 }
 
 /// True if no function can tell the values apart. In contrast, `==` holds for `1.0` and `1.00`.
@@ -134,7 +140,31 @@ impl Default for Expr {
 
 impl Expr {
     pub fn new(op: Op, args: Vec<Expr>, ty: Type) -> Expr {
-        Expr { op, pos: args.first().map_or(0, |first| first.pos), args, ty, typmod: -1 }
+        let collation = match Expr::common_collation(&args) {
+            _ if !Collation::applies_to(ty) => Derivation::Default,
+            Derivation::Default => Derivation::of_column(Collation::DEFAULT, ty),
+            inherited => inherited,
+        };
+        Expr { op, pos: args.first().map_or(0, |first| first.pos), args, ty, typmod: -1, collation }
+    }
+
+    pub fn common_collation<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Derivation {
+        exprs.into_iter().map(|expr| expr.collation).fold(Derivation::Default, Derivation::merge)
+    }
+
+    pub fn with_collation(self, collation: Derivation) -> Expr {
+        Expr { collation, ..self }
+    }
+
+    /// An expression whose values have the order that this one's have in the collation.
+    pub fn sort_key(self, collation: Collation) -> Expr {
+        let ty = self.ty;
+        if collation.is_linguistic() { Expr::new(Op::SortKey(collation), vec![self], ty) } else { self }
+    }
+
+    /// The reverse of [`Expr::sort_key`].
+    pub fn without_sort_key(&self) -> &Expr {
+        if let Op::SortKey(_) = self.op { &self.args[0] } else { self }
     }
 
     pub fn constant(value: impl Into<Value>, ty: Type) -> Expr {

@@ -30,7 +30,8 @@ pub(crate) fn simplify(cx: &mut Context, expr: &mut Expr) -> Result<()> {
     normalize(expr);
     let is_leaf = expr.args.is_empty() && !matches!(expr.op, Op::And | Op::Or | Op::Array);
     // The rows of `RowMember` mix types, so `EXPLAIN` could not print them as constants.
-    if is_leaf || expr.ty == Type::ANYARRAY || expr.returns_set() {
+    // An index scan needs the value inside a sort key.
+    if is_leaf || expr.ty == Type::ANYARRAY || matches!(expr.op, Op::SortKey(_)) || expr.returns_set() {
         return Ok(());
     }
     if is_strict(expr) && expr.args.iter().any(|arg| arg.as_constant().is_some_and(Value::is_null)) {
@@ -71,7 +72,9 @@ fn is_strict(expr: &Expr) -> bool {
     match &expr.op {
         Op::Call(callee) => callee.function.strict,
         Op::Routine(routine) => routine.strict,
-        op => matches!(op, Op::Compare(_) | Op::Cast { .. } | Op::Typmod { .. } | Op::Not | Op::Field(_)),
+        op => {
+            matches!(op, Op::Compare(_) | Op::SortKey(_) | Op::Cast { .. } | Op::Typmod { .. } | Op::Not | Op::Field(_))
+        }
     }
 }
 

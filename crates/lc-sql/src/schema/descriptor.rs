@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use lc_sql_txn::{Partitions, StorageId};
-use lc_sql_types::{EnumLabel, RuleSet, Type, Value};
+use lc_sql_types::{Collation, EnumLabel, RuleSet, Type, Value};
 
 use super::{Locality, Regions};
 
@@ -79,6 +79,7 @@ pub(crate) struct Column {
     /// `NOT VISIBLE`: `*` leaves it out, and so do `INSERT` and `COPY` without a list of columns.
     pub hidden: bool,
     pub comment: Option<String>,
+    pub collation: Collation,
 }
 
 /// The source of a value that a statement leaves out.
@@ -133,8 +134,13 @@ pub(crate) struct IndexKey {
     pub ty: Type,
     pub descending: bool,
     pub nulls_first: bool,
-    /// An operator class other than the default. Text sorts by bytes, so it does not change the order.
+    /// An operator class other than the default.
     pub class: Option<String>,
+    /// The collation that the key names or inherits, and whether it names one that it would not inherit.
+    pub collation: Collation,
+    pub names_collation: bool,
+    /// The order of the entries, where the default means bytes. So they do not depend on the database's description.
+    pub order: Collation,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -345,6 +351,7 @@ impl Column {
             missing: Value::Null,
             hidden: false,
             comment: None,
+            collation: Collation::DEFAULT,
         }
     }
 

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use lc_sql_txn::{Format, Partition, Partitions, StorageId, Transaction};
-use lc_sql_types::{EnumLabel, Error, FIRST_USER_OID, Result, Type, Value, bail, decode_value, encode_value, error};
+use lc_sql_types::{
+    Collation, EnumLabel, Error, FIRST_USER_OID, Result, Type, Value, bail, decode_value, encode_value, error,
+};
 
 use super::{
     Action, Column, ColumnDefault, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index, IndexKey,
@@ -206,6 +208,16 @@ impl Stored for Type {
     }
 }
 
+impl Stored for Collation {
+    fn write(&self, out: &mut Output) {
+        write_list(self.name().as_bytes(), out);
+    }
+
+    fn read(input: &mut Input) -> Result<Self> {
+        Collation::named(&String::read(input)?).ok_or_else(corrupt)
+    }
+}
+
 impl Stored for Partition {
     fn write(&self, out: &mut Output) {
         self.0.write(out);
@@ -303,9 +315,9 @@ records! {
     Header { oid namespace name owner grant_id comment }
     Namespace { header temporary }
     Table { header storage columns last_column indexes constraints options locality partitions }
-    Column { id name ty typmod not_null default missing hidden comment }
+    Column { id name ty typmod not_null default missing hidden comment } + { collation }
     Expression { sql columns objects }
-    IndexKey { source ty descending nulls_first class }
+    IndexKey { source ty descending nulls_first class } + { collation names_collation order }
     Constraint { oid name kind deferrable initially_deferred validated comment }
     ForeignKey { columns parent parent_columns parent_index match_full on_update on_delete }
     View { header columns query sources }

@@ -1,9 +1,10 @@
 //! `CREATE`, `ALTER` and `DROP DATABASE`. They change the cluster's catalogue, outside any transaction.
 
 use lc_sql_syntax::ast::{self, DatabaseRegions, NamedOption, RegionAction, Set};
+use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, SqlState, bail, error};
 
-use super::{DatabaseChange, DatabaseInfo, RegionChange, Session, settings};
+use super::{DatabaseChange, DatabaseInfo, DatabaseLocale, RegionChange, Session, locale, settings};
 use crate::ddl::check_first_regions;
 use crate::schema::Survival;
 
@@ -26,8 +27,8 @@ impl Session {
             let value = option.value.as_deref().unwrap_or("default");
             let is_default = match (option.name.as_str(), value.to_ascii_lowercase().as_str()) {
                 ("encoding", "utf8" | "utf-8" | "unicode") | ("template", "template0" | "template1") => true,
-                ("locale" | "lc_collate" | "lc_ctype", "c" | "posix" | "c.utf-8" | "c.utf8") => true,
-                ("locale_provider", "libc") | ("tablespace", "pg_default") | ("connection_limit", "-1") => true,
+                (name, _) if locale::OPTIONS.contains(&name) => true,
+                ("tablespace", "pg_default") | ("connection_limit", "-1") => true,
                 ("owner", _) => value == self.state.user,
                 _ => false,
             };
@@ -36,7 +37,14 @@ impl Session {
             }
         }
         let change = self.first_regions(regions)?;
-        self.state.host.change_database(name, DatabaseChange::Create)?;
+        let creation = match locale::settings_for(options)? {
+            settings if settings.is_empty() => DatabaseChange::Create,
+            settings => {
+                self.txn.require_format(Format::Level15, "a database with a locale")?;
+                DatabaseChange::CreateWith(settings)
+            }
+        };
+        self.state.host.change_database(name, creation)?;
         let Some(change) = change else { return Ok(tag) };
         let hint = "The database was created. Drop it, or run ALTER DATABASE ... SET PRIMARY REGION.";
         self.state
@@ -104,7 +112,7 @@ impl Session {
                 settings::require_format(&self.txn, &set.name, value.as_deref())?;
                 settings::assign(&mut values, &set.name, value.as_deref())?;
             }
-            None => values.clear(),
+            None => values = DatabaseLocale::take(&mut values),
         }
         self.state.host.change_database(name, DatabaseChange::Settings(values)).map(|()| tag)
     }

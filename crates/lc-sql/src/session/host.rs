@@ -73,6 +73,8 @@ pub enum DatabaseChange {
     Settings(BTreeMap<String, String>),
     /// Calls [`Session::change_regions`](super::Session::change_regions) in a new session of that database.
     Regions(RegionChange),
+    /// Like `Create`, with [`DatabaseInfo::settings`] from the start. It needs format level 15.
+    CreateWith(BTreeMap<String, String>),
 }
 
 /// A row of `pg_database`.
@@ -84,7 +86,7 @@ pub struct DatabaseInfo {
     pub name: String,
     /// The user who created it.
     pub owner: String,
-    /// The defaults of new sessions, from `ALTER DATABASE … SET`.
+    /// The defaults of new sessions, from `ALTER DATABASE … SET`, and the locale.
     pub settings: BTreeMap<String, String>,
 }
 

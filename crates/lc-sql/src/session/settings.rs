@@ -9,8 +9,10 @@ use std::time::Duration;
 use definitions::{DEFINITIONS, Definition, Kind, names_in, timeout};
 use lc_sql_syntax::ast::{Set, SetValue};
 use lc_sql_txn::{Format, Isolation, Transaction};
-use lc_sql_types::{Encoding, Error, Result, Style, Zone, bail, error, quote_ident};
+use lc_sql_types::{Collation, Encoding, Error, Result, Style, Zone, bail, error, quote_ident};
 use serde::{Deserialize, Serialize};
+
+use super::DatabaseLocale;
 
 /// Applications may invent settings, so their total size needs a limit.
 const BYTES_MAX: usize = 256 << 10;
@@ -54,6 +56,8 @@ pub(crate) struct Settings {
     pub search_path: Arc<[String]>,
     pub time_zone: Zone,
     pub style: Style,
+    /// That of the database.
+    pub collation: Collation,
     pub isolation: Isolation,
     pub is_read_only: bool,
     pub reads_locally: bool,
@@ -98,6 +102,7 @@ impl From<Layers> for Settings {
                 escape_bytea: get("bytea_output") == "escape",
                 encoding: Encoding::named(get("client_encoding")).unwrap_or_default(),
             },
+            collation: DatabaseLocale::of(&layers.initial).collation().unwrap_or_default(),
             isolation: match get("transaction_isolation") {
                 "serializable" => Isolation::Serializable,
                 "repeatable read" => Isolation::RepeatableRead,
@@ -118,10 +123,11 @@ impl Settings {
         user: &str,
         region: &str,
         is_superuser: bool,
-        given: impl Iterator<Item = (String, String)>,
+        mut defaults: BTreeMap<String, String>,
+        given: Vec<(String, String)>,
     ) -> Result<Settings> {
-        let mut values = BTreeMap::new();
-        for (name, value) in given {
+        let mut values = DatabaseLocale::take(&mut defaults);
+        for (name, value) in defaults.into_iter().chain(given) {
             assign(&mut values, &name, Some(&value))?;
         }
         values.insert("session_authorization".to_owned(), user.to_owned());

@@ -70,8 +70,8 @@ impl State {
         thread: Arc<dyn Thread>,
         Login { user, pid, region, settings }: Login,
     ) -> Result<State> {
-        let defaults = host.database(&database.name)?.into_iter().flat_map(|it| it.settings);
-        let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults.chain(settings))?;
+        let defaults = host.database(&database.name)?.map(|it| it.settings).unwrap_or_default();
+        let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
         let (now, name) = (host.wall_micros(), database.name.clone());
         let activity = Activity { pid, database: name, user: user.clone(), backend_micros: now, ..Activity::default() };
         let process = Arc::new(Process::new(activity, host.random() as u32, thread));

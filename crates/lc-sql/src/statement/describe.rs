@@ -355,7 +355,10 @@ impl<'a> Describer<'a, '_> {
             }
             Op::Let => args[1].replacen("CASE", &format!("CASE {}", args[0]), 1),
             Op::Operand => "?".to_owned(),
-            Op::Coalesce | Op::Greatest | Op::Least => call(&format!("{:?}", expr.op).to_uppercase()),
+            Op::Coalesce => call("COALESCE"),
+            Op::Greatest(_) => call("GREATEST"),
+            Op::Least(_) => call("LEAST"),
+            Op::SortKey(order) => format!("{} COLLATE \"{}\"", args[0], order.name()),
             Op::Array => format!("ARRAY[{}]", args.join(", ")),
             Op::Row(_) => call("ROW"),
             Op::Field(index) => format!("({}).f{}", args[0], index + 1),

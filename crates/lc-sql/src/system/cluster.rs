@@ -8,7 +8,7 @@ use super::relations::storage;
 use super::scan::{Rows, all_relations, array};
 use crate::context::Context;
 use crate::schema::Oid;
-use crate::session::UserInfo;
+use crate::session::{DatabaseLocale, UserInfo};
 
 /// The number of the only encoding.
 const UTF8: i64 = 6;
@@ -47,19 +47,23 @@ pub(super) fn users(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn databases(rows: &mut Rows) -> Result<()> {
     for database in rows.cx.session.host.databases() {
+        let locale = DatabaseLocale::of(&database.settings);
         row! { rows;
             oid: database.oid, datname: database.name, datdba: rows.owner(&database.owner), encoding: UTF8,
-            datlocprovider: "c", datallowconn: true, datconnlimit: -1, dattablespace: TABLESPACE,
-            datcollate: "C", datctype: "C",
+            datlocprovider: if locale.icu.is_some() { "i" } else { "c" }, datallowconn: true, datconnlimit: -1, dattablespace: TABLESPACE,
+            datcollate: locale.collate, datctype: locale.ctype, daticulocale: locale.icu,
         }
     }
     Ok(())
 }
 
 pub(super) fn database_settings(rows: &mut Rows) -> Result<()> {
-    for database in rows.cx.session.host.databases().iter().filter(|database| !database.settings.is_empty()) {
-        let settings = array(database.settings.iter().map(|(name, value)| format!("{name}={value}")));
-        row! { rows; setdatabase: database.oid, setconfig: settings }
+    for mut database in rows.cx.session.host.databases() {
+        DatabaseLocale::take(&mut database.settings);
+        if !database.settings.is_empty() {
+            let settings = array(database.settings.iter().map(|(name, value)| format!("{name}={value}")));
+            row! { rows; setdatabase: database.oid, setconfig: settings }
+        }
     }
     Ok(())
 }

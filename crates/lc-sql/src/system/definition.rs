@@ -101,6 +101,7 @@ pub(super) fn index(cx: &Context, oid: Oid, column: i64, pretty: bool) -> Result
         return Ok(Some(usize::try_from(column - 1).ok().and_then(|position| all.nth(position)).unwrap_or_default()));
     }
     for (text, key) in keys.iter_mut().zip(&index.keys) {
+        *text += when(key.names_collation, &format!(" COLLATE {}", quote_ident(key.collation.name())));
         text.extend(key.class.iter().map(|class| format!(" {class}")));
         *text += direction(key.descending, key.nulls_first);
     }

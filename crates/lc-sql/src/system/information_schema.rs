@@ -1,6 +1,6 @@
 //! The views of the SQL standard.
 
-use lc_sql_types::{Result, Type, TypeKind};
+use lc_sql_types::{Collation, Result, Type, TypeKind};
 
 use super::scan::Rows;
 use super::{built_in, definition, deparse, names, relations, types};
@@ -128,6 +128,7 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
         };
         let (type_namespace, type_name) = types::internal_name(&cx.schema, column.ty);
         let size = measures(column.ty, column.typmod);
+        let collation = Some(column.collation.or(Collation::of_type(column.ty))).filter(|it| *it != Collation::DEFAULT);
         row! { rows;
             table_catalog: rows.database(), table_schema: rows.namespace(relation.namespace()),
             table_name: relation.name(), column_name: &*column.name, ordinal_position: i32::from(column.id),
@@ -135,6 +136,8 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
             character_maximum_length: size.characters, character_octet_length: size.bytes,
             numeric_precision: size.precision, numeric_precision_radix: size.radix, numeric_scale: size.scale,
             datetime_precision: size.second_digits, interval_type: size.interval_fields,
+            collation_catalog: collation.map(|_| rows.database()), collation_schema: collation.map(|_| "pg_catalog"),
+            collation_name: collation.map(Collation::name),
             udt_catalog: rows.database(), udt_schema: rows.namespace(type_namespace), udt_name: type_name,
             dtd_identifier: column.id.to_string(), is_self_referencing: "NO",
             is_identity: yes_or_no(identity.is_some()),

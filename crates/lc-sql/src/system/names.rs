@@ -2,10 +2,9 @@
 
 use lc_sql_syntax::ast::Name;
 use lc_sql_syntax::{parse_name, parse_type, quote_ident};
-use lc_sql_types::{Error, Result, Type, bail, error};
+use lc_sql_types::{Collation, Error, Result, Type, bail, error};
 
 use super::built_in::PROCEDURES;
-use super::types::COLLATIONS;
 use super::{NAMESPACES, SYSTEM_OWNER, TABLES, built_in, cluster, table, types};
 use crate::bind::resolve_type;
 use crate::context::Context;
@@ -109,10 +108,8 @@ pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
         Type::REGROLE => role_oid(cx, &unqualified()?),
         Type::REGCOLLATION => {
             let name = parse_name(text)?;
-            let found = COLLATIONS.iter().find(|collation| is_built_in(&name, collation.1));
-            found
-                .map(|collation| collation.0)
-                .ok_or_else(|| error!(UNDEFINED_OBJECT, "collation {name} does not exist"))
+            let found = Collation::all().find(|collation| is_built_in(&name, collation.name()));
+            found.map(Collation::oid).ok_or_else(|| error!(UNDEFINED_OBJECT, "collation {name} does not exist"))
         }
         Type::REGPROC => procedure_oid(text, None),
         Type::REGPROCEDURE => {
@@ -159,7 +156,7 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
         Type::REGCOLLATION => {
-            COLLATIONS.iter().find(|collation| collation.0 == oid).map(|collation| quoted(collation.1))
+            Collation::all().find(|collation| collation.oid() == oid).map(|collation| quoted(collation.name()))
         }
         Type::REGPROC => built_in::procedure(oid).map(|procedure| quoted(&procedure.name)),
         Type::REGPROCEDURE => built_in::procedure(oid).map(|it| format!("{}({})", quoted(&it.name), it.arguments(","))),

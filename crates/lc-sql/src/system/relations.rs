@@ -79,7 +79,8 @@ fn index_columns(table: &Table, index: &Index) -> Result<Vec<Column>> {
         let (ty, typmod) = if index.hash { (Type::INT4, -1) } else { (ty, typmod) };
         let mut names = [stem.clone()].into_iter().chain((1..).map(|number| format!("{stem}{number}")));
         let name = names.find(|name| columns.iter().all(|column| column.name != *name)).unwrap_or_default();
-        columns.push(Column::new(position as ColumnId + 1, &name, ty, typmod));
+        let collation = index.keys.get(position).map(|key| key.collation).unwrap_or_default();
+        columns.push(Column { collation, ..Column::new(position as ColumnId + 1, &name, ty, typmod) });
     }
     Ok(columns)
 }
@@ -164,7 +165,7 @@ pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
             attcacheoff: -1, atttypmod: column.typmod, attbyval: by_value, attalign: alignment, attstorage: storage,
             attnotnull: column.not_null, atthasdef: column.expression().is_some(), attidentity: identity,
             attgenerated: if column.is_generated() { "s" } else { "" }, attislocal: true,
-            attcollation: types::collation(column.ty),
+            attcollation: types::collation(column.ty, column.collation),
         }
     }
     Ok(())
@@ -203,7 +204,7 @@ pub(super) fn index(rows: &mut Rows, table: &Table) -> Result<()> {
             // pg_dump would leave out an index that is not valid, although its definition still holds.
             indisvalid: true, indcheckxmin: !index.has_current_entries(),
             indisready: true, indislive: true, indkey: vector(index_column_ids(index).map(i32::from)),
-            indcollation: vector(keys().map(|key| types::collation(key.ty))),
+            indcollation: vector(keys().map(|key| types::collation(key.ty, key.collation))),
             indclass: vector(keys().map(|key| built_in::operator_class(index, key))),
             indoption: vector(keys().map(|key| i32::from(key.descending) + 2 * i32::from(key.nulls_first))),
             indexprs: definition::tree(computed), indpred: definition::tree(&index.predicate),

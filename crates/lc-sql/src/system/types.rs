@@ -1,16 +1,10 @@
 //! The catalogs of types, casts and collations.
 
-use lc_sql_types::{Cast, Coercion, EnumLabel, Result, Type, TypeKind};
+use lc_sql_types::{Cast, Coercion, Collation, EnumLabel, Result, Type, TypeKind};
 
 use super::scan::Rows;
 use super::{PG_CATALOG, SYSTEM_OWNER, built_in};
 use crate::schema::{Object, Oid, Schema};
-
-const DEFAULT_COLLATION: Oid = 100;
-const C_COLLATION: Oid = 950;
-/// All of them sort by bytes.
-pub(super) const COLLATIONS: [(Oid, &str); 4] =
-    [(DEFAULT_COLLATION, "default"), (C_COLLATION, "C"), (951, "POSIX"), (12340, "ucs_basic")];
 
 pub(super) fn all(schema: &Schema) -> impl Iterator<Item = Type> {
     let enums = schema.objects().filter(|object| matches!(object, Object::Enum(_)));
@@ -30,12 +24,10 @@ pub(super) fn internal_name(schema: &Schema, ty: Type) -> (Oid, String) {
     (namespace, if ty.is_array() { format!("_{name}") } else { name.to_owned() })
 }
 
-pub(super) fn collation(ty: Type) -> Oid {
-    match ty.base() {
-        Type::NAME => C_COLLATION,
-        Type::TEXT | Type::VARCHAR | Type::BPCHAR | Type::PG_NODE_TREE => DEFAULT_COLLATION,
-        _ => 0,
-    }
+/// The oid of the collation of a column or key that declares `declared`, or 0.
+pub(super) fn collation(ty: Type, declared: Collation) -> Oid {
+    let has_one = Collation::applies_to(ty) || ty == Type::PG_NODE_TREE;
+    if has_one { declared.or(Collation::of_type(ty)).oid() } else { 0 }
 }
 
 /// `typbyval`, `typalign` and `typstorage`. They describe how PostgreSQL would store the type.
@@ -75,7 +67,7 @@ pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
         typisdefined: true, typdelim: ",", typelem: element.map_or(0, Type::oid),
         typarray: if ty.is_array() { 0 } else { ty.array().oid() },
         typinput: input, typoutput: output, typreceive: receive, typsend: send,
-        typalign: alignment, typstorage: storage, typtypmod: -1, typcollation: collation(ty),
+        typalign: alignment, typstorage: storage, typtypmod: -1, typcollation: collation(ty, Collation::DEFAULT),
     }
     Ok(())
 }
@@ -111,12 +103,13 @@ pub(super) fn casts(rows: &mut Rows) -> Result<()> {
 }
 
 pub(super) fn collations(rows: &mut Rows) -> Result<()> {
-    for (oid, name) in COLLATIONS {
-        let locale = (oid != DEFAULT_COLLATION).then_some(if name == "POSIX" { name } else { "C" });
+    for collation in Collation::all() {
+        let (name, provider) = (collation.name(), collation.provider());
+        let locale = (provider == 'c').then_some(if name == "ucs_basic" { "C" } else { name });
         row! { rows;
-            oid: oid, collname: name, collnamespace: PG_CATALOG, collowner: rows.role(SYSTEM_OWNER),
-            collprovider: locale.map_or("d", |_| "c"), collisdeterministic: true, collencoding: -1,
-            collcollate: locale, collctype: locale,
+            oid: collation.oid(), collname: name, collnamespace: PG_CATALOG, collowner: rows.role(SYSTEM_OWNER),
+            collprovider: provider.to_string(), collisdeterministic: true, collencoding: -1,
+            collcollate: locale, collctype: locale, colliculocale: collation.language().filter(|_| provider == 'i'),
         }
     }
     Ok(())

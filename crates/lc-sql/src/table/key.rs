@@ -35,7 +35,7 @@ impl EntryKey {
         for (at, key) in index.keys.iter().enumerate() {
             let value = rules.value(cx, at, row)?;
             has_null |= value.is_null();
-            encode_key(&value, order(key), &mut self.bytes);
+            encode(&value, key, &mut self.bytes);
         }
         if index.unique && (index.nulls_not_distinct || !has_null) {
             self.unique_length = self.bytes.len();
@@ -52,14 +52,20 @@ impl EntryKey {
     }
 }
 
-fn order(key: &IndexKey) -> KeyOrder {
-    KeyOrder { descending: key.descending, nulls_first: key.nulls_first }
+#[inline]
+fn encode(value: &Value, key: &IndexKey, out: &mut Vec<u8>) {
+    let order = KeyOrder { descending: key.descending, nulls_first: key.nulls_first };
+    if key.order.is_linguistic() {
+        encode_key(&key.order.sort_key(value), order, out)
+    } else {
+        encode_key(value, order, out)
+    }
 }
 
 /// Appends the values of an index's first keys.
 pub(super) fn encode_prefix<'a>(index: &Index, values: impl IntoIterator<Item = &'a Value>, out: &mut Vec<u8>) {
     for (key, value) in index.keys.iter().zip(values) {
-        encode_key(value, order(key), out);
+        encode(value, key, out);
     }
 }
 
@@ -72,7 +78,7 @@ pub(crate) fn index_range(index: &Index, equal: &[Value], low: Bound<&Value>, hi
     };
     let before = |value| {
         let mut bytes = prefix.clone();
-        encode_key(value, order(key), &mut bytes);
+        encode(value, key, &mut bytes);
         bytes
     };
     // No encoding starts with 0xFF, so every one has a successor.

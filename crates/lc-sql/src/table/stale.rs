@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lc_sql_txn::{LockMode, LockName, Partition, StorageId, Transaction};
-use lc_sql_types::{Error, Result, RuleSet, Value, error};
+use lc_sql_types::{Collation, Error, Result, RuleSet, Value, error};
 
 use super::attempt::unbatched;
 use super::{Rules, is_local, is_unchanged, locked_schema, request_rerun};
@@ -19,8 +19,21 @@ use crate::schema::{Index, Schema, Table};
 /// The rules on which the values of some expressions depend, also in the parts that are constant.
 pub(super) fn rule_sets<'a>(exprs: impl Iterator<Item = &'a RowExpr>) -> BTreeSet<RuleSet> {
     let mut all = BTreeSet::new();
-    exprs.for_each(|expr| expr.expr().visit(&mut |part| all.extend(own_rule_sets(part))));
+    exprs.for_each(|expr| {
+        expr.expr().visit(&mut |part| {
+            all.extend(own_rule_sets(part));
+            all.extend((own_collation(part) != Collation::DEFAULT).then_some(RuleSet::Collations));
+        })
+    });
     all
+}
+
+fn own_collation(expr: &Expr) -> Collation {
+    match &expr.op {
+        Op::Call(callee) | Op::Variadic(callee) | Op::Quantified(callee, _) => callee.collation,
+        Op::SortKey(collation) | Op::Greatest(collation) | Op::Least(collation) => *collation,
+        _ => Collation::DEFAULT,
+    }
 }
 
 fn own_rule_sets(expr: &Expr) -> &'static [RuleSet] {

@@ -139,7 +139,7 @@ fn slots_that_a_restored_shard_lacks_change_their_owner_at_the_time_of_the_resto
 fn a_database_is_in_one_shard_at_a_time_and_leaves_no_table_behind() {
     let mut pair = Pair::new();
     let policy = Box::new(policy(&[("writers", "consensus(oslo)")]));
-    let change = DatabaseChange::Create { owner: "ann".to_owned(), policy };
+    let change = DatabaseChange::Create { owner: "ann".to_owned(), policy, settings: [].into() };
     pair.change(0, Change::Database { name: "shop".to_owned(), oid: 77, change });
     let oids = |pair: &Pair| pair.0.each_ref().map(|it| it.database("shop").map(|it| it.oid));
     for (aborts, expected) in [(true, [Some(77), None]), (false, [None, Some(77)])] {

@@ -91,7 +91,7 @@ impl Control {
     fn add_partition(&mut self, database: &str, number: u8, mut policy: Policy, nodes: &[NodeId]) {
         let placement = std::mem::replace(&mut policy.placement, Placement::Everywhere);
         let change = match number {
-            0 => DatabaseChange::Create { owner: "default".to_owned(), policy: Box::new(policy) },
+            0 => DatabaseChange::Create { owner: "default".to_owned(), policy: Box::new(policy), settings: [].into() },
             _ => DatabaseChange::AddPartition { number, policy: Box::new(policy) },
         };
         self.must(Change::Database { name: database.to_owned(), oid: 0, change });

@@ -66,7 +66,7 @@ definitions! {
     "IntervalStyle" Choice(&["postgres", "iso_8601"]), "postgres", "The text form of intervals.";
     "is_superuser" Fixed, "off", "Whether the user administers the cluster.";
     "jit" Bool, "off", NO_EFFECT;
-    "lc_collate" Fixed, "C", "Text is sorted by its bytes.";
+    "lc_collate" Fixed, "C", "The locale by which the database sorts text.";
     "lc_ctype" Fixed, "C", "The locale of character classes.";
     "lc_messages" Only(&["POSIX", "en_US.UTF-8"]), "C", "Messages are in English.";
     "lightcone.gateway_region" Fixed, "", "The region to which the client has connected.";

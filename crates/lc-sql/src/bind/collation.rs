@@ -1,0 +1,72 @@
+//! `COLLATE`, and the choice of a collation for each operation that depends on one.
+
+use lc_sql_syntax::ast;
+use lc_sql_txn::Format;
+use lc_sql_types::{Collation, Function, Result, Type, error};
+
+use super::Binder;
+use super::coerce::is_built_in;
+use crate::context::Context;
+use crate::plan::{Callee, Derivation, Expr, Op};
+
+/// The collation that a `COLLATE` clause names for a value of the type.
+pub(crate) fn resolve_collation(cx: &Context, name: &ast::Name, ty: Type) -> Result<Collation> {
+    if !Collation::applies_to(ty) && ty != Type::UNKNOWN {
+        return Err(error!(DATATYPE_MISMATCH, "collations are not supported by type {}", ty.display(cx)));
+    }
+    let Some(collation) = Collation::named(&name.name).filter(|_| is_built_in(name)) else {
+        return Err(error!(UNDEFINED_OBJECT, "collation \"{}\" for encoding \"UTF8\" does not exist", name.name));
+    };
+    if !["default", "C", "POSIX", "ucs_basic"].contains(&collation.name()) {
+        cx.txn.require_format(Format::Level15, "this collation")?;
+    }
+    Ok(collation)
+}
+
+/// The operands of one operation may not name different collations.
+pub(super) fn check_explicit<'e>(operands: impl IntoIterator<Item = &'e Expr>) -> Result<()> {
+    let mut named = operands.into_iter().filter_map(|operand| match operand.collation {
+        Derivation::Explicit(collation) => Some((collation.name(), operand.pos)),
+        _ => None,
+    });
+    let Some((first, _)) = named.next() else { return Ok(()) };
+    let Some((other, pos)) = named.find(|(other, _)| *other != first) else { return Ok(()) };
+    Err(error!(COLLATION_MISMATCH, "collation mismatch between explicit collations \"{first}\" and \"{other}\"")
+        .at(pos))
+}
+
+impl Binder<'_, '_> {
+    pub(super) fn collate(&mut self, operand: &ast::Expr, name: &ast::Name, pos: u32) -> Result<Expr> {
+        let operand = self.expr(operand)?;
+        let collation = resolve_collation(self.cx, name, operand.ty).map_err(|error| error.at(pos))?;
+        Ok(operand.with_collation(Derivation::Explicit(collation)))
+    }
+
+    fn effective(&self, derivation: Derivation) -> Result<Collation> {
+        Ok(derivation.declared()?.or(self.cx.session.settings.collation))
+    }
+
+    /// The collation by which values of a type are put in order.
+    pub(super) fn order_of(&self, ty: Type, derivation: Derivation) -> Result<Collation> {
+        Ok(if Collation::orders(ty) { self.effective(derivation)?.for_order() } else { Collation::DEFAULT })
+    }
+
+    /// The expression by which to sort, so that the values of `key` are in the order of their collation.
+    pub(super) fn in_order(&self, mut key: Expr) -> Result<Expr> {
+        if let Op::Row(_) = key.op {
+            key.args = key.args.into_iter().map(|field| self.in_order(field)).collect::<Result<_>>()?;
+            return Ok(key);
+        }
+        let order = self.order_of(key.ty, key.collation).map_err(|error| error.at(key.pos))?;
+        Ok(key.sort_key(order))
+    }
+
+    pub(super) fn callee(&self, function: &'static Function, types: Vec<Type>, args: &[Expr]) -> Result<Callee> {
+        check_explicit(args)?;
+        let collation = match function.collation_for(&types) {
+            Some(reduce) => reduce(self.effective(Expr::common_collation(args))?),
+            None => Collation::DEFAULT,
+        };
+        Ok(Callee { function, types, collation })
+    }
+}

@@ -1,0 +1,76 @@
+CREATE TABLE words (id int PRIMARY KEY, bytes text COLLATE "C", de text COLLATE "de-x-icu" UNIQUE, sv varchar(9) COLLATE "sv-x-icu", plain text);
+INSERT INTO words SELECT n, w, w, w, w FROM unnest('{Zebra,apple,Äpfel,Apple,zoo,öl,Ost,"a b",ab,10,9,NULL}'::text[]) WITH ORDINALITY t(w, n);
+SELECT de FROM words ORDER BY de;
+SELECT sv FROM words ORDER BY sv DESC;
+SELECT bytes FROM words ORDER BY 1;
+SELECT de FROM words ORDER BY de COLLATE "C";
+SELECT plain FROM words ORDER BY plain COLLATE "en-US-x-icu" NULLS FIRST;
+SELECT de || '!' AS w FROM words ORDER BY w LIMIT 4;
+SELECT de FROM words WHERE de > 'b' ORDER BY de;
+SELECT de FROM words WHERE de BETWEEN 'a' AND 'b' ORDER BY de DESC;
+SELECT de FROM words WHERE de IN ('zoo', 'Zebra', 'Äpfel', 'apple') ORDER BY de;
+SELECT de FROM words WHERE de LIKE 'A%' ORDER BY de;
+SELECT id FROM words WHERE de = 'öl';
+SELECT de FROM words WHERE (de, id) > ('apple', 0) ORDER BY de, id LIMIT 2;
+SELECT de FROM words WHERE de < ANY ('{b,c}') ORDER BY de;
+SELECT de FROM words WHERE plain >= ALL (SELECT de FROM words WHERE id < 4) ORDER BY de;
+SELECT min(de), max(de), min(sv), max(sv), min(bytes), max(bytes), max(de COLLATE "C") FROM words;
+SELECT max(de) FROM words;
+SELECT greatest(de, 'p'), least(sv, 'p') FROM words ORDER BY id;
+SELECT string_agg(de, ',' ORDER BY de), array_agg(DISTINCT sv), percentile_disc(0.5) WITHIN GROUP (ORDER BY de) FROM words;
+SELECT de, rank() OVER (ORDER BY de), lag(de) OVER (ORDER BY id) < 'b' FROM words ORDER BY id;
+SELECT w FROM (SELECT plain COLLATE "sv-x-icu" AS w FROM words) s ORDER BY w;
+WITH w AS MATERIALIZED (SELECT de FROM words) SELECT * FROM w ORDER BY 1;
+SELECT 'b' UNION SELECT de FROM words ORDER BY 1;
+SELECT * FROM (VALUES ('b'), ('C' COLLATE "en-x-icu")) v ORDER BY 1;
+SELECT de, count(*) FROM words GROUP BY de ORDER BY de;
+SELECT DISTINCT ON (de) de, id FROM words ORDER BY de, id;
+SELECT id FROM words ORDER BY (SELECT de), id;
+SELECT id FROM words ORDER BY (de, id);
+SELECT id FROM words ORDER BY ARRAY[de];
+SELECT id FROM words ORDER BY CASE bytes WHEN 'x' THEN 'y' ELSE de END;
+SELECT x FROM unnest('{b,C,a}'::text[] COLLATE "en-x-icu") x ORDER BY x;
+SELECT 'a' < 'B', 'a' < 'B' COLLATE "en-x-icu", 'a'::char(3) < 'B'::char(2) COLLATE "en-x-icu", 'a' COLLATE "en-x-icu" = 'A';
+
+-- Letters
+SELECT upper('é' COLLATE "C"), lower('É' COLLATE "POSIX"), initcap('éa bé' COLLATE "C"), upper('ß' COLLATE "de-x-icu"), lower('I' COLLATE "tr-x-icu"), upper('i' COLLATE "tr-x-icu");
+SELECT bytes FROM words WHERE bytes ILIKE 'äpfel' OR bytes ~* '^Öl' OR bytes ~ '^\w+$' ORDER BY 1;
+SELECT regexp_replace('größe' COLLATE "C", '\W', '-', 'g'), regexp_replace('größe' COLLATE "de-x-icu", '\W', '-', 'g');
+
+-- Conflicts
+SELECT id FROM words WHERE de < sv;
+SELECT id FROM words WHERE de < sv COLLATE "C";
+SELECT 1 COLLATE "C";
+SELECT 'a' COLLATE "nothing";
+CREATE TABLE wrong (n int COLLATE "C");
+CREATE TABLE wrong AS SELECT de || sv FROM words;
+
+-- Definitions keep their collations.
+INSERT INTO words (id, de) VALUES (20, 'öl');
+CREATE TABLE notes (word text REFERENCES words (de) ON UPDATE CASCADE CHECK (word COLLATE "de-x-icu" < 'p'));
+INSERT INTO notes VALUES ('öl');
+INSERT INTO notes VALUES ('Öl');
+INSERT INTO notes VALUES ('Zebra');
+UPDATE words SET de = 'Öl' WHERE de = 'öl';
+TABLE notes;
+CREATE INDEX by_bytes ON words (de COLLATE "C");
+CREATE INDEX by_prefix ON words (sv varchar_pattern_ops);
+CREATE INDEX by_lower ON words (lower(de) DESC, plain COLLATE "sv-x-icu", bytes COLLATE "C");
+SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE indrelid = 'words'::regclass;
+SELECT lower(de) FROM words WHERE lower(de) < 'p' ORDER BY lower(de) DESC;
+SELECT de FROM words WHERE de COLLATE "C" < 'a' ORDER BY de COLLATE "C";
+SELECT sv FROM words WHERE sv LIKE 'a%' ORDER BY sv;
+CREATE VIEW shown AS SELECT de, plain COLLATE "sv-x-icu" AS sv FROM words;
+SELECT sv FROM shown ORDER BY sv;
+CREATE OR REPLACE VIEW shown AS SELECT de COLLATE "C", plain COLLATE "sv-x-icu" AS sv FROM words;
+CREATE TABLE copied AS SELECT de, bytes, plain FROM words;
+CREATE TABLE similar_table (LIKE words INCLUDING ALL);
+SELECT table_name, column_name, collation_schema, collation_name FROM information_schema.columns WHERE table_schema = 'public';
+SELECT attname, collname FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation WHERE attrelid IN ('words'::regclass, 'by_lower'::regclass);
+DROP VIEW shown;
+ALTER TABLE words ALTER de TYPE text COLLATE "sv-x-icu";
+SELECT de FROM words WHERE de > 'p' ORDER BY de;
+SELECT id FROM words WHERE de = 'Öl';
+ALTER TABLE words ALTER de TYPE text;
+SELECT de FROM words WHERE de > 'Z' ORDER BY de;
+SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE indrelid = 'words'::regclass;

@@ -87,6 +87,7 @@ fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mu
         region,
         settings: vec![],
         is_operator: true,
+        addresses: None,
     });
     let mut session = sessions::open(server, &identity, Client::Node(Box::new(|| false)))?;
     let unusable = session.unusable_indexes()?;

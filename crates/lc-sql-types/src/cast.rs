@@ -35,6 +35,8 @@ enum Method {
     Unchanged,
     Number,
     Time,
+    /// Like `Time`, but a date beyond all timestamps becomes the last number before infinity.
+    ComparedDate,
     Other,
     ThroughText,
 }
@@ -98,6 +100,15 @@ impl Cast {
         rule(source, target).map(|(coercion, method)| Cast { from, to, coercion, method })
     }
 
+    /// The same cast for a value that is only compared, so that it need not fit the target type.
+    pub fn for_comparison(self) -> Cast {
+        if (self.from, self.method) == (Type::DATE, Method::Time) {
+            Cast { method: Method::ComparedDate, ..self }
+        } else {
+            self
+        }
+    }
+
     /// True if every value stays as it is, in memory, rows and keys.
     pub fn is_noop(&self) -> bool {
         self.method == Method::Unchanged
@@ -109,7 +120,9 @@ impl Cast {
         let varies = |ty: Type| matches!(ty.category(), 'D' | 'T' | 'E' | 'A' | 'P') || ty.is_reg();
         let stable = match self.method {
             Method::ThroughText => varies(to) || (varies(from) && !matches!(from, Type::TIME | Type::TIMETZ)),
-            Method::Time => from == Type::TIMESTAMPTZ || matches!(to, Type::TIMESTAMPTZ | Type::TIMETZ),
+            Method::Time | Method::ComparedDate => {
+                from == Type::TIMESTAMPTZ || matches!(to, Type::TIMESTAMPTZ | Type::TIMETZ)
+            }
             _ => false,
         };
         if stable { Volatility::Stable } else { Volatility::Immutable }
@@ -124,6 +137,10 @@ impl Cast {
             (_, Some((from, to))) => value.as_array()?.map(|item| Cast { from, to, ..*self }.apply(item, env)),
             (Method::Number, _) => convert_number(value, from, to, env),
             (Method::Time, _) => convert_time(value, from, to, env),
+            (Method::ComparedDate, _) => {
+                let nearest = if value > Value::Date(0) { i64::MAX - 1 } else { i64::MIN + 1 };
+                Ok(convert_time(value, from, to, env).unwrap_or(Value::Timestamp(nearest)))
+            }
             (Method::Other, _) => convert_other(value, from, to, env),
             (Method::ThroughText, _) => Value::from_text(&value.to_text(from, env)?, to, env),
         }

@@ -14,6 +14,10 @@ pub trait Environment {
     fn unix_micros(&self, moment: Moment) -> i64;
     /// 64 random bits. They must be unpredictable, because UUIDs are made of them.
     fn random(&self) -> u64;
+    /// The bits for `random()`, which are repeatable after `setseed`.
+    fn seeded_random(&self) -> u64 {
+        self.random()
+    }
     /// Fails if the statement was cancelled or has timed out. Long loops call it.
     fn check_interrupt(&self) -> Result<()>;
     /// The labels of an enum, ordered by rank.

@@ -7,6 +7,7 @@ mod arrays;
 mod bytes;
 pub(crate) mod comparisons;
 mod dates;
+mod degrees;
 mod inspection;
 mod json;
 mod matching;
@@ -242,6 +243,7 @@ static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
         bytes::TABLE,
         comparisons::TABLE,
         dates::TABLE,
+        degrees::TABLE,
         inspection::TABLE,
         json::TABLE,
         matching::TABLE,
@@ -303,6 +305,13 @@ pub fn parameter_names(function: &str) -> &'static [(&'static str, Option<&'stat
         "make_date" => &[("year", None), ("month", None), ("day", None)],
         "make_time" => &[("hour", None), ("min", None), ("sec", None)],
         "jsonb_set" => &[("jsonb_in", None), ("path", None), ("replacement", None), ("create_if_missing", Some("t"))],
+        "jsonb_set_lax" => &[
+            ("jsonb_in", None),
+            ("path", None),
+            ("replacement", None),
+            ("create_if_missing", Some("t")),
+            ("null_value_treatment", Some("use_json_null")),
+        ],
         "jsonb_insert" => &[("jsonb_in", None), ("path", None), ("replacement", None), ("insert_after", Some("f"))],
         _ => &[],
     }

@@ -16,11 +16,14 @@ pub enum RuleSet {
     Collations,
     /// The meaning of regular expressions.
     RegularExpressions,
+    /// The meaning of names such as `MSK`.
+    ZoneAbbreviations,
 }
 
 impl RuleSet {
     /// All of them.
-    pub const ALL: &[RuleSet] = &[Self::TimeZones, Self::Unicode, Self::Collations, Self::RegularExpressions];
+    pub const ALL: &[RuleSet] =
+        &[Self::TimeZones, Self::Unicode, Self::Collations, Self::RegularExpressions, Self::ZoneAbbreviations];
 
     /// The name under which indexes store the version.
     pub fn name(self) -> &'static str {
@@ -29,6 +32,7 @@ impl RuleSet {
             Self::Unicode => "Unicode",
             Self::Collations => "collations",
             Self::RegularExpressions => "regular expressions",
+            Self::ZoneAbbreviations => "time zone abbreviations",
         }
     }
 
@@ -40,7 +44,7 @@ impl RuleSet {
             Self::Unicode => format!("{major}.{minor}.{update}"),
             // A test compares the first number with the library's.
             Self::Collations => concat!("2.4/", icu_collator_data::cldr_tag!()).to_owned(),
-            Self::RegularExpressions => "2".to_owned(),
+            Self::RegularExpressions | Self::ZoneAbbreviations => "2".to_owned(),
         }
     }
 
@@ -50,7 +54,7 @@ impl RuleSet {
             Self::TimeZones => "2026f",
             Self::Unicode => "17.0.0",
             Self::Collations => "none",
-            Self::RegularExpressions => "1",
+            Self::RegularExpressions | Self::ZoneAbbreviations => "1",
         }
     }
 
@@ -64,7 +68,7 @@ impl RuleSet {
         const PATTERNS: &[RuleSet] = &[RuleSet::RegularExpressions, RuleSet::Unicode];
         match (name, args) {
             ("timezone", [Type::TEXT, _]) | ("date_trunc" | "make_timestamptz", [_, _, .., Type::TEXT]) => {
-                &[Self::TimeZones]
+                &[Self::TimeZones, Self::ZoneAbbreviations]
             }
             ("lower" | "upper" | "initcap" | "~~*" | "!~~*", _) => &[Self::Unicode],
             ("~" | "!~" | "~*" | "!~*" | "substring", [_, Type::TEXT, ..]) | ("similar_to_escape", _) => PATTERNS,

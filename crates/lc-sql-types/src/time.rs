@@ -2,6 +2,7 @@
 //!
 //! The calendar is computed here, because jiff ends at the year 9999 and PostgreSQL does not.
 
+mod abbreviations;
 pub(crate) mod fields;
 pub(crate) mod input;
 pub(crate) mod interval;

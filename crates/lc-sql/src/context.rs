@@ -63,6 +63,12 @@ impl Environment for Context<'_> {
         self.session.host.random()
     }
 
+    fn seeded_random(&self) -> u64 {
+        let Some((bits, next)) = self.session.seed.get().map(|seed| seed.draw()) else { return self.random() };
+        self.session.seed.set(Some(next));
+        bits
+    }
+
     fn check_interrupt(&self) -> Result<()> {
         self.check_interrupts()
     }

@@ -25,6 +25,7 @@ mod routines;
 mod routing;
 mod scope;
 mod script;
+mod seed;
 mod settings;
 mod state;
 mod transfer;

@@ -16,6 +16,7 @@ SELECT de FROM words WHERE de < ANY ('{b,c}') ORDER BY de;
 SELECT de FROM words WHERE plain >= ALL (SELECT de FROM words WHERE id < 4) ORDER BY de;
 SELECT min(de), max(de), min(sv), max(sv), min(bytes), max(bytes), max(de COLLATE "C") FROM words;
 SELECT max(de) FROM words;
+SELECT nullif(de, 'x') FROM words ORDER BY 1;
 SELECT greatest(de, 'p'), least(sv, 'p') FROM words ORDER BY id;
 SELECT string_agg(de, ',' ORDER BY de), array_agg(DISTINCT sv), percentile_disc(0.5) WITHIN GROUP (ORDER BY de) FROM words;
 SELECT de, rank() OVER (ORDER BY de), lag(de) OVER (ORDER BY id) < 'b' FROM words ORDER BY id;

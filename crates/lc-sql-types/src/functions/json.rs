@@ -56,6 +56,7 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("jsonb_set", "(jsonb, text[], jsonb, bool?) jsonb", |_, a| {
         edit(a, if bool_or(a, 3, true)? { Edit::Set } else { Edit::Replace })
     }),
+    scalar("jsonb_set_lax", "(jsonb, text[], jsonb, bool?, text?) jsonb", set_lax).takes_nulls(),
     scalar("jsonb_insert", "(jsonb, text[], jsonb, bool?) jsonb", |_, a| {
         edit(a, if bool_or(a, 3, false)? { Edit::InsertAfter } else { Edit::InsertBefore })
     }),
@@ -115,6 +116,25 @@ fn any_key(call: &Call, args: &[Value], present: bool) -> Result<bool> {
 
 fn edit(args: &[Value], edit: Edit) -> Result<Value> {
     edit.apply(args[0].as_jsonb()?, items(&args[1]), args[2].as_jsonb()?)
+}
+
+fn set_lax(_: &Call, args: &[Value]) -> Result<Value> {
+    if [0, 1, 3].iter().any(|index| args.get(*index).is_some_and(Value::is_null)) {
+        return Ok(Value::Null);
+    }
+    let (json, path) = (args[0].as_jsonb()?, items(&args[1]));
+    let set = if bool_or(args, 3, true)? { Edit::Set } else { Edit::Replace };
+    match (&args[2], super::text_or(args, 4, "use_json_null").ok()) {
+        (Value::Jsonb(new), Some(_)) => set.apply(json, path, new),
+        (_, Some("use_json_null")) => set.apply(json, path, &Json::Null),
+        (_, Some("delete_key")) => Edit::Delete.apply(json, path, &Json::Null),
+        (_, Some("return_target")) => Ok(args[0].clone()),
+        (_, Some("raise_exception")) => bail!(NULL_VALUE_NOT_ALLOWED, "JSON value must not be null"),
+        _ => bail!(
+            INVALID_PARAMETER_VALUE,
+            "null_value_treatment must be delete_key, return_target, use_json_null or raise_exception"
+        ),
+    }
 }
 
 /// JSON text as the result of the call.

@@ -73,7 +73,7 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("asinh", FLOAT, |_, a| real(a, f64::asinh)),
     scalar("acosh", FLOAT, |_, a| real(a, f64::acosh)),
     scalar("atanh", FLOAT, |_, a| real(a, f64::atanh)),
-    scalar("random", "() float8", |c, _| ok((c.env.random() >> 11) as f64 / (1u64 << 53) as f64)).volatile(),
+    scalar("random", "() float8", |c, _| ok((c.env.seeded_random() >> 12) as f64 / (1u64 << 52) as f64)).volatile(),
     // Numerics.
     scalar("+", NUMERIC_PAIR, |_, a| ok(a[0].as_numeric()?.plus(a[1].as_numeric()?)?)),
     scalar("-", NUMERIC_PAIR, |_, a| ok(a[0].as_numeric()?.minus(a[1].as_numeric()?)?)),
@@ -101,8 +101,14 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("min_scale", "(numeric) int4", |_, a| scale(&a[0].as_numeric()?.trim_scale()?)),
     scalar("width_bucket", "($, $, $, int4) int4", width_bucket).over("float8 numeric"),
     scalar("to_char", "($, text) text", |c, a| ok(number_template::format(&numeric(c, a, 0)?, a[1].as_str()?)?))
-        .over("int4 int8 float4 float8 numeric")
+        .over("int4 int8 numeric")
         .stable(),
+    scalar("to_char", "($, text) text", |c, a| {
+        let significant = if c.types[0] == Type::FLOAT4 { f32::DIGITS } else { f64::DIGITS };
+        ok(number_template::format_float(a[0].as_float()?, significant as usize, a[1].as_str()?)?)
+    })
+    .over(FLOATS)
+    .stable(),
     scalar("to_number", "(text, text) numeric", |_, a| ok(number_template::parse(a[0].as_str()?, a[1].as_str()?)?))
         .stable(),
 ];
@@ -163,7 +169,7 @@ fn float_product(call: &Call, args: &[Value], operation: impl Fn(f64, f64) -> Re
 }
 
 /// Applies a function that returns NaN outside its domain.
-fn real(args: &[Value], function: fn(f64) -> f64) -> Result<Value> {
+pub(super) fn real(args: &[Value], function: fn(f64) -> f64) -> Result<Value> {
     let x = args[0].as_float()?;
     match function(x) {
         y if y.is_nan() && !x.is_nan() => bail!(NUMERIC_VALUE_OUT_OF_RANGE, "input is out of range"),

@@ -15,6 +15,16 @@ pub(crate) fn check_template(template: &str) -> Result<()> {
     Ok(())
 }
 
+/// Reads one character that is no pattern. A backslash escapes a quote, and between quotes any character.
+pub(crate) fn literal<'a>(scanner: &mut Scanner<'a>, is_quoted: bool) -> &'a str {
+    if (is_quoted && scanner.0.len() > 1) || scanner.0.starts_with("\\\"") {
+        scanner.eat("\\");
+    }
+    let start = *scanner;
+    scanner.advance();
+    scanner.since(start)
+}
+
 pub(crate) fn ordinal_suffix(digits: &str, upper: bool) -> String {
     let suffix = match digits.as_bytes() {
         [.., b'1', _] => "th",
@@ -50,8 +60,8 @@ impl<'a> Template<'a> {
                 Some("D") => items.push((".", ".")),
                 Some("G") => items.push((",", ",")),
                 Some(pattern) => items.push((pattern, scanner.since(start))),
-                None if scanner.advance() == Some('"') => quoted = !quoted,
-                None => items.push(("", scanner.since(start))),
+                None if scanner.eat("\"") => quoted = !quoted,
+                None => items.push(("", literal(&mut scanner, quoted))),
             }
         }
         let count = |patterns: [&str; 2]| items.iter().filter(|(pattern, _)| patterns.contains(pattern)).count();
@@ -73,6 +83,18 @@ impl<'a> Template<'a> {
             .count()
     }
 
+    /// The power of ten by which `V` multiplies.
+    fn shift(&self) -> i32 {
+        self.0.iter().skip_while(|item| item.0 != "V").filter(|item| item.0 == "9").count() as i32
+    }
+
+    /// Removes the digits after the point beyond the first `count`.
+    fn limit_fraction(&mut self, count: usize) {
+        for _ in count..self.digits_after(".") {
+            self.0.iter().rposition(|item| matches!(item.0, "9" | "0")).map(|last| self.0.remove(last));
+        }
+    }
+
     /// The character for each digit position and for the point. A position that stays blank has a space.
     fn cells(&self, number: &Numeric) -> Vec<char> {
         let slots: String =
@@ -81,13 +103,14 @@ impl<'a> Template<'a> {
         let text = number.abs().to_string();
         let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
         let fraction = if self.has("FM") { fraction.trim_end_matches('0') } else { fraction };
-        let fraction = format!("{fraction:0<0$}", fraction_slots.trim_end_matches('9').len());
+        let zeros = if number.is_finite() { fraction_slots.trim_end_matches('9').len() } else { 0 };
+        let fraction = format!("{fraction:0<zeros$}");
         let whole = if whole == "0" && !fraction.is_empty() && !whole_slots.is_empty() { "" } else { whole };
-        if whole.len() > whole_slots.len() || number.stand_in().is_infinite() {
+        if whole.len() > whole_slots.len() {
             return slots.replace(['9', '0'], "#").chars().collect();
         }
         let whole = format!("{whole:0>0$}", whole_slots.trim_start_matches('9').len());
-        let point = if fraction_slots.is_empty() || number.is_nan() { "" } else { "." };
+        let point = if fraction_slots.is_empty() || !number.is_finite() { "" } else { "." };
         format!("{whole:>0$}{point}{fraction}", whole_slots.len()).chars().collect()
     }
 
@@ -133,6 +156,20 @@ fn shifted(number: &Numeric, digits: i32) -> Result<Numeric> {
     number.times(&Numeric::from_big(1.into(), -digits)?)
 }
 
+/// Shows at most `significant` digits of a float, unless more precede the point.
+pub(super) fn format_float(float: f64, significant: usize, text: &str) -> Result<String> {
+    let mut template = Template::parse(text)?;
+    if !float.is_finite() && template.has("EEEE") || template.has("RN") {
+        return format(&Numeric::parse(&float.round_ties_even().to_string())?, text);
+    } else if template.has("EEEE") {
+        return format(&Numeric::parse(&format!("{float:.0$e}", template.digits_after(".")))?, text);
+    }
+    let float = float * 10f64.powi(template.shift());
+    let whole_digits = if float.is_infinite() { "Infinity".len() } else { format!("{:.0}", float.abs()).len() };
+    template.limit_fraction(significant.saturating_sub(whole_digits));
+    Ok(template.fill(&Numeric::parse(&format!("{float:.0$}", template.digits_after(".")))?))
+}
+
 pub(super) fn format(number: &Numeric, template: &str) -> Result<String> {
     let template = Template::parse(template)?;
     let rounded = |digits| shifted(number, digits)?.round(template.digits_after(".") as i32, Rounding::HalfAway);
@@ -140,11 +177,14 @@ pub(super) fn format(number: &Numeric, template: &str) -> Result<String> {
         let letters = number.to_i64().filter(|number| (1..4000).contains(number)).map_or("#".repeat(15), roman);
         let letters = if template.0.contains(&("RN", "RN")) { letters } else { letters.to_ascii_lowercase() };
         if template.has("FM") { letters } else { format!("{letters:>15}") }
-    } else if template.has("EEEE") && number.is_finite() {
+    } else if template.has("EEEE") && !number.is_finite() {
+        let (all, fraction) = (template.0.iter().filter(|it| matches!(it.0, "9" | "0")), template.digits_after("."));
+        format!(" {}.{}", "#".repeat(all.count() - fraction), "#".repeat(fraction + "e+00".len()))
+    } else if template.has("EEEE") {
         let exponent = number.leading().0;
         format!("{}{}e{exponent:+03}", if number.is_negative() { "" } else { " " }, rounded(-exponent)?)
     } else {
-        template.fill(&rounded(template.digits_after("V") as i32)?)
+        template.fill(&rounded(template.shift())?)
     })
 }
 

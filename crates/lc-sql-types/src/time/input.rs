@@ -82,6 +82,9 @@ fn read(text: &str, ty: Type, env: &dyn Environment) -> Result<Value, Invalid> {
         (Some(time), Some(afternoon)) => time % (12 * HOUR) + i64::from(afternoon) * 12 * HOUR,
         (time, _) => time.unwrap_or(0),
     };
+    if days.is_none() && parts.zone.as_ref().is_some_and(Zone::needs_date) {
+        return Err(Invalid::Syntax);
+    }
     let days = days.or_else(|| time_only.then(|| super::today(env))).ok_or(Invalid::Syntax)?;
     let zone = || parts.zone.unwrap_or_else(|| env.time_zone());
     Ok(match ty {
@@ -148,6 +151,7 @@ pub(crate) fn zone(text: &str) -> Result<Zone> {
     let mut scanner = Scanner(text);
     match offset(&mut scanner) {
         Ok(offset) if scanner.is_done() => Ok(Zone::fixed(offset)),
+        Err(Invalid::Offset) => bail!(INVALID_PARAMETER_VALUE, "numeric time zone \"{text}\" out of range"),
         _ => Zone::lookup(text),
     }
 }

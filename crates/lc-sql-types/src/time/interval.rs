@@ -185,8 +185,8 @@ impl Sum {
     }
 
     fn read_words(&mut self, mut scanner: Scanner, fields: (Field, Field)) -> Result<(), Invalid> {
-        scanner.eat("@");
         while self.seen.is_empty() || !scanner.is_done() {
+            scanner.eat("@");
             let sign = scanner.skip_spaces().sign().unwrap_or(1);
             let digits = scanner.skip_spaces().digits();
             if scanner.eat(":") {
@@ -216,7 +216,16 @@ impl Sum {
         Ok(())
     }
 
+    /// Reads `YYYYMMDD` or `HHMMSS`. Its fraction is one of days, or of microseconds.
+    fn add_packed(&mut self, fields: [Field; 3], (whole, fraction): (i64, f64)) -> Result<(), Invalid> {
+        self.add(fields[0], (whole / 10_000, 0.0))?;
+        self.add(fields[1], (whole / 100 % 100, 0.0))?;
+        self.add(fields[2], (whole % 100, if fields[2] == Field::Day { fraction } else { 0.0 }))
+    }
+
     fn read_iso(&mut self, mut scanner: Scanner) -> Result<(), Invalid> {
+        const DATE: [Field; 3] = [Field::Year, Field::Month, Field::Day];
+        const TIME: [Field; 3] = [Field::Hour, Field::Minute, Field::Second];
         let mut in_time = scanner.eat("T");
         while !scanner.is_done() {
             let (sign, digits) = (scanner.sign().unwrap_or(1), scanner.digits());
@@ -226,6 +235,13 @@ impl Sum {
             }
             let amount = amount(sign, digits, &mut scanner)?;
             let letter = if scanner.peek() == Some('T') { None } else { scanner.advance() };
+            let (part, width) = if in_time { (TIME, 6) } else { (DATE, 8) };
+            let is_first = !part.iter().any(|field| self.seen.contains(field));
+            if letter.is_none() && is_first && digits.len() == width {
+                self.add_packed(part, amount)?;
+                in_time |= scanner.eat("T");
+                continue;
+            }
             let field = match (letter, in_time) {
                 (Some('Y'), false) => Field::Year,
                 (Some('M'), false) => Field::Month,
@@ -234,9 +250,8 @@ impl Sum {
                 (Some('H'), true) => Field::Hour,
                 (Some('M'), true) => Field::Minute,
                 (Some('S'), true) => Field::Second,
-                (Some('-') | None, false) => {
-                    *[Field::Year, Field::Month, Field::Day].get(self.seen.len()).ok_or(Invalid::Syntax)?
-                }
+                (None, true) if is_first => Field::Hour,
+                (Some('-') | None, false) => *DATE.get(self.seen.len()).ok_or(Invalid::Syntax)?,
                 _ => return Err(Invalid::Syntax),
             };
             self.add(field, amount)?;

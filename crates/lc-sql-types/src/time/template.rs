@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use super::fields::Field;
 use super::{Civil, HOUR, JULIAN_2000, MINUTE, MONTHS, SECOND, UNIX_EPOCH, WEEKDAYS};
 use super::{iso_week, monday_of, new_year, offset_text, split, weekday, year_of_era};
-use crate::functions::number_template::{check_template, ordinal_suffix, roman};
+use crate::functions::number_template::{check_template, literal, ordinal_suffix, roman};
 use crate::scanner::Scanner;
+use crate::text::is_space;
 use crate::{Error, Interval, Result, Value, Zone};
 
 /// Each pattern with the digits of its number, or 0 for words. Patterns come before their prefixes.
@@ -22,6 +23,8 @@ const PATTERNS: &[(&str, usize)] = &[
 
 enum Item<'a> {
     Literal(char),
+    /// A space or punctuation outside quotes.
+    Separator(char),
     Pattern(Pattern<'a>),
 }
 
@@ -54,13 +57,15 @@ fn items(template: &str) -> Result<Vec<Item<'_>>> {
         } else if scanner.eat("\"") {
             quoted = !quoted;
         } else {
-            if quoted || scanner.0.starts_with("\\\"") {
-                scanner.eat("\\");
-            }
-            items.extend(scanner.advance().map(Item::Literal));
+            let item = |next| if !quoted && is_separator(next) { Item::Separator(next) } else { Item::Literal(next) };
+            items.extend(literal(&mut scanner, quoted).chars().map(item));
         }
     }
     Ok(items)
+}
+
+fn is_separator(character: char) -> bool {
+    character.is_ascii_punctuation() || is_space(character)
 }
 
 /// A timestamp or an interval, taken apart.
@@ -92,7 +97,7 @@ pub(crate) fn format(value: &Value, zone: Option<Zone>, template: &str) -> Resul
     let mut out = String::new();
     for item in items(template)? {
         match item {
-            Item::Literal(literal) => out.push(literal),
+            Item::Literal(literal) | Item::Separator(literal) => out.push(literal),
             Item::Pattern(pattern) => {
                 out += &subject.text(&pattern).ok_or_else(|| {
                     error!(INVALID_DATETIME_FORMAT, "invalid format specification for an interval value")
@@ -164,7 +169,11 @@ impl Subject {
             "MON" => (month?[..3].to_owned(), 0),
             "DAY" => (day?.to_owned(), 9),
             "DY" => (day?[..3].to_owned(), 0),
-            "RM" => (roman(self.civil.month), 4),
+            "RM" => match (self.civil.month, self.civil.year) {
+                (0, 0) => (String::new(), 0),
+                (0, year) => (roman(if year > 0 { 12 } else { 1 }), 4),
+                (month, _) => (roman(if month < 0 { 13 + month } else { month }), 4),
+            },
             "Y,YYY" => (format!("{},{:03}", self.number("YYYY", 4)? / 1000, self.number("YYY", 3)?), 0),
             "TZ" => (self.days.map(|_| self.abbreviation.clone())?, 0),
             "TZH" => (offset_text(self.offset, true).split(':').next()?.to_owned(), 0),
@@ -191,23 +200,28 @@ fn pair(name: &str) -> [&'static str; 2] {
 /// Returns the date, the time and the zone, if the text has one.
 pub(crate) fn parse(text: &str, template: &str) -> Result<(i64, i64, Option<Zone>)> {
     let (items, mut scanner, mut found) = (items(template)?, Scanner(text), BTreeMap::new());
+    // How many more characters than the template has were skipped since the last field.
+    let (mut is_exact, mut skipped) = (false, 0);
     for (index, item) in items.iter().enumerate() {
         let next = if let Some(Item::Pattern(next)) = items.get(index + 1) { Some(next) } else { None };
+        if !is_exact && (index == 0 || matches!(item, Item::Pattern(_))) {
+            skipped += scanner.take(is_space).len() as i64;
+        }
         let Some(first) = scanner.peek() else { break };
         match item {
-            Item::Literal(literal) => {
-                let is_sign = matches!(first, '+' | '-') && next.is_some_and(|next| next.name == "TZH");
-                if literal.is_alphanumeric() || !(first.is_alphanumeric() || is_sign) {
-                    scanner.advance();
-                }
-            }
+            Item::Pattern(Pattern { name: "FX", .. }) => is_exact = true,
+            Item::Separator(_) if !is_exact && !is_separator(first) => skipped -= 1,
+            Item::Literal(_) if !is_exact && skipped > 0 => skipped -= 1,
+            Item::Separator(_) | Item::Literal(_) => _ = scanner.advance(),
             Item::Pattern(Pattern { name: "TZ" | "OF", written, .. }) => {
                 bail!(FEATURE_NOT_SUPPORTED, "formatting field \"{written}\" is only supported in to_char")
             }
             Item::Pattern(pattern) => {
-                let rest = scanner.skip_spaces().0;
+                let rest = scanner.0;
                 if pattern.name == "TZH" {
-                    found.insert("sign", scanner.sign().unwrap_or(1));
+                    // A separator may have taken the sign.
+                    let was_minus = skipped > 0 && text[..text.len() - rest.len()].ends_with('-');
+                    found.insert("sign", scanner.sign().unwrap_or(if was_minus { -1 } else { 1 }));
                 }
                 let fixed = pattern.padded && pattern.ordinal.is_none() && next.is_some_and(|next| next.width > 0);
                 let invalid =
@@ -220,6 +234,7 @@ pub(crate) fn parse(text: &str, template: &str) -> Result<(i64, i64, Option<Zone
                         pattern.written
                     );
                 }
+                skipped = if is_exact { 0 } else { scanner.take(is_space).len() as i64 };
             }
         }
     }
@@ -236,24 +251,23 @@ fn read(pattern: &Pattern, fixed: bool, scanner: &mut Scanner) -> Option<(&'stat
         "DY" => return Some(("D", choose(&WEEKDAYS.map(|name| &name[..3]))? + 1)),
         "RM" => return Some(("MM", (1..=12).rev().find(|month| scanner.eat_ignoring_case(&roman(*month)))?)),
         "Y,YYY" => {
-            return Some((
-                "YYYY",
-                scanner.take(|next| next == ',' || next.is_ascii_digit()).replace(',', "").parse::<i32>().ok()?.into(),
-            ));
+            let year: i32 = scanner.take(|next| next == ',' || next.is_ascii_digit()).replace(',', "").parse().ok()?;
+            pattern.ordinal.map(|_| scanner.letters());
+            return Some(("YYYY", year.into()));
         }
-        "FX" => return Some(("FX", 0)),
         "TZH" => 2,
         name if pattern.width == 0 => {
             return Some((if name.contains('M') { "PM" } else { "BC" }, choose(&pair(name))?));
         }
         _ => pattern.width,
     };
+    let sign = if fixed { None } else { scanner.skip_spaces().sign() };
     let digits = Scanner(if fixed { scanner.0.get(..width)? } else { scanner.0 }).digits();
     scanner.eat(digits);
     if pattern.ordinal.is_some() {
         scanner.letters();
     }
-    let number = i64::from(digits.parse::<i32>().ok()?);
+    let number = i64::from(digits.parse::<i32>().ok()?) * sign.unwrap_or(1);
     let near_2020 = match number {
         _ if width == 4 || digits.len() >= 4 => number,
         70..100 => number + 1900,
@@ -288,7 +302,11 @@ fn assemble(found: &BTreeMap<&str, i64>, overflow: impl Fn() -> Error) -> Result
         0 if has(&["CC"]) => elapsed("CC") * 100 + 1,
         year => year,
     };
-    let year = if get("BC") == 1 && year != 0 { 1 - year } else { year };
+    let year = if get("BC") == 1 { -year } else { year };
+    let year = year + i64::from(year < 0);
+    if found.iter().any(|(name, number)| *number < 0 && !matches!(*name, "YYYY" | "IYYY" | "sign")) {
+        return Err(overflow());
+    }
     let days = if has(&["J"]) {
         Some(get("J") - JULIAN_2000)
     } else if has(&["IYYY", "IW", "ID", "IDDD"]) && has(&["YYYY", "MM", "DD", "DDD", "WW", "W"]) {
@@ -306,6 +324,7 @@ fn assemble(found: &BTreeMap<&str, i64>, overflow: impl Fn() -> Error) -> Result
         return Err(overflow());
     }
     let time = hour * HOUR + get("MI") * MINUTE + (get("SS") + get("SSSS")) * SECOND + fraction;
-    let zone = has(&["TZH"]).then(|| Zone::fixed((get("sign") * (get("TZH") * 3600 + get("TZM") * 60)) as i32));
+    let zone = has(&["TZH", "TZM"])
+        .then(|| Zone::fixed((found.get("sign").unwrap_or(&1) * (get("TZH") * 3600 + get("TZM") * 60)) as i32));
     Ok((days.ok_or_else(overflow)?, time, zone))
 }

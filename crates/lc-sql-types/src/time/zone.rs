@@ -5,41 +5,12 @@ use std::sync::{Arc, LazyLock};
 use jiff::Timestamp;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
-use super::{CYCLE_DAYS, DAY, SECOND, UNIX_EPOCH, is_finite, offset_text, timestamp};
+use super::{CYCLE_DAYS, DAY, SECOND, UNIX_EPOCH, abbreviations, is_finite, offset_text, timestamp};
 use crate::Result;
 use crate::scanner::Scanner;
 
 /// The compiled-in rules, so that all nodes agree.
 static DATABASE: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
-
-/// Abbreviations by their minutes east of Greenwich.
-const ABBREVIATIONS: &[(i32, &str)] = &[
-    (0, "Z UTC GMT UT UCT ZULU WET"),
-    (-600, "HST"),
-    (-540, "AKST"),
-    (-480, "PST AKDT"),
-    (-420, "MST PDT"),
-    (-360, "CST MDT"),
-    (-300, "EST CDT COT PET"),
-    (-240, "AST EDT"),
-    (-210, "NST"),
-    (-180, "ADT ART BRT"),
-    (-150, "NDT"),
-    (60, "CET MET MEZ BST WAT"),
-    (120, "CEST MEST MESZ EET IST SAST"),
-    (180, "EEST MSK EAT IDT"),
-    (300, "PKT"),
-    (345, "NPT"),
-    (420, "ICT"),
-    (480, "AWST HKT SGT MYT PHT"),
-    (540, "JST KST"),
-    (570, "ACST"),
-    (600, "AEST"),
-    (630, "ACDT"),
-    (660, "AEDT"),
-    (720, "NZST"),
-    (780, "NZDT"),
-];
 
 /// A time zone. It is cheap to clone.
 #[derive(Clone, Debug)]
@@ -54,6 +25,8 @@ enum Rules {
     /// Seconds east of Greenwich, less than a week.
     Fixed(i32),
     Changing(TimeZone),
+    /// What the abbreviation has meant in the zone at each time.
+    Abbreviated(TimeZone, &'static str),
 }
 
 impl Zone {
@@ -77,9 +50,11 @@ impl Zone {
 
     /// Reads a zone in a timestamp or after `AT TIME ZONE`, where abbreviations come first.
     pub(crate) fn lookup(text: &str) -> Result<Zone> {
-        let known =
-            ABBREVIATIONS.iter().find(|(_, names)| names.split(' ').any(|name| name.eq_ignore_ascii_case(text)));
-        let zone = known.map(|(minutes, _)| Zone::fixed(minutes * 60)).or_else(|| Zone::named(text));
+        let changing = || {
+            let (name, zone) = abbreviations::changing(text)?;
+            Some(Zone { name: None, rules: Rules::Abbreviated(DATABASE.get(zone).ok()?, name) })
+        };
+        let zone = abbreviations::fixed_offset(text).map(Zone::fixed).or_else(changing).or_else(|| Zone::named(text));
         zone.ok_or_else(|| error!(INVALID_PARAMETER_VALUE, "time zone \"{text}\" not recognized"))
     }
 
@@ -112,6 +87,9 @@ impl Zone {
             Rules::Fixed(offset) => {
                 (posix_offset(self.name()).map_or("UTC", |(name, _)| name).to_owned(), *offset, false)
             }
+            Rules::Abbreviated(_, name) => {
+                ((*name).to_owned(), self.offset_at(unix_micros.saturating_add(UNIX_EPOCH)), false)
+            }
             Rules::Changing(rules) => {
                 let info = rules.to_offset_info(within_rules(unix_micros.saturating_add(UNIX_EPOCH)));
                 (info.abbreviation().to_owned(), info.offset().seconds(), info.dst().is_dst())
@@ -123,7 +101,13 @@ impl Zone {
         match &self.rules {
             Rules::Fixed(offset) => *offset,
             Rules::Changing(rules) => rules.to_offset(within_rules(instant)).seconds(),
+            Rules::Abbreviated(rules, name) => abbreviated_offset(rules, name, within_rules(instant)),
         }
+    }
+
+    /// Whether a time of day has no offset in this zone without a date.
+    pub(crate) fn needs_date(&self) -> bool {
+        matches!(&self.rules, Rules::Changing(rules) if rules.preceding(within_rules(0)).next().is_some())
     }
 
     /// A local time that occurs twice gets the later offset, and one that is skipped gets the earlier.
@@ -142,6 +126,15 @@ impl Zone {
         }
         timestamp(0, local.saturating_sub(i64::from(self.offset_of_local(local)) * SECOND))
     }
+}
+
+/// The offset of the abbreviation's last use before the time, or else of its first use, or else that of the zone.
+fn abbreviated_offset(rules: &TimeZone, name: &str, time: Timestamp) -> i32 {
+    const TRANSITIONS_MAX: usize = 400;
+    let info = rules.to_offset_info(time);
+    let nearby = rules.preceding(time).take(TRANSITIONS_MAX).chain(rules.following(time).take(TRANSITIONS_MAX));
+    let mut uses = nearby.filter(|it| it.abbreviation() == name).map(|it| it.offset());
+    if info.abbreviation() == name { info.offset() } else { uses.next().unwrap_or(info.offset()) }.seconds()
 }
 
 /// Moves the far future back by whole calendar cycles, into the range of jiff.

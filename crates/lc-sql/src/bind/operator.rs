@@ -25,7 +25,12 @@ impl Binder<'_, '_> {
         let call = self.apply_operator(symbol, args, pos, Op::Call)?;
         let Op::Call(Callee { function, collation, .. }) = call.op else { return Ok(call) };
         let Some(comparison) = function.comparison() else { return Ok(call) };
-        let sides = call.args.into_iter().map(|side| side.sort_key(collation));
+        let sides = call.args.into_iter().map(|mut side| {
+            if let Op::Cast { cast, explicit: false } = &mut side.op {
+                *cast = cast.for_comparison();
+            }
+            side.sort_key(collation)
+        });
         Ok(Expr::new(Op::Compare(comparison), sides.collect(), call.ty))
     }
 
@@ -105,7 +110,8 @@ impl Binder<'_, '_> {
         let (ty, typmod) = (value.ty, value.typmod);
         if ty == other.ty || !matches!(ty, Type::DATE | Type::TIMESTAMP) {
             let expr = self.apply_operator("=", vec![value, other], pos, Op::NullIf)?;
-            return Ok(Expr { ty: expr.args[0].ty, typmod: expr.args[0].typmod, ..expr });
+            let (Expr { ty, typmod, .. }, collation) = (&expr.args[0], Expr::common_collation(&expr.args));
+            return Ok(Expr { ty: *ty, typmod: *typmod, collation, ..expr });
         }
         // Only the comparison converts the value. The way back would move a time that the time zone skips.
         let operand = Expr::new(Op::Operand, vec![], ty);

@@ -189,6 +189,9 @@ impl Machine<'_, '_> {
                 spread.types.resize(args.len(), element);
                 callee.function.call(&self.call(&spread, expr.ty), &args)
             }
+            (Op::Variadic(callee), [fixed @ .., Value::Null]) if callee.function.signature.name == "format" => {
+                callee.function.call(&self.call(callee, expr.ty), fixed)
+            }
             (_, args) if args.iter().any(Value::is_null) => Ok(Value::Null),
             (Op::Element, [Value::Array(array), Value::Int(index)]) => Ok(array.get(*index)),
             (Op::Element, [json, path @ ..]) => jsonb_subscript(json, path),

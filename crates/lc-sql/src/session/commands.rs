@@ -102,6 +102,7 @@ impl Session {
     fn change_schema(&mut self, ddl: &Ddl) -> Result<String> {
         match ddl {
             Ddl::CreateIndex(index) if index.concurrently => self.refuse_block("CREATE INDEX CONCURRENTLY")?,
+            Ddl::Reindex { concurrently: true, .. } => self.refuse_block("REINDEX CONCURRENTLY")?,
             Ddl::Drop { concurrently: true, .. } => self.refuse_block("DROP INDEX CONCURRENTLY")?,
             _ => {}
         }

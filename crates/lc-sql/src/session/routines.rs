@@ -45,6 +45,7 @@ routines! {
     // Every node accepts writes, so none is a standby.
     Routine::new("pg_is_in_recovery", &[], Type::BOOL, |_, _| Ok(Value::Bool(false))),
     Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
+    Routine::new("setseed", &[Type::FLOAT8], Type::VOID, super::seed::set_seed).volatile(),
     Routine::new("pg_sleep", &[Type::FLOAT8], Type::VOID, sleep).volatile(),
     Routine::new("pg_cancel_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, Process::cancel))
         .volatile(),

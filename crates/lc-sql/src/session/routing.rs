@@ -150,7 +150,7 @@ impl Session {
                     && plan.needs_primary
                     && !plan.writes.is_empty()
                 {
-                    plan.check_read_write(&self.state)?;
+                    self.state.check_read_write(plan.description())?;
                 }
                 let needs = match self.routing.regions.is_some() && self.can_move() {
                     true => Needs::of(&mut scope.clone().context(&self.txn, &mut self.state), plan, values)?,

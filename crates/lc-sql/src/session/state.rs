@@ -1,5 +1,6 @@
 //! The part of a session that a running statement can reach.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use lc_sql_types::{Error, Result, Style, Zone, bail};
 use super::meter::Meter;
 use super::prepared::Prepared;
 use super::process::Activity;
+use super::seed::Seed;
 use super::settings::Settings;
 use super::{Database, Engine, Host, Login, Process, Thread};
 use crate::memory::MemoryPool;
@@ -45,6 +47,7 @@ pub(crate) struct State {
     pub moved_into: Partitions,
     pub meter: Meter,
     pub sequences: SequenceValues,
+    pub seed: Cell<Option<Seed>>,
     /// The schema of the session's temporary tables, once it has one.
     pub temporary: Option<String>,
     /// The tables that the transaction has created with `ON COMMIT DROP`.
@@ -93,6 +96,7 @@ impl State {
             moved_into: Partitions::NONE,
             meter: Meter::default(),
             sequences: SequenceValues::default(),
+            seed: Cell::new(None),
             temporary: None,
             dropped_at_commit: Vec::new(),
             prepared: BTreeMap::new(),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::block::Staleness;
 use super::prepared::Prepared;
 use super::residency::Reported;
+use super::seed::Seed;
 use super::settings::Layers;
 use super::{Border, Role, Session, Status};
 use crate::sequence::SequenceValues;
@@ -45,6 +46,8 @@ struct Changes {
     relations: Reported,
     settings: Option<Layers>,
     sequences: SequenceValues,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    seed: Option<Seed>,
     /// Whether `statements` replaces all others.
     complete: bool,
     statements: BTreeMap<String, Option<Source>>,
@@ -127,6 +130,7 @@ impl Session {
                 .filter(|it| Some(*it) != self.transferred.settings.as_ref())
                 .cloned(),
             sequences: state.sequences.clone(),
+            seed: state.seed.get(),
             complete: changed.is_none(),
             statements: names.into_iter().map(|name| (name.clone(), source(name))).collect(),
         }
@@ -140,6 +144,7 @@ impl Session {
         self.rollback();
         (self.block.status, self.block.is_chained) = (changes.status, changes.chained);
         (self.state.transaction_micros, self.state.sequences) = (changes.began, changes.sequences);
+        self.state.seed.set(changes.seed.or(self.state.seed.get()));
         if let Some(layers) = settings.filter(|layers| layers != self.state.settings.layers()) {
             self.state.settings = layers.into();
             self.state.process.activity.lock().application_name = self.state.application_name();

@@ -11,7 +11,6 @@ use crate::context::Context;
 use crate::ddl::is_temporary;
 use crate::exec::{Cursor, Footprint, Machine, Rows, Variables};
 use crate::schema::Oid;
-use crate::session::State;
 use crate::table::{
     Attempt, batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
     require_unrestricted, rerunnable,
@@ -52,23 +51,21 @@ impl Plan {
         self.accesses.iter().map(|(oid, _)| *oid).filter(|oid| !self.locked_tables.contains(oid))
     }
 
-    /// For a statement that changes or locks rows.
-    pub fn check_read_write(&self, session: &State) -> Result<()> {
-        session.check_read_write(match self.command {
+    /// What an error calls a statement that changes or locks rows.
+    pub fn description(&self) -> &'static str {
+        match self.command {
             Command::Insert => "INSERT",
             Command::Update => "UPDATE",
             Command::Delete => "DELETE",
             _ => "a statement that changes or locks rows",
-        })
+        }
     }
 }
 
 impl Execution {
     /// May move the context on to a newer snapshot and schema.
     pub fn start(cx: &mut Context, plan: &Arc<Plan>, mut parameters: Vec<Value>) -> Result<Execution> {
-        if !plan.locked_tables.is_empty() {
-            plan.check_read_write(cx.session)?;
-        }
+        plan.locked_tables.iter().try_for_each(|table| cx.check_read_write(plan.description(), *table))?;
         let (freshness, is_stale, none) = (plan.freshness(cx)?, plan.as_of.is_some(), Partitions::NONE);
         let mut start = Start { plan: plan.clone(), freshness, is_stale, missed: none, possible: none };
         let expected = plan.explain.as_ref().filter(|_| cx.schema.regions().is_some());

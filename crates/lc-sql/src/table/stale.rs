@@ -13,7 +13,7 @@ use super::attempt::unbatched;
 use super::{Rules, is_local, is_unchanged, locked_schema, request_rerun};
 use crate::bind::RowExpr;
 use crate::context::Context;
-use crate::plan::{Expr, Op};
+use crate::plan::{Callee, Expr, Op};
 use crate::schema::{Index, Schema, Table};
 
 /// The rules on which the values of some expressions depend, also in the parts that are constant.
@@ -37,9 +37,13 @@ fn own_collation(expr: &Expr) -> Collation {
 }
 
 fn own_rule_sets(expr: &Expr) -> &'static [RuleSet] {
-    let is_utc = |arg: &Expr| matches!(arg.as_constant(), Some(Value::Text(zone)) if zone.eq_ignore_ascii_case("UTC"));
+    let is_zone = |callee: &Callee, test: fn(&str) -> bool| {
+        callee.function.signature.name == "timezone"
+            && matches!(expr.args[0].as_constant(), Some(Value::Text(zone)) if test(zone))
+    };
     match &expr.op {
-        Op::Call(callee) if callee.function.signature.name == "timezone" && is_utc(&expr.args[0]) => &[],
+        Op::Call(callee) if is_zone(callee, |zone| zone.eq_ignore_ascii_case("UTC")) => &[],
+        Op::Call(callee) if is_zone(callee, |zone| zone.contains('/')) => &[RuleSet::TimeZones],
         Op::Call(callee) | Op::Variadic(callee) | Op::Quantified(callee, _) => {
             RuleSet::of_function(callee.function.signature.name, &callee.types)
         }

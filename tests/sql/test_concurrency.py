@@ -342,3 +342,44 @@ def test_nextval_follows_each_change_of_its_sequence(clients):
     waiting = first.wait_for(second, take)
     second.run("COMMIT")
     assert waiting.result() == [(100, 101)]
+
+
+def test_a_statement_that_runs_again_takes_a_session_lock_once(clients):
+    a, b, _ = clients
+    a.begin(INCREMENT)
+    waiting = b.wait_for(a, "SELECT pg_try_advisory_lock(id) FROM (SELECT id FROM parent ORDER BY id DESC FOR UPDATE) s")
+    a.run("COMMIT")
+    assert waiting.result() == [(True,)] * 3
+    assert b.run("SELECT pg_advisory_unlock(3), pg_advisory_unlock(3)") == [(True, False)]
+
+
+def test_a_reader_that_waits_for_a_table_lock_sees_the_changes_of_its_holder(clients):
+    a, b, _ = clients
+    a.begin("LOCK parent")
+    waiting = b.wait_for(a, "SELECT n FROM parent WHERE id = 1")
+    a.run(f"{INCREMENT}; COMMIT")
+    assert waiting.result() == [(1,)]
+
+
+@pytest.mark.parametrize(
+    ("change", "statement", "outcome"),
+    [
+        ("CREATE INDEX ON parent (n)", INSERT, INSERTED),
+        (DELETE, "INSERT INTO child VALUES (1)", "40001"),
+        (INSERT, "INSERT INTO child VALUES (4)", "23503"),
+        (INCREMENT, "INSERT INTO child VALUES (1)", INSERTED),
+    ],
+)
+def test_a_repeatable_snapshot_meets_a_later_change(clients, change, statement, outcome):
+    first, second, _ = clients
+    begin_snapshot(first)
+    second.connection.execute(change)
+    assert first.run(statement) == outcome
+
+
+@pytest.mark.parametrize(("check", "outcome"), [("SELECT FROM parent WHERE id = 4", "40001"), ("SELECT 1", "23505")])
+def test_a_serializable_duplicate_asks_for_a_retry_if_the_key_was_checked(clients, check, outcome):
+    for client in clients[:2]:
+        client.begin(f"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; {check}")
+    clients[0].connection.execute(f"{INSERT}; COMMIT")
+    assert clients[1].run(INSERT) == outcome

@@ -43,6 +43,9 @@ const SHORT: &[&[&str]] = &[
     &["--model=sql", "check", "part=hot-rows"],
     &["--model=sql", "check", "part=validation", "requests=A,B,ab,ab"],
     &["--model=sql", "check", "part=validation", "requests=Ab,aB,B,ab", "global=true"],
+    &["--model=sql", "check", "part=parents"],
+    &["--model=sql", "check", "part=deadlocks", "faults=4"],
+    &["--model=sql", "check", "part=backdating"],
     &["--model=sql", "break", "all"],
 ];
 
@@ -52,6 +55,7 @@ const LONG: &[&[&str]] = &[
     &["--model=locks", "check", "requests=XY,YX", "wait_die=1"],
     &["--model=sql", "check", "part=commit", "faults=12"],
     &["--model=sql", "check", "part=hot-rows", "faults=4"],
+    &["--model=sql", "check", "part=backdating", "transactions=4"],
 ];
 
 /// The time is a bound for a machine that hangs: a harmless mistake is only known to be so once all worlds were seen.

@@ -5,7 +5,7 @@ use clap::ValueEnum;
 use crate::explorer::Seen;
 use crate::protocol::Weakening;
 
-/// A mistake. Its description names the rule of docs/internals/sql-regions.md that it breaks.
+/// A mistake. Its description names the rule of docs/internals/sql-regions.md or sql-storage.md that it breaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 #[value(rename_all = "verbatim")]
 pub enum Mistake {
@@ -79,6 +79,29 @@ pub enum Mistake {
     SpanningHolderDoesNotWait,
     /// hot rows: a holder reads past an uncommitted entry with an anchor
     AnchoredEntryPassed,
+
+    /// parents: `FOR UPDATE` locks a row only in its own partition
+    ParentLockedOnlyAtHome,
+    /// parents: a new child does not lock its parent
+    ChildLocksNoParent,
+    /// parents: the lock in a child's partition is not prepared
+    ParentLockNotPrepared,
+
+    /// deadlocks: nobody searches across primaries
+    NoDeadlockSearch,
+    /// deadlocks: a search asks each primary only once
+    OneLook,
+    /// deadlocks: the second look accepts another wait of the same session
+    WaitIdsNotCompared,
+    /// deadlocks: each primary ends its wait, even if that is not the latest
+    EveryWaiterAborts,
+
+    /// backdating: a writer moves before a transaction that has read its rows without its changes
+    BackdatedPastReaders,
+    /// backdating: a reader commits although it has missed a writer that precedes it
+    ReaderMissesBackdated,
+    /// backdating: a writer that is backdated itself does so
+    BackdatedMissesBackdated,
 }
 
 impl Weakening for Mistake {
@@ -101,6 +124,13 @@ impl Weakening for Mistake {
             | Self::StrictHolderDoesNotWait
             | Self::SpanningHolderDoesNotWait
             | Self::AnchoredEntryPassed => "part=hot-rows",
+            Self::ParentLockedOnlyAtHome | Self::ChildLocksNoParent | Self::ParentLockNotPrepared => "part=parents",
+            Self::NoDeadlockSearch | Self::OneLook | Self::WaitIdsNotCompared | Self::EveryWaiterAborts => {
+                "part=deadlocks faults=4"
+            }
+            Self::BackdatedPastReaders | Self::ReaderMissesBackdated | Self::BackdatedMissesBackdated => {
+                "part=backdating"
+            }
             _ => "part=commit",
         }
     }

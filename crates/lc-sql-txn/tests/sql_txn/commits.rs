@@ -1,8 +1,29 @@
 //! Isolation, failovers and sequences.
 
-use lc_sql_txn::{CommitId, Direction, Isolation, KeyRange, PrimaryFault, Scan, Sequence, SequenceState, StorageId};
+use lc_sql_txn::{
+    CommitId, Direction, Isolation, KeyRange, PrimaryFault, Scan, Sequence, SequenceState, StorageId, Transaction,
+};
 
 use crate::{World, code, drain, row_count, snapshot};
+
+/// Commits a serializable transaction that depends on all rows.
+fn write_after_scan(session: &Transaction, map: StorageId, key: &[u8]) {
+    session.set_isolation(Isolation::Serializable);
+    row_count(session, &snapshot(session), map);
+    session.put(map, key, b"1").and_then(|()| session.commit(None)).unwrap();
+}
+
+#[test]
+fn a_report_commits_beside_a_writer_that_has_not_read_its_result() {
+    let world = World::new();
+    let (report, writer) = (world.session(1), world.session(2));
+    let reports = writer.create_storage().unwrap();
+    writer.commit(None).unwrap();
+    report.set_isolation(Isolation::Serializable);
+    assert_eq!(row_count(&report, &snapshot(&report), world.map), 0);
+    write_after_scan(&writer, world.map, b"a");
+    assert_eq!(code(report.put(reports, b"sum", b"0").and_then(|()| report.commit(None))), "ok");
+}
 
 #[test]
 fn each_level_refuses_its_anomalies() {
@@ -16,7 +37,7 @@ fn each_level_refuses_its_anomalies() {
         let (session, other) = (world.session(1), world.session(2));
         session.set_isolation(level);
         let first = snapshot(&session);
-        other.put(world.map, b"a", b"1").and_then(|()| other.commit(None)).unwrap();
+        write_after_scan(&other, world.map, b"a");
         assert_eq!(row_count(&session, &snapshot(&session), world.map), rows_seen);
         assert_eq!(code(session.has_changed(&first, world.map, b"a").map(|it| assert!(it))), on_same_row);
         assert_eq!(session.has_changed(&first, world.map, b"b"), Ok(false));
@@ -31,7 +52,7 @@ fn a_row_that_was_only_checked_for_changes_counts_as_read() {
     let (session, other) = (world.session(1), world.session(2));
     session.set_isolation(Isolation::Serializable);
     assert_eq!(session.has_changed(&snapshot(&session), world.map, b"a"), Ok(false));
-    other.put(world.map, b"a", b"1").and_then(|()| other.commit(None)).unwrap();
+    write_after_scan(&other, world.map, b"a");
     assert_eq!(code(session.put(world.map, b"b", b"1").and_then(|()| session.commit(None))), "40001");
 }
 

@@ -4,6 +4,7 @@ mod commits;
 mod locks;
 mod partitions;
 mod reads;
+mod serial_order;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

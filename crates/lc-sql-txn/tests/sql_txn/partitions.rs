@@ -14,31 +14,39 @@ use lc_sql_txn::{
 
 use crate::{Polling, World, code};
 
-const WEST: Partition = Partition(2);
-const EAST: Partition = Partition(3);
+pub const WEST: Partition = Partition(2);
+pub const EAST: Partition = Partition(3);
 
 /// One node is the primary of `EAST`, and the other of all other partitions.
 #[derive(Clone)]
-struct Cluster {
+pub struct Cluster {
     storage: MemoryStorage,
     nodes: [Arc<Database>; 2],
-    map: StorageId,
+    pub map: StorageId,
     /// The links are cut after this many requests.
     requests_left: Rc<Cell<u32>>,
+    sessions: Rc<Cell<u32>>,
 }
 
 struct Link(Cluster, Transaction, VecDeque<Bytes>);
 
 impl Cluster {
-    fn new() -> Cluster {
+    pub fn new() -> Cluster {
         let World { storage, map, .. } = World::new();
-        Cluster { storage, nodes: Default::default(), map, requests_left: Rc::new(Cell::new(u32::MAX)) }
+        Cluster {
+            storage,
+            nodes: Default::default(),
+            map,
+            requests_left: Rc::new(Cell::new(u32::MAX)),
+            sessions: Rc::default(),
+        }
     }
 
-    fn session(&self, home: Partition) -> Transaction {
+    pub fn session(&self, home: Partition) -> Transaction {
         let storage = self.storage.primary_of(if home == EAST { EAST.into() } else { Partitions::ALL - EAST });
         let node = self.nodes[usize::from(home == EAST)].clone();
-        let session = Transaction::new(node, Box::new(storage), Arc::new(Polling::default()), 1);
+        self.sessions.update(|count| count + 1);
+        let session = Transaction::new(node, Box::new(storage), Arc::new(Polling::default()), self.sessions.get());
         session.set_home(home);
         session.set_peers(Box::new(self.clone()));
         session
@@ -141,7 +149,9 @@ fn a_savepoint_releases_later_locks_on_another_node_and_a_wait_there_ends() {
     session.rollback_to(savepoint);
     assert_eq!([cluster.is_free(EAST, b"kept"), cluster.is_free(EAST, b"later")], [false, true]);
     let name = LockName::key(cluster.map.in_partition(EAST), b"kept");
-    assert_eq!(code(cluster.session(WEST).lock(name, LockMode::Share, LockWait::Wait)), "40P01");
+    let waiter = cluster.session(WEST);
+    waiter.set_lock_timeout(Some(Duration::from_secs(60)));
+    assert_eq!(code(waiter.lock(name, LockMode::Share, LockWait::Wait)), "55P03");
 }
 
 #[test]
@@ -176,7 +186,7 @@ fn collecting_a_table_lock_makes_the_statement_reread_the_schema() {
     let session = Cluster::new().session(WEST);
     session.defer_locks();
     for _ in 0..2 {
-        session.lock_in(EAST, LockName::Object(7), LockMode::Shared, LockWait::Wait).unwrap();
+        session.lock_in(EAST, LockName::Object(7), LockMode::RowExclusive, LockWait::Wait).unwrap();
         assert_eq!((session.object_grants(), session.round_trips()), (1, 0));
     }
 }

@@ -383,3 +383,12 @@ def test_a_serializable_duplicate_asks_for_a_retry_if_the_key_was_checked(client
         client.begin(f"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; {check}")
     clients[0].connection.execute(f"{INSERT}; COMMIT")
     assert clients[1].run(INSERT) == outcome
+
+
+def test_a_new_child_passes_a_deletion_that_waits(clients):
+    a, b, c = clients
+    a.begin("INSERT INTO child VALUES (1)")
+    waiting = b.wait_for(a, DELETE)
+    assert c.run("INSERT INTO child VALUES (1)") == INSERTED
+    a.run("ROLLBACK")
+    assert waiting.result() == "23503"

@@ -53,6 +53,11 @@ impl LockName {
         if let LockName::Key(storage, _) = self { storage.partition() } else { Partition::MAIN }
     }
 
+    /// As in PostgreSQL, a new child does not wait for a deletion of its parent that is itself still waiting.
+    fn skips_queue(&self, mode: LockMode) -> bool {
+        matches!(self, LockName::Key(..)) && mode == LockMode::FOR_KEY_SHARE
+    }
+
     /// The lock's entry in the table, and its name in its holder's list.
     pub(crate) fn memory_bytes(&self) -> usize {
         let spilled = if let LockName::Key(_, key) = self { key.len() } else { 0 };
@@ -199,7 +204,8 @@ impl LockTable {
             return Requested::AlreadyHeld;
         }
         let mut ahead = lock.queue.range(..lock.place_in_queue(claim.owner));
-        if ahead.any(|queued| queued.claim.mode.conflicts_with(claim.mode)) || !lock.admits(claim, &self.applied) {
+        let is_behind = !name.skips_queue(claim.mode) && ahead.any(|it| it.claim.mode.conflicts_with(claim.mode));
+        if is_behind || !lock.admits(claim, &self.applied) {
             return Requested::Refused;
         }
         lock.holders.push(claim);

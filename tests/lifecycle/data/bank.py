@@ -1,4 +1,4 @@
-"""A SQL database of accounts and transfers, with an index, foreign keys and a sequence.
+"""A SQL database of accounts and transfers, with an index, foreign keys, a collation, row locks and a sequence.
 
 Most seeds with several regions spread the accounts over them, so that most transfers have several primaries. They also
 have a table with a canary, which is restricted to the anchor region.
@@ -19,7 +19,7 @@ from .kind import Kind
 from .transfers import ACCOUNTS, OPENING_BALANCE, Ledger
 
 SCHEMA = f"""
-CREATE TABLE currencies (code text PRIMARY KEY);
+CREATE TABLE currencies (code text COLLATE "en_US" PRIMARY KEY);
 INSERT INTO currencies VALUES ('EUR');
 CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL);
 CREATE TABLE transfers (
@@ -163,6 +163,7 @@ def new_transfer(bank: Database, dice: random.Random, node: Server) -> Callable[
         member = " ".join(map(str, row))
         with session(node) as connection, connection.transaction():
             connection.execute(INSERT, row)
+            connection.execute("SELECT FROM accounts WHERE id IN (%s, %s) ORDER BY id FOR NO KEY UPDATE", (source, target))
             for account, change in ((source, -amount), (target, amount)):
                 connection.execute("UPDATE accounts SET balance = balance + %s WHERE id = %s", (change, account))
             bank.ledger.attempted.add(member)

@@ -147,8 +147,8 @@ fn bytes_are_applied_and_answered() {
     let bytes = encode_command(&command(20, create("carts", &[])));
     let answer = decode_answer(&catalogue.apply_bytes(&bytes)).expect("an answer").expect("accepted");
     assert_eq!((answer.version, answer.changed), (2, true));
-    let refused = decode_answer(&catalogue.apply_bytes(b"\x0f{}")).expect("an answer").expect_err("of a later release");
-    assert!(matches!(refused, Refused::Newer { version: 15, .. }), "{refused:?}");
+    let refused = decode_answer(&catalogue.apply_bytes(b"\x10{}")).expect("an answer").expect_err("of a later release");
+    assert!(matches!(refused, Refused::Newer { version: 16, .. }), "{refused:?}");
     assert_eq!(catalogue.version(), 2);
 }
 

@@ -53,7 +53,7 @@ definitions! {
     "DateStyle" DateStyle, "ISO, MDY", "The order of day and month in ambiguous input.";
     "default_table_access_method" Only(&[]), "heap", NO_EFFECT;
     "default_tablespace" Only(&["pg_default"]), "", NO_EFFECT;
-    "default_transaction_deferrable" Bool, "off", NO_EFFECT;
+    "default_transaction_deferrable" Bool, "off", "Whether new transactions are deferrable.";
     "default_transaction_isolation" ISOLATION, "read committed", "The isolation level of new transactions.";
     "default_transaction_read_only" Bool, "off", "Whether new transactions refuse writes.";
     "default_with_oids" Only(&["false"]), "off", "Rows have no oids.";
@@ -91,7 +91,7 @@ definitions! {
     "synchronize_seqscans" Bool, "on", NO_EFFECT;
     "synchronous_commit" Choice(&["on", "off", "local", "remote_write"]), "on", NO_EFFECT;
     "TimeZone" TimeZone, "UTC", "The zone in which times are read and printed.";
-    "transaction_deferrable" Bool, "off", NO_EFFECT;
+    "transaction_deferrable" Bool, "off", "Whether a serializable reader is safe from 40001.";
     "transaction_isolation" ISOLATION, "read committed", "The isolation level of this transaction.";
     "transaction_read_only" Bool, "off", "Whether this transaction refuses writes.";
     "transaction_timeout" Only(&[]), "0", "Transactions have no time limit.";

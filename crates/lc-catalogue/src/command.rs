@@ -330,10 +330,8 @@ impl Change {
             Change::MoveHomes { .. } | Change::Restore(_) | Change::Primary(PrimaryStep::Release { .. }) => {
                 Level::CONSENSUS
             }
-            Change::Database { change: crate::DatabaseChange::Create { settings, .. }, .. } if !settings.is_empty() => {
-                Level::APPLICATIONS
-            }
-            Change::Growth(_) | Change::SlotMove(_) | Change::Database { .. } => Level::LIFECYCLE,
+            Change::Database { change, .. } => change.level(),
+            Change::Growth(_) | Change::SlotMove(_) => Level::LIFECYCLE,
             Change::Traffic(change) => change.level(),
             Change::Erasure(change) => change.level(),
             Change::Report(change) => change.level(),

@@ -104,3 +104,12 @@ pub enum DatabaseChange {
         everywhere: bool,
     },
 }
+
+impl DatabaseChange {
+    pub(crate) fn level(&self) -> lc_core::Level {
+        match self {
+            DatabaseChange::Create { settings, .. } if !settings.is_empty() => lc_core::Level::APPLICATIONS,
+            _ => lc_core::Level::LIFECYCLE,
+        }
+    }
+}

@@ -34,6 +34,7 @@ SELECT x FROM unnest('{b,C,a}'::text[] COLLATE "en-x-icu") x ORDER BY x;
 SELECT 'a' < 'B', 'a' < 'B' COLLATE "en-x-icu", 'a'::char(3) < 'B'::char(2) COLLATE "en-x-icu", 'a' COLLATE "en-x-icu" = 'A';
 
 -- Letters
+SELECT initcap('o''neil a_b ßa x-y' COLLATE "en-x-icu"), initcap('o''neil a_b éA');
 SELECT upper('é' COLLATE "C"), lower('É' COLLATE "POSIX"), initcap('éa bé' COLLATE "C"), upper('ß' COLLATE "de-x-icu"), lower('I' COLLATE "tr-x-icu"), upper('i' COLLATE "tr-x-icu");
 SELECT bytes FROM words WHERE bytes ILIKE 'äpfel' OR bytes ~* '^Öl' OR bytes ~ '^\w+$' ORDER BY 1;
 SELECT regexp_replace('größe' COLLATE "C", '\W', '-', 'g'), regexp_replace('größe' COLLATE "de-x-icu", '\W', '-', 'g');

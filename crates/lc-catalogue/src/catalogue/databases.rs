@@ -113,12 +113,8 @@ impl Catalogue {
                 if before.as_ref().is_none_or(|known| known.state != Emptied) {
                     self.declare_database(command, name, policy)?;
                 }
-                Some(Database {
-                    created_ms: command.at_ms,
-                    dropped_ms: self.free_name(name),
-                    settings: settings.clone(),
-                    ..new_database(oid, owner)
-                })
+                let (created_ms, dropped_ms, settings) = (command.at_ms, self.free_name(name), settings.clone());
+                Some(Database { created_ms, dropped_ms, settings, ..new_database(oid, owner) })
             }
             (DatabaseChange::AddPartition { number, policy }, Some(known)) if known.state == Open => {
                 return self.add_partition(command, name, *number, policy);

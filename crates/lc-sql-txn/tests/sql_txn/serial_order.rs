@@ -2,7 +2,7 @@
 
 use lc_sql_txn::{Freshness, Isolation, LockMode, LockName, LockWait, Partition, Partitions, Transaction};
 use lc_sql_types::Result;
-use proptest::prelude::*;
+use proptest::prelude::{Just, ProptestConfig, Strategy, prop, prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 use crate::partitions::{Cluster, EAST, WEST};
 

@@ -41,11 +41,21 @@ impl Letters {
     }
 
     pub(crate) fn initcap(self, text: &str) -> String {
-        let ends_word = |next: char| !next.is_alphanumeric() || (self == Letters::Ascii && !next.is_ascii());
-        let capitalize = |word: &str| {
-            let (first, rest) = word.split_at(word.chars().next().map_or(0, char::len_utf8));
-            self.upper(first) + &self.lower(rest)
-        };
-        text.split_inclusive(ends_word).map(capitalize).collect()
+        let (mut out, mut is_in_word) = (String::with_capacity(text.len()), false);
+        for letter in text.chars() {
+            let written = &*letter.encode_utf8(&mut [0; 4]).to_owned();
+            match (is_in_word, self) {
+                (true, _) => out += &self.lower(written),
+                // `ß` becomes `Ss`.
+                (false, Letters::Full) => {
+                    let mut upper = letter.to_uppercase();
+                    out.extend(upper.next().into_iter().chain(upper.flat_map(char::to_lowercase)));
+                }
+                (false, _) => out += &self.upper(written),
+            }
+            let joins = self == Letters::Full && is_in_word && matches!(letter, '\'' | '’' | '_');
+            is_in_word = joins || letter.is_alphanumeric() && (self != Letters::Ascii || letter.is_ascii());
+        }
+        out
     }
 }

@@ -242,5 +242,5 @@ fn size(cx: &Context, wanted: &Value, with_itself: bool, with_indexes: bool) -> 
 }
 
 fn blocking_sessions(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    Ok(array(cx.session.database.txn.blockers(args[0].as_int()? as u32).into_iter()))
+    Ok(array(cx.session.database.txn.blockers(args[0].as_int()? as u32)))
 }

@@ -1,6 +1,6 @@
 //! TLS for the listeners: encrypts clients' connections when a node listens beyond loopback.
 //!
-//! Nodes' listeners accept only TLS 1.3, as links do. It is implemented here so that no listener depends on the TLS library.
+//! Nodes' listeners accept only TLS 1.3, as links do, except for SQL clients. It is implemented here so that no listener depends on the TLS library.
 
 use std::io;
 use std::path::Path;
@@ -13,6 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, InvalidMessage, RootCertStore, ServerConfig};
+use sha2::{Digest, Sha256, Sha384, Sha512};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -41,6 +42,9 @@ pub struct ListenerTls {
 #[derive(Clone)]
 struct Shown {
     acceptor: TlsAcceptor,
+    /// Also has TLS 1.2, because some drivers have nothing newer.
+    for_sql: Arc<ServerConfig>,
+    end_point: Option<Vec<u8>>,
     validity: Validity,
 }
 
@@ -66,22 +70,23 @@ impl ListenerTls {
         let chain = certificates(certificate)?;
         let validity = Validity::of_chain(&chain)?;
         let key = private_key(key)?;
-        let provider = provider();
-        let builder = ServerConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&[&TLS13])
-            .map_err(|e| unusable("enable TLS 1.3", &e))?;
-        let builder = match client_authority {
-            None => builder.with_no_client_auth(),
-            Some(authority) => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(authority)?), provider)
-                    .build()
-                    .map_err(|e| unusable("verify clients", &e))?;
-                builder.with_client_cert_verifier(verifier)
-            }
+        let verifier = match client_authority {
+            None => WebPkiClientVerifier::no_client_auth(),
+            Some(authority) => WebPkiClientVerifier::builder_with_provider(Arc::new(roots(authority)?), provider())
+                .build()
+                .map_err(|e| unusable("verify clients", &e))?,
         };
-        let config =
-            builder.with_single_cert(chain, key).map_err(|e| unusable("use certificate and key together", &e))?;
-        let shown = Shown { acceptor: TlsAcceptor::from(Arc::new(config)), validity };
+        let config = |versions: &[_]| {
+            ServerConfig::builder_with_provider(provider())
+                .with_protocol_versions(versions)
+                .map_err(|e| unusable("enable TLS", &e))?
+                .with_client_cert_verifier(verifier.clone())
+                .with_single_cert(chain.clone(), key.clone_key())
+                .map_err(|e| unusable("use certificate and key together", &e))
+        };
+        let (acceptor, mut for_sql) = (TlsAcceptor::from(Arc::new(config(&[&TLS13])?)), config(&[&TLS13, &TLS12])?);
+        for_sql.alpn_protocols = vec![b"postgresql".to_vec()];
+        let shown = Shown { acceptor, for_sql: Arc::new(for_sql), end_point: chain.first().and_then(end_point), validity };
         Ok(ListenerTls { shown: Arc::new(RwLock::new(shown)) })
     }
 
@@ -111,13 +116,14 @@ impl ListenerTls {
         acceptor.accept(stream).await
     }
 
-    /// Encrypts a blocking socket. The first reads perform the handshake.
+    /// Encrypts a SQL client's blocking socket. The first reads perform the handshake. Also returns the certificate's
+    /// hash for channel binding, if it has one.
     ///
     /// # Errors
     /// The TLS library refuses its configuration.
-    pub fn accept_blocking<S: io::Read + io::Write>(&self, socket: S) -> io::Result<BlockingStream<S>> {
-        let connection = rustls::ServerConnection::new(self.shown.read().acceptor.config().clone());
-        Ok(BlockingStream::new(connection.map_err(io::Error::other)?, socket))
+    pub fn accept_sql<S: io::Read + io::Write>(&self, socket: S) -> io::Result<(BlockingStream<S>, Option<Vec<u8>>)> {
+        let Shown { for_sql, end_point, .. } = self.shown.read().clone();
+        Ok((BlockingStream::new(rustls::ServerConnection::new(for_sql).map_err(io::Error::other)?, socket), end_point))
     }
 }
 
@@ -188,6 +194,18 @@ impl TlsFailure {
             Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Some(TlsFailure::UnknownIssuer),
             _ => TlsFailure::of(error.source()?),
         }
+    }
+}
+
+/// `tls-server-end-point` of RFC 5929: the certificate, hashed as in its own signature. Ed25519 names no hash.
+fn end_point(certificate: &CertificateDer) -> Option<Vec<u8>> {
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    // The signatures with RSA, then those with ECDSA.
+    match &*parsed.signature_algorithm.algorithm.to_id_string() {
+        "1.2.840.113549.1.1.5" | "1.2.840.113549.1.1.11" | "1.2.840.10045.4.3.2" => Some(Sha256::digest(certificate).to_vec()),
+        "1.2.840.113549.1.1.12" | "1.2.840.10045.4.3.3" => Some(Sha384::digest(certificate).to_vec()),
+        "1.2.840.113549.1.1.13" | "1.2.840.10045.4.3.4" => Some(Sha512::digest(certificate).to_vec()),
+        _ => None,
     }
 }
 

@@ -19,6 +19,8 @@ const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(35);
 /// A shorter request makes no system call to look for its client.
 const LONG_REQUEST: Duration = Duration::from_millis(100);
 const READ_AHEAD_BYTES: usize = 64 << 10;
+/// No startup message is long enough to begin with this byte.
+const TLS_HANDSHAKE: u8 = 0x16;
 /// `ReadyForQuery` outside a transaction.
 const IDLE: &[u8] = b"Z\0\0\0\x05I";
 
@@ -144,11 +146,15 @@ pub(crate) struct ClientStream {
     socket: Socket,
     offered: Option<ListenerTls>,
     tls: Option<BlockingStream<Socket>>,
+    end_point: Option<Vec<u8>>,
+    has_read: bool,
+    /// The client has begun with a TLS handshake, without asking first.
+    is_direct: bool,
 }
 
 impl ClientStream {
     pub fn new(socket: Socket, offered: Option<ListenerTls>) -> ClientStream {
-        ClientStream { socket, offered, tls: None }
+        ClientStream { socket, offered, tls: None, end_point: None, has_read: false, is_direct: false }
     }
 }
 
@@ -158,17 +164,35 @@ impl lc_pg::Stream for ClientStream {
     }
 
     fn start_tls(&mut self) -> io::Result<()> {
-        self.tls = Some(self.offered.take().ok_or(ErrorKind::Unsupported)?.accept_blocking(self.socket.clone())?);
+        let (tls, end_point) = self.offered.take().ok_or(ErrorKind::Unsupported)?.accept_sql(self.socket.clone())?;
+        (self.tls, self.end_point) = (Some(tls), end_point);
         Ok(())
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    fn end_point(&self) -> Option<&[u8]> {
+        self.end_point.as_deref()
     }
 }
 
 impl Read for ClientStream {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        match &mut self.tls {
-            Some(tls) => tls.read(into),
-            None => self.socket.read(into),
-        }
+        let Some(tls) = &mut self.tls else {
+            let count = self.socket.read(into)?;
+            let is_first = !std::mem::replace(&mut self.has_read, true);
+            if !(is_first && self.offered.is_some() && into[..count].first() == Some(&TLS_HANDSHAKE)) {
+                return Ok(count);
+            }
+            self.socket.0.state.lock().ahead.extend(&into[..count]);
+            self.is_direct = true;
+            return lc_pg::Stream::start_tls(self).and_then(|()| self.read(into));
+        };
+        let count = tls.read(into)?;
+        // Only ALPN shows that such a client has not meant another protocol.
+        if self.is_direct && tls.conn.alpn_protocol().is_none() { Err(ErrorKind::InvalidData.into()) } else { Ok(count) }
     }
 }
 

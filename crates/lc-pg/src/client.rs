@@ -25,6 +25,16 @@ pub trait Stream: Read + Write {
     fn start_tls(&mut self) -> std::io::Result<()> {
         Err(ErrorKind::Unsupported.into())
     }
+
+    /// Whether TLS is in use. A client can begin with it, without asking.
+    fn is_encrypted(&self) -> bool {
+        false
+    }
+
+    /// The hash of the server's certificate, to which SCRAM can bind the sign-in.
+    fn end_point(&self) -> Option<&[u8]> {
+        None
+    }
 }
 
 /// The bytes that have been received and not yet handled.

@@ -1,4 +1,4 @@
-//! The server's side of SCRAM-SHA-256 (RFC 5802 and 7677), without channel binding.
+//! The server's side of SCRAM-SHA-256 (RFC 5802 and 7677), with the channel binding `tls-server-end-point`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -6,6 +6,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
 pub(crate) const MECHANISM: &str = "SCRAM-SHA-256";
+pub(crate) const BOUND_MECHANISM: &str = "SCRAM-SHA-256-PLUS";
 
 /// What a server stores of a user's passwords. The exchange has one salt, so they share it.
 #[derive(Clone)]
@@ -28,9 +29,21 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    pub fn start(first: &[u8], verifier: &Verifier, random: &[u8]) -> Option<Exchange> {
-        let (header, bare) =
-            str::from_utf8(first).ok()?.split_at_checked(3).filter(|it| matches!(it.0, "n,," | "y,,"))?;
+    pub fn start(
+        mechanism: &str,
+        first: &[u8],
+        end_point: Option<&[u8]>,
+        verifier: &Verifier,
+        random: &[u8],
+    ) -> Option<Exchange> {
+        let (flag, bare) = str::from_utf8(first).ok()?.split_once(",,")?;
+        let bound = match (mechanism, flag, end_point) {
+            (BOUND_MECHANISM, "p=tls-server-end-point", Some(end_point)) => end_point,
+            // `y` says that the client saw no offer of binding. If there was one, somebody has removed it.
+            (MECHANISM, "n", _) | (MECHANISM, "y", None) => &[],
+            _ => return None,
+        };
+        let header = [flag.as_bytes(), b",,", bound].concat();
         // The user was named in the startup message.
         let nonce =
             bare.strip_prefix("n=")?.split(',').nth(1)?.strip_prefix("r=")?.to_owned() + &STANDARD.encode(random);

@@ -14,7 +14,7 @@ use crate::backend::Backend;
 use crate::client::{Input, Stream, decode, disconnected, framed};
 use crate::forwarding::{Router, serve_session};
 use crate::replies::Replies;
-use crate::scram::{Exchange, MECHANISM, Verifier};
+use crate::scram::{BOUND_MECHANISM, Exchange, MECHANISM, Verifier};
 
 /// The limits of a client that has not been authenticated.
 const MESSAGE_BYTES_MAX: usize = 10_000;
@@ -117,9 +117,9 @@ impl<'a> Handshake<'a> {
 
     /// `None` after a cancel request.
     fn startup(&mut self) -> Result<Option<Startup>> {
-        let mut is_encrypted = false;
         loop {
             let message = self.receive(0)?;
+            let is_encrypted = self.replies.sink.is_encrypted();
             let wants_tls = SslRequest::is_ssl_request_packet(&message);
             if CancelRequest::is_cancel_request_packet(&message) {
                 let CancelRequest { pid, secret_key, .. } = decode(&message)?;
@@ -133,7 +133,6 @@ impl<'a> Handshake<'a> {
                 self.replies.buffer.extend_from_slice(b"S");
                 self.replies.flush()?;
                 self.replies.sink.start_tls().map_err(|_| disconnected())?;
-                is_encrypted = true;
             } else {
                 // These bytes would pass for encrypted ones.
                 bail!(PROTOCOL_VIOLATION, "received unencrypted data after SSL request");
@@ -177,10 +176,12 @@ impl<'a> Handshake<'a> {
     }
 
     fn scram(&mut self, verifier: &Verifier) -> Result<bool> {
-        let first: SASLInitialResponse = decode(&self.ask(Authentication::SASL(vec![MECHANISM.to_owned()]))?)?;
+        let end_point = self.replies.sink.end_point().map(<[u8]>::to_vec);
+        let offered = end_point.iter().map(|_| BOUND_MECHANISM).chain([MECHANISM]).map(str::to_owned).collect();
+        let first: SASLInitialResponse = decode(&self.ask(Authentication::SASL(offered))?)?;
         let random = [(); 3].map(|()| self.server.random().to_be_bytes()).concat();
-        let first = first.data.filter(|_| first.auth_method == MECHANISM);
-        let Some(exchange) = first.and_then(|first| Exchange::start(&first, verifier, &random)) else {
+        let start = |data: &[u8]| Exchange::start(&first.auth_method, data, end_point.as_deref(), verifier, &random);
+        let Some(exchange) = first.data.as_deref().and_then(start) else {
             bail!(PROTOCOL_VIOLATION, "malformed SCRAM message");
         };
         let last = self.ask(Authentication::SASLContinue(exchange.challenge.clone().into()))?;

@@ -42,8 +42,7 @@ routines! {
     Routine::new("inet_client_port", &[], Type::INT4, |cx, _| Ok(address(cx, |[client, _]| port(client)))),
     Routine::new("inet_server_addr", &[], Type::INET, |cx, _| Ok(address(cx, |[_, server]| host(server)))),
     Routine::new("inet_server_port", &[], Type::INT4, |cx, _| Ok(address(cx, |[_, server]| port(server)))),
-    // Every node accepts writes, so none is a standby.
-    Routine::new("pg_is_in_recovery", &[], Type::BOOL, |_, _| Ok(Value::Bool(false))),
+    Routine::new("pg_is_in_recovery", &[], Type::BOOL, |cx, _| Ok((cx.session.settings.get("in_hot_standby")? == "on").into())),
     Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
     Routine::new("setseed", &[Type::FLOAT8], Type::VOID, super::seed::set_seed).volatile(),
     Routine::new("pg_sleep", &[Type::FLOAT8], Type::VOID, sleep).volatile(),

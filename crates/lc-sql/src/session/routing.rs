@@ -95,6 +95,10 @@ impl Session {
     pub fn set_role(&mut self, role: Role) {
         if let Role::Forwarded { home, .. } = role {
             self.txn.set_home(home);
+        } else if role == Role::Detached {
+            // Drivers with several hosts look at these to find one that takes writes.
+            self.state.settings.preset("in_hot_standby", "on");
+            self.state.settings.preset("default_transaction_read_only", "on");
         }
         self.routing.role = role;
     }

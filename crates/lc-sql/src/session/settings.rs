@@ -177,6 +177,15 @@ impl Settings {
         Ok(layers.into())
     }
 
+    /// Changes a setting of a new session as if it were the server's default.
+    pub(super) fn preset(&mut self, name: &str, value: &str) {
+        let mut layers = self.layers.clone();
+        Arc::make_mut(&mut layers.initial).insert(name.to_owned(), value.to_owned());
+        let initial = || layers.initial.clone();
+        (layers.committed, layers.session, layers.current) = (initial(), initial(), initial());
+        self.restore(layers);
+    }
+
     pub(super) fn reset_all(&mut self) {
         let (session, mut current) = (self.layers.initial.clone(), self.layers.initial.clone());
         for (name, value) in self.layers.current.iter().filter(|it| is_transaction_mode(it.0)) {

@@ -61,7 +61,7 @@ definitions! {
     "extra_float_digits" Integer(-15, 3), "1", "Above 0, floats are printed exactly.";
     "idle_in_transaction_session_timeout" Millis, "0", "Closes a connection that is idle in a transaction.";
     "idle_session_timeout" Millis, "0", "Closes a connection that is idle outside a transaction.";
-    "in_hot_standby" Fixed, "off", "Every node accepts writes.";
+    "in_hot_standby" Fixed, "off", "Whether the node is in a remote region, which takes no writes.";
     "integer_datetimes" Fixed, "on", "Binary times are integers.";
     "IntervalStyle" Choice(&["postgres", "iso_8601"]), "postgres", "The text form of intervals.";
     "is_superuser" Fixed, "off", "Whether the user administers the cluster.";

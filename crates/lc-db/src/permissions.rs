@@ -240,6 +240,11 @@ impl Grant {
         self.selector.commands.iter().rfind(|(_, it)| it == "@all" || it == category).is_some_and(|it| it.0)
     }
 
+    fn allows_dangerous_writes(&self) -> bool {
+        let rules = self.selector.commands.iter();
+        rules.rev().find(|(_, it)| matches!(it.as_str(), "@all" | "@write" | "@dangerous")).is_some_and(|it| it.0)
+    }
+
     fn allows_everything(&self) -> bool {
         self.selector.has_all_commands() && self.allows_all_keys(Need::Both) && self.selector.channels == ["*"]
     }

@@ -90,6 +90,14 @@ impl ClusterAccess {
         if is_owner { Ok(()) } else { Err(self.identity.refusal(&self.server, database, true)) }
     }
 
+    pub fn require_drop(&self, database: &str) -> Result<()> {
+        if self.identity.rights(&self.server, database).may_drop() {
+            return Ok(());
+        }
+        let error = error!(INSUFFICIENT_PRIVILEGE, "permission denied to drop database \"{database}\"");
+        Err(error.with_hint("Like FLUSHDB, it is @dangerous. The database's owner may drop it too."))
+    }
+
     /// The users and roles that the user may know of.
     pub fn users(&self) -> Vec<UserInfo> {
         let (directory, own, sees_all) = (self.directory(), self.identity.user.as_str(), self.is_superuser());

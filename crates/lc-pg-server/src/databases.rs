@@ -99,6 +99,7 @@ impl Host for ClusterHost {
                 region_changes::request(server, &Arc::new(identity), &change)
             }
             DatabaseChange::Drop { ends_sessions } => {
+                self.access.require_drop(name)?;
                 let (oid, request) = (find(server, name)?.oid, Request::IsUnused { database: name.to_owned() });
                 let is_unused = || !peers::ask_all(server, &request).contains(&Some(false));
                 if !ends_sessions && !server.wait_until(SESSIONS_TIMEOUT, is_unused) {

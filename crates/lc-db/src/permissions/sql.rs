@@ -18,6 +18,7 @@ pub struct SqlRights {
     /// The key patterns that name some of the database's relations.
     patterns: Vec<(String, Privileges)>,
     granted: BTreeMap<u64, Privileges>,
+    may_drop: bool,
 }
 
 impl Principal {
@@ -30,13 +31,15 @@ impl Principal {
             return SqlRights::owner();
         }
         for grant in self.grants.iter().filter(|grant| grant.has_category("@read")) {
-            for key in grant.selector.keys.iter().filter(|key| key.read) {
+            // A pattern for Redis keys, such as `s*` or `*s`, must not open databases by chance.
+            let is_for_sql = |pattern: &str| pattern == "*" || pattern.starts_with(&sql_table(""));
+            for key in grant.selector.keys.iter().filter(|key| key.read && is_for_sql(&key.pattern)) {
                 let allowed =
                     if key.write && grant.has_category("@write") { Privileges::ALL } else { Privileges::SELECT };
                 if key.pattern.ends_with('*') && glob::matches(key.pattern.as_bytes(), rights.prefix.as_bytes()) {
                     rights.everywhere = rights.everywhere | allowed;
+                    rights.may_drop |= allowed == Privileges::ALL && grant.allows_dangerous_writes();
                 } else if key.pattern.starts_with(&rights.prefix) {
-                    // A pattern for Redis keys, such as `*s`, must not open tables by chance.
                     rights.patterns.push((key.pattern.clone(), allowed - Privileges::OWNER));
                 }
             }
@@ -48,12 +51,17 @@ impl Principal {
 impl SqlRights {
     /// Every privilege.
     pub fn owner() -> SqlRights {
-        SqlRights { everywhere: Privileges::ALL, ..SqlRights::default() }
+        SqlRights { everywhere: Privileges::ALL, may_drop: true, ..SqlRights::default() }
     }
 
     /// The privileges that the user has on every object.
     pub fn everywhere(&self) -> Privileges {
         self.everywhere
+    }
+
+    /// Whether the user may run `DROP DATABASE`, which counts as `@dangerous`, like `FLUSHDB`.
+    pub fn may_drop(&self) -> bool {
+        self.may_drop
     }
 
     /// Whether the user may read all present and future tables.

@@ -158,7 +158,6 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
         return Ok(None);
     };
     namespace::set_on_commit(cx, &header, create.on_commit)?;
-    let is_temporary = namespace::is_temporary(&cx.schema, header.namespace);
     let columns = column::of_query(cx, &plan, &create.columns)?;
     // A rerun of the query undoes the writes since its snapshot, and must not undo a new temporary namespace.
     (cx.snapshot, cx.schema) = (cx.txn.refreshed(&cx.snapshot), schema);
@@ -169,9 +168,7 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     }
     save(cx, table.clone())?;
     let Some(mut execution) = execution else { return Ok(None) };
-    if is_temporary {
-        execution.require_unrestricted(cx)?;
-    }
+    execution.require_unrestricted(cx)?;
     let (mut writer, mut row, mut count) = (Writer::new(cx, &Arc::new(table))?, Vec::new(), 0);
     while let Some(values) = execution.next(cx)? {
         values.clone_into(&mut row);

@@ -170,7 +170,7 @@ impl Execution {
         Ok(is_found.then_some(&self.row))
     }
 
-    /// For a query whose rows go into a temporary table.
+    /// For a query whose rows go into a table that every region stores.
     pub fn require_unrestricted(&self, cx: &mut Context) -> Result<()> {
         let footprint = Footprint::of(cx, &self.plan.program, &self.vars.parameters, false)?;
         require_unrestricted(cx, footprint.possible | footprint.all_locked())

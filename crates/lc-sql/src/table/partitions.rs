@@ -75,14 +75,14 @@ fn unreadable(cx: &Context, table: &Table, partition: Partition) -> Error {
         .with_hint(format!("Connect to one of those regions{}.", condition.unwrap_or_default()))
 }
 
-/// Refuses a statement that writes a temporary table if it can read restricted rows in these partitions.
+/// Refuses a statement that writes a temporary or new table if it can read restricted rows in these partitions.
 pub(crate) fn require_unrestricted(cx: &mut Context, partitions: Partitions) -> Result<()> {
     let read = readable(cx, partitions)?;
     let Some(restricted) = read.iter().find(|it| !is_within(&cx.schema, Partition::MAIN, *it)) else { return Ok(()) };
     let rule = restriction(&cx.schema, restricted);
-    Err(error!(INSUFFICIENT_PRIVILEGE, "a statement that reads restricted rows cannot write a temporary table: {rule}")
-        .with_detail("Temporary tables are stored in every region.")
-        .with_hint("Use WITH, or an ordinary table with a restricted locality."))
+    Err(error!(INSUFFICIENT_PRIVILEGE, "a statement that reads restricted rows cannot write a temporary table, or create one: {rule}")
+        .with_detail("Such a table is stored in every region.")
+        .with_hint("Use WITH, or create a table with a restricted locality, and fill it with INSERT ... SELECT."))
 }
 
 /// The refusal to move rows out of a partition that the statement may not read.

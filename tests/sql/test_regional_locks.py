@@ -81,8 +81,10 @@ def test_rows_are_locked_in_the_order_of_the_statement(clients, start_waiting):
     assert waiting.result() == "SELECT 2"
 
 
-def test_a_locked_parent_gets_no_child_from_another_region(clients, start_waiting):
+@pytest.mark.parametrize("locality", ["REGIONAL BY ROW", "GLOBAL"])
+def test_a_locked_parent_gets_no_child_from_another_region(clients, start_waiting, locality):
     us, eu = clients
+    us.execute(f"ALTER TABLE orders SET LOCALITY {locality}")
     us.execute("BEGIN; SELECT FROM orders WHERE id = 1 FOR UPDATE")
     waiting = start_waiting(eu, "INSERT INTO lines VALUES (1)", EU)
     us.execute("DELETE FROM orders WHERE id = 1; COMMIT")

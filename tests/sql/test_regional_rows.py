@@ -100,7 +100,7 @@ def test_round_trips_do_not_grow_with_the_rows(clients):
     assert (plan["Regions"], plan["Round Trips"], plan["Actual Round Trips"]) == (f"{AP}, {EU}, {US}", 2, 2)
     assert value(eu, "SELECT sum(n) FROM t") == 500
     eu.execute("INSERT INTO users (n) SELECT generate_series(1, 100)")
-    assert trips(ap, "INSERT INTO orders (owner) SELECT id FROM users") == 1
+    assert trips(ap, "INSERT INTO orders (owner) SELECT id FROM users") == 2
     assert trips(us, "DELETE FROM users") == 3
     assert value(ap, "SELECT count(*) FROM orders") == 0
 

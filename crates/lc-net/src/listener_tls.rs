@@ -42,9 +42,8 @@ pub struct ListenerTls {
 #[derive(Clone)]
 struct Shown {
     acceptor: TlsAcceptor,
-    /// Also has TLS 1.2, because some drivers have nothing newer.
-    for_sql: Arc<ServerConfig>,
-    end_point: Option<Vec<u8>>,
+    /// With TLS 1.2, because some drivers have nothing newer, and with the hash for channel binding.
+    for_sql: Option<(Arc<ServerConfig>, Option<Vec<u8>>)>,
     validity: Validity,
 }
 
@@ -86,7 +85,7 @@ impl ListenerTls {
         };
         let (acceptor, mut for_sql) = (TlsAcceptor::from(Arc::new(config(&[&TLS13])?)), config(&[&TLS13, &TLS12])?);
         for_sql.alpn_protocols = vec![b"postgresql".to_vec()];
-        let shown = Shown { acceptor, for_sql: Arc::new(for_sql), end_point: chain.first().and_then(end_point), validity };
+        let shown = Shown { acceptor, for_sql: Some((Arc::new(for_sql), chain.first().and_then(end_point))), validity };
         Ok(ListenerTls { shown: Arc::new(RwLock::new(shown)) })
     }
 
@@ -122,7 +121,7 @@ impl ListenerTls {
     /// # Errors
     /// The TLS library refuses its configuration.
     pub fn accept_sql<S: io::Read + io::Write>(&self, socket: S) -> io::Result<(BlockingStream<S>, Option<Vec<u8>>)> {
-        let Shown { for_sql, end_point, .. } = self.shown.read().clone();
+        let (for_sql, end_point) = self.shown.read().for_sql.clone().ok_or(io::ErrorKind::Unsupported)?;
         Ok((BlockingStream::new(rustls::ServerConnection::new(for_sql).map_err(io::Error::other)?, socket), end_point))
     }
 }
@@ -202,7 +201,9 @@ fn end_point(certificate: &CertificateDer) -> Option<Vec<u8>> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     // The signatures with RSA, then those with ECDSA.
     match &*parsed.signature_algorithm.algorithm.to_id_string() {
-        "1.2.840.113549.1.1.5" | "1.2.840.113549.1.1.11" | "1.2.840.10045.4.3.2" => Some(Sha256::digest(certificate).to_vec()),
+        "1.2.840.113549.1.1.5" | "1.2.840.113549.1.1.11" | "1.2.840.10045.4.3.2" => {
+            Some(Sha256::digest(certificate).to_vec())
+        }
         "1.2.840.113549.1.1.12" | "1.2.840.10045.4.3.3" => Some(Sha384::digest(certificate).to_vec()),
         "1.2.840.113549.1.1.13" | "1.2.840.10045.4.3.4" => Some(Sha512::digest(certificate).to_vec()),
         _ => None,

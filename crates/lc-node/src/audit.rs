@@ -151,6 +151,13 @@ impl Node {
 }
 
 impl SqlNode {
+    /// Records a sign-in or a statement, if the audit log is on. `detail` must have no values.
+    pub fn audit_event(&self, kind: &str, user: &str, table: &str, detail: &str) {
+        if self.0.audit.is_on() {
+            self.0.audit(Event::new(kind, detail).user(user).table(table));
+        }
+    }
+
     /// Counts the reads, writes and refusals of a SQL table, if their partition is restricted.
     pub fn audit_statement(&self, user: &str, partition: &str, table: &str, counts: [u64; 3]) {
         if self.0.audit.is_on() && self.0.tables().restricted().iter().any(|it| it.name == partition) {

@@ -58,6 +58,6 @@ pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,
     growth,
 };
-pub use sql::SqlNode;
+pub use sql::{NOTE_OF_SQL, SqlNode};
 pub use storage::archive;
 pub use storage::bucket::BucketStatus;

@@ -28,6 +28,9 @@ pub(crate) type Receiver = OnceLock<Box<dyn Fn(u16, Bytes) + Send + Sync>>;
 #[derive(Clone)]
 pub struct SqlNode(pub Arc<Node>);
 
+/// Begins the note of a change of dials that no operator has asked for with `table alter`.
+pub const NOTE_OF_SQL: &str = "SQL, by ";
+
 impl SqlNode {
     /// Fails if this node cannot serve SQL. A cluster that has just started gets a moment. Safe to cancel.
     pub async fn check_offered(&self) -> Result<(), Refusal> {
@@ -79,6 +82,7 @@ impl SqlNode {
         let dials =
             PolicyChange { writers, read, consensus: regions >= REGIONS_FOR_FAILOVER, ..PolicyChange::default() };
         let policy = dials.apply(&Policy { ack_timeout_ms: ACK_TIMEOUT_MS, ..Policy::default() });
+        let policy = Policy { failback: lc_policy::Failback::Auto, ..policy };
         match regions == 1 && self.0.zone_count() >= 3 {
             true => Policy { ack: Ack::Zones(2), ..policy }.with_auto_failover(&self.catalogue().topology()),
             false => policy,

@@ -8,7 +8,7 @@ use lc_acl::Right;
 use lc_api::sql::{SqlStatement, SqlStatements};
 use lc_db::Outcome;
 use lc_policy::sql_table;
-use lc_sql::{Finished, Monitor, StatementTotals};
+use lc_sql::{Finished, Monitor, Overview, Signalled, StatementTotals, Viewer};
 use lc_sql_types::SqlState;
 use parking_lot::Mutex;
 
@@ -101,7 +101,11 @@ impl Monitor for SessionMonitor {
     fn record(&self, mut statement: Finished) {
         let SessionMonitor { server, identity, table } = self;
         statement.round_trips += u64::from(node_of(identity.pid) != server.node_id());
-        let Finished { text, kind, took, round_trips, error } = statement;
+        let Finished { text, kind, is_definition, took, round_trips, error } = statement;
+        server.problems.note(server, identity, &statement);
+        if is_definition && error.is_none() {
+            server.node.audit_event("ddl", identity.audited_name(), table, text);
+        }
         if !text.is_empty() {
             server.statistics.add(identity, &statement);
         }
@@ -119,6 +123,18 @@ impl Monitor for SessionMonitor {
     fn statements(&self) -> Vec<StatementTotals> {
         let sees_all = self.identity.may(&self.server, |it| it.is_superuser() || it.has_right(Right::Monitor));
         of_cluster(&self.server).0.into_iter().filter(|it| sees_all || it.user == self.identity.user).collect()
+    }
+
+    fn overview(&self, mut viewer: Viewer) -> Overview {
+        viewer.regions.push(self.server.region().to_owned());
+        let mut all = Overview::default();
+        peers::ask_upgraded(&self.server, &Request::Overview(viewer)).into_iter().for_each(|it| all.merge(it));
+        all
+    }
+
+    fn signal(&self, viewer: Viewer, pid: u32, terminates: bool) -> Signalled {
+        let answers = peers::ask_upgraded(&self.server, &Request::Signal { viewer, pid, terminates });
+        answers.into_iter().max().unwrap_or(Signalled::Missing)
     }
 }
 

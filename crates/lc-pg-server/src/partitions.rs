@@ -65,8 +65,8 @@ impl Cluster for PartitionTables {
         if let Some(partition) = found.filter(|partition| policy_of(*partition).is_none()) {
             let mut policy = moved_to(&plan.home).apply(&self.server.node.new_policy());
             policy = durability(partition, plan, &policy, &catalogue.topology()).apply(&policy);
-            if partition != Partition::GLOBAL {
-                policy.failback = Failback::Auto;
+            if partition == Partition::GLOBAL {
+                policy.failback = Failback::Manual;
             }
             let change = DatabaseChange::AddPartition { number: partition.0, policy: Box::new(policy) };
             databases::propose(&self.server, user, database, *oid, change)?;
@@ -138,7 +138,12 @@ fn moved_to(home: &str) -> PolicyChange {
 }
 
 /// A commit waits for a second node if there is one, because other partitions rely on it after a failover.
-fn durability(partition: Partition, plan: &PartitionPlan, old: &Policy, topology: &Topology) -> PolicyChange {
+pub(crate) fn durability(
+    partition: Partition,
+    plan: &PartitionPlan,
+    old: &Policy,
+    topology: &Topology,
+) -> PolicyChange {
     let has_zones = topology.region(&plan.home).is_some_and(|home| home.zone_count() > 1);
     let (consensus, ack) = match (plan.survives, plan.regions.as_ref().map_or(topology.regions.len(), Vec::len)) {
         _ if partition == Partition::GLOBAL && topology.regions.len() >= REGIONS_FOR_FAILOVER => (true, Ack::Leases),

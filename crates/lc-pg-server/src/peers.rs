@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_core::{Dot, ReplicaId};
+use lc_core::{Dot, Level, ReplicaId};
 use lc_db::RecordAccess;
-use lc_sql::{RegionChange, Role};
+use lc_sql::{RegionChange, Role, Viewer};
 use lc_sql_txn::Partition;
 use lc_sql_types::RuleSet;
 use serde::de::DeserializeOwned;
@@ -40,6 +40,13 @@ pub(crate) enum Request {
     Statements,
     /// The versions of the rules on which indexes depend. Sent only at level 15.
     RuleVersions,
+    /// The node's sessions and locks. Sent only at level 15, like the next.
+    Overview(Viewer),
+    Signal {
+        viewer: Viewer,
+        pid: u32,
+        terminates: bool,
+    },
     /// `ALTER DATABASE` by a session of another database.
     ChangeRegions {
         version: u64,
@@ -89,6 +96,13 @@ pub(crate) fn ask_all<T: DeserializeOwned>(server: &Arc<SqlServer>, request: &Re
     ask(server, &server.node.catalogue().active_nodes().map(|node| node.id.0).collect::<Vec<_>>(), request)
 }
 
+/// The answers to a request that older releases do not know. During an upgrade, only this node is asked.
+pub(crate) fn ask_upgraded<T: DeserializeOwned>(server: &Arc<SqlServer>, request: &Request) -> Vec<T> {
+    let is_upgraded = server.node.catalogue().level() >= Level::APPLICATIONS && server.node.0.config().remote.is_none();
+    let answers = if is_upgraded { ask_all(server, request) } else { ask(server, &[server.node_id()], request) };
+    answers.into_iter().flatten().collect()
+}
+
 /// Starts a thread for a channel that a peer has opened with `request`.
 pub(crate) fn accept(server: &Arc<SqlServer>, channel: Channel, request: &Bytes) {
     let request = match serde_json::from_slice(request) {
@@ -133,6 +147,8 @@ fn answer(server: &Arc<SqlServer>, request: &Request) -> Value {
         Request::Session { .. } | Request::Participant { .. } | Request::ChangeRegions { .. } => false,
         Request::Statements => return json!(server.statistics.totals()),
         Request::RuleVersions => return json!(RuleSet::versions()),
+        Request::Overview(viewer) => return json!(server.engine.overview(viewer)),
+        Request::Signal { viewer, pid, terminates } => return json!(server.engine.signal(viewer, *pid, *terminates)),
         Request::Cancel { pid, secret } => {
             server.engine.cancel(*pid, *secret);
             true

@@ -13,9 +13,11 @@ use tokio::runtime::Handle;
 
 use crate::channel::Channels;
 use crate::deletion::Deletion;
+use crate::durability::Durability;
 use crate::index_repair::IndexRepair;
 use crate::maintenance::Maintenance;
 use crate::monitor::Statistics;
+use crate::problems::Problems;
 use crate::sessions::Sessions;
 use crate::sign_in::NodePassword;
 use crate::threads::{Origin, Threads};
@@ -35,6 +37,8 @@ pub struct Settings {
     pub memory_bytes_max: usize,
     /// A silent client is probed after this time, and disconnected after twice as long.
     pub keepalive: Option<Duration>,
+    /// Statements that take this long are logged.
+    pub slow_statement: Option<Duration>,
     /// Whether the HTTP API requires a token for administration.
     pub has_admin_token: bool,
 }
@@ -66,6 +70,8 @@ pub struct SqlServer {
     pub(crate) deletion: Deletion,
     pub(crate) maintenance: Maintenance,
     pub(crate) index_repair: IndexRepair,
+    pub(crate) durability: Durability,
+    pub(crate) problems: Problems,
     pub(crate) statistics: Statistics,
     pub(crate) password: NodePassword,
     pub(crate) refused: AtomicU64,
@@ -88,6 +94,8 @@ impl SqlServer {
             deletion: Deletion::default(),
             maintenance: Maintenance::default(),
             index_repair: IndexRepair::default(),
+            durability: Durability::default(),
+            problems: Problems::default(),
             statistics: Statistics::default(),
             password: NodePassword::default(),
             refused: AtomicU64::new(0),
@@ -141,6 +149,7 @@ impl SqlServer {
             crate::deletion::resume(&self);
             crate::maintenance::review(&self);
             crate::index_repair::review(&self);
+            crate::durability::review(&self);
             let is_used = self.threads.are_running() || self.node.catalogue().databases().next().is_some();
             tokio::select! {
                 _ = version.changed() => {}

@@ -8,6 +8,7 @@ use lc_acl::{DEFAULT_USER, Directory, ScramKeys};
 use lc_db::{Credential, Host, UNKNOWN_USER};
 use lc_env::{Random, RealRandom};
 use lc_pg::{Credentials, Router, Startup, Verifier};
+use lc_policy::sql_table;
 use lc_sql::Session;
 use lc_sql_types::{Result, bail};
 use parking_lot::Mutex;
@@ -142,6 +143,13 @@ pub(crate) fn open(
     }
     let identity = Arc::new(Identity { oid: databases::oid_for_client(server, &identity.database)?, ..identity });
     let session = sessions::open(server, &identity, client)?;
+    let from = addresses.map_or_else(|| "HTTP".to_owned(), |[client, _]| client.ip().to_string());
+    server.node.audit_event(
+        "sign-in",
+        identity.audited_name(),
+        &sql_table(&identity.database),
+        &format!("from {from}"),
+    );
     let router = PrimaryRouter { server: server.clone(), identity, process: session.process().clone() };
     Ok((session, Box::new(router)))
 }

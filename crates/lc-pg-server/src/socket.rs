@@ -192,7 +192,11 @@ impl Read for ClientStream {
         };
         let count = tls.read(into)?;
         // Only ALPN shows that such a client has not meant another protocol.
-        if self.is_direct && tls.conn.alpn_protocol().is_none() { Err(ErrorKind::InvalidData.into()) } else { Ok(count) }
+        if self.is_direct && tls.conn.alpn_protocol().is_none() {
+            Err(ErrorKind::InvalidData.into())
+        } else {
+            Ok(count)
+        }
     }
 }
 

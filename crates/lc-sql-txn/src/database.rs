@@ -1,6 +1,6 @@
 //! What the sessions of one database share on one node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::state::{self, StateKey};
 use crate::transaction::Counter;
 use crate::{
     At, Direction, Fault, Freshness, KeyRange, LockInfo, LockMode, LockName, Page, Partition, Partitions, PrimaryFault,
-    Storage, StorageId, Term, Waiter, Wanted, Write,
+    Storage, StorageId, Term, WaitInfo, Waiter, Wanted, Write,
 };
 
 /// The locks and counters of one database. A node has exactly one for each database that its sessions use.
@@ -76,11 +76,14 @@ impl Database {
         locks
     }
 
-    /// The sessions that a session waits for on this node.
-    pub fn blockers(&self, session: u32) -> BTreeSet<u32> {
-        let waits = self.all_active().flat_map(|primary| primary.locks.lock().waits());
-        let own: Vec<Wait> = waits.filter(|wait| wait.waiter.session == session).collect();
-        own.iter().flat_map(Wait::blockers).map(|blocker| blocker.session).collect()
+    /// The sessions that wait on this node.
+    pub fn waits(&self) -> Vec<WaitInfo> {
+        let info = |wait: Wait| WaitInfo {
+            session: wait.waiter.session,
+            began_ms: wait.id.began_ms,
+            blockers: wait.blockers().map(|blocker| blocker.session).collect(),
+        };
+        self.all_active().flat_map(|primary| primary.locks.lock().waits()).map(info).collect()
     }
 
     /// The waits in a partition, with each participant replaced by its coordinator.

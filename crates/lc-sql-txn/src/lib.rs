@@ -26,7 +26,7 @@ mod transaction;
 pub use database::Database;
 pub use fault::{Fault, PrimaryFault};
 pub use lock_mode::LockMode;
-pub use locks::{LockInfo, LockName, LockWait, Waiter};
+pub use locks::{LockInfo, LockName, LockWait, WaitInfo, Waiter};
 pub use memory::MemoryStorage;
 pub use partition::{Partition, Partitions, Place};
 pub use peers::{PeerLink, Peers};

@@ -87,6 +87,17 @@ pub struct LockInfo {
     pub is_granted: bool,
 }
 
+/// A session's wait for a lock.
+#[derive(Clone, Debug)]
+pub struct WaitInfo {
+    /// The waiting session.
+    pub session: u32,
+    /// Unix ms.
+    pub began_ms: u64,
+    /// The holders and the earlier requests that keep it waiting.
+    pub blockers: BTreeSet<u32>,
+}
+
 /// A session. Sessions of different nodes may have the same number, so `id` tells them apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Owner {

@@ -30,8 +30,9 @@ mod table;
 pub use access::{Access, Hashes, Use};
 pub use schema::{FeedTable, Survival};
 pub use session::{
-    Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats, Host, Login,
-    Monitor, Outcome, Output, Parsed, PartitionPlan, PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES,
-    Session, Severity, StatementTotals, Status, Thread, UserInfo,
+    Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats,
+    Host, LockRow, Locked, Login, Monitor, Outcome, Output, Overview, Parsed, PartitionPlan, PlanPart, Process,
+    RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity, Signalled, StatementTotals, Status, Thread,
+    UserInfo, Viewer,
 };
 pub use statement::ResultColumn;

@@ -3,6 +3,7 @@
 //! A statement is prepared, bound to parameters as a portal, and executed. After any error the caller calls
 //! [`Session::fail`]. A session that is not [pinned](Session::is_pinned) can continue on another node.
 
+mod activity;
 mod block;
 mod cluster;
 mod commands;
@@ -36,6 +37,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer};
 pub use block::{Checkpoint, Status};
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
@@ -127,7 +129,8 @@ impl Session {
             Status::Idle | Status::Implicit => "idle",
             Status::Open | Status::Lost => "idle in transaction",
             Status::Failed => "idle in transaction (aborted)",
-        };
+        }
+        .into();
         if !changes.is_empty() {
             activity.application_name = self.state.application_name();
         }
@@ -162,7 +165,7 @@ impl Session {
         let end = (0..=text.len().min(QUERY_BYTES_SHOWN)).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
         let mut activity = self.state.process.activity.lock();
         text[..end].clone_into(&mut activity.query);
-        (activity.state, activity.query_micros) = ("active", self.state.statement_micros);
+        (activity.state, activity.query_micros) = ("active".into(), self.state.statement_micros);
         activity.transaction_micros = Some(self.state.transaction_micros);
     }
 

@@ -87,6 +87,14 @@ pub enum Kind {
     MergeFunction,
     /// A SQL index cannot be rebuilt after a change of the rules that it depends on.
     InvalidIndex,
+    /// A SQL database survives less than the cluster allows.
+    SqlDurability,
+    /// A SQL session has long waited for a lock.
+    SqlLockWait,
+    /// A SQL transaction has long been open.
+    SqlTransaction,
+    /// Many SQL statements fail.
+    SqlErrors,
     /// A link loses packets.
     PacketLoss,
     /// A setting differs between nodes.
@@ -160,6 +168,10 @@ impl Kind {
             Kind::Conflicts => "conflicts",
             Kind::MergeFunction => "merge-function",
             Kind::InvalidIndex => "invalid-index",
+            Kind::SqlDurability => "sql-durability",
+            Kind::SqlLockWait => "sql-lock-wait",
+            Kind::SqlTransaction => "sql-transaction",
+            Kind::SqlErrors => "sql-errors",
             Kind::PacketLoss => "packet-loss",
             Kind::Config => "config",
             Kind::Webhook => "webhook",

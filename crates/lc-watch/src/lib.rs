@@ -21,7 +21,8 @@ pub use availability::{Availability, Outcomes, WINDOW_MS_MAX, Window};
 pub use figures::{FIGURES, FILE_BYTES, Figure, Figures, ROW_BYTES};
 pub use outbox::{Deliveries, Failure, Outbox};
 pub use reading::{
-    BrokenDisk, Budget, Certificate, Peer, PeerState, PoppedTwice, Reading, Shortfall, TemporaryPrimary, Thresholds,
+    BrokenDisk, Budget, Certificate, Peer, PeerState, PoppedTwice, Reading, Shortfall, SqlDatabase, TemporaryPrimary,
+    Thresholds,
 };
 pub use rules::archive::Archive;
 pub use rules::routing::RoutingProblems;

@@ -2,6 +2,21 @@
 
 use std::collections::BTreeMap;
 
+/// A SQL database, as this node sees it.
+#[derive(Clone, Debug, Default)]
+pub struct SqlDatabase {
+    /// Its name.
+    pub name: String,
+    /// The longest present wait for a lock.
+    pub lock_wait_ms: u64,
+    /// The age of the oldest open transaction.
+    pub transaction_ms: u64,
+    /// The statements that have failed within a minute, apart from conflicts and violated constraints.
+    pub failures: u64,
+    /// A partition's table, what it could survive, and the options of `table alter` for that.
+    pub weakness: Option<(String, &'static str, &'static str)>,
+}
+
 /// A node's numbers at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
@@ -57,6 +72,8 @@ pub struct Reading {
     pub merge_failures: Vec<(String, &'static str, u64)>,
     /// SQL indexes that cannot be rebuilt: the database, the index and the cause.
     pub invalid_indexes: Vec<(String, String, String)>,
+    /// SQL databases.
+    pub databases: Vec<SqlDatabase>,
     /// A restored table that has no primary yet, and the condition that it waits for.
     pub waiting_table: Option<(String, String)>,
     /// Whether a leader of the control plane is known.

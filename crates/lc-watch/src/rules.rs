@@ -6,6 +6,8 @@ mod monitoring;
 pub(crate) mod routing;
 pub(crate) mod shards;
 
+mod sql;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::alarm::{Kind, Severity, State};
@@ -54,7 +56,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(budgets(reading));
     found.extend(popped_twice(reading));
     found.extend(merge_failures(reading));
-    found.extend(invalid_indexes(reading));
+    found.extend(invalid_indexes(reading).chain(reading.databases.iter().flat_map(sql::findings)));
     if !reading.has_leader {
         let text =
             "the control plane has no known leader: tables and regions cannot be changed; reads and writes continue";

@@ -69,13 +69,15 @@ impl Backdating {
         let any = |test: &dyn Fn(&Transaction) -> bool| state.members(concurrent).any(test);
         let has_missed_backdated = any(&|it| it.is_backdated && it.placed < snapshot && it.writes & reads != 0);
         let is_backdated = writes != 0 && any(&|it| it.writes & reads != 0);
+        // Two backdated writers can have the same place, so the reads of any writer count as of its commit.
+        let is_later = |it: &Transaction| it.writes != 0 || it.placed > snapshot;
         let fails = |is_wrong: bool, unless| is_wrong && !self.rules.makes(unless);
         let is_refused = match is_backdated {
             false => fails(has_missed_backdated, Mistake::ReaderMissesBackdated),
             true => {
                 any(&|it| it.writes & writes != 0)
                     || fails(has_missed_backdated, Mistake::BackdatedMissesBackdated)
-                    || fails(any(&|it| it.placed > snapshot && it.reads & writes != 0), Mistake::BackdatedPastReaders)
+                    || fails(any(&|it| is_later(it) && it.reads & writes != 0), Mistake::BackdatedPastReaders)
             }
         };
         let placed = if writes == 0 || is_backdated { snapshot } else { state.writers_in(state.committed) + 1 };

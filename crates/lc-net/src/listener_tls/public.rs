@@ -38,7 +38,7 @@ impl PublicTls {
             .with_single_cert(chain, key)
             .map_err(|e| unusable("use certificate and key together", &e))?;
         config.alpn_protocols = [HTTP2, b"http/1.1", b"http/1.0"].map(<[u8]>::to_vec).into();
-        let newer = Shown { acceptor: TlsAcceptor::from(Arc::new(config)), validity };
+        let newer = Shown { acceptor: TlsAcceptor::from(Arc::new(config)), for_sql: None, validity };
         let mut shown = self.shown.write();
         if let Some(present) = shown.as_ref() {
             present.check_successor(&newer, now_ms)?;

@@ -7,6 +7,8 @@ use lc_policy::{Placement, Policy, PolicyChange, sql_database, stranded_key};
 use super::{Refusal, RefusalKind};
 use crate::SqlNode;
 
+use crate::NOTE_OF_SQL;
+
 impl SqlNode {
     /// Forgets a table's stranded writes. False if it had none. Safe to cancel.
     pub async fn drop_all_stranded(&self, table: &str) -> Result<bool, Refusal> {
@@ -22,7 +24,7 @@ impl SqlNode {
         version: u64,
         dials: PolicyChange,
     ) -> Result<u64, Refusal> {
-        let (name, alteration, note) = (table.to_owned(), Alteration::Change(dials), format!("SQL, by {user}"));
+        let (name, alteration, note) = (table.to_owned(), Alteration::Change(dials), format!("{NOTE_OF_SQL}{user}"));
         let change = Change::AlterTable { name, alteration, expect_version: Some(version), collapse: false, note };
         Ok(self.0.propose(change).await?.version)
     }

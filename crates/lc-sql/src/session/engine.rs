@@ -25,6 +25,14 @@ impl Engine {
         self.processes.lock().clone()
     }
 
+    /// The databases that have sessions on this node. Only those can have locks here.
+    pub(super) fn databases(&self) -> Vec<Arc<Database>> {
+        let mut all: Vec<_> = self.processes().iter().filter_map(|process| process.locks.upgrade()).collect();
+        all.sort_by_key(|database| database.oid);
+        all.dedup_by_key(|database| database.oid);
+        all
+    }
+
     /// Serves a client's cancel request. A wrong secret is ignored.
     pub fn cancel(&self, pid: u32, secret: u32) {
         self.processes().iter().filter(|it| (it.pid, it.secret) == (pid, secret)).for_each(|it| it.cancel());

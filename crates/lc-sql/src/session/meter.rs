@@ -13,7 +13,7 @@ use lc_sql_txn::Partition;
 use lc_sql_types::{Error, SqlState};
 use serde::{Deserialize, Serialize};
 
-use super::{Parsed, Session};
+use super::{Overview, Parsed, Session, Signalled, Viewer};
 use crate::access::Use;
 use crate::schema::Oid;
 
@@ -23,6 +23,10 @@ pub trait Monitor {
     fn record(&self, statement: Finished);
     /// The statistics that the user may see, from all reachable nodes.
     fn statements(&self) -> Vec<StatementTotals>;
+    /// The sessions and locks of all reachable nodes.
+    fn overview(&self, viewer: Viewer) -> Overview;
+    /// Like [`Engine::signal`](super::Engine::signal), on all reachable nodes.
+    fn signal(&self, viewer: Viewer, pid: u32, terminates: bool) -> Signalled;
 }
 
 /// A statement that has ended.
@@ -31,6 +35,8 @@ pub struct Finished<'a> {
     pub text: &'a str,
     /// Such as `SELECT`; `None` unless it reads or changes the database.
     pub kind: Option<&'static str>,
+    /// Whether it changes a definition or a privilege.
+    pub is_definition: bool,
     /// Its time on this node.
     pub took: Duration,
     /// The transaction's round trips meanwhile.
@@ -97,11 +103,14 @@ impl Session {
             Some((parsed, began, round_trips)) => Finished {
                 text: parsed.shape.1.get_or_init(|| lc_sql_syntax::normalize(&parsed.text[parsed.shape.0.clone()])),
                 kind: parsed.statement.as_ref().and_then(kind),
+                is_definition: matches!(parsed.statement, Some(Statement::Ddl(_) | Statement::Access(_))),
                 took: self.state.now().saturating_sub(*began),
                 round_trips: self.txn.round_trips().saturating_sub(*round_trips),
                 error,
             },
-            None => Finished { text: "", kind: None, took: Duration::ZERO, round_trips: 0, error },
+            None => {
+                Finished { text: "", kind: None, is_definition: false, took: Duration::ZERO, round_trips: 0, error }
+            }
         });
     }
 }

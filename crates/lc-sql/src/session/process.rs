@@ -1,15 +1,15 @@
 //! The part of a session that other threads see: its activity, and requests to cancel or end it.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use lc_sql_txn::Waiter;
 use lc_sql_types::{Result, bail};
 use parking_lot::Mutex;
 
-use super::Thread;
+use super::{Activity, Database, Thread};
 
 const CLIENT_CHECK_MICROS: u64 = 100_000;
 
@@ -20,6 +20,7 @@ pub struct Process {
     /// What a cancel request must present.
     pub secret: u32,
     pub(super) activity: Mutex<Activity>,
+    pub(super) locks: Weak<Database>,
     thread: Arc<dyn Thread>,
     is_cancelled: AtomicBool,
     is_terminated: AtomicBool,
@@ -27,29 +28,13 @@ pub struct Process {
     client_check_micros: AtomicU64,
 }
 
-/// A row of `pg_stat_activity`. Times are counted from 1970.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Activity {
-    pub pid: u32,
-    pub database: String,
-    pub user: String,
-    pub application_name: String,
-    pub state: &'static str,
-    pub query: String,
-    pub backend_micros: i64,
-    pub transaction_micros: Option<i64>,
-    pub query_micros: i64,
-    /// The restricted placements that include the client's region.
-    pub(super) placements: Vec<Vec<String>>,
-    pub(super) is_hidden: bool,
-}
-
 impl Process {
-    pub(super) fn new(activity: Activity, secret: u32, thread: Arc<dyn Thread>) -> Process {
+    pub(super) fn new(activity: Activity, database: &Arc<Database>, secret: u32, thread: Arc<dyn Thread>) -> Process {
         Process {
             pid: activity.pid,
             secret,
             activity: Mutex::new(activity),
+            locks: Arc::downgrade(database),
             thread,
             is_cancelled: AtomicBool::new(false),
             is_terminated: AtomicBool::new(false),

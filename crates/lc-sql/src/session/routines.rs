@@ -8,7 +8,7 @@ use lc_sql_txn::LockWait::{self, NoWait, Wait};
 use lc_sql_txn::{LockName, Waiter};
 use lc_sql_types::{Inet, Result, Type, Value, bail, error};
 
-use super::Process;
+use super::Signalled;
 use crate::context::Context;
 use crate::routine::Routine;
 
@@ -46,9 +46,9 @@ routines! {
     Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
     Routine::new("setseed", &[Type::FLOAT8], Type::VOID, super::seed::set_seed).volatile(),
     Routine::new("pg_sleep", &[Type::FLOAT8], Type::VOID, sleep).volatile(),
-    Routine::new("pg_cancel_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, Process::cancel))
+    Routine::new("pg_cancel_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, false))
         .volatile(),
-    Routine::new("pg_terminate_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, Process::terminate))
+    Routine::new("pg_terminate_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, true))
         .volatile(),
     Routine::new("pg_advisory_unlock_all", &[], Type::VOID, unlock_all).volatile(),
     ;
@@ -118,16 +118,15 @@ fn sleep(cx: &mut Context, seconds: &[Value]) -> Result<Value> {
     Ok(Value::text(""))
 }
 
-fn signal(cx: &mut Context, pid: &[Value], send: fn(&Process)) -> Result<Value> {
-    let (pid, mut processes) = (pid[0].as_int()?, cx.session.engine.processes());
-    processes.retain(|process| i64::from(process.pid) == pid);
-    if processes.is_empty() {
-        cx.session.warning(error!(WARNING, "PID {pid} is not a session on this node"));
-    } else if processes.iter().any(|it| it.activity.lock().user != cx.session.user) && !cx.session.is_superuser() {
-        bail!(INSUFFICIENT_PRIVILEGE, "must be a superuser to signal another user's session");
+fn signal(cx: &mut Context, args: &[Value], terminates: bool) -> Result<Value> {
+    let pid = args[0].as_int()?;
+    let outcome = cx.session.signal(pid as u32, terminates);
+    match outcome {
+        Signalled::Missing => cx.session.warning(error!(WARNING, "PID {pid} is not a session on a reachable node")),
+        Signalled::Refused => bail!(INSUFFICIENT_PRIVILEGE, "must be a superuser to signal another user's session"),
+        Signalled::Done => {}
     }
-    processes.iter().for_each(|process| send(process));
-    cx.check_interrupts().map(|()| Value::Bool(!processes.is_empty()))
+    cx.check_interrupts().map(|()| Value::Bool(outcome == Signalled::Done))
 }
 
 fn lock_name(key: &[Value]) -> Result<LockName> {

@@ -8,9 +8,9 @@ use std::time::Duration;
 use lc_sql_txn::{Freshness, Partitions, Waiter};
 use lc_sql_types::{Error, Result, Style, Zone, bail};
 
+use super::Activity;
 use super::meter::Meter;
 use super::prepared::Prepared;
-use super::process::Activity;
 use super::seed::Seed;
 use super::settings::Settings;
 use super::{Database, Engine, Host, Login, Process, Thread};
@@ -76,8 +76,10 @@ impl State {
         let defaults = host.database(&database.name)?.map(|it| it.settings).unwrap_or_default();
         let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
         let (now, name) = (host.wall_micros(), database.name.clone());
-        let activity = Activity { pid, database: name, user: user.clone(), backend_micros: now, ..Activity::default() };
-        let process = Arc::new(Process::new(activity, host.random() as u32, thread));
+        let client = host.addresses().map(|[client, _]| client);
+        let activity =
+            Activity { pid, database: name, user: user.clone(), client, backend_micros: now, ..Activity::default() };
+        let process = Arc::new(Process::new(activity, &database, host.random() as u32, thread));
         engine.add(&process);
         Ok(State {
             schemas: SchemaReader::new(database.schemas.clone()),
@@ -161,19 +163,6 @@ impl State {
         {
             self.notices.push((severity, message));
         }
-    }
-
-    /// The sessions on this node. Only a superuser sees the statements of other users, and only inside their placements.
-    pub fn activity(&self) -> Vec<Activity> {
-        let mut all: Vec<_> = self.engine.processes().iter().map(|it| it.activity.lock().clone()).collect();
-        all.retain(|it| !it.is_hidden);
-        let is_superuser = self.is_superuser();
-        for it in &mut all {
-            if it.user != self.user && !is_superuser || it.placements.iter().any(|it| !it.contains(&self.region)) {
-                it.query = "<insufficient privilege>".into();
-            }
-        }
-        all
     }
 
     pub(super) fn is_superuser(&self) -> bool {

@@ -1,14 +1,14 @@
 //! The catalogs of databases, roles and sessions.
 
-use lc_sql_txn::{LockName, Partition};
-use lc_sql_types::{Result, Value};
+use lc_sql_txn::StorageId;
+use lc_sql_types::{Result, Type, Value};
 
 use super::built_in::TABLESPACE;
 use super::relations::storage;
 use super::scan::{Rows, all_relations, array};
 use crate::context::Context;
 use crate::schema::Oid;
-use crate::session::{DatabaseLocale, UserInfo};
+use crate::session::{DatabaseLocale, Locked, UserInfo};
 
 /// The number of the only encoding.
 const UTF8: i64 = 6;
@@ -81,51 +81,52 @@ pub(super) fn settings(rows: &mut Rows) -> Result<()> {
 }
 
 pub(super) fn activity(rows: &mut Rows) -> Result<()> {
-    let (databases, locks) = (rows.cx.session.host.databases(), rows.cx.session.database.txn.locks());
-    for session in rows.cx.session.activity() {
-        let awaited = locks.iter().find(|lock| lock.session == session.pid && !lock.is_granted);
+    let (databases, overview) = (rows.cx.session.host.databases(), rows.cx.session.overview());
+    for session in overview.sessions.values() {
+        let awaited = overview.awaited_by(session.pid);
+        let address =
+            session.client.map(|it| Value::from_text(&it.ip().to_string(), Type::INET, rows.cx)).transpose()?;
         row! { rows;
             datid: databases.iter().find(|database| database.name == session.database).map(|database| database.oid),
-            datname: session.database, pid: session.pid, usesysid: rows.role(&session.user), usename: session.user,
-            application_name: session.application_name, backend_start: Value::from_unix_micros(session.backend_micros),
+            datname: &*session.database, pid: session.pid, usesysid: rows.role(&session.user), usename: &*session.user,
+            application_name: &*session.application_name,
+            client_addr: address, client_port: session.client.map(|client| i32::from(client.port())),
+            backend_start: Value::from_unix_micros(session.backend_micros),
             xact_start: session.transaction_micros.map(Value::from_unix_micros),
             query_start: Value::from_unix_micros(session.query_micros),
-            wait_event_type: awaited.map(|_| "Lock"), wait_event: awaited.map(|lock| lock_type(&lock.name)),
-            state: session.state, query: session.query, backend_type: "client backend",
+            wait_event_type: awaited.map(|_| "Lock"), wait_event: awaited.map(|lock| lock_type(lock.locked)),
+            state: &*session.state, query: &*session.query, backend_type: "client backend",
         }
     }
     Ok(())
 }
 
-fn lock_type(name: &LockName) -> &'static str {
-    match name {
-        LockName::Object(_) => "relation",
-        LockName::Key(..) => "tuple",
-        LockName::Advisory { .. } => "advisory",
+fn lock_type(locked: Locked) -> &'static str {
+    match locked {
+        Locked::Relation(_) => "relation",
+        Locked::Tuple(_) => "tuple",
+        Locked::Advisory(..) => "advisory",
     }
 }
 
 pub(super) fn locks(rows: &mut Rows) -> Result<()> {
-    let database = &rows.cx.session.database;
-    // As in PostgreSQL, the lock of a row appears only while a session waits for it.
-    for lock in database.txn.locks().iter().filter(|lock| !(lock.is_granted && matches!(lock.name, LockName::Key(..))))
-    {
-        let (relation, key) = match lock.name {
-            LockName::Object(oid) => (Some(oid), None),
-            LockName::Key(id, _) => {
-                let id = id.in_partition(Partition::MAIN);
-                (all_relations(&rows.cx.schema).find(|&it| storage(it) == Some(id)).map(|it| it.oid()), None)
-            }
-            LockName::Advisory { key, is_pair } => {
-                (None, Some([(key >> 32) as u32, key as u32, 1 + u32::from(is_pair)]))
-            }
+    for lock in rows.cx.session.overview().locks {
+        let (relation, key) = match lock.locked {
+            Locked::Relation(oid) => (Some(oid), None),
+            // Another database's schema is not at hand.
+            Locked::Tuple(_) if lock.database != rows.cx.session.database.oid => (None, None),
+            Locked::Tuple(map) => (
+                all_relations(&rows.cx.schema).find(|&it| storage(it) == Some(StorageId(map))).map(|it| it.oid()),
+                None,
+            ),
+            Locked::Advisory(key, is_pair) => (None, Some([(key >> 32) as u32, key as u32, 1 + u32::from(is_pair)])),
         };
-        let mode = format!("{:?}Lock", lock.mode);
         let [high, low, parts] = key.map_or([None; 3], |key| key.map(Some));
         row! { rows;
-            locktype: lock_type(&lock.name), database: database.oid, relation: relation,
+            locktype: lock_type(lock.locked), database: lock.database, relation: relation,
             classid: high, objid: low, objsubid: parts,
-            pid: lock.session, mode: mode, granted: lock.is_granted, fastpath: false,
+            pid: lock.pid, mode: &*lock.mode, granted: lock.wait.is_none(), fastpath: false,
+            waitstart: lock.wait.as_ref().map(|wait| Value::from_unix_micros(wait.0 as i64 * 1000)),
         }
     }
     Ok(())

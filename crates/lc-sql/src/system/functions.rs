@@ -242,5 +242,6 @@ fn size(cx: &Context, wanted: &Value, with_itself: bool, with_indexes: bool) -> 
 }
 
 fn blocking_sessions(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    Ok(array(cx.session.database.txn.blockers(args[0].as_int()? as u32)))
+    let (overview, pid) = (cx.session.overview(), args[0].as_int()? as u32);
+    Ok(array(overview.awaited_by(pid).into_iter().flat_map(|lock| &lock.wait).flat_map(|wait| wait.1.clone())))
 }

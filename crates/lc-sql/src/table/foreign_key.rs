@@ -15,6 +15,7 @@ use lc_sql_types::{Cast, Coercion, Error, Result, Type, Value, bail, can_cast, e
 use super::attempt::{catch_up, enclosing};
 use super::key::encode_prefix;
 use super::partitions::restriction;
+use super::row_lock::key_share_partition;
 use super::unique::{find_entry, find_latest};
 use super::{Attempt, RowId, is_local, locked_schema, readable, row_count, violation};
 use crate::access::{self, Use};
@@ -157,11 +158,14 @@ impl Link {
         let mut parent = find()?;
         if parent.is_some() && !self.is_validation && !self.owned.contains(child) {
             // Only a request that waits can join the batch for another primary.
-            let wait = if is_local(cx, child)? { wait } else { LockWait::Wait };
+            let mut wait_in =
+                |partition| is_local(cx, partition).map(|is_local| if is_local { wait } else { LockWait::Wait });
             while let Some(id) = parent {
-                let row = LockName::key(self.parent.storage.in_partition(child), &id.to_be_bytes());
-                if txn.has_all_lock_modes()? && !txn.lock(row, LockMode::FOR_KEY_SHARE, wait)?
-                    || !txn.lock(LockName::key(self.index.in_partition(child), &key), LockMode::Share, wait)?
+                let place = key_share_partition(&self.parent, id, child);
+                let row = LockName::key(self.parent.storage.in_partition(place), &id.to_be_bytes());
+                let entry = LockName::key(self.index.in_partition(child), &key);
+                if txn.has_all_lock_modes()? && !txn.lock(row, LockMode::FOR_KEY_SHARE, wait_in(place)?)?
+                    || !txn.lock(entry, LockMode::Share, wait_in(child)?)?
                 {
                     return Ok(false);
                 } else if std::mem::replace(&mut parent, find()?) == parent {

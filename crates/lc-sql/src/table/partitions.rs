@@ -80,9 +80,12 @@ pub(crate) fn require_unrestricted(cx: &mut Context, partitions: Partitions) -> 
     let read = readable(cx, partitions)?;
     let Some(restricted) = read.iter().find(|it| !is_within(&cx.schema, Partition::MAIN, *it)) else { return Ok(()) };
     let rule = restriction(&cx.schema, restricted);
-    Err(error!(INSUFFICIENT_PRIVILEGE, "a statement that reads restricted rows cannot write a temporary table, or create one: {rule}")
-        .with_detail("Such a table is stored in every region.")
-        .with_hint("Use WITH, or create a table with a restricted locality, and fill it with INSERT ... SELECT."))
+    Err(error!(
+        INSUFFICIENT_PRIVILEGE,
+        "a statement that reads restricted rows cannot write a temporary table, or create one: {rule}"
+    )
+    .with_detail("Such a table is stored in every region.")
+    .with_hint("Use WITH, or create a table with a restricted locality, and fill it with INSERT ... SELECT."))
 }
 
 /// The refusal to move rows out of a partition that the statement may not read.

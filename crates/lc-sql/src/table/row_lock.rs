@@ -1,8 +1,8 @@
 //! The locks of rows.
 //!
-//! A row is locked in its own partition. The exception is a new child, which locks its parent `FOR KEY SHARE` in the
-//! child's partition, so that an insert needs no other region. The only mode that conflicts with that, `FOR UPDATE`,
-//! is therefore taken in every partition that may have children.
+//! A row is locked in its own partition. The exception is a new child of a table with one partition, such as a global
+//! one. It locks its parent `FOR KEY SHARE` in the child's partition, so that an insert needs no other region. The only
+//! mode that conflicts with that, `FOR UPDATE`, is therefore taken in every partition that may have children.
 
 use lc_sql_syntax::ast;
 use lc_sql_txn::{Isolation, LockMode, LockWait, Partition, Partitions, Snapshot, Transaction};
@@ -51,6 +51,11 @@ pub(crate) fn lock_row(
     }
 }
 
+/// Where a new child locks its parent. A row with a region mostly has its children there, and `FOR UPDATE` must stay local.
+pub(super) fn key_share_partition(parent: &Table, id: RowId, child: Partition) -> Partition {
+    if parent.region_column().is_some() { Partition::of_row(id) } else { child }
+}
+
 /// False if the row is not free, and the request does not wait.
 pub(super) fn acquire(
     txn: &Transaction,
@@ -62,7 +67,8 @@ pub(super) fn acquire(
 ) -> Result<bool> {
     let own = Partition::of_row(id);
     let mut partitions = Partitions::from(own);
-    if mode == LockMode::FOR_UPDATE && schema.regions().is_some() && txn.has_all_lock_modes()? {
+    let is_locked_elsewhere = schema.regions().is_some() && table.region_column().is_none();
+    if mode == LockMode::FOR_UPDATE && is_locked_elsewhere && txn.has_all_lock_modes()? {
         for (child, _, key) in schema.references_to(table.oid) {
             partitions |= child_partitions(schema, child, key, own);
         }

@@ -114,6 +114,7 @@ impl Watcher {
         (reading.thresholds, reading.failing_webhooks) = (self.thresholds, failing.collect());
         self.survey.complete(&mut reading);
         reading.archive = self.archiver.as_deref().map(Archiver::reading);
+        reading.databases = super::sql::readings(&self.sql);
         reading.invalid_indexes = self.sql.invalid_indexes();
         let news = state.watch.step(&reading);
         news.iter().for_each(log);

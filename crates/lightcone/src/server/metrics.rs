@@ -47,6 +47,11 @@ const OF_SERVER: &[Metric] = &[
     SQL_REFUSED,
     SQL_FORWARDED,
     SQL_PANICS,
+    SQL_ERRORS,
+    SQL_SLOW,
+    SQL_LOCK_WAITS,
+    SQL_LOCK_WAIT,
+    SQL_TRANSACTION_AGE,
 ];
 
 pub const ALARM_ACTIVE: Metric = gauge(
@@ -57,7 +62,7 @@ pub const ALARM_ACTIVE: Metric = gauge(
     name: "AlarmActive",
     severity: Severity::Warning,
     // The other alarms have rules of their own.
-    condition: "{}{kind=~\"conflicts|merge-function|invalid-index|packet-loss|config|webhook|archive-lag|canary|probe|drain|remote\"} == 1",
+    condition: "{}{kind=~\"conflicts|merge-function|invalid-index|sql-.*|packet-loss|config|webhook|archive-lag|canary|probe|drain|remote\"} == 1",
     lasts: "0m",
     text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
 });
@@ -126,6 +131,21 @@ pub const SQL_FORWARDED: Metric =
         .of_clients();
 pub const SQL_PANICS: Metric =
     counter("lightcone_sql_panics_total", "SQL sessions that a bug has ended. The log has the details.").of_clients();
+pub const SQL_ERRORS: Metric = counter(
+    "lightcone_sql_errors_total",
+    "Failed SQL statements by `class`, the first two characters of the SQLSTATE.",
+)
+.of_clients();
+pub const SQL_SLOW: Metric =
+    counter("lightcone_sql_slow_statements_total", "SQL statements that took sql.slow_statement_ms or longer.")
+        .of_clients();
+pub const SQL_LOCK_WAITS: Metric =
+    gauge("lightcone_sql_lock_waits", "SQL sessions that wait for a lock on this node, by `database`.").of_clients();
+pub const SQL_LOCK_WAIT: Metric =
+    gauge("lightcone_sql_lock_wait_seconds", "The longest of those waits, by `database`.").of_clients();
+pub const SQL_TRANSACTION_AGE: Metric =
+    gauge("lightcone_sql_transaction_age_seconds", "The age of this node's oldest open transaction, by `database`.")
+        .of_clients();
 
 impl Metric {
     /// One value of the metric.

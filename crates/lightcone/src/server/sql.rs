@@ -6,9 +6,13 @@ use lc_api::to_json;
 use lc_http::{Problem, SqlRequest};
 use lc_net::ListenerTls;
 use lc_node::Sample;
-use lc_pg_server::{Counts, Listener, Settings, SqlServer};
+use lc_pg_server::{Counts, DatabaseHealth, Listener, Settings, SqlServer};
+use lc_watch::SqlDatabase;
 
-use super::metrics::{SQL_FORWARDED, SQL_PANICS, SQL_REFUSED, SQL_SESSIONS};
+use super::metrics::{
+    SQL_ERRORS, SQL_FORWARDED, SQL_LOCK_WAIT, SQL_LOCK_WAITS, SQL_PANICS, SQL_REFUSED, SQL_SESSIONS, SQL_SLOW,
+    SQL_TRANSACTION_AGE,
+};
 use crate::Error;
 
 /// `None` if the node has no listener.
@@ -39,11 +43,35 @@ pub async fn answer(server: &Arc<SqlServer>, request: SqlRequest) -> Result<serd
 
 pub fn samples(server: &SqlServer) -> Vec<Sample> {
     let Counts { client_sessions, forwarded_sessions, refused, forwarded_requests, panics } = server.counts();
-    vec![
+    let (errors, slow) = server.problem_counts();
+    let mut samples = vec![
         SQL_SESSIONS.sample(&[("origin", "client")], client_sessions as f64),
         SQL_SESSIONS.sample(&[("origin", "forwarded")], forwarded_sessions as f64),
         SQL_REFUSED.sample(&[], refused as f64),
         SQL_FORWARDED.sample(&[], forwarded_requests as f64),
         SQL_PANICS.sample(&[], panics as f64),
-    ]
+        SQL_SLOW.sample(&[], slow as f64),
+    ];
+    samples.extend(errors.iter().map(|(class, count)| SQL_ERRORS.sample(&[("class", class)], *count as f64)));
+    for (database, DatabaseHealth { ages, .. }) in server.health() {
+        let labels = [("database", database.as_str())];
+        samples.extend([
+            SQL_LOCK_WAITS.sample(&labels, ages.waiting as f64),
+            SQL_LOCK_WAIT.sample(&labels, ages.wait_ms as f64 / 1e3),
+            SQL_TRANSACTION_AGE.sample(&labels, ages.transaction_ms as f64 / 1e3),
+        ]);
+    }
+    samples
+}
+
+/// What the alarms need to know of each database.
+pub fn readings(server: &SqlServer) -> Vec<SqlDatabase> {
+    let reading = |(name, DatabaseHealth { ages, failures, weakness })| SqlDatabase {
+        name,
+        lock_wait_ms: ages.wait_ms,
+        transaction_ms: ages.transaction_ms,
+        failures,
+        weakness: weakness.map(|it| (it.table, it.could_survive, it.options)),
+    };
+    server.health().into_iter().map(reading).collect()
 }

@@ -1183,6 +1183,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "sql",
+        name: "slow_statement_ms",
+        kind: Kind::Whole(0, DAY_MS),
+        absent: Absent::Default("1000"),
+        example: "1000",
+        text: "Statements that take this long are logged, without their values. 0 disables this.",
+    },
+    Setting {
+        section: "sql",
         name: "keepalive_ms",
         kind: Kind::Whole(0, DAY_MS),
         absent: Absent::Default("30000"),

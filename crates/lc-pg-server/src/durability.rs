@@ -1,0 +1,161 @@
+//! Raises the durability and the failover of SQL partitions when the cluster has grown.
+//!
+//! The rule reads only the catalogue. It never lowers a dial, and leaves alone those that an operator has set.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use lc_catalogue::{Catalogue, DatabaseState, TableHistory};
+use lc_core::Level;
+use lc_node::{NOTE_OF_SQL, OPERATOR};
+use lc_policy::{
+    Ack, Failback, Failover, Home, Policy, PolicyChange, REGIONS_FOR_FAILOVER, Topology, Writers, sql_partition_table,
+};
+use lc_sql::{PartitionPlan, Survival};
+use lc_sql_txn::Partition;
+
+use crate::threads::{self, Origin};
+use crate::{SqlServer, partitions};
+
+/// A change needs every node, so it fails for as long as one is down.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// What a partition's commits survive, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Strength {
+    OneNode,
+    /// A second node has each commit, but only an operator can make it the primary.
+    TwoNodes,
+    Zone,
+    Region,
+}
+
+/// A partition that survives less than the cluster allows.
+#[derive(Clone, Debug)]
+pub struct Weakness {
+    /// Its table.
+    pub table: String,
+    /// What it could survive, such as "a region".
+    pub could_survive: &'static str,
+    /// The options of `lightcone table alter` that would achieve this.
+    pub options: &'static str,
+}
+
+/// A change that would make a partition stronger.
+struct Improvement<'a> {
+    table: &'a TableHistory,
+    strength: Option<Strength>,
+    /// Empty if an operator has set the dials.
+    change: PolicyChange,
+}
+
+/// Set while a thread makes changes.
+#[derive(Default)]
+pub(crate) struct Durability(Arc<AtomicBool>);
+
+fn strength(policy: &Policy) -> Strength {
+    match (policy.consensus, &policy.ack) {
+        (true, _) => Strength::Region,
+        (_, Ack::Local) => Strength::OneNode,
+        _ if policy.failover.is_auto() => Strength::Zone,
+        _ => Strength::TwoNodes,
+    }
+}
+
+/// Whether the last change of some dials, since the database was created, was an operator's.
+fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
+    let pairs = table.versions().zip(table.versions().skip(1)).filter(|(_, new)| new.at_ms >= created_ms);
+    let changes = pairs
+        .filter(|(old, new)| old.policy.as_ref().zip(new.policy.as_ref()).is_some_and(|(a, b)| dials(a) != dials(b)));
+    changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
+}
+
+/// The dials that a new partition in the same place would get. `None` if there is nothing to gain.
+fn stronger(partition: Partition, has_regions: bool, old: &Policy, topology: &Topology) -> Option<PolicyChange> {
+    let Writers::Home(Home::Region(home)) = &old.writers else { return None };
+    let regions: Vec<String> = old.regions(topology).iter().map(|region| region.name.clone()).collect();
+    let has_zones = topology.region(home).is_some_and(|home| home.zone_count() >= REGIONS_FOR_FAILOVER);
+    let survives = match regions.len() {
+        // With regions, surviving only a zone can be the database's goal.
+        _ if has_regions && strength(old) == Strength::Zone && partition != Partition::GLOBAL => return None,
+        REGIONS_FOR_FAILOVER.. => Some(Survival::Region),
+        1 if has_zones => Some(Survival::Zone),
+        // A second node could not take over, and the primary would stop without it.
+        _ if !has_regions => return None,
+        _ => None,
+    };
+    let plan = PartitionPlan { home: home.clone(), regions: Some(regions), survives, jurisdiction: None };
+    let change = partitions::durability(partition, &plan, old, topology);
+    (strength(&change.apply(old)) > strength(old)).then_some(change)
+}
+
+fn improvements<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Vec<Improvement<'a>> {
+    let (topology, numbers) = (catalogue.topology(), Vec::from_iter(catalogue.partitions_of_database(name)));
+    let improvement = |partition: Partition| {
+        let table = catalogue.history(&sql_partition_table(name, partition.0)).filter(|it| it.target().is_none())?;
+        let old = table.policy()?;
+        let better = stronger(partition, numbers.len() > 1, old, &topology);
+        let reached = better.as_ref().map(|change| strength(&change.apply(old)));
+        let dials = |it: &Policy| (it.consensus, it.ack, it.failover == Failover::Manual);
+        let mut change = better.filter(|_| !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
+        if partition != Partition::GLOBAL
+            && old.failback == Failback::Manual
+            && !is_set_by_operator(table, created_ms, |it| it.failback)
+        {
+            change.failback = Some(Failback::Auto);
+        }
+        Some(Improvement { table, strength: reached, change })
+    };
+    numbers.iter().copied().map(Partition).filter_map(improvement).collect()
+}
+
+/// Each open database, with the improvements of its partitions.
+fn of_databases(catalogue: &Catalogue) -> impl Iterator<Item = (&str, Vec<Improvement<'_>>)> {
+    let is_upgraded = catalogue.level() >= Level::APPLICATIONS;
+    let open = catalogue.databases().filter(move |(_, it)| is_upgraded && it.state == DatabaseState::Open);
+    open.map(|(name, database)| (name, improvements(catalogue, name, database.created_ms)))
+}
+
+/// For each database that has one. An operator may have weakened a partition other than the main one because it is unused.
+pub(crate) fn weaknesses(server: &SqlServer) -> Vec<(String, Weakness)> {
+    let weakness = |(at, it): (usize, &Improvement)| {
+        let (could_survive, options) = match it.strength.filter(|_| at == 0 || it.change.ack.is_some())? {
+            Strength::Region => ("a region", "--writers consensus"),
+            Strength::Zone => ("a zone", "--ack 'zones(2)' --failover auto"),
+            Strength::TwoNodes | Strength::OneNode => ("a disk", "--ack 'zones(2)'"),
+        };
+        Some(Weakness { table: it.table.name().to_owned(), could_survive, options })
+    };
+    let catalogue = server.node.catalogue();
+    let found =
+        of_databases(&catalogue).map(|(name, all)| Some((name.to_owned(), all.iter().enumerate().find_map(weakness)?)));
+    found.flatten().collect()
+}
+
+/// Starts the changes that are due in the databases whose main primary this node is.
+pub(crate) fn review(server: &Arc<SqlServer>) {
+    let catalogue = server.node.catalogue();
+    let own = of_databases(&catalogue).filter(|(name, _)| server.node.primary(name) == Some(server.node_id()));
+    let due = own.flat_map(|(_, all)| all).filter(|it| !it.change.is_empty());
+    let due: Vec<_> = due.map(|it| (it.table.clone(), it.change)).collect();
+    let is_running = server.durability.0.clone();
+    if due.is_empty() || is_running.swap(true, SeqCst) {
+        return;
+    }
+    let has_started = threads::spawn(server, Origin::Node, move |server| {
+        let mut has_failed = false;
+        for (table, change) in due {
+            match partitions::alter(server, OPERATOR, &table, change) {
+                Ok(()) => {
+                    tracing::info!(table = table.name(), "changed the dials of a SQL partition to fit the cluster")
+                }
+                Err(_) => has_failed = true,
+            }
+        }
+        server.wait_until(RETRY_AFTER, || !has_failed);
+        is_running.store(false, SeqCst);
+    });
+    server.durability.0.fetch_and(has_started, SeqCst);
+}

@@ -49,6 +49,16 @@ def test_the_certificate_and_the_password_of_the_redis_listener_apply_and_are_re
         assert "requires TLS" in refusal(server, sslmode="disable", password=password)
 
 
+def test_a_client_can_use_tls_1_2_direct_tls_and_channel_binding(nodes):
+    server, files = serve_sql(node := nodes.init(US)), 'certificate_file = "node.pem"\nkey_file = "node.key"'
+    node.config.write_text(node.config.read_text().replace("[resp]\n", f"[resp]\n{files}\n"))
+    node.start().cli("user", "set", "ann", "on >secret +@all ~*")
+    ann, common = replace(server, user="ann"), {"sslmode": "require", "password": "secret"}
+    for option in ({"ssl_max_protocol_version": "TLSv1.2"}, {"sslnegotiation": "direct"}, {"channel_binding": "require"}):
+        assert refusal(ann, **common, **option) == "", option
+    assert WRONG in refusal(ann, sslmode="require", password="other", channel_binding="require")
+
+
 def test_each_password_of_a_user_signs_in_and_refusals_look_alike(nodes):
     server = serve_sql(node := nodes.init(US))
     ann, bob, nobody = (replace(server, user=name) for name in ("ann", "bob", "nobody"))

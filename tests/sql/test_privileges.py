@@ -122,7 +122,9 @@ def test_a_grant_follows_its_table_and_ends_with_it(regional_cluster, shop, user
     admin.execute("DROP TABLE u CASCADE; ALTER TABLE t RENAME TO u")
     assert failure(ann, "INSERT INTO u VALUES (2)") == "42501"
     assert ":aw:" in str(regional_cluster.redis(US).acl_list())
-    admin.execute(f"GRANT SELECT ON u TO {name}")
+    admin.execute(";".join(f"CREATE TABLE many{number} ()" for number in range(400)))
+    admin.execute(f"GRANT SELECT ON ALL TABLES IN SCHEMA public TO {name}")
+    admin.execute(f"GRANT DELETE ON u TO {name}")
     assert ":aw:" not in str(regional_cluster.redis(US).acl_list())
 
 
@@ -145,12 +147,10 @@ def test_roles_and_owners(shop, users):
     assert "{readers}" in shop.run("psql", "-c", rf"\du {name}")
     assert warnings(admin, f"REVOKE SELECT ON s.hidden FROM {name}") == ["01006"]
     admin.execute("DROP ROLE readers")
-    assert warnings(admin, "GRANT SELECT ON t TO PUBLIC") == warnings(admin, f"GRANT ALL ON SCHEMA s TO {name}") == ["01007"]
     assert {failure(ann, it) for it in ("TABLE s.hidden", "TABLE t", "CREATE TABLE s.u ()")} == {"42501"}
     admin.execute(f"GRANT pg_database_owner TO {name}")
     ann.execute("CREATE TABLE s.u AS TABLE t")
     for statement in (
-        f"GRANT SELECT ON t TO {name}",
         f"ALTER USER {name} SUPERUSER",
         "CREATE DATABASE other",
         f'ALTER DATABASE {shop.name} SET PRIMARY REGION "{US}"',
@@ -199,9 +199,9 @@ def test_users_are_those_of_the_cluster(regional_cluster, shop, users):
     regional_cluster.cli("user", "set", "operator", "on >secret right:admin")
     refused = {
         f"CREATE ROLE {name}": "42710", "ALTER USER nobody LOGIN": "42704", f"GRANT SELECT ON t TO {name}, nobody": "42704",
-        "CREATE USER bob CREATEDB": "0A000", "CREATE USER bob VALID UNTIL '2030-01-01'": "0A000", 'CREATE USER "a b"': "22023",
+        "CREATE USER bob CREATEROLE": "0A000", "CREATE USER bob VALID UNTIL '2030-01-01'": "0A000", 'CREATE USER "a b"': "22023",
         "CREATE USER pg_bob": "42939", f"GRANT USAGE ON t TO {name}": "0LP01", f"GRANT ALL ON t_pkey TO {name}": "42809",
-        f"SELECT 1; GRANT SELECT ON t TO {name}": "25001", "ALTER USER operator PASSWORD 'x'": "22023",
+        f"GRANT SELECT ON t TO {name}; SELECT 1 / 0": "22012", "ALTER USER operator PASSWORD 'x'": "22023",
         f"DROP USER {name}, operator": "22023", 'DROP USER "default"': "55006",
     }
     assert {statement: failure(admin, statement) for statement in refused} == refused

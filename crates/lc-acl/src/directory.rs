@@ -14,6 +14,9 @@ use crate::{Error, Grants, Rules, Selector, User, scram};
 /// The user of connections that name none. It always exists, and starts with every command, key and channel.
 pub const DEFAULT_USER: &str = "default";
 
+/// The role whose SQL privileges every user has. Its other rules apply only to its members.
+pub const PUBLIC_ROLE: &str = "public";
+
 /// Users and roles by name.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -87,6 +90,11 @@ impl UserChange {
     /// Whether only releases with SQL can apply the change.
     pub fn needs_sql(&self) -> bool {
         matches!(self, UserChange::Edit(_)) || self.rules().iter().any(|rule| Grants::is_rule(rule))
+    }
+
+    /// Whether it needs format level 15.
+    pub fn has_recent_sql_rule(&self) -> bool {
+        self.rules().iter().any(|rule| Grants::is_recent_rule(rule) || crate::SessionSettings::is_rule(rule))
     }
 
     /// Undoes [`crate::with_verifiers`].

@@ -13,7 +13,7 @@ use crate::Error;
 pub struct Privileges(u16);
 
 /// By bit.
-const LETTERS: &str = "arwdDxtUcO";
+const LETTERS: &str = "arwdDxtUcOCT";
 
 #[allow(missing_docs, reason = "named as in SQL")]
 impl Privileges {
@@ -29,6 +29,9 @@ impl Privileges {
     pub const CONNECT: Privileges = Privileges(1 << 8);
     /// Of a database: DDL, and every privilege on its objects.
     pub const OWNER: Privileges = Privileges(1 << 9);
+    /// Of a database or a schema. Like the next, it needs format level 15.
+    pub const CREATE: Privileges = Privileges(1 << 10);
+    pub const TEMPORARY: Privileges = Privileges(1 << 11);
     /// Those that a table can have.
     pub const OF_TABLE: Privileges = Privileges((1 << 7) - 1);
     pub const ALL: Privileges = Privileges((1 << LETTERS.len()) - 1);
@@ -97,6 +100,9 @@ impl Securable<'_> {
 pub struct Grants(BTreeMap<String, BTreeMap<u64, Privileges>>);
 
 impl Grants {
+    /// In place of a database, the cluster. `CREATE` on it is the role option `CREATEDB`.
+    pub const CLUSTER: &str = "*";
+
     /// A database's name in a rule. With the oid, a new database of the same name inherits nothing.
     pub fn database(name: &str, oid: u32) -> String {
         format!("{name}/{oid}")
@@ -122,6 +128,12 @@ impl Grants {
         self.set(database, id, self.on(database, id) | privileges);
     }
 
+    pub(crate) fn without(&self, other: &Grants) -> Grants {
+        let mut rest = Grants::default();
+        self.iter().for_each(|(database, id, held)| rest.add(database, id, held - other.on(database, id)));
+        rest
+    }
+
     /// The rules that grant exactly these privileges, or else revoke them.
     pub fn rules(&self, grants: bool) -> Vec<String> {
         let (verb, mut groups) = (if grants { "grant" } else { "revoke" }, BTreeMap::<_, Vec<_>>::new());
@@ -129,8 +141,14 @@ impl Grants {
         groups.iter().map(|((database, it), ids)| format!("{verb}:{database}:{it}:{}", ids.join(","))).collect()
     }
 
-    pub(crate) fn is_rule(rule: &str) -> bool {
+    /// Whether a rule only grants or revokes privileges in SQL.
+    pub fn is_rule(rule: &str) -> bool {
         matches!(rule.split_once(':'), Some(("grant" | "revoke", _)))
+    }
+
+    /// Whether a rule names a privilege that release 76bd8ea refuses.
+    pub(crate) fn is_recent_rule(rule: &str) -> bool {
+        Grants::is_rule(rule) && rule.split(':').nth(2).is_some_and(|letters| letters.contains(['C', 'T']))
     }
 
     pub(crate) fn apply(&mut self, rule: &str) -> Result<(), Error> {

@@ -12,12 +12,14 @@ mod grants;
 mod password;
 mod scram;
 mod selector;
+mod settings;
 mod user;
 
-pub use directory::{DEFAULT_USER, Directory, Edit, EditKind, UserChange};
+pub use directory::{DEFAULT_USER, Directory, Edit, EditKind, PUBLIC_ROLE, UserChange};
 pub use error::Error;
 pub use grants::{Grants, Privileges, Securable};
 pub use password::{hash_passwords, hex};
 pub use scram::{ScramKeys, with_verifiers};
 pub use selector::{KeyPattern, Right, Selector};
+pub use settings::SessionSettings;
 pub use user::{Rules, User};

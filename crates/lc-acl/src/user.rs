@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Grants, ScramKeys, Selector, password, scram};
+use crate::{Error, Grants, ScramKeys, Selector, SessionSettings, password, scram};
 
 /// The permissions of a user or a role. The places of `root` limit all of them, including those of a user's roles.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -19,6 +19,9 @@ pub struct Rules {
     /// The privileges from SQL's `GRANT`.
     #[serde(default, skip_serializing_if = "Grants::is_empty")]
     pub grants: Grants,
+    /// The defaults from SQL's `ALTER ROLE … SET`. They need format level 15.
+    #[serde(default, skip_serializing_if = "SessionSettings::is_empty")]
+    pub settings: SessionSettings,
 }
 
 impl Rules {
@@ -39,6 +42,8 @@ impl Rules {
             *self = Rules::default();
         } else if Grants::is_rule(rule) {
             self.grants.apply(rule)?;
+        } else if SessionSettings::is_rule(rule) {
+            self.settings.apply(rule)?;
         } else {
             self.root.apply(rule)?;
         }
@@ -49,7 +54,8 @@ impl Rules {
 impl fmt::Display for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let selectors: String = self.selectors.iter().map(|selector| format!(" ({selector})")).collect();
-        let grants: String = self.grants.rules(true).iter().map(|rule| format!(" {rule}")).collect();
+        let grants: String =
+            self.grants.rules(true).into_iter().chain(self.settings.rules()).map(|rule| format!(" {rule}")).collect();
         f.write_str(format!("{}{selectors}{grants}", self.root).trim_start())
     }
 }

@@ -69,6 +69,7 @@ impl AccessChange {
     /// The level of a cluster whose members can all apply the change.
     pub fn level(&self) -> Level {
         match self {
+            AccessChange::Users { change, .. } if change.has_recent_sql_rule() => Level::APPLICATIONS,
             AccessChange::Users { change, .. }
                 if change.names_recent_rule() || change.has_verifiers() || change.needs_sql() =>
             {

@@ -96,6 +96,8 @@ pub enum DatabaseChange {
     MovesEnded(u64),
     /// Replaces [`Database::settings`].
     Settings(BTreeMap<String, String>),
+    /// Replaces [`Database::owner`]. It needs level 15.
+    Owner(String),
     /// Leads to [`DatabaseState::Dropped`].
     Drop,
     /// The primary has deleted the rows, and no other partition is left.
@@ -109,6 +111,7 @@ impl DatabaseChange {
     pub(crate) fn level(&self) -> lc_core::Level {
         match self {
             DatabaseChange::Create { settings, .. } if !settings.is_empty() => lc_core::Level::APPLICATIONS,
+            DatabaseChange::Owner(_) => lc_core::Level::APPLICATIONS,
             _ => lc_core::Level::LIFECYCLE,
         }
     }

@@ -38,6 +38,8 @@ pub struct Principal {
     elsewhere: Vec<(Grant, String)>,
     /// The SQL privileges of the user and of its roles that apply on this node.
     sql_grants: Grants,
+    /// Those of `PUBLIC`.
+    public_grants: Grants,
     /// Why the user can do nothing on this node.
     barred: Option<String>,
     /// Whether one grant allows every command, key and channel.
@@ -94,6 +96,8 @@ impl Principal {
                 }
             }
         }
+        principal.public_grants =
+            directory.roles().get(lc_acl::PUBLIC_ROLE).map(|it| it.grants.clone()).unwrap_or_default();
         principal.is_unrestricted = principal.grants.iter().any(Grant::allows_everything);
         principal
     }

@@ -1,9 +1,10 @@
 //! A session's user: its privileges in the region of its client, its changes of other users, and its audit records.
 
 use std::cell::{Ref, RefCell};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lc_acl::{DEFAULT_USER, Directory, Edit, Grants, Privileges, Right, Securable, UserChange};
+use lc_acl::{DEFAULT_USER, Directory, Edit, EditKind, Grants, PUBLIC_ROLE, Privileges, Right, Securable, UserChange};
 use lc_db::{Host, Principal, SqlRights};
 use lc_node::OPERATOR;
 use lc_policy::{sql_partition_table, sql_table};
@@ -23,6 +24,8 @@ const DEFAULT_USER_OID: u32 = 10;
 pub(crate) struct ClusterAccess {
     server: Arc<SqlServer>,
     identity: Arc<Identity>,
+    /// From `SET ROLE`.
+    role: RefCell<Option<String>>,
     cached: RefCell<Cached>,
 }
 
@@ -32,6 +35,8 @@ struct Cached {
     epoch: Option<u64>,
     rights: SqlRights,
     is_audited: bool,
+    /// The roles whose objects the session owns.
+    roles: BTreeSet<String>,
 }
 
 impl Identity {
@@ -81,17 +86,81 @@ pub(crate) fn is_superuser(principal: &Principal) -> bool {
 
 impl ClusterAccess {
     pub fn new(server: &Arc<SqlServer>, identity: &Arc<Identity>) -> ClusterAccess {
-        ClusterAccess { server: server.clone(), identity: identity.clone(), cached: RefCell::default() }
+        ClusterAccess {
+            server: server.clone(),
+            identity: identity.clone(),
+            role: RefCell::default(),
+            cached: RefCell::default(),
+        }
+    }
+
+    /// The permissions of a user, or of a member that has nothing but this role.
+    fn principal_of(&self, role: &str) -> Arc<Principal> {
+        let (directory, region) = (self.directory(), &self.identity.region);
+        if directory.user(role).is_some() {
+            return self.server.node.principal(role, region);
+        }
+        let jurisdictions = self.server.node.catalogue().region(region).map(|it| it.jurisdictions.clone());
+        Arc::new(Principal::new(&directory.with_only_role(role), role, region, &jurisdictions.unwrap_or_default()))
+    }
+
+    /// Whether the session's permissions pass a test. A role that its user may not assume, or no longer, has none.
+    fn may(&self, test: impl Fn(&Principal) -> bool) -> bool {
+        match &*self.role.borrow() {
+            None => self.identity.may(&self.server, test),
+            Some(role) => self.may_assume(role) && test(&self.principal_of(role)),
+        }
+    }
+
+    fn rights(&self, database: &str) -> SqlRights {
+        match &*self.role.borrow() {
+            None => self.identity.rights(&self.server, database),
+            Some(role) if self.may_assume(role) => rights_in(&self.server, &self.principal_of(role), database),
+            Some(_) => SqlRights::default(),
+        }
+    }
+
+    /// The role of `SET ROLE`, or else the user.
+    pub fn current_role(&self) -> String {
+        self.role.borrow().clone().unwrap_or_else(|| self.identity.user.clone())
+    }
+
+    /// Fails unless the session may create this database. True if its rules already give it all rights there.
+    pub fn require_creation(&self, database: &str) -> Result<bool> {
+        let is_owner = self.require_owner(database);
+        if self.may(Principal::may_create_databases) { Ok(is_owner.is_ok()) } else { is_owner.map(|()| true) }
+    }
+
+    /// Fails unless the session may give a database to this role.
+    pub fn require_membership(&self, role: &str) -> Result<()> {
+        if self.directory().rules(role).is_none() || role == PUBLIC_ROLE {
+            return Err(error!(UNDEFINED_OBJECT, "role \"{role}\" does not exist"));
+        }
+        let is_member = self.is_superuser() || self.is_member(role);
+        if is_member { Ok(()) } else { Err(error!(INSUFFICIENT_PRIVILEGE, "must be member of role \"{role}\"")) }
+    }
+
+    /// Gives a role all rights in a database, and takes them from its previous owner.
+    pub fn transfer_database(&self, (name, oid): (&str, u32), from: Option<&str>, to: &str) -> Result<()> {
+        let mut all = Grants::default();
+        all.add(&Grants::database(name, oid), Securable::DATABASE.id, Privileges::OWNER);
+        let from = from.filter(|from| self.directory().rules(from).is_some());
+        let edit = |(name, grants): (&str, bool)| Edit {
+            kind: EditKind::Alter,
+            name: name.to_owned(),
+            rules: all.rules(grants),
+        };
+        self.change_users(from.map(|from| (from, false)).into_iter().chain([(to, true)]).map(edit).collect())
     }
 
     /// Fails unless the user may create, alter and drop a database.
     pub fn require_owner(&self, database: &str) -> Result<()> {
-        let is_owner = self.identity.rights(&self.server, database).everywhere().intersects(Privileges::OWNER);
+        let is_owner = self.rights(database).everywhere().intersects(Privileges::OWNER);
         if is_owner { Ok(()) } else { Err(self.identity.refusal(&self.server, database, true)) }
     }
 
     pub fn require_drop(&self, database: &str) -> Result<()> {
-        if self.identity.rights(&self.server, database).may_drop() {
+        if self.rights(database).may_drop() {
             return Ok(());
         }
         let error = error!(INSUFFICIENT_PRIVILEGE, "permission denied to drop database \"{database}\"");
@@ -100,8 +169,13 @@ impl ClusterAccess {
 
     /// The users and roles that the user may know of.
     pub fn users(&self) -> Vec<UserInfo> {
-        let (directory, own, sees_all) = (self.directory(), self.identity.user.as_str(), self.is_superuser());
-        let roles = directory.roles().keys().map(String::as_str).filter(|name| directory.user(name).is_none());
+        let (directory, own, sees_all) =
+            (self.directory(), self.identity.user.as_str(), self.identity.may(&self.server, is_superuser));
+        let roles = directory
+            .roles()
+            .keys()
+            .map(String::as_str)
+            .filter(|name| directory.user(name).is_none() && *name != PUBLIC_ROLE);
         let is_visible = |name: &&str| {
             sees_all
                 || [own, DEFAULT_USER].contains(name)
@@ -115,6 +189,9 @@ impl ClusterAccess {
                 name: name.to_owned(),
                 is_superuser: name == own && sees_all
                     || is_superuser(&self.server.node.principal(name, &self.identity.region)),
+                may_create_databases: directory.rules(name).is_some_and(|it| {
+                    it.grants.on(Grants::CLUSTER, Securable::DATABASE.id).intersects(Privileges::CREATE)
+                }),
                 can_login: directory.user(name).is_some_and(|user| user.on),
             }
         };
@@ -124,20 +201,40 @@ impl ClusterAccess {
     fn current(&self) -> Ref<'_, Cached> {
         let epoch = Some(self.server.node.0.access_epoch());
         if self.cached.borrow().epoch != epoch {
-            let rights = self.identity.rights(&self.server, &self.identity.database);
+            let (rights, own) = (self.rights(&self.identity.database), self.current_role());
+            let roles = if self.may_assume(&own) { lc_sql::roles_of(&self.directory(), &own) } else { BTreeSet::new() };
             let is_audited =
                 self.server.node.0.access().audited.as_ref().is_some_and(|it| !it.tables.restricted().is_empty());
-            self.cached.replace(Cached { epoch, rights, is_audited });
+            self.cached.replace(Cached { epoch, rights, is_audited, roles });
         }
         self.cached.borrow()
     }
 
     fn has_admin_right(&self) -> bool {
-        self.identity.may(&self.server, |it| it.has_right(Right::Admin))
+        // A superuser can assume any role, but must not gain this right by it.
+        let test = |it: &Principal| it.has_right(Right::Admin);
+        self.identity.may(&self.server, test) && self.may(test)
     }
 }
 
 impl Access for ClusterAccess {
+    fn act_as(&self, role: Option<&str>) {
+        if self.role.borrow().as_deref() != role {
+            self.role.replace(role.map(str::to_owned));
+            self.cached.take();
+        }
+    }
+
+    fn may_assume(&self, role: &str) -> bool {
+        let directory = self.directory();
+        lc_sql::roles_of(&directory, &self.identity.user).contains(role)
+            || directory.rules(role).is_some() && self.identity.may(&self.server, is_superuser)
+    }
+
+    fn is_member(&self, role: &str) -> bool {
+        self.current().roles.contains(role)
+    }
+
     fn everywhere(&self) -> Privileges {
         self.current().rights.everywhere()
     }
@@ -147,15 +244,10 @@ impl Access for ClusterAccess {
     }
 
     fn privileges_of(&self, role: &str, (database, oid): (&str, u32), object: Securable) -> Privileges {
-        let (directory, region) = (self.directory(), &self.identity.region);
-        if (role, database) == (&self.identity.user, &self.identity.database) {
+        if (role, database) == (&self.current_role(), &self.identity.database) {
             return self.privileges(object);
-        } else if directory.user(role).is_some() {
-            return self.server.node.principal(role, region).sql_rights(database, oid).privileges(object);
         }
-        let jurisdictions = self.server.node.catalogue().region(region).map(|it| it.jurisdictions.clone());
-        let member = Principal::new(&directory.with_only_role(role), role, region, &jurisdictions.unwrap_or_default());
-        member.sql_rights(database, oid).privileges(object)
+        self.principal_of(role).sql_rights(database, oid).privileges(object)
     }
 
     fn is_admin(&self) -> bool {
@@ -164,7 +256,7 @@ impl Access for ClusterAccess {
     }
 
     fn is_superuser(&self) -> bool {
-        self.identity.may(&self.server, is_superuser)
+        self.may(is_superuser)
     }
 
     fn directory(&self) -> Arc<Directory> {
@@ -196,6 +288,9 @@ impl Access for ClusterAccess {
     }
 
     fn hashes(&self, table: &str, progress: &mut dyn FnMut(usize) -> Result<()>) -> Result<Hashes> {
+        if self.role.borrow().is_some() {
+            return Err(Error::unsupported("redis_hashes after SET ROLE"));
+        }
         hashes::read(&self.server, &self.identity, table, progress)
     }
 }

@@ -42,6 +42,19 @@ impl ClusterHost {
             partitions: PartitionTables { server: server.clone(), identity: identity.clone() },
         }
     }
+
+    /// An owner whose rules cover the database gets no grant, so that it loses the database together with these rules.
+    fn create(&self, name: &str, named: Option<String>, settings: BTreeMap<String, String>) -> Result<()> {
+        let needs_grant = !self.access.require_creation(name)? || named.is_some();
+        named.iter().try_for_each(|owner| self.access.require_membership(owner))?;
+        let owner = named.unwrap_or_else(|| self.access.current_role());
+        create(&self.server, [&self.identity.user, &owner], name, settings)?;
+        if !needs_grant {
+            return Ok(());
+        }
+        let granted = self.access.transfer_database((name, find(&self.server, name)?.oid), None, &owner);
+        granted.map_err(|error| error.with_hint("The database was created. Run ALTER DATABASE ... OWNER TO."))
+    }
 }
 
 impl Host for ClusterHost {
@@ -86,10 +99,18 @@ impl Host for ClusterHost {
         if let Some(shard) = shards::owner(server, name)? {
             return shards::change(server, shard, &self.identity, name, change);
         }
-        self.access.require_owner(name)?;
+        if !matches!(change, DatabaseChange::Create | DatabaseChange::CreateWith { .. }) {
+            self.access.require_owner(name)?;
+        }
         match change {
-            DatabaseChange::Create => create(server, user, name, BTreeMap::new()),
-            DatabaseChange::CreateWith(settings) => create(server, user, name, settings),
+            DatabaseChange::Create => self.create(name, None, BTreeMap::new()),
+            DatabaseChange::CreateWith { owner, settings } => self.create(name, owner, settings),
+            DatabaseChange::Owner(owner) => {
+                let database = find(server, name)?;
+                self.access.require_membership(&owner)?;
+                self.access.transfer_database((name, database.oid), Some(&database.owner), &owner)?;
+                propose(server, user, name, database.oid, Step::Owner(owner))
+            }
             DatabaseChange::Settings(settings) => {
                 propose(server, user, name, find(server, name)?.oid, Step::Settings(settings))
             }
@@ -119,7 +140,7 @@ pub(crate) fn is_open(server: &SqlServer, name: &str, oid: u32) -> bool {
 /// The database that a client has named.
 pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32> {
     if name == POSTGRES && find(server, name).is_err_and(|error| error.state == SqlState::INVALID_CATALOG_NAME) {
-        match create(server, DEFAULT_USER, name, BTreeMap::new()) {
+        match create(server, [DEFAULT_USER; 2], name, BTreeMap::new()) {
             // Another client was faster, perhaps on another node.
             Err(error) if error.state == SqlState::DUPLICATE_DATABASE => {
                 _ = server.wait_until(peers::TIMEOUT, || find(server, name).is_ok())
@@ -135,12 +156,17 @@ fn find(server: &SqlServer, name: &str) -> Result<Database> {
     found.ok_or_else(|| shards::missing(server, name))
 }
 
-fn create(server: &Arc<SqlServer>, user: &str, name: &str, settings: BTreeMap<String, String>) -> Result<()> {
+fn create(
+    server: &Arc<SqlServer>,
+    [user, owner]: [&str; 2],
+    name: &str,
+    settings: BTreeMap<String, String>,
+) -> Result<()> {
     let is_deleted = || server.node.catalogue().database(name).is_none_or(|it| it.state != DatabaseState::Dropped);
     if !server.wait_until(DELETION_TIMEOUT, is_deleted) {
         bail!(OBJECT_IN_USE, "the rows of the dropped database \"{name}\" are not deleted yet; retry later");
     }
-    let step = Step::Create { owner: user.to_owned(), policy: Box::new(server.node.new_policy()), settings };
+    let step = Step::Create { owner: owner.to_owned(), policy: Box::new(server.node.new_policy()), settings };
     propose(server, user, name, oid_from(RealRandom.u64() as u32), step)
 }
 

@@ -115,21 +115,28 @@ impl Host for MemoryServer {
     }
 
     fn users(&self) -> Vec<UserInfo> {
-        vec![UserInfo { oid: 10, name: USER.to_owned(), is_superuser: true, can_login: true }]
+        vec![UserInfo {
+            oid: 10,
+            name: USER.to_owned(),
+            is_superuser: true,
+            may_create_databases: true,
+            can_login: true,
+        }]
     }
 
     fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()> {
         let mut databases = self.0.databases.lock();
         match (change, databases.get_mut(name)) {
             (DatabaseChange::Create, None) => databases.extend([new_database(name, self.next_number())]),
-            (DatabaseChange::CreateWith(settings), None) => {
+            (DatabaseChange::CreateWith { settings, .. }, None) => {
                 let (name, mut entry) = new_database(name, self.next_number());
                 entry.0.settings = settings;
                 databases.insert(name, entry);
             }
-            (DatabaseChange::Create | DatabaseChange::CreateWith(_), Some(_)) => {
+            (DatabaseChange::Create | DatabaseChange::CreateWith { .. }, Some(_)) => {
                 bail!(DUPLICATE_DATABASE, "database \"{name}\" already exists")
             }
+            (DatabaseChange::Owner(owner), Some(entry)) => entry.0.owner = owner,
             (DatabaseChange::Settings(settings), Some(entry)) => entry.0.settings = settings,
             (DatabaseChange::Drop { .. }, Some(_)) => {
                 self.0.engine.processes().iter().filter(|it| it.database() == name).for_each(|it| it.terminate());

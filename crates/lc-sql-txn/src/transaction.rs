@@ -234,6 +234,11 @@ impl Transaction {
         self.missing.take()
     }
 
+    /// Whether a commit that has failed may still take effect.
+    pub fn is_outcome_unknown(&self) -> bool {
+        self.fault.get() == Some(PrimaryFault::OutcomeUnknown)
+    }
+
     /// Takes what the errors since the last call have said about the primary.
     pub fn take_primary_fault(&self) -> Option<PrimaryFault> {
         self.fault.take()

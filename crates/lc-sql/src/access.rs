@@ -1,9 +1,9 @@
 //! The check of a user's privileges, and the notes for the audit log.
 //!
-//! Privileges are checked at each execution, so a cached plan keeps none. Only owners of the whole database run DDL.
-//! That is why views, foreign keys and their actions need no privileges on the tables behind them.
+//! Privileges are checked at each execution, so a cached plan keeps none. A view reads its tables with the
+//! privileges of its owner, and needs none if an owner of the whole database has made it. `ddl/rights.rs` checks DDL.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use lc_acl::Privileges;
@@ -25,6 +25,12 @@ pub type Hashes = BTreeMap<String, BTreeMap<String, String>>;
 
 /// The cluster's users and audit log, for one session. Without them, a session may do everything.
 pub trait Access {
+    /// From now on, the privileges are those of this role, or else those of the user.
+    fn act_as(&self, role: Option<&str>);
+    /// Whether the user may run `SET ROLE` for this role.
+    fn may_assume(&self, role: &str) -> bool;
+    /// Whether the session acts as this role, or as a member of it.
+    fn is_member(&self, role: &str) -> bool;
     /// The user's privileges on every object of the session's database.
     fn everywhere(&self) -> Privileges;
     /// The user's privileges on one of them.
@@ -79,8 +85,9 @@ pub(crate) fn require(cx: &Context, oid: Oid, any: Privileges) -> Result<()> {
 
 /// Whether [`require`] would succeed.
 pub(crate) fn holds(cx: &Context, oid: Oid, any: Privileges) -> bool {
-    cx.session.host.access().is_none_or(|access| {
-        access.everywhere().intersects(any) || on_object(&cx.schema, oid, |it| access.privileges(it)).intersects(any)
+    cx.session.access().is_none_or(|access| {
+        access.everywhere().intersects(any)
+            || on_object(&cx.schema, oid, &|role| access.is_member(role), |it| access.privileges(it)).intersects(any)
     })
 }
 
@@ -108,15 +115,49 @@ pub(crate) fn for_lock(mode: LockMode) -> Privileges {
 }
 
 /// Looks up the privileges on a relation or schema. Everybody may read the system's.
-pub(crate) fn on_object(schema: &Schema, oid: Oid, look_up: impl FnOnce(Securable) -> Privileges) -> Privileges {
+fn on_object(
+    schema: &Schema,
+    oid: Oid,
+    is_member: &dyn Fn(&str) -> bool,
+    look_up: impl FnOnce(Securable) -> Privileges,
+) -> Privileges {
+    let owns = |header: &Header| header.has_own_rights && is_member(&header.owner);
     match schema.object(oid).map(Object::header) {
+        Some(header) if owns(header) => Privileges::ALL,
         Some(header) => {
-            let parent = schema.namespace(header.namespace).map(|namespace| namespace.grant_id);
+            let usable = |namespace: &Header| if owns(namespace) { Securable::PUBLIC } else { namespace.grant_id };
+            let parent = schema.namespace(header.namespace).map(|namespace| usable(namespace));
             look_up(Securable { id: header.grant_id, schema: parent, name: &qualified(schema, header) })
         }
         None if oid < lc_sql_types::FIRST_USER_OID => Privileges::SELECT | Privileges::USAGE,
         None => Privileges::NONE,
     }
+}
+
+/// The privileges of any user or role on a relation or schema.
+pub(crate) fn held_by(cx: &Context, role: &str, oid: Oid) -> Privileges {
+    let Some(access) = cx.session.access() else { return on_object(&cx.schema, oid, &|_| false, |_| Privileges::ALL) };
+    let (roles, database) =
+        (roles_of(&access.directory(), role), (&*cx.session.database.name, cx.session.database.oid));
+    on_object(&cx.schema, oid, &|role| roles.contains(role), |it| access.privileges_of(role, database, it))
+}
+
+/// Fails unless the owner of a view has a privilege on a relation that the view reads.
+pub(crate) fn require_for_view(cx: &Context, view: Oid, relation: Oid, any: Privileges) -> Result<()> {
+    let Some((view, relation)) = cx.schema.object(view).zip(cx.schema.object(relation)) else { return Ok(()) };
+    let (view, relation) = (view.header(), relation.header());
+    if held_by(cx, &view.owner, relation.oid).intersects(any) {
+        return Ok(());
+    }
+    Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for table {}", relation.name)
+        .with_detail(format!("View {} reads it with the privileges of {}.", view.name, view.owner)))
+}
+
+/// A user or role, and the roles whose objects it owns too. A role that is limited to some places is not among them.
+pub fn roles_of(directory: &Directory, member: &str) -> BTreeSet<String> {
+    let is_everywhere = |role: &&String| directory.roles().get(*role).is_some_and(|it| it.root.places.is_empty());
+    let roles = directory.user(member).into_iter().flat_map(|user| &user.roles).filter(is_everywhere);
+    roles.cloned().chain([member.to_owned()]).collect()
 }
 
 fn qualified(schema: &Schema, header: &Header) -> String {
@@ -126,7 +167,7 @@ fn qualified(schema: &Schema, header: &Header) -> String {
 
 /// Notes an access for the audit log. A statement counts once for each table and partition.
 pub(crate) fn note(cx: &Context, table: &Table, partitions: Partitions, how: Use) {
-    if cx.session.host.access().is_some_and(Access::is_audited) {
+    if cx.session.access().is_some_and(Access::is_audited) {
         let mut accesses = cx.session.meter.accesses.borrow_mut();
         for partition in partitions.iter() {
             let noted = accesses.entry((table.oid, partition)).or_insert_with(|| (qualified(&cx.schema, table), how));
@@ -136,9 +177,28 @@ pub(crate) fn note(cx: &Context, table: &Table, partitions: Partitions, how: Use
 }
 
 impl State {
-    /// Fails unless the user may run DDL.
+    /// The privileges of the current role.
+    pub fn access(&self) -> Option<&dyn Access> {
+        self.host.access().inspect(|access| access.act_as(self.settings.role.as_deref()))
+    }
+
+    /// `current_user`.
+    pub fn role(&self) -> &str {
+        self.settings.role.as_deref().unwrap_or(&self.user)
+    }
+
+    /// Whether the session has every privilege in its database.
+    pub fn owns_database(&self) -> bool {
+        self.access().is_none_or(|access| access.everywhere().intersects(Privileges::OWNER))
+    }
+
+    /// Whether the session may change an object, and grant privileges on it.
+    pub fn owns(&self, object: &Header) -> bool {
+        self.owns_database() || object.has_own_rights && self.access().is_some_and(|it| it.is_member(&object.owner))
+    }
+
     pub fn require_owner(&self) -> Result<()> {
-        if self.host.access().is_none_or(|access| access.everywhere().intersects(Privileges::OWNER)) {
+        if self.owns_database() {
             return Ok(());
         }
         Err(error!(
@@ -150,7 +210,7 @@ impl State {
 
     /// Fails unless the user may choose where data is stored.
     pub fn require_admin(&self, command: &str) -> Result<()> {
-        if self.host.access().is_none_or(Access::is_admin) {
+        if self.access().is_none_or(Access::is_admin) {
             return Ok(());
         }
         Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied: this {command} changes where data is stored")

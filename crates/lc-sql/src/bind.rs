@@ -71,8 +71,10 @@ pub(crate) struct Effects {
     pub calls_main: bool,
     /// It calls a function with side effects.
     pub calls_volatile: bool,
-    /// The privileges that the user needs. A view needs none on its tables.
+    /// The privileges that the user needs.
     pub accesses: BTreeSet<(Oid, Privileges)>,
+    /// Views, each with a privilege that its owner needs.
+    pub view_accesses: BTreeSet<(Oid, Oid, Privileges)>,
 }
 
 /// A named column of a relation.
@@ -238,8 +240,11 @@ impl<'a, 'c> Binder<'a, 'c> {
     }
 
     fn need(&mut self, relation: Oid, privilege: Privileges) {
-        if self.views.is_empty() && self.cx.schema.object(relation).is_some() {
-            self.effects.accesses.insert((relation, privilege));
+        match self.views.last() {
+            _ if self.cx.schema.object(relation).is_none() => {}
+            None => _ = self.effects.accesses.insert((relation, privilege)),
+            Some(view) if view.has_own_rights => _ = self.effects.view_accesses.insert((view.oid, relation, privilege)),
+            Some(_) => {}
         }
     }
 

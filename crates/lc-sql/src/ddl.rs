@@ -25,6 +25,7 @@ mod region_schema;
 mod reindex;
 mod rename;
 mod retype;
+mod rights;
 mod sequence;
 mod text;
 mod view;
@@ -102,6 +103,9 @@ fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
     let object = object.into();
     if let Object::Table(table) = &object {
         access::note(cx, table, table.partitions, Use::Write);
+    }
+    if cx.schema.object(object.header().oid).is_none() {
+        crate::session::grant_defaults(cx, &object)?;
     }
     cx.session.schemas.write(cx.txn, &mut cx.schema, object.header().oid, Some(object))
 }

@@ -27,7 +27,7 @@ mod statement;
 mod system;
 mod table;
 
-pub use access::{Access, Hashes, Use};
+pub use access::{Access, Hashes, Use, roles_of};
 pub use schema::{FeedTable, Survival};
 pub use session::{
     Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats,

@@ -55,6 +55,7 @@ pub use routing::Role;
 use scope::Scope;
 pub use state::Severity;
 pub(crate) use state::State;
+pub(crate) use users::{default_lists, grant_defaults};
 
 use crate::copy::CopyIn;
 

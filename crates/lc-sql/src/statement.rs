@@ -65,6 +65,7 @@ pub(crate) struct Plan {
     pub needs_main: bool,
     pub as_of: Option<AsOf>,
     accesses: BTreeSet<(Oid, Privileges)>,
+    view_accesses: BTreeSet<(Oid, Oid, Privileges)>,
     /// It calls a function with side effects.
     calls_volatile: bool,
     program: Program,
@@ -146,6 +147,7 @@ impl Plan {
             needs_main,
             as_of,
             accesses: effects.accesses,
+            view_accesses: effects.view_accesses,
             calls_volatile: effects.calls_volatile,
             program: Program::plan(cx, main, subplans, slots)?,
             explain,

@@ -102,6 +102,7 @@ impl SystemTable {
             name: name.to_owned(),
             owner: SYSTEM_OWNER.to_owned(),
             grant_id: 0,
+            has_own_rights: false,
             comment: None,
         };
         let query = Expression { sql: String::new(), columns: Vec::new(), objects: Vec::new() };
@@ -146,6 +147,7 @@ fn source(table: &str) -> Source {
         "pg_type" => Types(types::describe, &[("oid", Oid)]),
         "pg_enum" => Types(types::labels, &[("enumtypid", Oid)]),
         "pg_cast" => Other(types::casts),
+        "pg_default_acl" => Other(privileges::default_privileges),
         "pg_collation" => Other(types::collations),
         "pg_am" => Other(built_in::access_methods),
         "pg_language" => Other(built_in::languages),

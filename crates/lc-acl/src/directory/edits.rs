@@ -1,5 +1,7 @@
 //! The changes that SQL statements make. Users and roles share one namespace there.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Directory, UserChange, check_size};
@@ -53,7 +55,8 @@ impl Directory {
     /// A directory in which a role is an enabled user, for questions about its permissions.
     pub fn with_only_role(&self, name: &str) -> Directory {
         let user = |rules: &Rules| (name.to_owned(), User { on: true, rules: rules.clone(), ..User::default() });
-        Directory { users: self.roles.get(name).map(user).into_iter().collect(), ..Directory::default() }
+        let public = self.roles.get_key_value(super::PUBLIC_ROLE).map(|(name, rules)| (name.clone(), rules.clone()));
+        Directory { users: self.roles.get(name).map(user).into_iter().collect(), roles: public.into_iter().collect() }
     }
 
     /// The users and roles that have been granted a privilege in SQL.
@@ -65,6 +68,33 @@ impl Directory {
     /// Whether there is any such user or role.
     pub fn has_grants(&self) -> bool {
         self.grantees().next().is_some()
+    }
+
+    /// The edits that take back what these would do to this directory: new users and roles, grants, memberships and
+    /// settings. A new password or a removal is final.
+    pub fn undo(&self, edits: &[Edit]) -> Vec<Edit> {
+        let Ok(after) = self.apply(&UserChange::Edit(edits.to_vec()), true) else { return Vec::new() };
+        let names: BTreeSet<&String> = edits.iter().map(|edit| &edit.name).collect();
+        let undo = |name: &String| {
+            let (kind, rules) = match (self.rules(name), after.rules(name)?) {
+                (None, _) => (EditKind::Drop, Vec::new()),
+                (Some(old), new) => {
+                    let roles = |of: &Directory| of.user(name).map(|user| user.roles.clone()).unwrap_or_default();
+                    let (had, has) = (roles(self), roles(&after));
+                    let lost = had.difference(&has).filter(|role| after.roles.contains_key(*role));
+                    let mut rules = new.grants.without(&old.grants).rules(false);
+                    rules.extend(old.grants.without(&new.grants).rules(true));
+                    rules.extend(has.difference(&had).map(|role| format!("-role:{role}")));
+                    rules.extend(lost.map(|role| format!("role:{role}")));
+                    rules.extend(new.settings.rules_towards(&old.settings));
+                    (EditKind::Alter, Some(rules).filter(|rules| !rules.is_empty())?)
+                }
+            };
+            Some(Edit { kind, name: name.clone(), rules })
+        };
+        let mut all: Vec<Edit> = names.into_iter().filter_map(undo).collect();
+        all.sort_by_key(|edit| edit.kind == EditKind::Drop);
+        all
     }
 
     pub(super) fn edit(&mut self, Edit { kind, name, rules }: &Edit, is_admin: bool) -> Result<(), Error> {

@@ -136,10 +136,7 @@ impl Catalogue {
                 known.relocations.close(command.at_ms);
                 Some(known)
             }
-            (DatabaseChange::Settings(settings), Some(known)) => {
-                check_settings_size(settings)?;
-                Some(Database { settings: settings.clone(), ..known })
-            }
+            (DatabaseChange::Settings(_) | DatabaseChange::Owner(_), Some(known)) => Some(described(known, change)?),
             (DatabaseChange::Settings(_) | DatabaseChange::AddPartition { .. }, _) => {
                 return Err(Refused::NoSuchTable { table: names::shown(&table) });
             }
@@ -266,6 +263,17 @@ pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refu
         return Err(refused(table, &why));
     }
     sql_database(table).map_or(Ok(()), |_| Err(refused(table, &format!("this names a SQL database; use {statement}"))))
+}
+
+fn described(mut database: Database, change: &DatabaseChange) -> Result<Database, Refused> {
+    if let DatabaseChange::Settings(settings) = change {
+        check_settings_size(settings)?;
+        database.settings.clone_from(settings);
+    } else if let DatabaseChange::Owner(owner) = change {
+        names::check_text("owner", owner, limits::ACTOR_BYTES_MAX)?;
+        database.owner.clone_from(owner);
+    }
+    Ok(database)
 }
 
 fn check_settings_size(settings: &impl serde::Serialize) -> Result<(), Refused> {

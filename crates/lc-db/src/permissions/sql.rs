@@ -40,11 +40,27 @@ impl Principal {
                     rights.everywhere = rights.everywhere | allowed;
                     rights.may_drop |= allowed == Privileges::ALL && grant.allows_dangerous_writes();
                 } else if key.pattern.starts_with(&rights.prefix) {
-                    rights.patterns.push((key.pattern.clone(), allowed - Privileges::OWNER));
+                    rights.patterns.push((
+                        key.pattern.clone(),
+                        allowed - (Privileges::OWNER | Privileges::CREATE | Privileges::TEMPORARY),
+                    ));
                 }
             }
         }
+        // A table that is granted to `PUBLIC` must not open its database to the users of the other protocols.
+        if rights.may_connect()
+            || self.public_grants.on(&database, Securable::DATABASE.id).intersects(Privileges::CONNECT)
+        {
+            for (_, id, public) in self.public_grants.iter().filter(|it| it.0 == database) {
+                rights.granted.insert(id, rights.granted(id) | (public - Privileges::OWNER));
+            }
+        }
         rights
+    }
+
+    /// Whether the user has the role option `CREATEDB`.
+    pub fn may_create_databases(&self) -> bool {
+        self.sql_grants.on(Grants::CLUSTER, Securable::DATABASE.id).intersects(Privileges::CREATE)
     }
 }
 
@@ -81,6 +97,7 @@ impl SqlRights {
             |id| id == Securable::PUBLIC || self.reads_all() || self.granted(id).intersects(Privileges::USAGE);
         let Some(schema) = schema else {
             return self.everywhere
+                | self.granted(id) & (Privileges::CREATE | Privileges::TEMPORARY)
                 | only_if(self.may_connect(), Privileges::CONNECT)
                 | only_if(is_usable(id), Privileges::USAGE);
         };

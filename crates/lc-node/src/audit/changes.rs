@@ -90,6 +90,7 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
         Change::Database { name, change, .. } => match change {
             DatabaseChange::Create { .. } => format!("create database {name}: {}", dials(&lc_policy::sql_table(name))),
             DatabaseChange::Settings(_) => format!("change the settings of database {name}"),
+            DatabaseChange::Owner(owner) => format!("give database {name} to {owner}"),
             DatabaseChange::Drop => format!("drop database {name}"),
             DatabaseChange::AddPartition { number, .. } => {
                 let table = lc_policy::sql_partition_table(name, *number);

@@ -19,6 +19,19 @@ pub enum Access {
         name: Option<String>,
         options: Vec<NamedOption>,
     },
+    /// Without `set`, it is `RESET ALL`.
+    AlterRoleSet {
+        name: Option<String>,
+        database: Option<String>,
+        set: Option<super::Set>,
+    },
+    /// No `roles` stand for the current one, and no `schemas` for all. The grant's target has no names.
+    DefaultPrivileges {
+        roles: Vec<Grantee>,
+        schemas: Vec<String>,
+        grant: Grant,
+        is_grant: bool,
+    },
     DropRole {
         names: Vec<String>,
         if_exists: bool,

@@ -39,6 +39,11 @@ pub enum Statement {
         name: String,
         set: Option<Set>,
     },
+    /// `None` is `CURRENT_USER`.
+    AlterDatabaseOwner {
+        name: String,
+        owner: Option<String>,
+    },
     Transaction(Transaction),
     Set(Set),
     /// With `session`, `SET SESSION CHARACTERISTICS AS TRANSACTION`.

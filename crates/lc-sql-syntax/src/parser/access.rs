@@ -3,7 +3,7 @@
 use lc_sql_types::Result;
 
 use super::Parser;
-use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, Privilege};
+use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, Privilege, Set};
 use crate::{syntax_error, unsupported};
 
 /// Each also has a form that begins with `no`.
@@ -43,8 +43,17 @@ impl Parser<'_> {
             "alter" => {
                 self.refuse("ALTER ROLE", &["all"])?;
                 let name = self.role()?;
-                self.refuse("ALTER ROLE ...", &["in database", "rename", "reset", "set"])?;
-                Access::AlterRole { name, options: self.role_options()? }
+                self.refuse("ALTER ROLE ...", &["rename"])?;
+                let database = self.after("in database", Self::identifier)?;
+                if self.eat("set") {
+                    Access::AlterRoleSet { name, database, set: Some(self.setting(false)?) }
+                } else if database.is_some() || self.sees("reset") {
+                    let setting = self.expect("reset")?.unless("all", Self::setting_name)?;
+                    let set = setting.map(|name| Set { name, values: vec![], local: false });
+                    Access::AlterRoleSet { name, database, set }
+                } else {
+                    Access::AlterRole { name, options: self.role_options()? }
+                }
             }
             _ => Access::DropRole { if_exists: self.eat("if exists"), names: self.list(Self::identifier)? },
         })
@@ -95,6 +104,31 @@ impl Parser<'_> {
         let target = self.expect("on")?.grant_target()?;
         let grant = Grant { privileges, target, grantees: self.grantees(is_grant)? };
         Ok(if is_grant { Access::Grant(grant) } else { Access::Revoke(grant) })
+    }
+
+    pub(super) fn default_privileges(&mut self) -> Result<Access> {
+        let (mut roles, mut schemas) = (Vec::new(), Vec::new());
+        self.expect("alter default privileges")?;
+        loop {
+            if self.eat_any(&["for role", "for user"]) {
+                roles.extend(self.list(Self::grantee)?);
+            } else if self.eat("in schema") {
+                schemas.extend(self.list(Self::identifier)?);
+            } else {
+                break;
+            }
+        }
+        let is_grant = self.one_of(&[("grant", true), ("revoke", false)])?;
+        self.refuse("REVOKE", &["grant option for"])?;
+        let privileges = if self.eat_any(&["all privileges", "all"]) { vec![] } else { self.list(Self::privilege)? };
+        self.expect("on")?.refuse("a default privilege ON", &["functions", "routines", "types"])?;
+        let target = self.one_of::<fn(Vec<String>) -> GrantTarget>(&[
+            ("tables", GrantTarget::TablesIn),
+            ("sequences", GrantTarget::SequencesIn),
+            ("schemas", GrantTarget::Schemas),
+        ])?;
+        let grant = Grant { privileges, target: target(Vec::new()), grantees: self.grantees(is_grant)? };
+        Ok(Access::DefaultPrivileges { roles, schemas, grant, is_grant })
     }
 
     fn grantees(&mut self, is_grant: bool) -> Result<Vec<Grantee>> {

@@ -13,7 +13,7 @@ use crate::{syntax_error, unsupported};
 #[rustfmt::skip]
 const UNSUPPORTED_OBJECTS: &[&str] = &[
     "access method", "aggregate", "cast", "collation", "constraint trigger", "conversion", "database",
-    "default conversion", "default privileges", "domain", "event trigger", "extension", "foreign data wrapper",
+    "default conversion", "domain", "event trigger", "extension", "foreign data wrapper",
     "foreign table", "function", "group", "language", "large object", "materialized view", "operator", "owned",
     "policy", "procedural language", "procedure", "publication", "recursive view", "role", "routine", "rule", "server",
     "statistics", "subscription", "system", "tablespace", "text search", "transform", "trigger", "trusted", "unlogged",

@@ -26,6 +26,7 @@ impl Parser<'_> {
                 Statement::Transaction(self.transaction()?)
             }
             "create" | "alter" | "drop" if self.peek(1).text == "database" => self.database()?,
+            "alter" if self.sees("alter default privileges") => Statement::Access(Box::new(self.default_privileges()?)),
             "create" | "alter" | "drop" if matches!(self.peek(1).text, "user" | "role") => {
                 Statement::Access(Box::new(self.role_statement()?))
             }
@@ -146,7 +147,7 @@ impl Parser<'_> {
         }
     }
 
-    fn setting(&mut self, local: bool) -> Result<Set> {
+    pub(super) fn setting(&mut self, local: bool) -> Result<Set> {
         let words = [("names", "client_encoding"), ("schema", "search_path"), ("role", "role")];
         if !matches!(self.peek(1).text, "to" | "=" | ".")
             && let Some(name) = self.choose(&SETTING_PHRASES).or_else(|| self.choose(&words))
@@ -169,7 +170,7 @@ impl Parser<'_> {
         Ok(Set { name, values: self.unless("default", |p| p.list(Self::set_value))?.unwrap_or_default(), local })
     }
 
-    fn setting_name(&mut self) -> Result<String> {
+    pub(super) fn setting_name(&mut self) -> Result<String> {
         match self.choose(&SETTING_PHRASES) {
             Some(name) => Ok(name.to_owned()),
             None => Ok(self.dotted(Self::identifier)?.join(".")),
@@ -367,6 +368,7 @@ impl Parser<'_> {
                     self.unless("all", Self::setting_name)?.map(|name| Set { name, values: vec![], local: false });
                 Ok(Statement::AlterDatabaseSet { name, set })
             }
+            _ if self.eat("owner to") => Ok(Statement::AlterDatabaseOwner { name, owner: self.role()? }),
             _ => Err(unsupported("this form of ALTER DATABASE", Pos(0))),
         }
     }

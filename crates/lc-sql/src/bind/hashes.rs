@@ -28,7 +28,7 @@ impl Binder<'_, '_> {
 }
 
 fn read(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    let access = cx.session.host.access().ok_or_else(|| Error::unsupported("redis_hashes without a cluster"))?;
+    let access = cx.session.access().ok_or_else(|| Error::unsupported("redis_hashes without a cluster"))?;
     let (table, mut memory, mut total) = (args[0].as_str()?, cx.reserve(), 0);
     let hashes = access.hashes(table, &mut |bytes| {
         total += bytes;

@@ -130,7 +130,7 @@ fn apply(cx: &mut Context, oid: Oid, action: &AlterAction) -> Result<()> {
             bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on an index")
         }
         (AlterAction::SetSchema(target), object) => rename::set_schema(cx, &object, target),
-        (AlterAction::Owner(owner), _) => set_owner(cx, oid, &names::owner(cx, owner.as_deref())?),
+        (AlterAction::Owner(owner), _) => set_owner(cx, oid, owner.as_deref()),
         (AlterAction::RenameColumn { from, to }, object) => rename::rename_column(cx, object, from, to),
         (AlterAction::Sequence(options), Object::Sequence(_)) => sequence::alter(cx, oid, options),
         (AlterAction::AddLabel { label, if_not_exists, neighbor, before }, Object::Enum(old)) => {
@@ -178,10 +178,10 @@ fn alter_table(cx: &mut Context, table: Table, action: &AlterAction) -> Result<(
     }
 }
 
-fn set_owner(cx: &mut Context, oid: Oid, owner: &str) -> Result<()> {
+fn set_owner(cx: &mut Context, oid: Oid, owner: Option<&str>) -> Result<()> {
     for oid in [oid].into_iter().chain(sequence::lock_owned(cx, oid)?) {
         let mut object = lookup::object(cx, oid)?;
-        object.header_mut().owner = owner.to_owned();
+        names::give(cx, object.header_mut(), owner)?;
         save(cx, object)?;
     }
     Ok(())

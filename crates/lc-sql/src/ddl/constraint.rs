@@ -6,6 +6,7 @@ use lc_sql_types::{Result, bail, error};
 
 use super::namespace::is_temporary;
 use super::{index, lookup, names, options, rename, save, text};
+use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Oid, Table};
@@ -181,7 +182,8 @@ fn is_plain_unique(index: &Index) -> bool {
 }
 
 fn foreign_key(cx: &mut Context, table: &Table, name: &str, given: &ast::ForeignKey) -> Result<ForeignKey> {
-    let parent = lookup::open_table(cx, &given.table, LockMode::ShareRowExclusive)?;
+    let parent = lookup::open_with(cx, &given.table, LockMode::ShareRowExclusive, Privileges::REFERENCES)?;
+    let parent = lookup::table(cx, parent)?;
     let temporary = is_temporary(&cx.schema, table.namespace);
     if parent.namespace != table.namespace && (temporary || is_temporary(&cx.schema, parent.namespace)) {
         let kind = if temporary { "temporary" } else { "permanent" };

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{self, CreateTable, CreateTableAs, Identity, Like, NamedOption, ObjectKind};
+use lc_sql_syntax::ast::{self, CreateTable, CreateTableAs, Identity, Like, NamedOption};
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::{LockMode, Partitions};
 use lc_sql_types::{Result, SqlState, bail};
 
 use super::{column, constraint, index, locality, lookup, names, namespace, options, save, sequence, text};
+use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Locality, Object, Oid, Table};
@@ -74,7 +75,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
 
 /// Appends the columns of a `LIKE` clause, and returns their table or view.
 fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Object> {
-    let oid = lookup::open(cx, ObjectKind::Table, &like.table, LockMode::AccessShare)
+    let oid = lookup::open_with(cx, &like.table, LockMode::AccessShare, Privileges::SELECT)
         .map_err(|error| error.at(like.table.pos.0))?;
     let Some(model @ (Object::Table(_) | Object::View(_))) = cx.schema.object(oid).cloned() else {
         bail!(WRONG_OBJECT_TYPE, "relation \"{}\" is invalid in LIKE clause", like.table.name);

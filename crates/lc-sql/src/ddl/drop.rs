@@ -25,8 +25,8 @@ pub(super) fn drop_named(
 ) -> Result<()> {
     let mut targets = Vec::new();
     for name in names {
-        let opened =
-            lookup::open(cx, kind, name, LockMode::AccessExclusive).map_err(|error| match (error.state, kind) {
+        let opened = lookup::open_if(cx, kind, name, LockMode::AccessExclusive, super::rights::require_removal)
+            .map_err(|error| match (error.state, kind) {
                 (SqlState::UNDEFINED_TABLE, ObjectKind::Index) => {
                     error!(UNDEFINED_OBJECT, "index \"{}\" does not exist", name.name)
                 }
@@ -134,8 +134,8 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
 pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool, cascade: bool) -> Result<()> {
     let mut named = Vec::new();
     for name in names {
-        access::require(cx, lookup::find_relation(cx, name)?.oid(), Privileges::TRUNCATE)?;
-        let oid = lookup::open_table(cx, name, LockMode::AccessExclusive)?.oid;
+        let oid = lookup::open_with(cx, name, LockMode::AccessExclusive, Privileges::TRUNCATE)?;
+        lookup::require_kind(&cx.schema, oid, ObjectKind::Table)?;
         if !named.contains(&oid) {
             named.push(oid);
         }
@@ -157,6 +157,7 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
         save(cx, table)?;
         if restart_identity {
             for owned in sequence::lock_owned(cx, oid)? {
+                super::rights::require_ownership(cx, owned)?;
                 sequence::alter(cx, owned, &[SequenceOption::Restart(None)])?;
             }
         }

@@ -156,9 +156,25 @@ pub(super) fn find(cx: &Context, kind: ObjectKind, name: &Name) -> Result<Oid> {
     }
 }
 
-/// Finds an object and locks it.
+/// Finds an object that the session owns, and locks it.
 pub(super) fn open(cx: &mut Context, kind: ObjectKind, name: &Name, mode: LockMode) -> Result<Oid> {
-    with_locks(cx, mode, |cx| find(cx, kind, name).map(|oid| (oid, vec![oid])))
+    open_if(cx, kind, name, mode, super::rights::require_ownership)
+}
+
+/// The check of the session's rights comes before the lock, so that nobody can block an object without them.
+pub(super) fn open_if(
+    cx: &mut Context,
+    kind: ObjectKind,
+    name: &Name,
+    mode: LockMode,
+    is_allowed: impl Fn(&Context, Oid) -> Result<()>,
+) -> Result<Oid> {
+    with_locks(cx, mode, |cx| find(cx, kind, name).and_then(|oid| is_allowed(cx, oid).map(|()| (oid, vec![oid]))))
+}
+
+/// For a statement that needs a privilege instead of ownership.
+pub(super) fn open_with(cx: &mut Context, name: &Name, mode: LockMode, privilege: access::Privileges) -> Result<Oid> {
+    open_if(cx, ObjectKind::Table, name, mode, |cx, oid| access::require(cx, oid, privilege))
 }
 
 /// Applies `IF EXISTS` to the outcome of [`open`].

@@ -67,7 +67,8 @@ pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header>
         oid: cx.txn.next_oid()?,
         namespace,
         name: name.to_owned(),
-        owner: cx.session.user.clone(),
+        owner: cx.session.role().to_owned(),
+        has_own_rights: !cx.session.owns_database(),
         grant_id: cx.session.host.random() >> 16,
         comment: None,
     })
@@ -126,10 +127,19 @@ pub(super) fn for_constraint(schema: &Schema, table: &Table, columns: &str, suff
 }
 
 /// The named user, who must exist, or else the session's.
-pub(super) fn owner(cx: &Context, name: Option<&str>) -> Result<String> {
-    let name = name.unwrap_or(&cx.session.user);
-    if name != cx.session.user && !cx.session.host.users().iter().any(|user| user.name == name) {
+pub(super) fn give(cx: &Context, header: &mut Header, name: Option<&str>) -> Result<()> {
+    let (name, access) = (name.unwrap_or(cx.session.role()), cx.session.access());
+    let exists = match cx.session.directory() {
+        Some(directory) => directory.rules(name).is_some() && name != lc_acl::PUBLIC_ROLE,
+        None => name == cx.session.user,
+    };
+    if !exists {
         bail!(UNDEFINED_OBJECT, "role \"{name}\" does not exist");
+    } else if !cx.session.owns_database() && !access.is_some_and(|access| access.is_member(name)) {
+        bail!(INSUFFICIENT_PRIVILEGE, "must be member of role \"{name}\"");
     }
-    Ok(name.to_owned())
+    // A dump names the owner of each object, also if that is the user who loads it.
+    let is_other = name != cx.session.role() && cx.txn.format()? >= lc_sql_txn::Format::Level15;
+    (header.owner, header.has_own_rights) = (name.to_owned(), is_other || !cx.session.owns_database());
+    Ok(())
 }

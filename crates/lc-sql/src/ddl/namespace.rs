@@ -9,17 +9,20 @@ use lc_sql_types::{Result, SqlState, bail, error};
 
 use super::dependency::Item;
 use super::drop::drop_quietly;
-use super::{lookup, names, save, skip_duplicate};
+use super::{lookup, names, rights, save, skip_duplicate};
+use crate::access::Privileges;
 use crate::context::Context;
 use crate::schema::{Header, Namespace, Oid, Schema};
 
 pub(super) fn create(cx: &mut Context, name: &str, if_not_exists: bool, owner: Option<&str>) -> Result<()> {
-    let owner = names::owner(cx, owner)?;
+    rights::require_in_database(cx, Privileges::CREATE, "schemas")?;
+    let mut header = names::header(cx, 0, name)?;
+    names::give(cx, &mut header, owner)?;
     match claim(cx, name) {
         Err(error) if error.state == SqlState::DUPLICATE_SCHEMA => return skip_duplicate(cx, if_not_exists, error),
         claimed => claimed?,
     }
-    save(cx, Namespace { header: Header { owner, ..names::header(cx, 0, name)? }, temporary: false })
+    save(cx, Namespace { header, temporary: false })
 }
 
 pub(super) fn claim(cx: &mut Context, name: &str) -> Result<()> {
@@ -45,6 +48,7 @@ pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<
     lookup::check_database(cx, name)?;
     let is_own = |named: &String| named == "pg_temp" || name.schema == cx.session.temporary;
     if name.schema.as_ref().map_or_else(|| temporary || creates_in_temporary(cx), is_own) {
+        rights::require_in_database(cx, Privileges::TEMPORARY, "temporary objects")?;
         return own_temporary(cx);
     }
     let namespace = lookup::with_locks(cx, LockMode::AccessShare, |cx| {
@@ -54,6 +58,7 @@ pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<
             (None, Some(first)) => first,
             (None, None) => bail!(INVALID_SCHEMA_NAME, "no schema has been selected to create in"),
         };
+        rights::require_creation(cx, oid)?;
         Ok((oid, vec![oid]))
     })?;
     if is_temporary(&cx.schema, namespace) {

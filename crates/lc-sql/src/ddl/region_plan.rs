@@ -141,6 +141,7 @@ impl RegionPlan {
                 owner: String::new(),
                 comment: None,
                 grant_id: 0,
+                has_own_rights: false,
             },
             enum_type: 0,
             primary: String::new(),

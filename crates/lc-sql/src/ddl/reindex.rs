@@ -31,12 +31,16 @@ pub(super) fn reindex(cx: &mut Context, scope: ReindexScope, name: &Name) -> Res
         ReindexScope::Schema if lookup::SYSTEM_NAMESPACES.contains(&&*name.name) => Ok(()),
         ReindexScope::Schema => {
             let namespace = lookup::find_namespace(cx, &name.name)?;
+            super::rights::require_ownership(cx, namespace)?;
             rebuild_tables(cx, |_, table| table.namespace == namespace)
         }
         ReindexScope::Database | ReindexScope::System if name.name != cx.session.database.name => {
             bail!(FEATURE_NOT_SUPPORTED, "can only reindex the currently open database")
         }
-        ReindexScope::Database => rebuild_tables(cx, |cx, table| !is_temporary(&cx.schema, table.namespace)),
+        ReindexScope::Database => {
+            cx.session.require_owner()?;
+            rebuild_tables(cx, |cx, table| !is_temporary(&cx.schema, table.namespace))
+        }
         ReindexScope::System => Ok(()),
     }
 }

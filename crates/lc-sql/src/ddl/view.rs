@@ -40,7 +40,9 @@ pub(super) fn create(cx: &mut Context, create: &CreateView) -> Result<()> {
     names::lock(cx, namespace, name)?;
     let replaced = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         match cx.schema.relation_in(namespace, name).filter(|_| create.or_replace) {
-            Some(Relation::View(view)) => Ok((Some(view.clone()), vec![view.oid])),
+            Some(Relation::View(view)) => {
+                super::rights::require_ownership(cx, view.oid).map(|()| (Some(view.clone()), vec![view.oid]))
+            }
             Some(_) => bail!(WRONG_OBJECT_TYPE, "\"{name}\" is not a view"),
             None => Ok((None, Vec::new())),
         }

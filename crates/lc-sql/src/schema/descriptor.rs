@@ -38,6 +38,9 @@ pub(crate) struct Header {
     /// Names the object in the ACL. It is random, because a restore can reuse an oid.
     pub grant_id: u64,
     pub comment: Option<String>,
+    /// Whether `owner` has all privileges on it. Somebody who creates it with rights to the whole database does not
+    /// get them, and so loses the object together with these rights.
+    pub has_own_rights: bool,
 }
 
 /// A schema in the sense of `CREATE SCHEMA`.

@@ -75,6 +75,7 @@ struct Savepoint {
     rows: lc_sql_txn::Savepoint,
     deferred: DeferredMark,
     settings: Layers,
+    user_edits: usize,
 }
 
 impl Block {
@@ -103,7 +104,11 @@ impl Session {
     /// Ends the transaction, also if it fails. `receipt` is stored with its writes.
     pub fn commit(&mut self, receipt: Option<(CommitId, &[u8])>) -> Result<()> {
         let outcome = match self.prepare_commit() {
-            Ok(()) => self.txn.commit(receipt),
+            Ok(()) => self.txn.commit(receipt).inspect_err(|_| {
+                if !self.txn.is_outcome_unknown() {
+                    self.state.undo_user_edits();
+                }
+            }),
             Err(error) => self.txn.confirm().and(Err(error)),
         };
         self.block.is_chained &= outcome.is_ok();
@@ -130,7 +135,7 @@ impl Session {
             self.txn.lock(MOVES_LOCK, LockMode::RowExclusive, LockWait::Wait)?;
             cluster.begin_move(self.state.moved_into)?;
         }
-        Ok(())
+        self.state.apply_user_edits()
     }
 
     /// Between transactions, records a time by which all moves of tables have ended, also those of crashed nodes.
@@ -158,6 +163,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.outlives_transaction(is_committed));
         state.settings.end_transaction(is_committed);
         state.dropped_at_commit.clear();
+        state.user_edits.truncate(0);
         state.moved_into = Default::default();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
         (self.copy, self.block) = (None, Block::default());
@@ -355,7 +361,14 @@ impl Session {
     pub(super) fn push_savepoint(&mut self, name: String, settings: Layers) {
         self.block.savepoint_count += 1;
         let (number, rows, deferred) = (self.block.savepoint_count, self.txn.savepoint(), self.state.deferred.mark());
-        self.block.savepoints.push(Savepoint { name, number, rows, deferred, settings });
+        self.block.savepoints.push(Savepoint {
+            name,
+            number,
+            rows,
+            deferred,
+            settings,
+            user_edits: self.state.user_edits.len(),
+        });
     }
 
     fn find_savepoint(&self, command: &str, name: &str) -> Result<usize> {
@@ -372,6 +385,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.savepoint_count < Some(savepoint.number));
         self.txn.rollback_to(savepoint.rows);
         self.state.deferred.rollback_to(&savepoint.deferred);
+        self.state.user_edits.truncate(savepoint.user_edits);
         self.state.settings.restore(savepoint.settings.clone());
     }
 
@@ -388,7 +402,7 @@ impl Session {
         Ok(())
     }
 
-    fn is_in_block(&self) -> bool {
+    pub(super) fn is_in_block(&self) -> bool {
         self.block.status != Status::Implicit || self.block.has_several
     }
 }

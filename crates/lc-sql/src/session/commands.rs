@@ -24,6 +24,7 @@ impl Session {
             Statement::AlterDatabaseRegions { name, action } => self.alter_regions(name, action)?,
             Statement::DropDatabase { name, if_exists, force } => self.drop_database(name, *if_exists, *force)?,
             Statement::AlterDatabaseSet { name, set } => self.alter_database(name, set.as_ref())?,
+            Statement::AlterDatabaseOwner { name, owner } => self.give_database(name, owner.as_deref())?,
             Statement::SetConstraints { names, deferred } => {
                 self.warn_outside_block("SET CONSTRAINTS");
                 table::set_constraints(&mut self.context()?, names, *deferred)?;
@@ -106,9 +107,11 @@ impl Session {
             Ddl::Drop { concurrently: true, .. } => self.refuse_block("DROP INDEX CONCURRENTLY")?,
             _ => {}
         }
-        match ddl {
-            Ddl::Truncate { restart_identity: false, .. } => self.state.check_read_write("TRUNCATE")?,
-            _ => self.state.check_writable("DDL")?,
+        self.state.check_read_write(if matches!(ddl, Ddl::Truncate { .. }) { "TRUNCATE" } else { "DDL" })?;
+        if let Ddl::Alter { actions, .. } = ddl
+            && actions.iter().any(|action| matches!(action, ast::AlterAction::ConfigureZone(_)))
+        {
+            self.state.require_owner()?;
         }
         if let Ddl::Alter { name, if_exists, actions, .. } = ddl
             && let [ast::AlterAction::ConfigureZone(zone)] = &actions[..]
@@ -124,6 +127,7 @@ impl Session {
                 self.refuse_block("DISCARD ALL")?;
                 self.portals.clear();
                 self.close_named_statements();
+                self.state.set("role", None, false)?;
                 self.state.settings.reset_all();
                 self.discard(Discard::Sequences)?;
                 self.discard(Discard::Temp)?;

@@ -29,7 +29,7 @@ impl Session {
                 ("encoding", "utf8" | "utf-8" | "unicode") | ("template", "template0" | "template1") => true,
                 (name, _) if locale::OPTIONS.contains(&name) => true,
                 ("tablespace", "pg_default") | ("connection_limit", "-1") => true,
-                ("owner", _) => value == self.state.user,
+                ("owner", _) => true,
                 _ => false,
             };
             if !is_default {
@@ -37,11 +37,14 @@ impl Session {
             }
         }
         let change = self.first_regions(regions)?;
+        let owner = options.iter().find(|option| option.name == "owner").and_then(|option| option.value.clone());
+        // Another shard does not know the session's role.
+        let owner = owner.or(self.state.settings.role.clone()).filter(|owner| *owner != self.state.user);
         let creation = match locale::settings_for(options)? {
-            settings if settings.is_empty() => DatabaseChange::Create,
+            settings if settings.is_empty() && owner.is_none() => DatabaseChange::Create,
             settings => {
-                self.txn.require_format(Format::Level15, "a database with a locale")?;
-                DatabaseChange::CreateWith(settings)
+                self.txn.require_format(Format::Level15, "a database with a locale or another owner")?;
+                DatabaseChange::CreateWith { owner, settings }
             }
         };
         self.state.host.change_database(name, creation)?;
@@ -117,7 +120,18 @@ impl Session {
         self.state.host.change_database(name, DatabaseChange::Settings(values)).map(|()| tag)
     }
 
+    pub(super) fn give_database(&mut self, name: &str, owner: Option<&str>) -> Result<&'static str> {
+        let (tag, owner) = (self.admit_change("ALTER DATABASE")?, owner.unwrap_or(self.state.role()));
+        if self.find_database(name)?.owner != owner {
+            self.txn.require_format(Format::Level15, "ALTER DATABASE ... OWNER TO")?;
+            self.state.host.change_database(name, DatabaseChange::Owner(owner.to_owned()))?;
+        }
+        Ok(tag)
+    }
+
     fn admit_change(&self, command: &'static str) -> Result<&'static str> {
+        // The host checks the rights of the role that it was last told of.
+        self.state.access();
         self.state.check_read_write(command)?;
         self.refuse_block(command).map(|()| command)
     }

@@ -73,8 +73,15 @@ pub enum DatabaseChange {
     Settings(BTreeMap<String, String>),
     /// Calls [`Session::change_regions`](super::Session::change_regions) in a new session of that database.
     Regions(RegionChange),
-    /// Like `Create`, with [`DatabaseInfo::settings`] from the start. It needs format level 15.
-    CreateWith(BTreeMap<String, String>),
+    /// Like `Create`. This and the next need format level 15.
+    CreateWith {
+        /// It gets all rights in the database.
+        owner: Option<String>,
+        /// See [`DatabaseInfo::settings`].
+        settings: BTreeMap<String, String>,
+    },
+    /// Moves these rights to another user or role.
+    Owner(String),
 }
 
 /// A row of `pg_database`.
@@ -99,6 +106,8 @@ pub struct UserInfo {
     pub name: String,
     /// Whether the user may see and end other users' sessions.
     pub is_superuser: bool,
+    /// `CREATEDB`.
+    pub may_create_databases: bool,
     /// Whether the user is enabled.
     pub can_login: bool,
 }

@@ -44,14 +44,23 @@ impl Parsed {
         use Statement as S;
         self.statement.as_ref().is_none_or(|statement| match statement {
             S::Transaction(it) => !matches!(it, Transaction::Savepoint(_)),
-            S::Access(it) => !matches!(**it, Access::Grant { .. } | Access::Revoke { .. }),
-            S::CreateDatabase { .. } | S::DropDatabase { .. } | S::AlterDatabaseSet { .. } | S::Checkpoint => true,
+            S::Access(it) => !matches!(**it, Access::Grant(_) | Access::Revoke(_) | Access::DefaultPrivileges { .. }),
+            S::CreateDatabase { .. }
+            | S::DropDatabase { .. }
+            | S::AlterDatabaseSet { .. }
+            | S::AlterDatabaseOwner { .. }
+            | S::Checkpoint => true,
             S::Set(_) | S::SetTransaction { .. } | S::Reset(_) | S::Show(_) | S::Discard(_) | S::Unlisten(_) => true,
             S::Deallocate(_) | S::Close(_) | S::Fetch { .. } => true,
             S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::Execute { .. } => false,
             S::Ddl(_) | S::Copy(_) | S::SetConstraints { .. } | S::Lock { .. } | S::Vacuum { .. } => false,
             S::Prepare { .. } | S::DeclareCursor(_) | S::AlterDatabaseRegions { .. } => false,
         })
+    }
+
+    /// In a transaction block, it leaves an edit of the users on the node that runs it.
+    pub(super) fn changes_users(&self) -> bool {
+        matches!(self.statement, Some(Statement::Access(_)))
     }
 
     pub(super) fn has_plan(&self) -> bool {

@@ -32,7 +32,7 @@ routines! {
     Routine::new("version", &[], Type::TEXT, |_, _| Ok(Value::text(VERSION))),
     Routine::new("current_user", &[], Type::NAME, user),
     Routine::new("current_role", &[], Type::NAME, user),
-    Routine::new("session_user", &[], Type::NAME, user),
+    Routine::new("session_user", &[], Type::NAME, |cx, _| Ok(Value::text(cx.session.user.as_str()))),
     Routine::new("user", &[], Type::NAME, user),
     Routine::new("current_database", &[], Type::NAME, database),
     Routine::new("current_catalog", &[], Type::NAME, database),
@@ -81,7 +81,7 @@ fn set_config(cx: &mut Context, arguments: &[Value]) -> Result<Value> {
 }
 
 fn user(cx: &mut Context, _: &[Value]) -> Result<Value> {
-    Ok(Value::text(cx.session.user.as_str()))
+    Ok(Value::text(cx.session.role()))
 }
 
 fn database(cx: &mut Context, _: &[Value]) -> Result<Value> {

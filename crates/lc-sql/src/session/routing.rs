@@ -81,7 +81,7 @@ impl Needs {
     /// For a statement that has no plan, or whose plan is not known yet.
     fn of_command(parsed: &Parsed) -> Needs {
         match &parsed.statement {
-            _ if parsed.runs_anywhere() => Needs::PRIMARY,
+            _ if parsed.runs_anywhere() && !parsed.changes_users() => Needs::PRIMARY,
             Some(Statement::Ddl(_) | Statement::Access(_) | Statement::AlterDatabaseRegions { .. }) => Needs::MAIN,
             // Migrations lock their tables before they change them.
             Some(Statement::Lock { .. }) => Needs { main: false, ..Needs::MAIN },
@@ -163,7 +163,9 @@ impl Session {
                 (needs, portal.columns.is_none() || !name.is_empty())
             }
             (Stage::Unplanned, Some(Statement::Copy(copy))) => (self.resolve(|cx| Needs::of_copy(cx, copy))?.0, false),
-            _ if parsed.runs_anywhere() || self.block.is_pinned => return Ok(()),
+            _ if self.block.is_pinned => return Ok(()),
+            _ if parsed.changes_users() && self.is_in_block() => (Needs::MAIN, false),
+            _ if parsed.runs_anywhere() => return Ok(()),
             _ => (self.command_needs(parsed)?, false),
         };
         self.place(parsed, needs, is_cursor)
@@ -243,7 +245,7 @@ impl Session {
     pub(super) fn route_script(&mut self, statements: &[Parsed]) -> Result<()> {
         self.expect_last(statements.len() == 1);
         let is_placed = statements.len() == 1 || self.is_pinned() || self.routing.role == Role::Detached;
-        if !is_placed && !statements.iter().all(Parsed::runs_anywhere) {
+        if !is_placed && statements.iter().any(|it| it.changes_users() || !it.runs_anywhere()) {
             match self.regional_scope()? {
                 None => self.require_primary()?,
                 Some(scope) => {

@@ -56,6 +56,8 @@ pub(crate) struct Settings {
     pub search_path: Arc<[String]>,
     pub time_zone: Zone,
     pub style: Style,
+    /// From `SET ROLE`.
+    pub role: Option<String>,
     /// That of the database.
     pub collation: Collation,
     pub isolation: Isolation,
@@ -91,8 +93,11 @@ impl Layers {
 impl From<Layers> for Settings {
     fn from(layers: Layers) -> Settings {
         let get = |name| layers.get(name).unwrap_or_default();
-        let expand = |name: String| if name == "$user" { get("session_authorization").to_owned() } else { name };
+        let role = Some(get("role")).filter(|role| !role.eq_ignore_ascii_case("none"));
+        let expand =
+            |name: String| if name == "$user" { role.unwrap_or(get("session_authorization")).to_owned() } else { name };
         Settings {
+            role: role.map(str::to_owned),
             search_path: names_in(get("search_path")).into_iter().map(expand).collect(),
             time_zone: Zone::parse(get("TimeZone")).unwrap_or_else(Zone::utc),
             style: Style {
@@ -187,7 +192,10 @@ impl Settings {
     }
 
     pub(super) fn reset_all(&mut self) {
-        let (session, mut current) = (self.layers.initial.clone(), self.layers.initial.clone());
+        let (mut session, mut current) = (self.layers.initial.clone(), self.layers.initial.clone());
+        for (new, old) in [(&mut session, &self.layers.session), (&mut current, &self.layers.current)] {
+            old.get("role").map(|role| Arc::make_mut(new).insert("role".to_owned(), role.clone()));
+        }
         for (name, value) in self.layers.current.iter().filter(|it| is_transaction_mode(it.0)) {
             Arc::make_mut(&mut current).insert(name.clone(), value.clone());
         }
@@ -259,6 +267,8 @@ pub(super) fn require_format(txn: &Transaction, name: &str, value: Option<&str>)
     let converts = || value.is_some_and(|value| Encoding::named(value).is_ok_and(Encoding::needs_conversion));
     if name.eq_ignore_ascii_case("client_encoding") && converts() {
         txn.require_format(Format::Level15, "a client encoding other than UTF8")?;
+    } else if name.eq_ignore_ascii_case("role") && value.is_some_and(|role| !role.eq_ignore_ascii_case("none")) {
+        txn.require_format(Format::Level15, "SET ROLE")?;
     }
     Ok(())
 }

@@ -47,6 +47,7 @@ pub(crate) struct State {
     pub moved_into: Partitions,
     pub meter: Meter,
     pub sequences: SequenceValues,
+    pub(super) user_edits: super::users::PendingEdits,
     pub seed: Cell<Option<Seed>>,
     /// The schema of the session's temporary tables, once it has one.
     pub temporary: Option<String>,
@@ -74,6 +75,11 @@ impl State {
         Login { user, pid, region, settings }: Login,
     ) -> Result<State> {
         let defaults = host.database(&database.name)?.map(|it| it.settings).unwrap_or_default();
+        let (directory, name) =
+            (host.access().map(|it| it.directory()), lc_acl::Grants::database(&database.name, database.oid));
+        let of_user =
+            directory.iter().filter_map(|it| it.user(&user)).flat_map(|it| it.rules.settings.in_database(&name));
+        let settings = of_user.map(|(name, value)| (name.clone(), value.clone())).chain(settings).collect();
         let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
         let (now, name) = (host.wall_micros(), database.name.clone());
         let client = host.addresses().map(|[client, _]| client);
@@ -98,6 +104,7 @@ impl State {
             moved_into: Partitions::NONE,
             meter: Meter::default(),
             sequences: SequenceValues::default(),
+            user_edits: Default::default(),
             seed: Cell::new(None),
             temporary: None,
             dropped_at_commit: Vec::new(),
@@ -166,7 +173,16 @@ impl State {
     }
 
     pub(super) fn is_superuser(&self) -> bool {
-        is_superuser(&*self.host, &self.user)
+        self.access().map_or_else(|| is_superuser(&*self.host, &self.user), |access| access.is_superuser())
+    }
+
+    fn check_role(&self, role: &str) -> Result<()> {
+        if role == self.user || self.access().is_some_and(|access| access.may_assume(role)) {
+            return Ok(());
+        } else if self.directory().is_some_and(|directory| directory.rules(role).is_some()) {
+            bail!(INSUFFICIENT_PRIVILEGE, "permission denied to set role \"{role}\"");
+        }
+        bail!(INVALID_PARAMETER_VALUE, "role \"{role}\" does not exist")
     }
 
     pub(super) fn application_name(&self) -> String {
@@ -176,6 +192,11 @@ impl State {
     /// `SET`, or `RESET` if there is no value.
     pub(super) fn set(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
         let changed = self.settings.with(name, value, is_local)?;
+        changed
+            .role
+            .iter()
+            .filter(|_| changed.role != self.settings.role)
+            .try_for_each(|role| self.check_role(role))?;
         if self.has_queried && changed.isolation != self.settings.isolation {
             bail!(ACTIVE_SQL_TRANSACTION, "SET TRANSACTION ISOLATION LEVEL must be called before any query");
         } else if self.has_queried && self.settings.is_read_only && !changed.is_read_only {

@@ -1,12 +1,21 @@
-//! The statements about users, roles and privileges. Each is one change of the cluster's ACL, outside any transaction.
+//! The statements about users, roles and privileges. They change the cluster's ACL, at once or at the commit.
 
+mod defaults;
 mod grant;
+mod pending;
 
-use lc_acl::{DEFAULT_USER, Directory, Edit, EditKind, Grants, Privileges, Securable, hash_passwords, with_verifiers};
+use lc_acl::{
+    DEFAULT_USER, Directory, Edit, EditKind, Grants, PUBLIC_ROLE, Privileges, Securable, SessionSettings,
+    hash_passwords, with_verifiers,
+};
 use lc_sql_syntax::ast::{self, Access as Statement, Grantee, NamedOption};
+use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, bail, error};
 
-use super::{Session, State};
+pub(crate) use defaults::{default_lists, grant_defaults};
+pub(super) use pending::PendingEdits;
+
+use super::{Session, State, settings};
 use crate::access::{Access, OWNER_ROLE};
 
 /// Every node applies each edit to a copy of all users.
@@ -16,7 +25,8 @@ impl Session {
     pub(super) fn change_access(&mut self, statement: &Statement) -> Result<&'static str> {
         let tag = match statement {
             Statement::CreateRole { .. } => "CREATE ROLE",
-            Statement::AlterRole { .. } => "ALTER ROLE",
+            Statement::AlterRole { .. } | Statement::AlterRoleSet { .. } => "ALTER ROLE",
+            Statement::DefaultPrivileges { .. } => "ALTER DEFAULT PRIVILEGES",
             Statement::DropRole { .. } => "DROP ROLE",
             Statement::Grant(_) => "GRANT",
             Statement::Revoke(_) => "REVOKE",
@@ -24,34 +34,102 @@ impl Session {
             Statement::RevokeRoles { .. } => "REVOKE ROLE",
         };
         self.state.check_read_write(tag)?;
-        if !access(&self.state)?.is_superuser() {
+        let is_for_owners = match statement {
+            Statement::Grant(_) | Statement::Revoke(_) | Statement::DefaultPrivileges { .. } => true,
+            Statement::AlterRoleSet { name, .. } => name.as_deref().is_none_or(|name| name == self.state.role()),
+            _ => false,
+        };
+        if !access(&self.state)?.is_superuser() && !is_for_owners {
             return Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied: {tag} needs a superuser")
                 .with_hint("Like ACL SETUSER, it needs right:admin, or +@all ~* &* in every region."));
         }
-        self.refuse_block(tag)?;
+        if is_recent(statement) {
+            self.txn.require_format(Format::Level15, "this statement")?;
+        }
+        let is_deferred = self.is_in_block();
         // Read before the schema, so that the schema has every living object that a grant names.
-        let (directory, state) = (access(&self.state)?.directory(), &mut self.state);
+        let (directory, state) = (self.state.directory().unwrap_or_default(), &mut self.state);
         match statement {
             Statement::CreateRole { name, if_not_exists: true, .. } if directory.rules(name).is_some() => {
                 state.notice(error!(DUPLICATE_OBJECT, "role \"{name}\" already exists, skipping"));
             }
-            Statement::CreateRole { name, is_user, options, .. } => create(state, &directory, name, *is_user, options)?,
-            Statement::AlterRole { name, options } => {
-                let name = name.as_ref().unwrap_or(&state.user).clone();
-                alter(state, &directory, &name, options)?;
+            Statement::CreateRole { name, is_user, options, .. } => {
+                change_users(state, vec![create(&directory, name, *is_user, options)?], is_deferred)?;
             }
-            Statement::DropRole { names, if_exists } => drop_roles(state, &directory, names, *if_exists)?,
-            Statement::GrantRoles { roles, members } => set_members(state, &directory, roles, members, true)?,
-            Statement::RevokeRoles { roles, members } => set_members(state, &directory, roles, members, false)?,
-            Statement::Grant(it) => grant::execute(&mut self.schema_context()?, &directory, it, true)?,
-            Statement::Revoke(it) => grant::execute(&mut self.schema_context()?, &directory, it, false)?,
+            Statement::AlterRole { name, options } => {
+                let name = name.as_deref().unwrap_or(state.role()).to_owned();
+                alter(state, &directory, &name, options, is_deferred)?;
+            }
+            Statement::AlterRoleSet { name, database, set } => {
+                let name = name.as_deref().unwrap_or(state.role());
+                let edit = set_default(state, &directory, name, database.as_deref(), set.as_ref())?;
+                change_users(state, vec![edit], is_deferred)?;
+            }
+            Statement::DropRole { names, if_exists } => {
+                let edits = drop_roles(state, &directory, names, *if_exists)?;
+                change_users(state, edits, is_deferred)?;
+            }
+            Statement::GrantRoles { roles, members } | Statement::RevokeRoles { roles, members } => {
+                let grants = matches!(statement, Statement::GrantRoles { .. });
+                set_members(state, &directory, (roles, members), grants, is_deferred)?;
+            }
+            Statement::Grant(it) => grant::execute(&mut self.schema_context()?, &directory, it, true, is_deferred)?,
+            Statement::Revoke(it) => grant::execute(&mut self.schema_context()?, &directory, it, false, is_deferred)?,
+            Statement::DefaultPrivileges { roles, schemas, grant, is_grant } => {
+                let edits = defaults::edits(&self.schema_context()?, &directory, (roles, schemas), grant, *is_grant)?;
+                change_users(&mut self.state, edits, is_deferred)?;
+            }
         }
         Ok(tag)
     }
 }
 
 fn access(state: &State) -> Result<&dyn Access> {
-    state.host.access().ok_or_else(|| Error::unsupported("changing users without a cluster"))
+    state.access().ok_or_else(|| Error::unsupported("changing users without a cluster"))
+}
+
+fn change_users(state: &mut State, edits: Vec<Edit>, is_deferred: bool) -> Result<()> {
+    if is_deferred { state.defer_user_edits(edits) } else { access(state)?.change_users(edits) }
+}
+
+/// Whether a node of release 76bd8ea would not honour it.
+fn is_recent(statement: &Statement) -> bool {
+    match statement {
+        Statement::CreateRole { options, .. } | Statement::AlterRole { options, .. } => has(options, "createdb"),
+        other => matches!(other, Statement::AlterRoleSet { .. } | Statement::DefaultPrivileges { .. }),
+    }
+}
+
+/// The rules that give `CREATEDB`, or take it away.
+fn creation_rules(grants: bool) -> Vec<String> {
+    let mut creation = Grants::default();
+    creation.add(Grants::CLUSTER, Securable::DATABASE.id, Privileges::CREATE);
+    creation.rules(grants)
+}
+
+/// `ALTER ROLE … SET` and `RESET`.
+fn set_default(
+    state: &State,
+    directory: &Directory,
+    role: &str,
+    database: Option<&str>,
+    set: Option<&ast::Set>,
+) -> Result<Edit> {
+    check_exists(directory, role)?;
+    let place = match database.map(|name| state.host.database(name).map(|found| (name, found))).transpose()? {
+        None => Grants::CLUSTER.to_owned(),
+        Some((name, Some(found))) => Grants::database(name, found.oid),
+        Some((name, None)) => bail!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"),
+    };
+    let Some(set) = set else {
+        let own = directory.rules(role).into_iter().flat_map(|rules| rules.settings.iter()).filter(|it| it.0 == place);
+        let rules = own.flat_map(|(_, all)| all.keys()).map(|name| SessionSettings::rule(&place, name, None));
+        return Ok(edit(EditKind::Alter, role, rules.collect()));
+    };
+    let mut checked = Default::default();
+    settings::assign(&mut checked, &set.name, settings::value_of(set)?.as_deref())?;
+    let name = settings::spelling(&set.name);
+    Ok(edit(EditKind::Alter, role, vec![SessionSettings::rule(&place, &name, checked.get(&name).map(String::as_str))]))
 }
 
 fn edit(kind: EditKind, name: &str, rules: Vec<String>) -> Edit {
@@ -59,7 +137,11 @@ fn edit(kind: EditKind, name: &str, rules: Vec<String>) -> Edit {
 }
 
 fn check_exists(directory: &Directory, name: &str) -> Result<()> {
-    directory.rules(name).map(drop).ok_or_else(|| error!(UNDEFINED_OBJECT, "role \"{name}\" does not exist"))
+    directory
+        .rules(name)
+        .filter(|_| name != PUBLIC_ROLE)
+        .map(drop)
+        .ok_or_else(|| error!(UNDEFINED_OBJECT, "role \"{name}\" does not exist"))
 }
 
 fn check_count<T>(roles: &[T]) -> Result<()> {
@@ -73,7 +155,7 @@ fn check_count<T>(roles: &[T]) -> Result<()> {
 fn name_of(state: &State, directory: &Directory, grantee: &Grantee) -> Result<String> {
     let name = match grantee {
         Grantee::Public => "public",
-        Grantee::CurrentUser => &state.user,
+        Grantee::CurrentUser => state.role(),
         Grantee::Role(name) => name,
     };
     check_exists(directory, name).map(|()| name.to_owned())
@@ -91,7 +173,7 @@ pub(super) fn has_password(statement: &ast::Statement) -> bool {
     }
 }
 
-fn create(state: &State, directory: &Directory, name: &str, is_user: bool, options: &[NamedOption]) -> Result<()> {
+fn create(directory: &Directory, name: &str, is_user: bool, options: &[NamedOption]) -> Result<Edit> {
     if name.starts_with("pg_") || matches!(name, "public" | "none") {
         bail!(RESERVED_NAME, "role name \"{name}\" is reserved");
     } else if directory.rules(name).is_some() {
@@ -100,14 +182,16 @@ fn create(state: &State, directory: &Directory, name: &str, is_user: bool, optio
     let is_user = is_user || has(options, "login");
     let mut rules = Vec::from_iter(is_user.then(|| "on".to_owned()));
     rules.extend(rules_of(name, is_user, options)?);
-    access(state)?.change_users(vec![edit(
-        if is_user { EditKind::CreateUser } else { EditKind::CreateRole },
-        name,
-        rules,
-    )])
+    Ok(edit(if is_user { EditKind::CreateUser } else { EditKind::CreateRole }, name, rules))
 }
 
-fn alter(state: &mut State, directory: &Directory, name: &str, options: &[NamedOption]) -> Result<()> {
+fn alter(
+    state: &mut State,
+    directory: &Directory,
+    name: &str,
+    options: &[NamedOption],
+    is_deferred: bool,
+) -> Result<()> {
     check_exists(directory, name)?;
     let mut rules = rules_of(name, directory.user(name).is_some(), options)?;
     let demotes = has(options, "nosuperuser");
@@ -115,8 +199,13 @@ fn alter(state: &mut State, directory: &Directory, name: &str, options: &[NamedO
     if demotes && root.is_some_and(|root| root.has_all_commands() && root.key_rules() == ["~*"]) {
         rules.extend(["nocommands", "resetkeys", "resetchannels"].map(str::to_owned));
     }
-    access(state)?.change_users(vec![edit(EditKind::Alter, name, rules)])?;
-    if demotes && state.host.users().iter().any(|user| user.name == name && user.is_superuser) {
+    if has(options, "nocreatedb")
+        && directory.rules(name).is_some_and(|it| it.grants.iter().any(|it| it.0 == Grants::CLUSTER))
+    {
+        rules.extend(creation_rules(false));
+    }
+    change_users(state, vec![edit(EditKind::Alter, name, rules)], is_deferred)?;
+    if demotes && !is_deferred && state.host.users().iter().any(|user| user.name == name && user.is_superuser) {
         state.warning(error!(
             WARNING,
             "role \"{name}\" is still a superuser, through a role, a selector or right:admin"
@@ -134,6 +223,7 @@ fn rules_of(role: &str, is_user: bool, options: &[NamedOption]) -> Result<Vec<St
             ("nosuperuser" | "nocreatedb" | "nocreaterole" | "noreplication" | "nobypassrls" | "inherit", _)
             | ("connection_limit", Some("-1"))
             | ("valid_until", Some("infinity")) => {}
+            ("createdb", _) => words.extend(creation_rules(true)),
             ("nologin", _) => words.extend(is_user.then(|| "off".to_owned())),
             ("login" | "password" | "superuser", _) if !is_user => {
                 return Err(refusal("for a role that is not created with LOGIN").with_hint("Use CREATE USER."));
@@ -153,7 +243,7 @@ fn rules_of(role: &str, is_user: bool, options: &[NamedOption]) -> Result<Vec<St
     Ok(with_verifiers(role, &words, rules))
 }
 
-fn drop_roles(state: &mut State, directory: &Directory, names: &[String], if_exists: bool) -> Result<()> {
+fn drop_roles(state: &mut State, directory: &Directory, names: &[String], if_exists: bool) -> Result<Vec<Edit>> {
     check_count(names)?;
     let mut edits = Vec::new();
     for name in names {
@@ -165,15 +255,15 @@ fn drop_roles(state: &mut State, directory: &Directory, names: &[String], if_exi
             found => edits.push(found.map(|()| edit(EditKind::Drop, name, Vec::new()))?),
         }
     }
-    access(state)?.change_users(edits)
+    Ok(edits)
 }
 
 fn set_members(
     state: &mut State,
     directory: &Directory,
-    roles: &[String],
-    members: &[Grantee],
+    (roles, members): (&[String], &[Grantee]),
     grants: bool,
+    is_deferred: bool,
 ) -> Result<()> {
     check_count(roles).and(check_count(members))?;
     let names = members.iter().map(|member| name_of(state, directory, member)).collect::<Result<Vec<_>>>()?;
@@ -189,8 +279,8 @@ fn set_members(
         }
     }
     rules.extend(owned.rules(grants));
-    access(state)?.change_users(names.iter().map(|name| edit(EditKind::Alter, name, rules.clone())).collect())?;
-    for name in names.iter().filter(|_| !grants && !owned.is_empty()) {
+    change_users(state, names.iter().map(|name| edit(EditKind::Alter, name, rules.clone())).collect(), is_deferred)?;
+    for name in names.iter().filter(|_| !grants && !is_deferred && !owned.is_empty()) {
         if access(state)?
             .privileges_of(name, (&database.name, database.oid), Securable::DATABASE)
             .intersects(Privileges::OWNER)

@@ -190,6 +190,7 @@ impl Start {
             cx.session.attempt = Attempt::default();
             let plan = self.plan.clone();
             plan.accesses.iter().try_for_each(|&(oid, privilege)| access::require(cx, oid, privilege))?;
+            plan.view_accesses.iter().try_for_each(|&(view, oid, any)| access::require_for_view(cx, view, oid, any))?;
             let Some(source) = plan.source.as_ref().filter(|_| plan.runs()) else { return Ok(()) };
             let partitions = self.lock_tables(cx, parameters)?;
             let latest = (!plan.locked_tables.is_empty()).then(|| locked_schema(cx)).transpose()?;

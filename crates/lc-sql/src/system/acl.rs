@@ -37,5 +37,6 @@ pub(super) fn item(grantee: &str, letters: &str, grantor: &str) -> Option<String
         let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
     };
+    let grantee = if grantee == lc_acl::PUBLIC_ROLE { "" } else { grantee };
     (!letters.is_empty()).then(|| format!("{}={letters}/{}", quoted(grantee), quoted(grantor)))
 }

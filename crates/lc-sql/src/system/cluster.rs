@@ -1,5 +1,6 @@
 //! The catalogs of databases, roles and sessions.
 
+use lc_acl::Grants;
 use lc_sql_txn::StorageId;
 use lc_sql_types::{Result, Type, Value};
 
@@ -16,7 +17,8 @@ const UTF8: i64 = 6;
 /// The users, and the role that owns the namespace `public`.
 pub(super) fn all_roles(cx: &Context) -> Vec<UserInfo> {
     let mut roles = cx.session.host.users();
-    roles.push(UserInfo { oid: 6171, name: "pg_database_owner".to_owned(), is_superuser: false, can_login: false });
+    let name = "pg_database_owner".to_owned();
+    roles.push(UserInfo { oid: 6171, name, is_superuser: false, may_create_databases: false, can_login: false });
     roles
 }
 
@@ -25,21 +27,24 @@ pub(super) fn role_name(cx: &Context, oid: Oid) -> Option<String> {
 }
 
 pub(super) fn roles(rows: &mut Rows) -> Result<()> {
-    for UserInfo { oid, name, is_superuser, can_login } in all_roles(rows.cx) {
+    for UserInfo { oid, name, is_superuser, may_create_databases, can_login } in all_roles(rows.cx) {
+        let config = role_settings(rows.cx, &name, Grants::CLUSTER);
         row! { rows;
             rolname: name, rolsuper: is_superuser, rolinherit: true, rolcreaterole: is_superuser,
-            rolcreatedb: is_superuser, rolcanlogin: can_login, rolreplication: is_superuser, rolconnlimit: -1,
-            rolpassword: "********", rolbypassrls: is_superuser, oid: oid,
+            rolcreatedb: is_superuser || may_create_databases, rolcanlogin: can_login, rolreplication: is_superuser,
+            rolconnlimit: -1, rolpassword: "********", rolbypassrls: is_superuser, rolconfig: config, oid: oid,
         }
     }
     Ok(())
 }
 
 pub(super) fn users(rows: &mut Rows) -> Result<()> {
-    for UserInfo { oid, name, is_superuser, .. } in all_roles(rows.cx).into_iter().filter(|role| role.can_login) {
+    for user in all_roles(rows.cx).into_iter().filter(|role| role.can_login) {
+        let UserInfo { oid, name, is_superuser, may_create_databases, .. } = user;
+        let config = role_settings(rows.cx, &name, Grants::CLUSTER);
         row! { rows;
-            usename: name, usesysid: oid, usecreatedb: is_superuser, usesuper: is_superuser, userepl: is_superuser,
-            usebypassrls: is_superuser, passwd: "********",
+            usename: name, usesysid: oid, usecreatedb: is_superuser || may_create_databases, usesuper: is_superuser,
+            userepl: is_superuser, usebypassrls: is_superuser, passwd: "********", useconfig: config,
         }
     }
     Ok(())
@@ -65,7 +70,23 @@ pub(super) fn database_settings(rows: &mut Rows) -> Result<()> {
             row! { rows; setdatabase: database.oid, setconfig: settings }
         }
     }
+    let databases = rows.cx.session.host.databases().into_iter().map(|it| (it.oid, Grants::database(&it.name, it.oid)));
+    let places: Vec<_> = databases.chain([(0, Grants::CLUSTER.to_owned())]).collect();
+    for role in rows.cx.session.host.users() {
+        for (database, place) in &places {
+            if let Some(settings) = role_settings(rows.cx, &role.name, place) {
+                row! { rows; setdatabase: *database, setrole: role.oid, setconfig: settings }
+            }
+        }
+    }
     Ok(())
+}
+
+/// What `ALTER ROLE … SET` has set for one database, or for all.
+fn role_settings(cx: &Context, role: &str, place: &str) -> Option<Value> {
+    let directory = cx.session.directory()?;
+    let (_, settings) = directory.rules(role)?.settings.iter().find(|it| it.0 == place)?;
+    Some(array(settings.iter().map(|(name, value)| format!("{name}={value}"))))
 }
 
 pub(super) fn settings(rows: &mut Rows) -> Result<()> {

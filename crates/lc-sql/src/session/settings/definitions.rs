@@ -78,7 +78,7 @@ definitions! {
     "max_index_keys" Fixed, "32", "The most columns of an index.";
     "max_prepared_transactions" Fixed, "0", "PREPARE TRANSACTION is not supported.";
     "password_encryption" Only(&[]), "scram-sha-256", "How passwords are stored.";
-    "role" Only(&[]), "none", "A session keeps the rights of its user.";
+    "role" Text, "none", "The role whose privileges the session has.";
     "row_security" Bool, "on", NO_EFFECT;
     "search_path" Path, "\"$user\", public", "The schemas in which unqualified names are looked up.";
     "server_encoding" Fixed, "UTF8", "The encoding of stored text.";

@@ -2,15 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use lc_acl::{Directory, EditKind, Grants, Privileges, Securable};
+use lc_acl::{Directory, Edit, EditKind, Grants, PUBLIC_ROLE, Privileges, Securable};
 use lc_sql_syntax::ast::{Grant, GrantTarget, Grantee, Name, Privilege};
+use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, bail, error};
 
-use super::{access, check_count, edit, name_of};
-use crate::access::{OWNER_ROLE, on_object};
+use super::defaults::is_default;
+use super::{access, change_users, check_count, edit, name_of};
+use crate::access::held_by;
 use crate::context::Context;
 use crate::ddl::find_relation;
 use crate::schema::{Object, Oid};
+
+/// Half of the space that a user or role has.
+const KEPT_BYTES_MAX: usize = 4 << 10;
 
 /// An object that the statement names.
 struct Target {
@@ -28,61 +33,105 @@ impl Target {
         self.object.as_ref().map_or(Securable::DATABASE.id, |object| object.header().grant_id)
     }
 
-    /// `OWNER` stands for `CREATE` and `TEMPORARY`.
     fn privileges(&self, named: &[Privilege]) -> Result<Privileges> {
         let (noun, all) = match &self.object {
-            None => ("database", Privileges::CONNECT | Privileges::OWNER),
-            Some(Object::Namespace(_)) => ("schema", Privileges::USAGE | Privileges::OWNER),
+            None => ("database", Privileges::CONNECT | Privileges::CREATE | Privileges::TEMPORARY),
+            Some(Object::Namespace(_)) => ("schema", Privileges::USAGE | Privileges::CREATE),
             Some(Object::Sequence(_)) => ("sequence", Privileges::USAGE | Privileges::SELECT | Privileges::UPDATE),
             Some(_) => ("table", Privileges::OF_TABLE),
         };
-        if let Some(other) = named.iter().find(|it| !all.intersects(set_of(**it))) {
-            bail!(INVALID_GRANT_OPERATION, "invalid privilege type {} for {noun}", format!("{other:?}").to_uppercase());
+        privileges(named, noun, all)
+    }
+
+    fn require_ownership(&self, cx: &Context) -> Result<()> {
+        let (access, database) = (access(cx.session)?, (&*self.database.0, self.database.1));
+        let is_owner = match &self.object {
+            Some(object) => cx.session.owns(object.header()),
+            None => {
+                access.privileges_of(cx.session.role(), database, Securable::DATABASE).intersects(Privileges::OWNER)
+            }
+        };
+        if !is_owner && !access.is_superuser() {
+            bail!(
+                INSUFFICIENT_PRIVILEGE,
+                "permission denied: only the owner of \"{}\" can change its privileges",
+                self.name()
+            );
         }
-        Ok(named.iter().copied().map(set_of).reduce(|one, other| one | other).unwrap_or(all))
+        Ok(())
     }
 }
 
-pub(super) fn execute(cx: &mut Context, directory: &Directory, statement: &Grant, grants: bool) -> Result<()> {
-    check_count(&statement.grantees)?;
-    let (targets, mut changed) = (targets(cx, &statement.target)?, Grants::default());
-    let names = statement.grantees.iter().filter(|it| **it != Grantee::Public);
-    let names = names.map(|grantee| name_of(cx.session, directory, grantee)).collect::<Result<Vec<_>>>()?;
-    let is_public = names.len() < statement.grantees.len();
+/// No `named` privileges stand for `all` of an object.
+pub(super) fn privileges(named: &[Privilege], noun: &str, all: Privileges) -> Result<Privileges> {
+    if let Some(other) = named.iter().find(|it| !all.intersects(set_of(**it))) {
+        bail!(INVALID_GRANT_OPERATION, "invalid privilege type {} for {noun}", format!("{other:?}").to_uppercase());
+    }
+    Ok(named.iter().copied().map(set_of).reduce(|one, other| one | other).unwrap_or(all))
+}
+
+/// The edits that give privileges to some grantees, or take them away.
+pub(super) fn edits(
+    cx: &Context,
+    directory: &Directory,
+    to: &[Grantee],
+    changed: &Grants,
+    grants: bool,
+) -> Result<Vec<Edit>> {
+    check_count(to)?;
+    let mut edits = Vec::new();
+    for grantee in to {
+        if *grantee == Grantee::Public && directory.rules(PUBLIC_ROLE).is_none() {
+            edits.extend(grants.then(|| edit(EditKind::CreateRole, PUBLIC_ROLE, changed.rules(true))));
+            continue;
+        }
+        let name = match grantee {
+            Grantee::Public if directory.user(PUBLIC_ROLE).is_none() => PUBLIC_ROLE.to_owned(),
+            _ => name_of(cx.session, directory, grantee)?,
+        };
+        let rules = [obsolete(cx, directory, &name)?.rules(false), changed.rules(grants)].concat();
+        edits.push(edit(EditKind::Alter, &name, rules));
+    }
+    Ok(edits)
+}
+
+pub(super) fn execute(
+    cx: &mut Context,
+    directory: &Directory,
+    statement: &Grant,
+    grants: bool,
+    is_deferred: bool,
+) -> Result<()> {
+    let (targets, mut changed, mut grantees) =
+        (targets(cx, &statement.target)?, Grants::default(), statement.grantees.clone());
+    let (is_public, is_upgraded) = (grantees.contains(&Grantee::Public), cx.txn.format()? >= Format::Level15);
+    let unknown = if is_upgraded { Privileges::NONE } else { Privileges::CREATE | Privileges::TEMPORARY };
+    grantees.retain(|grantee| is_upgraded || *grantee != Grantee::Public);
     for target in &targets {
+        target.require_ownership(cx)?;
         let (privileges, name) = (target.privileges(&statement.privileges)?, target.name());
-        changed.add(
-            &Grants::database(&target.database.0, target.database.1),
-            target.id(),
-            privileges - Privileges::OWNER,
-        );
-        if grants && is_public {
-            let warning = error!(PRIVILEGE_NOT_GRANTED, "no privileges were granted to PUBLIC for \"{name}\"");
-            cx.session.warning(warning.with_hint("Grant them to a role."));
-        } else if grants && privileges.intersects(Privileges::OWNER) {
-            let warning = error!(PRIVILEGE_NOT_GRANTED, "CREATE and TEMPORARY were not granted for \"{name}\"");
-            cx.session.warning(
-                warning
-                    .with_hint(format!("DDL needs the role {OWNER_ROLE}, which has all privileges in the database.")),
-            );
-        } else if is_public && target.id() == Securable::PUBLIC && privileges.intersects(Privileges::USAGE) {
+        changed.add(&Grants::database(&target.database.0, target.database.1), target.id(), privileges - unknown);
+        if grants && !is_upgraded && (is_public || privileges.intersects(unknown)) {
+            let warning = error!(PRIVILEGE_NOT_GRANTED, "not all privileges were granted for \"{name}\"");
+            cx.session.warning(warning.with_hint("CREATE, TEMPORARY and PUBLIC need format level 15."));
+        } else if !grants && is_public && target.id() == Securable::PUBLIC && privileges.intersects(Privileges::USAGE) {
             cx.session.warning(error!(PRIVILEGE_NOT_REVOKED, "every user of the database keeps USAGE of \"{name}\""));
         }
     }
-    let change = |name: &String| {
-        Ok(edit(EditKind::Alter, name, [obsolete(cx, directory, name)?.rules(false), changed.rules(grants)].concat()))
-    };
-    access(cx.session)?.change_users(names.iter().map(change).collect::<Result<_>>()?)?;
-    for (name, target) in names.iter().filter(|_| !grants).flat_map(|name| targets.iter().map(move |it| (name, it))) {
+    let edits = edits(cx, directory, &grantees, &changed, grants)?;
+    change_users(cx.session, edits, is_deferred)?;
+    grantees.retain(|grantee| !grants && !is_deferred && *grantee != Grantee::Public);
+    for (grantee, target) in grantees.iter().flat_map(|grantee| targets.iter().map(move |it| (grantee, it))) {
         cx.check_interrupts()?;
-        let access = access(cx.session)?;
-        let look_up = |object: Securable| access.privileges_of(name, (&target.database.0, target.database.1), object);
+        let name = name_of(cx.session, directory, grantee)?;
         let held = match &target.object {
-            Some(object) => on_object(&cx.schema, object.header().oid, look_up),
-            None => look_up(Securable::DATABASE),
+            Some(object) => held_by(cx, &name, object.header().oid),
+            None => {
+                access(cx.session)?.privileges_of(&name, (&target.database.0, target.database.1), Securable::DATABASE)
+            }
         };
         if held.intersects(target.privileges(&statement.privileges)?) {
-            cx.session.warning(still_held(name, target.name()));
+            cx.session.warning(still_held(&name, target.name()));
         }
     }
     Ok(())
@@ -93,17 +142,23 @@ pub(super) fn still_held(role: &str, object: &str) -> Error {
         .with_hint("It follows from another rule or from a role; `lightcone user list` shows them.")
 }
 
-/// The grants on dropped objects. They have no effect, but count against the size of the rules.
-fn obsolete(cx: &Context, directory: &Directory, role: &str) -> Result<Grants> {
+/// The grants on dropped objects, once the role needs their space. Until then, a restore brings an object back with them.
+pub(super) fn obsolete(cx: &Context, directory: &Directory, role: &str) -> Result<Grants> {
+    let is_full = directory.rules(role).is_some_and(|rules| rules.to_string().len() > KEPT_BYTES_MAX);
     let (current, mut found) =
         (Grants::database(&cx.session.database.name, cx.session.database.oid), Grants::default());
     let living: BTreeSet<_> =
         cx.schema.objects().map(|it| it.header().grant_id).chain([Securable::DATABASE.id]).collect();
-    for (database, id, _) in directory.rules(role).into_iter().flat_map(|rules| rules.grants.iter()) {
-        let is_gone =
-            if database == current { !living.contains(&id) } else { access(cx.session)?.is_dropped(database) };
+    for (database, id, held) in
+        directory.rules(role).filter(|_| is_full).into_iter().flat_map(|rules| rules.grants.iter())
+    {
+        let is_gone = match database {
+            Grants::CLUSTER => false,
+            _ if database == current => !living.contains(&id) && !is_default(id),
+            _ => access(cx.session)?.is_dropped(database),
+        };
         if is_gone {
-            found.add(database, id, Privileges::ALL);
+            found.add(database, id, held);
         }
     }
     Ok(found)
@@ -161,6 +216,7 @@ fn set_of(privilege: Privilege) -> Privileges {
         Privilege::Trigger => Privileges::TRIGGER,
         Privilege::Usage => Privileges::USAGE,
         Privilege::Connect => Privileges::CONNECT,
-        Privilege::Create | Privilege::Temporary => Privileges::OWNER,
+        Privilege::Create => Privileges::CREATE,
+        Privilege::Temporary => Privileges::TEMPORARY,
     }
 }

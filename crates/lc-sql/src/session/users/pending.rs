@@ -1,0 +1,90 @@
+//! The changes of users that wait for their transaction's commit.
+//!
+//! They become one change of the catalogue, directly before the rows are committed. So a client never sees a commit
+//! without them. If that commit then fails, a second change undoes them.
+
+use std::sync::Arc;
+
+use lc_acl::{Directory, Edit, EditKind, Grants, UserChange};
+use lc_sql_types::{Result, bail, error};
+
+use super::{EDITS_MAX, access};
+use crate::session::State;
+
+#[derive(Default)]
+pub(crate) struct PendingEdits {
+    edits: Vec<Edit>,
+    /// The users after them, against which later statements of the transaction check their names.
+    after: Option<Arc<Directory>>,
+    /// Once they are applied: the edits that undo them.
+    undo: Vec<Edit>,
+}
+
+impl PendingEdits {
+    pub fn len(&self) -> usize {
+        self.edits.len()
+    }
+
+    pub fn truncate(&mut self, count: usize) {
+        self.edits.truncate(count);
+        (self.after, self.undo) = (None, Vec::new());
+    }
+
+    /// Many grants to one role become one edit.
+    fn merged(&self) -> Vec<Edit> {
+        let mut merged: Vec<Edit> = Vec::new();
+        for edit in &self.edits {
+            let is_grant = edit.kind == EditKind::Alter && edit.rules.iter().all(|rule| Grants::is_rule(rule));
+            match merged.iter_mut().rfind(|earlier| earlier.name == edit.name) {
+                Some(earlier) if is_grant && earlier.kind != EditKind::Drop => {
+                    earlier.rules.extend_from_slice(&edit.rules)
+                }
+                _ => merged.push(edit.clone()),
+            }
+        }
+        merged
+    }
+}
+
+impl State {
+    /// All users and roles, as the transaction has left them.
+    pub fn directory(&self) -> Option<Arc<Directory>> {
+        let (committed, pending) = (self.access()?.directory(), &self.user_edits);
+        if pending.edits.is_empty() {
+            return Some(committed);
+        }
+        let replay = || committed.apply(&UserChange::Edit(pending.merged()), true).ok().map(Arc::new);
+        Some(pending.after.clone().or_else(replay).unwrap_or(committed))
+    }
+
+    /// Keeps edits for the commit.
+    pub(super) fn defer_user_edits(&mut self, edits: Vec<Edit>) -> Result<()> {
+        let before = self.directory().unwrap_or_default();
+        let after = before.apply(&UserChange::Edit(edits.clone()), true);
+        self.user_edits.after = Some(Arc::new(after.map_err(|why| error!(INVALID_PARAMETER_VALUE, "{why}"))?));
+        self.user_edits.edits.extend(edits);
+        Ok(())
+    }
+
+    pub(in crate::session) fn apply_user_edits(&mut self) -> Result<()> {
+        if self.user_edits.edits.is_empty() {
+            return Ok(());
+        }
+        let edits = self.user_edits.merged();
+        if edits.len() > EDITS_MAX {
+            bail!(PROGRAM_LIMIT_EXCEEDED, "a transaction can change at most {EDITS_MAX} roles");
+        }
+        self.user_edits.undo = access(self)?.directory().undo(&edits);
+        access(self)?.change_users(edits)
+    }
+
+    pub(in crate::session) fn undo_user_edits(&mut self) {
+        let undo = std::mem::take(&mut self.user_edits.undo);
+        if !undo.is_empty()
+            && let Err(why) = access(self).and_then(|access| access.change_users(undo))
+        {
+            let warning = error!(WARNING, "the transaction's changes of roles and privileges are still in force");
+            self.warning(warning.with_detail(why.message.clone()));
+        }
+    }
+}

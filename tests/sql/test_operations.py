@@ -1,0 +1,96 @@
+"""What an operator relies on: durability in a growing cluster, and a view of all sessions and their failures."""
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
+import pytest
+from harness import wait_until
+from sessions import AP, EU, US, at, create_shop, failure, refusal, serve_sql, value, wait_closed
+
+SECRET = "Zq7-private"
+
+
+def grow(nodes, *changes: str):
+    """One node with the database `shop`, to which an operator does `changes`, and then two more regions."""
+    server = serve_sql(first := nodes.init(US))
+    first.start()
+    create_shop(server).close()
+    if changes:
+        first.cli("table", "alter", "sql@shop", *changes)
+    others = [nodes.join(first, region) for region in (EU, AP)]
+    servers = [replace(serve_sql(node), name="shop") for node in others]
+    for node in others:
+        node.start()
+    return first, servers
+
+
+def policy(node, table: str = "sql@shop") -> dict:
+    return next(it for it in node.get("/v1/tables")["tables"] if it["name"] == table)
+
+
+@pytest.mark.short
+def test_a_database_of_one_node_fails_over_once_there_are_three_regions(nodes):
+    first, (second, _) = grow(nodes)
+    wait_until(lambda: "consensus" in str(policy(first)) and not policy(first).get("target"), "the dials have changed")
+    wait_until(lambda: not any("sql-durability" in it for it in first.alarms()), "no alarm remains")
+    second.connect().execute("UPDATE t SET n = 1")
+    first.stop(is_crash=True)
+    wait_until(lambda: not refusal(second), "a client connects")
+    assert value(second.connect(), "UPDATE t SET n = n + 1 RETURNING n") == 2
+
+
+def test_the_dials_of_an_operator_stay_and_an_alarm_names_them(nodes):
+    first, _ = grow(nodes, "--ack", "regions(1)")
+    wait_until(lambda: "sql@shop --writers consensus" in str(first.alarms()), "the alarm is raised")
+    wait_until(lambda: "consensus" in str(policy(first, "sql@postgres")), "the other database has followed")
+    assert "consensus" not in str(policy(first))
+
+
+@pytest.mark.short
+def test_any_node_shows_and_ends_the_sessions_of_all(regional_cluster, database_name):
+    create_shop(at(regional_cluster, US, "postgres"), database_name).close()
+    holder, waiter, observer = (at(regional_cluster, region, database_name).connect() for region in (US, EU, AP))
+    pids = [value(it, "SELECT pg_backend_pid()") for it in (holder, waiter)]
+    holder.execute("BEGIN; UPDATE t SET n = 1")
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(failure, waiter, "UPDATE t SET n = 2")
+        wait_until(lambda: value(observer, f"SELECT pg_blocking_pids({pids[1]})") == pids[:1], "the wait is seen")
+        assert value(observer, "SELECT array_agg(pid) FROM pg_locks WHERE NOT granted") == pids[1:]
+        shown = f"SELECT array_agg(wait_event_type) FROM pg_stat_activity WHERE pid = {pids[1]}"
+        assert value(observer, shown) == ["Lock"]
+        assert value(observer, f"SELECT pg_cancel_backend({pids[1]})") and waiting.result() == "57014"
+    assert value(observer, f"SELECT pg_terminate_backend({pids[0]})")
+    wait_closed(holder)
+    assert value(waiter, "UPDATE t SET n = n + 2 RETURNING n") == 2
+
+
+def test_the_log_has_failed_and_slow_statements_without_their_values(nodes):
+    server = serve_sql(node := nodes.init(US), "slow_statement_ms = 100")
+    node.start().cli("audit", "enable")
+    client = create_shop(server)
+    client.execute(f"SELECT pg_sleep(0.2), '{SECRET}'")
+    assert failure(client, f"SELECT '{SECRET}'::int") == "22P02"
+    log = node.log
+    wait_until(lambda: "22P02" in log.read_text(), "the log has the failure")
+    assert "a SQL statement was slow" in log.read_text() and SECRET not in log.read_text()
+    wait_until(lambda: "CREATE TABLE t" in node.cli("audit", "log"), "the audit log has the DDL")
+
+
+def test_a_copy_of_restricted_rows_is_refused_in_an_ordinary_table(regional):
+    regional[US].alter(f'ADD SUPER REGION europe VALUES "{EU}"')
+    client = regional[EU].connect()
+    client.execute(f'CREATE TABLE people (name text) LOCALITY REGIONAL BY TABLE IN "{EU}"')
+    client.execute("INSERT INTO people VALUES ('x')")
+    assert failure(client, "CREATE TABLE copy AS TABLE people") == "42501"
+    assert failure(client, "TABLE copy") == "42P01"
+
+
+@pytest.mark.short
+def test_redis_rules_open_a_database_only_if_they_say_so(nodes):
+    server = serve_sql(node := nodes.init(US))
+    node.start()
+    create_shop(server).close()
+    for name, rules in {"ann": "+@all ~s*", "bob": "+@all -@dangerous ~*"}.items():
+        node.cli("user", "set", name, f"on >secret {rules}")
+    assert "permission denied" in refusal(replace(server, name="shop", user="ann"), password="secret")
+    assert failure(replace(server, user="bob").connect(password="secret"), "DROP DATABASE shop") == "42501"

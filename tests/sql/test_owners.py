@@ -1,0 +1,177 @@
+"""Owners, `SET ROLE`, `PUBLIC`, default privileges and grants in transactions, mostly beside PostgreSQL."""
+
+from dataclasses import replace
+
+import psycopg
+import pytest
+from databases import Database, unique_name
+from sessions import EU, US, at, failure, refusal, value
+
+# Each line has its user and its statement. `admin` is a superuser, and `team` a role of which `ann` is a member.
+SCRIPTS = {
+    "owners": """
+        ann: CREATE TABLE t (id serial PRIMARY KEY)
+        ann: CREATE SCHEMA s
+        admin: GRANT CREATE ON SCHEMA public TO {ann}
+        ann: CREATE TABLE t (id serial PRIMARY KEY, n int)
+        ann: INSERT INTO t (n) VALUES (1) RETURNING id
+        ann: ALTER TABLE t ADD m int; CREATE INDEX i ON t (m); COMMENT ON TABLE t IS 'mine'; CREATE VIEW v AS TABLE t
+        bob: TABLE t
+        bob: ALTER TABLE t DROP m
+        bob: DROP INDEX i
+        bob: TRUNCATE t
+        ann: GRANT SELECT ON v TO {bob}; GRANT TRUNCATE ON t TO {bob}
+        bob: TABLE v
+        bob: TRUNCATE t RESTART IDENTITY
+        bob: DROP VIEW v
+        ann: ALTER TABLE t OWNER TO {bob}
+        admin: ALTER TABLE t OWNER TO {bob}
+        ann: TABLE t
+        ann: TABLE v
+        bob: INSERT INTO t (n) VALUES (2) RETURNING id
+        bob: SELECT tableowner = current_user FROM pg_tables WHERE tablename = 't'
+        admin: CREATE SCHEMA s AUTHORIZATION {bob}
+        bob: CREATE TABLE s.u AS TABLE t
+        ann: CREATE TABLE s.w ()
+        ann: DROP SCHEMA s CASCADE
+        bob: DROP SCHEMA s CASCADE
+        admin: GRANT CREATE ON DATABASE {database} TO {ann}
+        ann: CREATE SCHEMA s; CREATE TYPE s.e AS ENUM ('a')
+        bob: DROP TYPE s.e
+    """,
+    "set role": """
+        admin: CREATE TABLE t (id int); GRANT SELECT ON t TO {ann}; GRANT CREATE ON SCHEMA public TO {team}
+        bob: SET ROLE {team}
+        bob: SET ROLE nobody
+        ann: SET ROLE {team}
+        ann: SELECT current_user = '{team}', session_user = '{ann}', current_setting('role') = '{team}'
+        ann: TABLE t
+        ann: CREATE TABLE u (id int)
+        ann: RESET ROLE
+        ann: SELECT count(*) FROM t, u
+        ann: SELECT tableowner = '{team}' FROM pg_tables WHERE tablename = 'u'
+        admin: BEGIN; SET LOCAL ROLE {bob}; SELECT has_table_privilege('t', 'select')
+        admin: TABLE t
+        admin: ROLLBACK
+        admin: TABLE t
+        admin: SET ROLE {bob}
+        admin: CREATE ROLE {team}_other
+        admin: SET ROLE NONE
+        admin: REVOKE {team} FROM {ann}
+        ann: TABLE u
+    """,
+    "public and defaults": """
+        admin: CREATE TABLE t (id int); GRANT SELECT ON t TO PUBLIC; CREATE SCHEMA s; GRANT USAGE ON SCHEMA s TO PUBLIC
+        bob: TABLE t
+        bob: SELECT grantee FROM information_schema.table_privileges WHERE table_name = 't'
+        admin: REVOKE SELECT ON t FROM PUBLIC
+        bob: TABLE t
+        admin: ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT SELECT, INSERT ON TABLES TO {bob}
+        admin: ALTER DEFAULT PRIVILEGES GRANT USAGE ON SEQUENCES TO {bob}
+        admin: SELECT defaclobjtype::text, cardinality(defaclacl) FROM pg_default_acl ORDER BY 1
+        admin: CREATE TABLE s.u (id serial); CREATE TABLE w ()
+        bob: INSERT INTO s.u DEFAULT VALUES RETURNING id
+        bob: TABLE w
+        bob: DELETE FROM s.u
+        admin: ALTER DEFAULT PRIVILEGES IN SCHEMA s REVOKE SELECT ON TABLES FROM {bob}
+        admin: CREATE TABLE s.later ()
+        bob: TABLE s.later
+        bob: TABLE s.u
+        bob: ALTER DEFAULT PRIVILEGES FOR ROLE {ann} GRANT SELECT ON TABLES TO {bob}
+    """,
+    "transactions": """
+        admin: BEGIN; CREATE TABLE t (id int); CREATE ROLE {team}_new; GRANT SELECT ON t TO {team}_new, {bob}
+        admin: ROLLBACK
+        admin: SELECT count(*) FROM pg_roles WHERE rolname = '{team}_new'
+        admin: CREATE TABLE t (id int)
+        admin: BEGIN; GRANT SELECT ON t TO {bob}; SAVEPOINT a; GRANT INSERT ON t TO {bob}; ROLLBACK TO a
+        bob: TABLE t
+        admin: COMMIT
+        bob: TABLE t
+        bob: INSERT INTO t VALUES (1)
+        admin: BEGIN; CREATE ROLE {team}_new; GRANT INSERT ON t TO {team}_new; GRANT {team}_new TO {bob}; COMMIT
+        bob: INSERT INTO t VALUES (1)
+        admin: REVOKE SELECT ON t FROM {bob}; SELECT 1 / 0
+        bob: TABLE t
+    """,
+}
+
+
+def play(script: str, database: Database, port: int) -> str:
+    names = {"ann": unique_name(), "bob": unique_name(), "team": unique_name(), "database": database.name}
+    sessions, lines = {"admin": replace(database, port=port).connect()}, []
+    setup = """CREATE USER {ann} PASSWORD 'secret'; CREATE USER {bob} PASSWORD 'secret'; CREATE ROLE {team};
+        GRANT {team} TO {ann}; GRANT CONNECT ON DATABASE {database} TO {ann}, {bob}"""
+    sessions["admin"].execute(setup.format(**names))
+    sessions |= {it: replace(database, port=port, user=names[it]).connect(password="secret") for it in ("ann", "bob")}
+    for line in script.strip().splitlines():
+        user, statement = line.strip().split(": ", 1)
+        try:
+            cursor = sessions[user].execute(statement.format(**names))
+            while cursor.nextset():
+                pass
+            lines.append(f"{line}: {cursor.fetchall() if cursor.description else cursor.statusmessage}")
+        except psycopg.Error as error:
+            lines.append(f"{line}: {error.sqlstate}")
+    return "\n".join(lines)
+
+
+@pytest.mark.short
+@pytest.mark.parametrize("name", SCRIPTS)
+def test_rights_are_those_of_postgresql(compare, name):
+    compare(lambda database: play(SCRIPTS[name], database, database.port))
+
+
+@pytest.mark.parametrize("name", SCRIPTS)
+@pytest.mark.parametrize("has_regions", [False, True])
+def test_rights_are_the_same_from_another_region(regional_cluster, reference, name, has_regions):
+    with at(regional_cluster, US, "postgres").temporary(reference.name) as database:
+        if has_regions:
+            database.alter(f'SET PRIMARY REGION "{US}"')
+        found = play(SCRIPTS[name], database, regional_cluster.sql_port(EU))
+    assert found.splitlines() == play(SCRIPTS[name], reference, reference.port).splitlines()
+
+
+@pytest.mark.short
+def test_an_application_gets_its_database_and_its_settings(either):
+    app, other, name = unique_name(), unique_name(), unique_name()
+    admin = either.connect()
+    admin.execute(f"CREATE USER {app} PASSWORD 'secret' CREATEDB; CREATE USER {other} PASSWORD 'secret'")
+    admin.execute(f"GRANT CONNECT ON DATABASE {either.name} TO {app}, {other}")
+    admin.execute(f"CREATE DATABASE {name} OWNER {other}")
+    admin.execute(f"ALTER ROLE {other} SET statement_timeout = '7s'; ALTER ROLE {other} SET search_path = a, public")
+    admin.execute(f"ALTER ROLE {other} IN DATABASE {name} SET statement_timeout = '8s'")
+    assert value(admin, f"SELECT cardinality(rolconfig) FROM pg_roles WHERE rolname = '{other}'") == 2
+    first, second = (replace(either, user=it).connect(password="secret") for it in (app, other))
+    assert (value(second, "SHOW statement_timeout"), value(second, "SHOW search_path")) == ("7s", "a, public")
+    with replace(either, name=name, user=other).connect(password="secret") as owner:
+        owner.execute("CREATE TABLE t (id int); SET statement_timeout = 0; RESET statement_timeout")
+        assert value(owner, "SHOW statement_timeout") == "8s"
+    assert failure(second, f"CREATE DATABASE {name}_a") == failure(first, f"DROP DATABASE {name}") == "42501"
+    assert failure(first, f"CREATE DATABASE {name}_a OWNER {other}") == "42501"
+    first.execute(f"CREATE DATABASE {name}_a")
+    first.execute(f"DROP DATABASE {name}_a")
+    admin.execute(f"ALTER DATABASE {name} OWNER TO {app}")
+    assert failure(second, f"DROP DATABASE {name}") == "42501"
+    first.execute(f"DROP DATABASE {name}")
+
+
+@pytest.mark.short
+def test_a_failed_commit_takes_its_grants_and_roles_back(database):
+    name, (first, second) = unique_name(), (database.connect(), database.connect())
+    first.execute(f"CREATE TABLE t (id int); CREATE TABLE u (id int); CREATE USER {name}")
+    first.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t")
+    second.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE u; INSERT INTO t VALUES (1)")
+    first.execute(f"INSERT INTO u VALUES (1); CREATE ROLE {name}_new; GRANT SELECT ON t TO {name}")
+    second.execute("COMMIT")
+    assert failure(first, "COMMIT") == "40001"
+    assert not value(second, f"SELECT has_table_privilege('{name}', 't', 'select')")
+    first.execute(f"CREATE ROLE {name}_new")
+
+
+def test_public_opens_a_database_only_with_connect(database):
+    admin, stranger = database.connect(), replace(database, user=unique_name())
+    admin.execute(f"CREATE TABLE t (); GRANT SELECT ON t TO PUBLIC; CREATE USER {stranger.user} PASSWORD 'secret'")
+    assert "permission denied" in refusal(stranger, password="secret")
+    admin.execute(f"GRANT CONNECT ON DATABASE {database.name} TO PUBLIC")
+    stranger.connect(password="secret").execute("TABLE t")

@@ -32,4 +32,38 @@ export async function statementsAreRun(page, world) {
   await shows(page.getByRole("table", { name: "Result" }), /<b>kettle.*NULL/, "rows are shown as text");
   const insert = rowOf(page, "Slowest statements", "INSERT INTO products");
   await shows(insert, /\(\?, \.\.\.\).*eu-west.*[1-9]\.0$/, "a statement has its round trips, and no values");
+  await page.getByRole("button", { name: "Measure" }).click();
+  await shows(rowOf(page, "Sizes", "products_pkey"), /\d+ B.*CREATE UNIQUE INDEX/, "an index has its size");
+  await blockedStatementIsCancelled(page, world);
+  await page.goto(`${world.endpoint("eu-west")}/#/tables`);
+  await shows(page.getByRole("table", { name: "SQL databases" }), /store.*main/, "databases are listed by name");
+  await page.goto(`${world.endpoint("eu-west")}/#/data/sql@store`);
+  await shows(page.locator("main"), /store is a SQL database/, "the data page sends a database to the SQL page");
+}
+
+/**
+ * @param {import("playwright-core").Page} page
+ * @param {import("./world.mjs").World} world
+ */
+async function blockedStatementIsCancelled(page, world) {
+  const send = async (/** @type {string} */ sql) => {
+    const data = { database: "store", sql };
+    return (await page.request.post(`${world.endpoint("us-east")}/v1/sql/queries`, { data, timeout: 0 })).json();
+  };
+  const refreshUntil = async (/** @type {import("playwright-core").Locator} */ wanted) => {
+    for (let tries = 0; tries < 20 && !(await wanted.isVisible()); tries++) {
+      await page.getByRole("button", { name: "Refresh" }).click();
+      await page.waitForTimeout(1000);
+    }
+  };
+  const [holding, waiting] = [rowOf(page, "Sessions", "pg_sleep"), rowOf(page, "Sessions", "DELETE FROM")];
+  const holder = send("UPDATE products SET name = 'pot'; SELECT pg_sleep(50)");
+  await refreshUntil(holding);
+  const pid = await holding.locator("td").first().innerText();
+  const waiter = send("DELETE FROM products");
+  await refreshUntil(waiting.filter({ hasText: pid }));
+  await waiting.filter({ hasText: pid }).getByRole("button", { name: "Cancel" }).click();
+  hold((await waiter).error?.code === "57014", "a blocked statement names its blocker, and can be cancelled");
+  await holding.getByRole("button", { name: "Cancel" }).click();
+  await holder;
 }

@@ -2,6 +2,8 @@ import { useState } from "preact/hooks";
 import { useAsked } from "../api/asked.ts";
 import type { ListedTable, Value } from "../api/bodies.ts";
 import { link } from "../page.ts";
+import { Empty } from "../parts/notices.tsx";
+import { databaseOf } from "../sql/names.ts";
 import { text } from "../value.ts";
 import { CommandLine } from "./command_line.tsx";
 import { KeyList } from "./key_list.tsx";
@@ -9,10 +11,22 @@ import { RecordView } from "./record_view.tsx";
 
 /** Finds records, shows one, and runs commands. The address is `data/TABLE/KEY`, or `data/TABLE/base64/BYTES` if the key is no text. */
 export function DataPage({ rest: [table = "default", ...names] }: { rest: string[] }) {
-  const tables = useAsked<{ tables: ListedTable[] }>("/v1/tables", 10_000).answer?.tables ?? [];
+  const listed = useAsked<{ tables: ListedTable[] }>("/v1/tables", 10_000).answer?.tables ?? [];
+  const tables = listed.filter(({ name }) => databaseOf(name) === null);
   const [changes, setChanges] = useState(0);
   const key = keyOf(names);
   const changed = () => setChanges((count) => count + 1);
+  const database = databaseOf(table);
+  if (database !== null) {
+    return (
+      <section class="card">
+        <h1>Data</h1>
+        <Empty title={`${database} is a SQL database`}>
+          Query its rows on the <a href={link("sql", database)}>SQL page</a>.
+        </Empty>
+      </section>
+    );
+  }
   return (
     <>
       <div class="headline">

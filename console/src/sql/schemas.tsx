@@ -1,12 +1,8 @@
-import { useEffect, useState } from "preact/hooks";
-import type { SqlResult } from "../api/bodies.ts";
 import { Problem } from "../api/problem.ts";
 import { counted } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Empty, Refusal } from "../parts/notices.tsx";
-import { query } from "./query.ts";
-
-type Row = SqlResult["rows"][number];
+import { type Row, useRows } from "./rows.ts";
 
 /** A follower read, so that the list also works while the primary is down. */
 const TABLES = `SELECT format('%I.%I', schema_name, table_name), coalesce(locality, type),
@@ -19,16 +15,7 @@ const TABLES = `SELECT format('%I.%I', schema_name, table_name), coalesce(locali
 
 /** The tables of all schemas. They are read again after each run of the editor. */
 export function Schemas({ database, runs, edit }: { database: string; runs: number; edit: (text: string) => void }) {
-  const [found, setFound] = useState<SqlResult | Problem | null>(null);
-  useEffect(() => {
-    let wanted = true;
-    query(database, TABLES)
-      .then(({ results, error }) => results[0] ?? new Problem("refused", 200, error?.message ?? ""), Problem.from)
-      .then((found) => wanted && setFound(found));
-    return () => {
-      wanted = false;
-    };
-  }, [database, runs]);
+  const found = useRows(database, TABLES, runs);
   const choose = ([name]: Row) => {
     edit(`SELECT * FROM ${name} LIMIT 100;`);
     scrollTo(0, 0);

@@ -6,9 +6,11 @@ import { Editor } from "./editor.tsx";
 import { query } from "./query.ts";
 import { Results } from "./results.tsx";
 import { Schemas } from "./schemas.tsx";
+import { Sessions } from "./sessions.tsx";
+import { Sizes } from "./sizes.tsx";
 import { Statements } from "./statements.tsx";
 
-/** One database: a query editor, its tables, and its slowest statements. */
+/** One database: a query editor, its tables, its sessions, and its slowest statements. */
 export function SqlPage({ rest }: { rest: string[] }) {
   const { answer, problem } = useAsked<{ databases: string[] }>("/v1/sql/databases");
   // Its first client creates `postgres`.
@@ -56,6 +58,8 @@ function Database({ name, exists }: { name: string; exists: boolean }) {
       {exists ? (
         <>
           <Schemas database={name} runs={runs} edit={edit} />
+          <Sessions database={name} runs={runs} />
+          <Sizes database={name} />
           <Statements database={name} />
         </>
       ) : (

@@ -7,6 +7,7 @@ import { counted, listed } from "../format.ts";
 import { link } from "../page.ts";
 import { Done, Refusal } from "../parts/notices.tsx";
 import { Prose } from "../parts/prose.tsx";
+import { databaseOf } from "../sql/names.ts";
 import { cacheOf } from "./cache.ts";
 import { ChangeDials } from "./change_dials.tsx";
 import { DIALS, setting } from "./dials.ts";
@@ -20,6 +21,7 @@ export function TableView({ name }: { name: string }) {
   const [changing, setChanging] = useState(false);
   const [changed, setChanged] = useState<string | null>(null);
   const mayChange = useMayChange();
+  const database = databaseOf(name);
   const finish = (outcome: string | null) => {
     setChanging(false);
     setChanged(outcome);
@@ -35,8 +37,8 @@ export function TableView({ name }: { name: string }) {
           <h1>{name}</h1>
         </div>
         <div class="actions">
-          <a class="button" href={link("data", name)}>
-            Records
+          <a class="button" href={database === null ? link("data", name) : link("sql", database)}>
+            {database === null ? "Records" : `Database ${database}`}
           </a>
           {mayChange && !changing && table !== null && (
             <button type="button" class="main" onClick={() => setChanging(true)}>

@@ -4,6 +4,7 @@ import { useMayChange } from "../api/live.ts";
 import { link } from "../page.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
+import { databaseOf } from "../sql/names.ts";
 import { cacheOf } from "./cache.ts";
 import { DIALS, setting } from "./dials.ts";
 import { NewTable } from "./new_table.tsx";
@@ -24,6 +25,13 @@ const COLUMNS: Column<ListedTable>[] = [
   })),
 ];
 
+const OF_DATABASES: Column<ListedTable>[] = [
+  { title: "Database", show: ({ name }) => <a href={link("sql", databaseOf(name) ?? "")}>{databaseOf(name)}</a> },
+  { title: "Partition", show: ({ name }) => <a href={link("tables", name)}>{name.split(":")[1] ?? "main"}</a> },
+  // A primary orders all writes, so nothing is merged.
+  ...COLUMNS.slice(1).filter((_, at) => DIALS[at]?.name !== "merge"),
+];
+
 const CACHE_LIMIT: Column<ListedTable> = {
   title: "Cache limit",
   number: true,
@@ -34,6 +42,8 @@ function TableList() {
   const { answer, problem } = useAsked<{ tables: ListedTable[] }>("/v1/tables");
   const mayChange = useMayChange();
   const sizes = useSizes();
+  const tables = answer?.tables.filter(({ name }) => databaseOf(name) === null) ?? [];
+  const partitions = answer?.tables.filter(({ name }) => databaseOf(name) !== null) ?? [];
   const columns: Column<ListedTable>[] = [
     ...COLUMNS,
     { title: "Records", number: true, show: ({ name }) => sizes.records(name) },
@@ -59,8 +69,15 @@ function TableList() {
       <TemporaryPrimaries tables={answer?.tables ?? []} />
       {answer !== null && (
         <section class="card">
-          <Grid label="Tables" columns={columns} rows={answer.tables} id={({ name }) => name} />
+          <Grid label="Tables" columns={columns} rows={tables} id={({ name }) => name} />
           <p class="quiet">{sizes.note}</p>
+        </section>
+      )}
+      {partitions.length > 0 && (
+        <section class="card">
+          <h2>SQL databases</h2>
+          <Grid label="SQL databases" columns={OF_DATABASES} rows={partitions} id={({ name }) => name} />
+          <p class="quiet">A database with regions has a partition for each place in which its rows are written.</p>
         </section>
       )}
     </>

@@ -79,12 +79,13 @@ class Node:
         assert done.returncode != 0 and sorted(self.directory.rglob("*")) == before, done.stdout
         return done.stderr
 
-    def spawn(self) -> None:
+    def spawn(self, *options: str) -> None:
         with self.log.open("a") as log:
-            self.process = subprocess.Popen([os.environ["LIGHTCONE"], "server", "--config", self.config], stderr=log)
+            command = [os.environ["LIGHTCONE"], "server", "--config", self.config, *options]
+            self.process = subprocess.Popen(command, stderr=log)
 
-    def start(self) -> "Node":
-        self.spawn()
+    def start(self, *options: str) -> "Node":
+        self.spawn(*options)
 
         def is_ready() -> bool:
             assert self.process and self.process.poll() is None, self.log.read_text()

@@ -56,6 +56,8 @@ pub(crate) struct JournalLog<'a> {
     pub here: &'a str,
     /// Nodes that left the cluster for good.
     pub left: &'a [NodeId],
+    /// Whether the only whole copy of some entries may have been lost with a node or its disk.
+    pub may_have_lost_parts: bool,
     /// For each origin: entries up to this sequence number never were in the journal, because they came as records.
     pub adopted: &'a VersionVector,
 }
@@ -127,7 +129,7 @@ impl JournalLog<'_> {
         self.peers.iter().find(|peer| peer.node == node).map_or("", |peer| peer.region.as_str())
     }
 
-    /// Entries as a peer may have them. They end before the first entry of which the peer should have more than is here. Once a node has left the cluster such
+    /// Entries as a peer may have them. They end before the first entry of which the peer should have more than is here. Once a node has left the cluster or was reinitialized, such
     /// an entry is sent, too: perhaps no node has more of it, whichever replica wrote it, and the peer finds out.
     fn stripped(&self, to: NodeId, found: Vec<(u64, Bytes)>) -> Vec<(u64, Bytes)> {
         let region = self.region_of(to);
@@ -137,7 +139,7 @@ impl JournalLog<'_> {
             if !placement::lacks_for(&outline.entry, self.tables, region) {
                 return Some((seq, self.outlines.stripped(&outline, self.tables, region).unwrap_or(bytes)));
             }
-            if self.left.is_empty() {
+            if !self.may_have_lost_parts {
                 return None;
             }
             let entry = placement::all_there_is(Entry::decode(bytes).ok()?, self.tables, self.here, region);

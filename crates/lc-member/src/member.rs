@@ -479,7 +479,7 @@ impl Member {
             if !self.is_understood(entry) {
                 match self.all_there_is(from, entry, bytes.len()) {
                     Some(all) => received.replace(placement::encoded(all)),
-                    None if !self.settings.left.is_empty() => waits = true,
+                    None if self.state_transfer.departed.may_have_lost_parts(&self.settings) => waits = true,
                     None => {
                         self.counters.entries_put_off += 1;
                         break;
@@ -591,6 +591,7 @@ impl Member {
             peers: &self.settings.peers,
             here: &self.settings.region,
             left: &self.settings.left,
+            may_have_lost_parts: self.state_transfer.departed.may_have_lost_parts(&self.settings),
             adopted: &self.state_transfer.adopted,
         };
         let adopts_records = matches!(input, Input::Adopted { .. });

@@ -20,6 +20,8 @@ pub struct Settings {
     pub peers: Vec<Peer>,
     /// Nodes that are not part of the cluster any more: their writes still count, and may still come from others.
     pub left: Vec<NodeId>,
+    /// Whether this reinitialized node goes on without the writes that only its lost data directory had.
+    pub gives_up_lost_writes: bool,
     /// The tables as they were known last; [`crate::Member::set_tables`] replaces them.
     pub tables: Arc<Tables>,
     /// A stamp further ahead than this is refused, ms.
@@ -53,6 +55,7 @@ impl Settings {
             zone: format!("node {}", node.0),
             peers: Vec::new(),
             left: Vec::new(),
+            gives_up_lost_writes: false,
             tables: Arc::default(),
             max_offset_ms: 60_000,
             dirty_bytes_max: 256 << 20,

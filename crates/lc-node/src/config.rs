@@ -94,6 +94,8 @@ pub struct Config {
     /// The operator says that nobody has written with another copy of the data directory since this one was made. Holds for one start
     /// only, so it is not a setting.
     pub only_copy: bool,
+    /// The operator accepts the loss of the writes that only this node's previous data directory had. Also for one start.
+    pub gives_up_lost_writes: bool,
     /// Whether the node has continuous backup, for which the journal keeps entries until [`crate::Node::set_archived`].
     pub has_archive: bool,
     /// The location of the records; `None`: the data directory.

@@ -453,6 +453,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
         zone: config.zone_name(),
         peers: known.members(),
         left: known.left.clone(),
+        gives_up_lost_writes: config.gives_up_lost_writes,
         tables: known.tables.clone(),
         max_offset_ms: config.max_offset_ms,
         dirty_bytes_max: config.dirty_bytes_max,

@@ -152,6 +152,10 @@ pub struct ServerOptions {
     /// writes if another region has more of this node's writes.
     #[arg(long)]
     pub only_copy: bool,
+    /// After `region reinitialize-node`: go on without the writes to restricted tables that only the lost data directory
+    /// had. Restore the node's newest backup first.
+    #[arg(long)]
+    pub give_up_lost_writes: bool,
 }
 
 /// `lightcone dev`.

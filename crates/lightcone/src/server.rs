@@ -60,8 +60,8 @@ pub async fn run_and_announce(options: &ServerOptions, announcement: Option<Stri
     let encryption = encryption::Encryption::start(&options.config, &mut config).await?;
     let Config { node, resp, http, sql, alarms, archive, archive_settings, budgets, world_port, .. } = config;
     let spans = exporter.map(Exporter::start);
-    let only_copy = options.only_copy || node.only_copy;
-    let node = lc_node::Config { only_copy, has_archive: archive.target.is_some(), ..node };
+    let (only_copy, gives_up_lost_writes) = (options.only_copy || node.only_copy, options.give_up_lost_writes);
+    let node = lc_node::Config { only_copy, gives_up_lost_writes, has_archive: archive.target.is_some(), ..node };
     let certificates = [
         certificate("resp certificate", resp.tls.as_ref(), resp_tls.as_ref()),
         certificate("http certificate", http.tls.as_ref(), http_tls.as_ref()),

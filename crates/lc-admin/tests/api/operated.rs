@@ -110,6 +110,7 @@ fn config(directory: &Path) -> Config {
         zone: String::new(),
         joined: false,
         only_copy: false,
+        gives_up_lost_writes: false,
         remote: None,
         has_archive: false,
         bucket: None,

@@ -547,6 +547,11 @@ impl Member {
         let mut sources = self.holders_of_all(&lacks.sources);
         if lacks.stranded && sources.is_empty() {
             sources = self.holders_of_the_rest(&lacks.sources);
+            if let Some(dot) =
+                self.first_unaccepted_loss().filter(|_| self.has_something_alone() && self.is_everybody_there())
+            {
+                self.report_lost_write(dot);
+            }
         }
         let waits = lacks.stranded || !self.records.missing.is_empty();
         let is_far_behind = self.is_far_behind(now, &lacks, !sources.is_empty());
@@ -655,7 +660,7 @@ impl Member {
     /// these tables are lost.
     fn holders_of_the_rest(&self, peers: &[NodeId]) -> Vec<NodeId> {
         let here = &self.settings.region;
-        if !self.has_something_alone() || !self.is_everybody_there() {
+        if !self.has_something_alone() || !self.is_everybody_there() || self.first_unaccepted_loss().is_some() {
             return Vec::new();
         }
         let mut more = VersionVector::new();

@@ -114,6 +114,8 @@ pub struct Health {
     pub(super) refuses_clients: Option<String>,
     /// Whether the writes that this node missed while it was away are still on their way.
     pub(super) awaits_missed: bool,
+    /// A write that only this node's lost data directory had whole, and what the operator can do.
+    pub(super) lost_writes: Option<(Dot, String)>,
 }
 
 impl Health {
@@ -150,6 +152,9 @@ impl Health {
 
     /// Why no client is answered for now, if so, though everything is here.
     pub(super) fn answers_clients(&self) -> Result<(), String> {
+        if let Some((_, why)) = &self.lost_writes {
+            return Err(format!("this node does not serve clients: {why}"));
+        }
         let why = self.refuses_clients.as_ref();
         why.map_or(Ok(()), |why| Err(format!("this node temporarily does not serve clients: {why}")))
     }

@@ -79,6 +79,13 @@ impl Transaction {
         self.next_id(self.home(), 2, (first + 1, first + ID_MAX), 1 << 18)
     }
 
+    /// A restricted partition can lose its counter with its only disk, while other partitions keep rows with its ids. So
+    /// each primary begins above all ids that the partition can have used until now.
+    fn row_ids_used_max(&self) -> i64 {
+        let ms = self.storage.borrow().wall_ms().saturating_sub(ROW_IDS_BEGIN_MS);
+        ms.saturating_mul(ROW_IDS_PER_MS).min(ID_MAX.unsigned_abs() / 2) as i64
+    }
+
     fn next_id(&self, partition: Partition, counter: u64, (min, max): (i64, i64), block: u64) -> Result<u64> {
         let sequence = Sequence { start: min, increment: 1, min, max, cycles: false };
         let id = self.next(partition, state::key(state::ID_COUNTER, counter), &sequence, block)?;
@@ -171,6 +178,8 @@ impl Transaction {
                 counter.used
             });
             let Some(first) = sequence.after(self.position_of(partition, key)?) else { return Ok(None) };
+            let may_have_been_lost = used == 0 && partition > Partition::GLOBAL;
+            let first = if may_have_been_lost { first.max(sequence.min + self.row_ids_used_max()) } else { first };
             // A restart or failover skips the rest of the block, so blocks grow only with use.
             let previous = self.progress.borrow().blocks.get(&key).copied().unwrap_or(0);
             let left = (used / 8).max(2 * previous).min(BLOCK_MAX).max(block_min).min(sequence.steps_left(first));
@@ -185,6 +194,10 @@ impl Transaction {
 }
 
 const ID_MAX: i64 = (1 << 48) - 1;
+/// 2025-01-01. From then on, half of the ids last for 69 years.
+const ROW_IDS_BEGIN_MS: u64 = 1_735_689_600_000;
+/// More than a primary inserts on average from its start until its successor's.
+const ROW_IDS_PER_MS: u64 = 64;
 const BLOCK_MIN: u64 = 32;
 const BORROWED_MIN: u64 = 256;
 const BLOCK_MAX: u64 = 32_768;

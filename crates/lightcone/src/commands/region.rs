@@ -76,7 +76,7 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
                 body,
                 format!(
                     "node {node} is reinitialized as incarnation {incarnation}; start it on the data directory \
-                     that it should use\n"
+                     that it should use. If it alone stored a restricted table, restore its newest backup there first\n"
                 ),
             )
         }

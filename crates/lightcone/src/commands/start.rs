@@ -22,7 +22,12 @@ pub async fn run(options: StartOptions) -> Result<(), Error> {
     let password = password::read(options.password_file.as_deref(), std::env::var_os(password::VARIABLE))?;
     let node = prepare(&options, password.as_deref())?;
     let describe = if options.json { connections::json } else { connections::text };
-    let server = ServerOptions { config: node.path.join(CONFIG), exit_with_stdin: false, only_copy: false };
+    let server = ServerOptions {
+        config: node.path.join(CONFIG),
+        exit_with_stdin: false,
+        only_copy: false,
+        give_up_lost_writes: false,
+    };
     server::run_and_announce(&server, Some(describe(&node.path, &node.config))).await
 }
 

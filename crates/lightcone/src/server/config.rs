@@ -271,6 +271,7 @@ fn node(
         zone: top.text_if_any("zone")?.unwrap_or_default(),
         joined: top.flag("joined")?,
         only_copy: false,
+        gives_up_lost_writes: false,
         has_archive: false,
         bucket: bucket::bucket(file)?,
         keys: None,

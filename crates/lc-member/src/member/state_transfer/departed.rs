@@ -5,10 +5,13 @@
 //! No region will ever have more once every other node has reported, under the placements since the removal, that it
 //! lacks the write or has no other part of it. Then every node applies the incomplete write, and the writes that depend
 //! on it can follow.
+//!
+//! The same holds for the lost disk of a reinitialized node. But a backup may have more, so that node applies an
+//! incomplete write only if its operator says so, and the others only after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
+use lc_core::{Dot, Level, NodeId, ReplicaId, VersionVector};
 use lc_crdt::Entry;
 use lc_journal::Position;
 use lc_repl::{Time, Told};
@@ -32,6 +35,8 @@ pub(crate) struct Departed {
     changed: Option<Time>,
     /// Since when all other nodes have been reachable.
     together: Option<Time>,
+    /// Whether a node has been reinitialized, in a cluster whose nodes all know this rule.
+    has_new_disk: bool,
 }
 
 #[derive(Debug)]
@@ -43,6 +48,11 @@ struct Partly {
 }
 
 impl Departed {
+    /// Whether the only whole copy of a write may have been lost with a node or its disk.
+    pub(crate) fn may_have_lost_parts(&self, settings: &Settings) -> bool {
+        self.has_new_disk || !settings.left.is_empty()
+    }
+
     fn note(&mut self, from: NodeId, entry: &Entry, bytes: usize) {
         let new = || Partly { from: BTreeSet::new(), entry: entry.clone(), bytes: 0 };
         let partly = self.partly.entry(entry.dot).or_insert_with(new);
@@ -71,8 +81,9 @@ impl Member {
     /// dropped, because the failed node itself may have sent them, and no other region could rely on that. A region
     /// that has such an entry durably sends it again.
     pub(crate) fn departed_changed(&mut self) {
-        self.state_transfer.departed =
-            Departed { told_after: self.write_path.journal.appended(), ..Departed::default() };
+        let (told_after, has_new_disk) =
+            (self.write_path.journal.appended(), self.state_transfer.departed.has_new_disk);
+        self.state_transfer.departed = Departed { told_after, has_new_disk, ..Departed::default() };
         if !self.settings.left.is_empty() {
             self.replicator.retain_waiting(|_| false);
         }
@@ -81,6 +92,13 @@ impl Member {
     /// Records whether all other nodes are reachable, and forgets writes that have been applied. Call often.
     pub(crate) fn look_at_departed(&mut self, now: Time) {
         self.state_transfer.departed.forget(self.replicator.applied());
+        self.health.lost_writes.take_if(|(dot, _)| self.replicator.applied().covers(*dot));
+        let is_new = |replica: ReplicaId| replica.incarnation() > 0;
+        if !self.state_transfer.departed.has_new_disk && !self.tables.restricted().is_empty() {
+            let mut replicas = self.replicator.peers().filter_map(|(_, peer)| peer.replica).chain([self.me]);
+            self.state_transfer.departed.has_new_disk =
+                self.tables.level() >= Level::APPLICATIONS && replicas.any(is_new);
+        }
         self.state_transfer.departed.together =
             self.is_everybody_there().then(|| self.state_transfer.departed.together.unwrap_or(now));
     }
@@ -98,7 +116,7 @@ impl Member {
     /// several regions, or the remaining parts if no node has more. `None` if some node may have more.
     pub(crate) fn all_there_is(&mut self, from: NodeId, entry: &Entry, bytes: usize) -> Option<Entry> {
         let (dot, region) = (entry.dot, &self.settings.region);
-        if self.settings.left.is_empty() {
+        if !self.state_transfer.departed.may_have_lost_parts(&self.settings) {
             return None;
         }
         if !placement::is_all_there_is(entry, &self.tables, region) {
@@ -115,8 +133,51 @@ impl Member {
             self.replicator.ask_everybody(dot.replica);
             return None;
         }
+        if !whole && !self.may_give_up(partly) {
+            if self.incarnation() > 0 {
+                self.report_lost_write(dot);
+            }
+            self.replicator.ask_everybody(dot.replica);
+            return None;
+        }
         self.counters.entries_incomplete += u64::from(!whole);
         Some(partly.entry.clone())
+    }
+
+    /// The first write of this node's lost data directory that it lacks, unless its operator has given those up.
+    pub(super) fn first_unaccepted_loss(&self) -> Option<Dot> {
+        if self.settings.gives_up_lost_writes || self.tables.level() < Level::APPLICATIONS {
+            return None;
+        }
+        let (applied, mut elsewhere) = (self.replicator.applied(), VersionVector::new());
+        self.replicator.peers().for_each(|(_, peer)| elsewhere.merge(&peer.have));
+        let is_earlier = |replica: ReplicaId| replica.node() == self.settings.node && replica < self.me;
+        let (replica, _) =
+            elsewhere.iter().find(|&(replica, seq)| is_earlier(replica) && seq > applied.get(replica))?;
+        Some(Dot::new(replica, applied.get(replica) + 1))
+    }
+
+    /// Serves no client until this write is applied.
+    pub(super) fn report_lost_write(&mut self, dot: Dot) {
+        let held = self.tables.restricted().iter().filter(|table| table.is_held_in(&self.settings.region));
+        let tables = Vec::from_iter(held.map(|table| table.name.as_str())).join(", ");
+        let why = format!(
+            "it lacks writes to restricted tables ({tables}) that no other node has. If there is a newer backup of this \
+             node, stop it, run `lightcone restore` and reinitialize it again. To go on without those writes, start it \
+             once with --give-up-lost-writes"
+        );
+        self.health.lost_writes = Some((dot, why));
+    }
+
+    /// Whether an operator has accepted the loss of the parts that this write lacks.
+    fn may_give_up(&self, partly: &Partly) -> bool {
+        let origin = partly.entry.dot.replica;
+        let is_replaced =
+            || self.replicator.peers().any(|(node, it)| node == origin.node() && it.replica > Some(origin));
+        self.settings.gives_up_lost_writes
+            || !self.settings.left.is_empty()
+                && (origin.node() != self.settings.node || !self.state_transfer.departed.has_new_disk)
+            || partly.from.contains(&origin.node()) && is_replaced()
     }
 
     /// Whether every other node has reported that it has no other part of a write.

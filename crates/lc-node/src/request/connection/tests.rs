@@ -376,6 +376,7 @@ fn config(directory: &Path, authority: &Authority, own: &Peer, peer: &Peer) -> C
         zone: String::new(),
         joined: false,
         only_copy: false,
+        gives_up_lost_writes: false,
         remote: None,
         has_archive: false,
         bucket: None,

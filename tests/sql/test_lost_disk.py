@@ -1,0 +1,72 @@
+"""The only node of a super region loses its disk."""
+
+import shutil
+import urllib.error
+from dataclasses import replace
+
+import pytest
+from harness import wait_until
+from restoring import must, wait_agreeing
+from sessions import AP, EU, US, serve_sql, value
+
+SCHEMA = [
+    f'ALTER DATABASE shop ADD SUPER REGION europe VALUES "{EU}"',
+    "CREATE TABLE products (id int PRIMARY KEY) LOCALITY GLOBAL",
+    "CREATE TABLE orders (id int) LOCALITY REGIONAL BY ROW",
+    "CREATE TABLE totals (id int PRIMARY KEY)",
+]
+
+
+def order(client, number: int) -> None:
+    """One transaction over a restricted and an ordinary row."""
+    with client.transaction():
+        client.execute(f"INSERT INTO orders VALUES ({number})")
+        client.execute(f"INSERT INTO totals VALUES ({number})")
+
+
+def is_healthy(node) -> bool:
+    try:
+        return node.get("/health?for=writes") is not None
+    except urllib.error.HTTPError:
+        return False
+
+
+@pytest.mark.parametrize("has_backup", [pytest.param(True, marks=pytest.mark.short), False])
+def test_the_node_names_its_lost_writes_and_serves_again_once_they_are_given_up(nodes, tmp_path, has_backup):
+    server = serve_sql(first := nodes.init(US))
+    first.start()
+    lost, third = (nodes.join(first, region) for region in (EU, AP))
+    europe, _ = (replace(serve_sql(node), name="shop") for node in (lost, third))
+    wait_agreeing(first, lost.start(), third.start())
+    server.connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}" REGIONS "{EU}", "{AP}"')
+    admin = replace(server, name="shop").connect()
+    for statement in SCHEMA:
+        admin.execute(statement)
+    order(client := europe.connect(), 1)
+    if has_backup:
+        lost.cli("backup", "--region", EU, "--to", tmp_path / "backup")
+    order(client, 2)
+    lost.stop(is_crash=True)
+    shutil.rmtree(lost.data)
+    admin.execute("INSERT INTO totals VALUES (3)")
+    if has_backup:
+        must("restore", "--config", lost.config, "--from", tmp_path / "backup")
+    first.cli("region", "reinitialize-node", 2)
+
+    lost.spawn()
+    wait_until(lambda: "--give-up-lost-writes" in str(lost.get("/status")), "the node names the next step")
+    assert "sql@shop:" in lost.get("/status")["trouble"] and not is_healthy(lost)
+    if not has_backup:
+        wait_until(lambda: "--give-up-lost-writes" in str(lost.alarms()), "an alarm names it too")
+    lost.stop()
+    lost.start("--give-up-lost-writes")
+    wait_until(lambda: is_healthy(lost), "the node is healthy")
+    order(client := europe.connect(), 4)
+    assert value(client, "SELECT array_agg(id ORDER BY id) FROM orders") == ([1, 4] if has_backup else [4])
+    # The lost partition has counted the ids of these rows too.
+    assert value(client, "SELECT array_agg(id ORDER BY id) FROM totals") == [1, 2, 3, 4]
+    lost.stop()
+    lost.start()
+    order(europe.connect(), 5)
+    admin.execute("INSERT INTO products VALUES (1)")
+    assert value(admin, "SELECT count(*) FROM totals") == 5

@@ -5,7 +5,18 @@ from dataclasses import replace
 
 import pytest
 from harness import wait_until
-from sessions import AP, EU, US, at, create_shop, failure, refusal, serve_sql, value, wait_closed
+from sessions import (
+    AP,
+    EU,
+    US,
+    at,
+    create_shop,
+    failure,
+    refusal,
+    serve_sql,
+    value,
+    wait_closed,
+)
 
 SECRET = "Zq7-private"
 

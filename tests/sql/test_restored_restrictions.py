@@ -105,3 +105,17 @@ def test_the_end_of_a_move_is_recorded_even_if_its_session_fails_during_the_comm
     new = nodes.init(US)
     assert "database shop was moved" in new.refuses_restore(*before)
     wait_until(lambda: lightcone("restore", "--config", new.config, *now(old)).returncode == 0, "the move has ended")
+
+
+def test_a_table_that_was_created_later_blocks_no_restore(nodes, old):
+    client = regional(old, "shop")
+    before = now(old)
+    # Clocks may be a second apart.
+    old.wait_archived(moment() + 1100)
+    client.execute("CREATE TABLE later (id int)")
+    client.execute(MOVE.replace(" t ", " later "))
+    old.wait_archived()
+    nodes.init(US).restore(*before)
+    client.execute(MOVE)
+    old.wait_archived()
+    assert "database shop was moved" in nodes.init(US).refuses_restore(*before)

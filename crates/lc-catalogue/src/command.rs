@@ -318,12 +318,11 @@ impl Change {
                 Level::CONSENSUS
             }
             Change::AlterTable { alteration: Alteration::Change(change), .. }
-                if change.consensus || change.rehome.is_some() || change.cache.is_some() =>
-            {
-                Level::CONSENSUS
-            }
-            Change::AlterTable { alteration: Alteration::Change(change), .. }
-                if change.ack == Some(Ack::Leases) || matches!(change.merge, Some(Merge::Function(_))) =>
+                if change.consensus
+                    || change.rehome.is_some()
+                    || change.cache.is_some()
+                    || change.ack == Some(Ack::Leases)
+                    || matches!(change.merge, Some(Merge::Function(_))) =>
             {
                 Level::CONSENSUS
             }

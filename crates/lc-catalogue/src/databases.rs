@@ -38,7 +38,23 @@ pub struct Relocations {
     pub moved_ms: BTreeMap<u8, u64>,
     /// The restricted placements that the database had when it was dropped.
     pub last_placements: BTreeMap<u8, Placement>,
+    /// The moves into each partition, if the age of the latest one's tables is known. They need level 15.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dated: BTreeMap<u8, Vec<DatedMove>>,
 }
+
+/// One or several moves of tables into a partition. Times are Unix ms.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DatedMove {
+    /// None of the tables existed before this time.
+    pub created_ms: u64,
+    /// As in [`Relocations::moved_ms`]. `None` while the move is open.
+    pub moved_ms: Option<u64>,
+}
+
+/// The oldest moves beyond this number count as one.
+const DATED_MOVES_MAX: usize = 8;
 
 impl Relocations {
     fn is_empty(&self) -> bool {
@@ -49,6 +65,35 @@ impl Relocations {
         for number in std::mem::take(&mut self.open) {
             let last = self.moved_ms.entry(number).or_default();
             *last = at_ms.max(last.saturating_add(1));
+            self.dated.get_mut(&number).into_iter().flatten().for_each(|it| _ = it.moved_ms.get_or_insert(*last));
+        }
+    }
+
+    /// `created_ms`: when the oldest of the tables was created, if that is known.
+    pub(crate) fn begin(&mut self, number: u8, created_ms: Option<u64>) {
+        let was_open = !self.open.insert(number);
+        let Some(created_ms) = created_ms else {
+            self.dated.remove(&number);
+            return;
+        };
+        let earlier = if was_open { Some(None) } else { self.moved_ms.get(&number).copied().map(Some) };
+        let undated = earlier.map(|moved_ms| DatedMove { created_ms: 0, moved_ms });
+        let moves = self.dated.entry(number).or_insert_with(|| Vec::from_iter(undated));
+        // Whatever an earlier move of a newer table forbids, this one forbids too.
+        moves.retain(|it| it.created_ms < created_ms);
+        moves.push(DatedMove { created_ms, moved_ms: None });
+        if moves.len() > DATED_MOVES_MAX {
+            moves[0].created_ms = moves.remove(0).created_ms;
+        }
+    }
+
+    /// Whether a table that may have existed at `time_ms` has been moved into a partition since the `earlier` state.
+    pub fn has_moved(&self, number: u8, earlier: &Relocations, time_ms: u64, counts_open: bool) -> bool {
+        let is_later = |moved_ms: Option<&u64>| earlier.moved_ms.get(&number) < moved_ms;
+        let counts = |it: &DatedMove| it.moved_ms.as_ref().map_or(counts_open, |ms| is_later(Some(ms)));
+        match self.dated.get(&number) {
+            Some(moves) => moves.iter().any(|it| it.created_ms <= time_ms && counts(it)),
+            None => is_later(self.moved_ms.get(&number)) || counts_open && self.open.contains(&number),
         }
     }
 }
@@ -92,6 +137,8 @@ pub enum DatabaseChange {
     PartitionDeleted(u8),
     /// A transaction is about to commit the move of a table into these partitions.
     MoveBegins(Vec<u8>),
+    /// The same, with the time at which the oldest of its tables was created. It needs level 15.
+    DatedMoveBegins(Vec<u8>, u64),
     /// This many of those transactions have ended. No effect if [more](Relocations::begun) have begun.
     MovesEnded(u64),
     /// Replaces [`Database::settings`].
@@ -111,8 +158,39 @@ impl DatabaseChange {
     pub(crate) fn level(&self) -> lc_core::Level {
         match self {
             DatabaseChange::Create { settings, .. } if !settings.is_empty() => lc_core::Level::APPLICATIONS,
-            DatabaseChange::Owner(_) => lc_core::Level::APPLICATIONS,
+            DatabaseChange::Owner(_) | DatabaseChange::DatedMoveBegins(..) => lc_core::Level::APPLICATIONS,
             _ => lc_core::Level::LIFECYCLE,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DATED_MOVES_MAX, Relocations};
+
+    fn moved(mut relocations: Relocations, created_ms: Option<u64>, at_ms: u64) -> Relocations {
+        relocations.begin(2, created_ms);
+        relocations.close(at_ms);
+        relocations
+    }
+
+    #[test]
+    fn a_move_counts_only_for_times_at_which_its_table_existed() {
+        let none = Relocations::default();
+        let undated = moved(none.clone(), None, 20);
+        let dated = moved(undated.clone(), Some(40), 50);
+        assert!(dated.has_moved(2, &none, 10, true), "the first table may be of any age");
+        assert!(!dated.has_moved(2, &undated, 30, true) && dated.has_moved(2, &undated, 45, true));
+        assert!(!dated.has_moved(2, &dated, 60, true));
+        assert!(moved(dated.clone(), None, 70).has_moved(2, &undated, 30, true));
+        assert!(moved(dated, Some(25), 70).has_moved(2, &undated, 30, true));
+    }
+
+    #[test]
+    fn merged_moves_forbid_what_each_did() {
+        let all = (1..=20).fold(Relocations::default(), |all, n| moved(all, Some(n * 100), n * 100 + 50));
+        assert_eq!(all.dated[&2].len(), DATED_MOVES_MAX);
+        let none = Relocations::default();
+        assert!(all.has_moved(2, &none, 120, true) && !all.has_moved(2, &none, 90, true));
     }
 }

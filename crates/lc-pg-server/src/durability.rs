@@ -93,13 +93,17 @@ fn stronger(partition: Partition, has_regions: bool, old: &Policy, topology: &To
 
 fn improvements<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Vec<Improvement<'a>> {
     let (topology, numbers) = (catalogue.topology(), Vec::from_iter(catalogue.partitions_of_database(name)));
+    let last_join_ms = catalogue.active_nodes().map(|node| node.joined_ms).max().unwrap_or(0);
     let improvement = |partition: Partition| {
         let table = catalogue.history(&sql_partition_table(name, partition.0)).filter(|it| it.target().is_none())?;
         let old = table.policy()?;
         let better = stronger(partition, numbers.len() > 1, old, &topology);
         let reached = better.as_ref().map(|change| strength(&change.apply(old)));
         let dials = |it: &Policy| (it.consensus, it.ack, it.failover == Failover::Manual);
-        let mut change = better.filter(|_| !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
+        // DDL gives a new partition its dials in several steps, and the earlier ones may look too weak.
+        let has_grown = table.versions().next().is_some_and(|first| first.at_ms <= last_join_ms);
+        let mut change =
+            better.filter(|_| has_grown && !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
         if partition != Partition::GLOBAL
             && old.failback == Failback::Manual
             && !is_set_by_operator(table, created_ms, |it| it.failback)

@@ -23,7 +23,9 @@ const FAILURE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// By the name and oid of the database. A running search has a second reference.
 #[derive(Default)]
-pub(crate) struct IndexRepair(Mutex<BTreeMap<(String, u32), Arc<Mutex<Progress>>>>);
+pub(crate) struct IndexRepair(Mutex<BTreeMap<(String, u32), SharedProgress>>);
+
+type SharedProgress = Arc<Mutex<Progress>>;
 
 #[derive(Default)]
 struct Progress {

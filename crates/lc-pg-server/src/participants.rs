@@ -29,6 +29,8 @@ pub(crate) struct Primaries {
 impl Peers for Primaries {
     fn connect(&mut self, partition: Partition) -> Result<Box<dyn PeerLink>, Fault> {
         let (server, identity) = (&self.server, self.identity.clone());
+        crate::router::check_regions(server, &identity.database, partition)
+            .map_err(|error| Fault { primary: None, error })?;
         let primary = server.node.primary_of(&identity.database, partition.0).ok_or_else(unreachable)?;
         if primary == server.node_id() {
             let [own, other] = LocalLink::pair();

@@ -74,9 +74,13 @@ impl Cluster for PartitionTables {
         Ok(found)
     }
 
-    fn begin_move(&self, into: Partitions) -> Result<()> {
+    fn begin_move(&self, into: Partitions, created_ms: Option<u64>) -> Result<()> {
         let Identity { user, database, oid, .. } = &*self.identity;
-        let change = DatabaseChange::MoveBegins(into.iter().map(|it| it.0).collect());
+        let numbers = into.iter().map(|it| it.0).collect();
+        let change = match created_ms {
+            Some(created_ms) => DatabaseChange::DatedMoveBegins(numbers, created_ms),
+            None => DatabaseChange::MoveBegins(numbers),
+        };
         databases::propose(&self.server, user, database, *oid, change)
     }
 
@@ -111,7 +115,11 @@ impl Cluster for PartitionTables {
                     "the primary of database \"{database}\" has changed; repeat the statement"
                 );
             }
-            alter(&self.server, user, table, change)?;
+            let is_outdated =
+                || self.server.node.catalogue().history(table.name()).is_some_and(|it| it.version() > table.version());
+            // After a concurrent change, the next step is planned again.
+            alter(&self.server, user, table, change)
+                .or_else(|error| if is_outdated() { Ok(()) } else { Err(error) })?;
         } else if part == PlanPart::Placement && table.target().is_some() {
             lc_env::pause(COPY_POLL);
         } else {

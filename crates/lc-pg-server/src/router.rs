@@ -37,13 +37,18 @@ impl Router for PrimaryRouter {
 }
 
 /// A database that was restored into too few regions gets no primary, however long its client waits.
-fn check_regions(server: &SqlServer, database: &str, home: Partition) -> Result<()> {
+pub(crate) fn check_regions(server: &SqlServer, database: &str, home: Partition) -> Result<()> {
     let (catalogue, table) = (server.node.catalogue(), sql_partition_table(database, home.0));
-    let is_consensus = catalogue.history(&table).and_then(|it| it.policy()).is_some_and(|policy| policy.consensus);
-    if !is_consensus || catalogue.regions().len() >= REGIONS_FOR_FAILOVER {
+    let is_consensus =
+        |table: &String| catalogue.history(table).and_then(|it| it.policy()).is_some_and(|it| it.consensus);
+    if catalogue.regions().len() >= REGIONS_FOR_FAILOVER || !is_consensus(&table) {
         return Ok(());
     }
-    let hint = format!("Add regions, or run `lightcone table alter {table} --writers home --failover manual`.");
+    let all = catalogue.partitions_of_database(database).map(|number| sql_partition_table(database, number));
+    let (tables, here) = (Vec::from_iter(all.filter(is_consensus)).join(", "), server.region());
+    let hint = format!(
+        "Add regions, or run `lightcone table alter TABLE --writers home --home {here} --failover manual` for {tables}."
+    );
     Err(error!(
         CANNOT_CONNECT_NOW,
         "database \"{database}\" has no primary until the cluster has {REGIONS_FOR_FAILOVER} regions"

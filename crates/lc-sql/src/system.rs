@@ -103,6 +103,7 @@ impl SystemTable {
             owner: SYSTEM_OWNER.to_owned(),
             grant_id: 0,
             has_own_rights: false,
+            created_ms: 0,
             comment: None,
         };
         let query = Expression { sql: String::new(), columns: Vec::new(), objects: Vec::new() };

@@ -127,10 +127,10 @@ impl Catalogue {
             (DatabaseChange::Seal(entries), Some(_)) => {
                 return Ok(Done { changed: self.seal(entries), outcome: Outcome::Noted });
             }
-            (DatabaseChange::MoveBegins(numbers), Some(mut known)) if known.state == Open => {
-                known.relocations.open.extend(self.partitions_of_database(name).filter(|it| numbers.contains(it)));
-                known.relocations.begun += 1;
-                Some(known)
+            (DatabaseChange::MoveBegins(_) | DatabaseChange::DatedMoveBegins(..), Some(known))
+                if known.state == Open =>
+            {
+                Some(with_move(known, self.partitions_of_database(name), change))
             }
             (DatabaseChange::MovesEnded(count), Some(mut known)) if known.relocations.begun == *count => {
                 known.relocations.close(command.at_ms);
@@ -263,6 +263,17 @@ pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refu
         return Err(refused(table, &why));
     }
     sql_database(table).map_or(Ok(()), |_| Err(refused(table, &format!("this names a SQL database; use {statement}"))))
+}
+
+fn with_move(mut database: Database, partitions: impl Iterator<Item = u8>, change: &DatabaseChange) -> Database {
+    let (numbers, created_ms) = match change {
+        DatabaseChange::MoveBegins(numbers) => (numbers, None),
+        DatabaseChange::DatedMoveBegins(numbers, created_ms) => (numbers, Some(*created_ms)),
+        _ => return database,
+    };
+    partitions.filter(|it| numbers.contains(it)).for_each(|number| database.relocations.begin(number, created_ms));
+    database.relocations.begun += 1;
+    database
 }
 
 fn described(mut database: Database, change: &DatabaseChange) -> Result<Database, Refused> {

@@ -100,6 +100,7 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
             | DatabaseChange::Seal(_)
             | DatabaseChange::PartitionDeleted(_)
             | DatabaseChange::MoveBegins(_)
+            | DatabaseChange::DatedMoveBegins(..)
             | DatabaseChange::MovesEnded(_) => {
                 return None;
             }

@@ -63,12 +63,14 @@ pub(super) fn claim_unless_exists(
 
 /// The header of a new object with a claimed name.
 pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header> {
+    let is_dated = cx.txn.format()? >= lc_sql_txn::Format::Level15;
     Ok(Header {
         oid: cx.txn.next_oid()?,
         namespace,
         name: name.to_owned(),
         owner: cx.session.role().to_owned(),
         has_own_rights: !cx.session.owns_database(),
+        created_ms: if is_dated { (cx.session.statement_micros / 1000).unsigned_abs() } else { 0 },
         grant_id: cx.session.host.random() >> 16,
         comment: None,
     })

@@ -142,6 +142,7 @@ impl RegionPlan {
                 comment: None,
                 grant_id: 0,
                 has_own_rights: false,
+                created_ms: 0,
             },
             enum_type: 0,
             primary: String::new(),

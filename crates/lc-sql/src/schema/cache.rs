@@ -173,6 +173,7 @@ fn initial_public() -> Object {
         owner: "pg_database_owner".into(),
         grant_id: 0,
         has_own_rights: false,
+        created_ms: 0,
         comment,
     };
     Namespace { header, temporary: false }.into()

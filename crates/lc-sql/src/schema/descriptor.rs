@@ -41,6 +41,8 @@ pub(crate) struct Header {
     /// Whether `owner` has all privileges on it. Somebody who creates it with rights to the whole database does not
     /// get them, and so loses the object together with these rights.
     pub has_own_rights: bool,
+    /// Unix ms, or 0 if it was created below format level 15. A restore to an earlier time cannot bring it back.
+    pub created_ms: u64,
 }
 
 /// A schema in the sense of `CREATE SCHEMA`.

@@ -28,8 +28,8 @@ pub trait Cluster {
     fn add_partition(&self, unused: Partitions, _plan: &PartitionPlan) -> Result<Option<Partition>> {
         Ok(unused.first())
     }
-    /// Records for restores that a table is about to move into these partitions.
-    fn begin_move(&self, _into: Partitions) -> Result<()> {
+    /// Records for restores that a table is about to move into these partitions, and when it was created.
+    fn begin_move(&self, _into: Partitions, _created_ms: Option<u64>) -> Result<()> {
         Ok(())
     }
     /// The number of moves that have begun, unless all are recorded as ended.

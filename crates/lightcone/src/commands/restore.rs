@@ -329,7 +329,7 @@ fn declarations(
     if !options.roll_back.contains(&RollBack::Restrictions) {
         let later = databases::filtered(&latest.tables, |name| setup.databases.contains_key(name));
         (tables, restricted) = keep_restrictions(&tables, &later)?;
-        databases::check_restrictions(&setup, &tables, latest, &options.table)?;
+        databases::check_restrictions((&setup, options.to_time), &tables, latest, &options.table)?;
     }
     if !options.roll_back.contains(&RollBack::Services) {
         setup = databases::latest_setup(&setup, &latest.setup);

@@ -11,6 +11,9 @@ use serde_json::Value;
 use super::latest::Latest;
 use crate::Error;
 
+/// One node dates a new table, and another may stamp its commit.
+const CLOCKS_APART_MS: u64 = 1000;
+
 /// A segment's definitions are from its end, and `earlier` are from its start. Undoes later drops and moves.
 pub fn rewind(definitions: &mut Definitions, earlier: Option<&Definitions>, time_ms: u64) {
     for (name, database) in definitions.setup.databases.iter_mut().filter(|(name, _)| !name.contains(':')) {
@@ -71,7 +74,13 @@ pub fn latest_setup(restored: &Setup, latest: &Setup) -> Setup {
 
 /// Refuses to lift a restriction that the `declared` tables cannot keep: to take a table back out of a restricted
 /// partition, or to widen a partition of a dropped database.
-pub fn check_restrictions(restored: &Setup, declared: &Value, latest: &Latest, only: &[String]) -> Result<(), Error> {
+pub fn check_restrictions(
+    (restored, time_ms): (&Setup, Option<u64>),
+    declared: &Value,
+    latest: &Latest,
+    only: &[String],
+) -> Result<(), Error> {
+    let time_ms = time_ms.map_or(u64::MAX, |ms| ms.saturating_add(CLOCKS_APART_MS));
     let known = &latest.setup.databases;
     let remembered =
         BTreeSet::from_iter(known.values().filter(|it| !it.relocations.last_placements.is_empty()).map(|it| it.oid))
@@ -96,9 +105,7 @@ pub fn check_restrictions(restored: &Setup, declared: &Value, latest: &Latest, o
                 _ => relocations.last_placements.get(&number).cloned(),
             };
             let Some(placement) = placement.filter(|it| *it != Placement::Everywhere) else { continue };
-            if then.relocations.moved_ms.get(&number) < relocations.moved_ms.get(&number)
-                || latest.is_after_records && relocations.open.contains(&number)
-            {
+            if relocations.has_moved(number, &then.relocations, time_ms, latest.is_after_records) {
                 return refuse(format!("a table of database {name} was moved into a restricted placement later"));
             }
             if policy_of(declared, &table).is_some_and(|it| Policy { placement, ..it.clone() }.restricts_more_than(&it))
@@ -133,7 +140,7 @@ mod tests {
         for is_after_records in [false, true] {
             let (access, provenance) = (Value::Null, Default::default());
             let latest = Latest { tables: tables.clone(), access, setup: setup.clone(), provenance, is_after_records };
-            assert_eq!(check_restrictions(&setup, &tables, &latest, &[]).is_err(), is_after_records);
+            assert_eq!(check_restrictions((&setup, None), &tables, &latest, &[]).is_err(), is_after_records);
         }
     }
 }

@@ -175,3 +175,55 @@ def test_public_opens_a_database_only_with_connect(database):
     assert "permission denied" in refusal(stranger, password="secret")
     admin.execute(f"GRANT CONNECT ON DATABASE {database.name} TO PUBLIC")
     stranger.connect(password="secret").execute("TABLE t")
+
+
+def limited(database: Database, admin: psycopg.Connection, name: str, grant: str) -> psycopg.Connection:
+    admin.execute(f"CREATE USER {name} PASSWORD 'secret'; GRANT {grant} TO {name}")
+    return replace(database, user=name).connect(password="secret")
+
+
+@pytest.mark.short
+def test_a_new_role_of_the_same_name_inherits_nothing_and_neither_does_a_dump(lightcone, database, tmp_path):
+    admin, name, reader = database.connect(), unique_name(), unique_name()
+    admin.execute("CREATE TABLE secret ()")
+    bob = limited(database, admin, reader, f"CONNECT ON DATABASE {database.name}")
+    limited(database, admin, name, "CREATE ON SCHEMA public").execute(f"""
+        CREATE TABLE t (); CREATE VIEW v AS TABLE secret; GRANT SELECT ON v TO {reader};
+        ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {reader}""")
+    admin.execute(f"DROP USER {name}")
+    successor = limited(database, admin, name, "CREATE ON SCHEMA public")
+    admin.execute(f"GRANT SELECT ON secret TO {name}")
+    successor.execute("CREATE TABLE u (); TABLE u")
+    assert {failure(successor, "TABLE t"), failure(successor, "DROP TABLE t")} == {"42501"}
+    assert {failure(bob, "TABLE v"), failure(bob, "TABLE u")} == {"42501"}
+    (dump := tmp_path / "dump.sql").write_text(database.run("pg_dump"))
+    with lightcone.temporary(unique_name()) as copy:
+        copy.run("psql", "-v", "ON_ERROR_STOP=1", "-f", str(dump))
+        copy.connect().execute(f"GRANT CONNECT ON DATABASE {copy.name} TO {reader}")
+        assert failure(replace(copy, user=reader).connect(password="secret"), "TABLE v") == "42501"
+        again = replace(copy, user=name).connect(password="secret")
+        again.execute("TABLE u")
+        assert failure(again, "TABLE t") == "42501"
+
+
+def test_a_session_begins_only_with_a_role_of_its_user(either):
+    admin, name = either.connect(), unique_name()
+    ann = limited(either, admin, name, f"CONNECT ON DATABASE {either.name}")
+    assert "permission denied" in refusal(replace(either, user=name), password="secret", options="-c role=default")
+    admin.execute(f"CREATE ROLE {name}_team; ALTER ROLE {name}_team SET statement_timeout = '1s'; GRANT {name}_team TO {name}")
+    ann.execute(f"ALTER ROLE {name} SET role = {name}_team")
+    assert value(replace(either, user=name).connect(password="secret"), "SELECT current_user") == f"{name}_team"
+    admin.execute(f"REVOKE {name}_team FROM {name}")
+    assert value(replace(either, user=name).connect(password="secret"), "SELECT current_user") == name
+
+
+def test_an_owner_sees_its_grants_and_leaves_a_superuser_room_for_more(database):
+    admin, reader = database.connect(), unique_name()
+    owner = limited(database, admin, unique_name(), "pg_database_owner")
+    admin.execute(f"CREATE USER {reader}")
+    owner.execute(";".join(f"CREATE TABLE t{number} ()" for number in range(600)))
+    owner.execute(f"GRANT SELECT ON t0 TO {reader}")
+    assert value(owner, f"SELECT has_table_privilege('{reader}', 't0', 'select')")
+    assert reader in str(value(owner, "SELECT relacl::text FROM pg_class WHERE relname = 't0'"))
+    assert failure(owner, f"GRANT SELECT ON ALL TABLES IN SCHEMA public TO {reader}") == "54000"
+    admin.execute(f"GRANT SELECT ON ALL TABLES IN SCHEMA public TO {reader}")

@@ -108,6 +108,11 @@ impl Grants {
         format!("{name}/{oid}")
     }
 
+    /// Whether a grant is the key by which SQL objects name their owner.
+    pub fn is_owner_key(database: &str, id: u64) -> bool {
+        database == Grants::CLUSTER && id != Securable::DATABASE.id
+    }
+
     /// Whether nothing is granted.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -128,9 +133,12 @@ impl Grants {
         self.set(database, id, self.on(database, id) | privileges);
     }
 
+    /// Leaves out the keys of owners, because another transaction may have used one already.
     pub(crate) fn without(&self, other: &Grants) -> Grants {
         let mut rest = Grants::default();
-        self.iter().for_each(|(database, id, held)| rest.add(database, id, held - other.on(database, id)));
+        self.iter()
+            .filter(|it| !Grants::is_owner_key(it.0, it.1))
+            .for_each(|(database, id, held)| rest.add(database, id, held - other.on(database, id)));
         rest
     }
 

@@ -176,8 +176,13 @@ impl ClusterAccess {
             .keys()
             .map(String::as_str)
             .filter(|name| directory.user(name).is_none() && *name != PUBLIC_ROLE);
+        let database = Grants::database(&self.identity.database, self.identity.oid);
+        let owns_database = self.everywhere().intersects(Privileges::OWNER);
+        let has_grant =
+            |name: &str| directory.rules(name).is_some_and(|it| it.grants.iter().any(|it| it.0 == database));
         let is_visible = |name: &&str| {
             sees_all
+                || owns_database && has_grant(name)
                 || [own, DEFAULT_USER].contains(name)
                 || directory.user(own).is_some_and(|it| it.roles.contains(*name))
         };

@@ -87,7 +87,7 @@ pub(crate) fn require(cx: &Context, oid: Oid, any: Privileges) -> Result<()> {
 pub(crate) fn holds(cx: &Context, oid: Oid, any: Privileges) -> bool {
     cx.session.access().is_none_or(|access| {
         access.everywhere().intersects(any)
-            || on_object(&cx.schema, oid, &|role| access.is_member(role), |it| access.privileges(it)).intersects(any)
+            || on_object(cx, oid, &|role| access.is_member(role), |it| access.privileges(it)).intersects(any)
     })
 }
 
@@ -116,12 +116,14 @@ pub(crate) fn for_lock(mode: LockMode) -> Privileges {
 
 /// Looks up the privileges on a relation or schema. Everybody may read the system's.
 fn on_object(
-    schema: &Schema,
+    cx: &Context,
     oid: Oid,
     is_member: &dyn Fn(&str) -> bool,
     look_up: impl FnOnce(Securable) -> Privileges,
 ) -> Privileges {
-    let owns = |header: &Header| header.has_own_rights && is_member(&header.owner);
+    let schema: &Schema = &cx.schema;
+    let owns =
+        |header: &Header| header.has_own_rights() && is_member(&header.owner) && cx.session.has_living_owner(header);
     match schema.object(oid).map(Object::header) {
         Some(header) if owns(header) => Privileges::ALL,
         Some(header) => {
@@ -136,17 +138,17 @@ fn on_object(
 
 /// The privileges of any user or role on a relation or schema.
 pub(crate) fn held_by(cx: &Context, role: &str, oid: Oid) -> Privileges {
-    let Some(access) = cx.session.access() else { return on_object(&cx.schema, oid, &|_| false, |_| Privileges::ALL) };
+    let Some(access) = cx.session.access() else { return on_object(cx, oid, &|_| false, |_| Privileges::ALL) };
     let (roles, database) =
         (roles_of(&access.directory(), role), (&*cx.session.database.name, cx.session.database.oid));
-    on_object(&cx.schema, oid, &|role| roles.contains(role), |it| access.privileges_of(role, database, it))
+    on_object(cx, oid, &|role| roles.contains(role), |it| access.privileges_of(role, database, it))
 }
 
 /// Fails unless the owner of a view has a privilege on a relation that the view reads.
 pub(crate) fn require_for_view(cx: &Context, view: Oid, relation: Oid, any: Privileges) -> Result<()> {
     let Some((view, relation)) = cx.schema.object(view).zip(cx.schema.object(relation)) else { return Ok(()) };
     let (view, relation) = (view.header(), relation.header());
-    if held_by(cx, &view.owner, relation.oid).intersects(any) {
+    if cx.session.has_living_owner(view) && held_by(cx, &view.owner, relation.oid).intersects(any) {
         return Ok(());
     }
     Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for table {}", relation.name)
@@ -194,7 +196,13 @@ impl State {
 
     /// Whether the session may change an object, and grant privileges on it.
     pub fn owns(&self, object: &Header) -> bool {
-        self.owns_database() || object.has_own_rights && self.access().is_some_and(|it| it.is_member(&object.owner))
+        self.owns_database()
+            || self.has_living_owner(object) && self.access().is_some_and(|it| it.is_member(&object.owner))
+    }
+
+    /// The owner that the catalogs show.
+    pub fn owner_of<'a>(&self, object: &'a Header) -> &'a str {
+        if object.has_own_rights() && !self.has_living_owner(object) { OWNER_ROLE } else { &object.owner }
     }
 
     pub fn require_owner(&self) -> Result<()> {

@@ -243,7 +243,9 @@ impl<'a, 'c> Binder<'a, 'c> {
         match self.views.last() {
             _ if self.cx.schema.object(relation).is_none() => {}
             None => _ = self.effects.accesses.insert((relation, privilege)),
-            Some(view) if view.has_own_rights => _ = self.effects.view_accesses.insert((view.oid, relation, privilege)),
+            Some(view) if view.has_own_rights() => {
+                _ = self.effects.view_accesses.insert((view.oid, relation, privilege))
+            }
             Some(_) => {}
         }
     }

@@ -102,7 +102,7 @@ impl SystemTable {
             name: name.to_owned(),
             owner: SYSTEM_OWNER.to_owned(),
             grant_id: 0,
-            has_own_rights: false,
+            owner_key: 0,
             created_ms: 0,
             comment: None,
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Directory, UserChange, check_size};
-use crate::{Error, Grants, Rules, Selector, User};
+use crate::{Error, Grants, Rules, Selector, SessionSettings, User};
 
 /// A change of one user or role.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -101,7 +101,9 @@ impl Directory {
         use EditKind::{Alter, CreateRole, CreateUser, Drop};
         let refuse = |why: &str| Err(Error::Change(format!("role \"{name}\" {why}")));
         // A privilege in SQL opens no route of the admin API.
-        let is_allowed = is_admin || *kind != Drop && rules.iter().all(|rule| Grants::is_rule(rule));
+        let is_role = self.user(name).is_none() && *kind != CreateUser;
+        let is_of_sql = |rule: &String| Grants::is_rule(rule) || is_role && SessionSettings::is_rule(rule);
+        let is_allowed = is_admin || *kind != Drop && rules.iter().all(is_of_sql);
         let mut revoked = rules.iter().filter_map(|rule| self.roles.get_key_value(rule.strip_prefix("-role:")?));
         if let Some((role, _)) = revoked.find(|(_, role)| !is_admin && !has_only_grants(role)) {
             return Err(Error::Change(format!("role \"{role}\" needs right:admin for this change")));

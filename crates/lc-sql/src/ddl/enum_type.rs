@@ -32,7 +32,7 @@ pub(super) fn create(cx: &mut Context, name: &Name, given: &[String]) -> Result<
     save(cx, Enum { header, labels: labels.into(), label_oids })
 }
 
-pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header> {
+pub(super) fn header(cx: &mut Context, namespace: Oid, name: &str) -> Result<Header> {
     let mut header = names::header(cx, namespace, name)?;
     // The array type needs the next oid, which another session may take first.
     while cx.txn.next_oid()? != header.oid + 1 {

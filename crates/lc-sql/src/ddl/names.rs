@@ -5,6 +5,7 @@ use lc_sql_txn::{LockMode, LockName, LockWait, StorageId};
 use lc_sql_types::{Result, SqlState, bail};
 
 use super::{lookup, namespace, skip_duplicate};
+use crate::access::OWNER_ROLE;
 use crate::context::Context;
 use crate::schema::{Header, Object, Oid, Relation, Schema, Table};
 
@@ -62,14 +63,16 @@ pub(super) fn claim_unless_exists(
 }
 
 /// The header of a new object with a claimed name.
-pub(super) fn header(cx: &Context, namespace: Oid, name: &str) -> Result<Header> {
+pub(super) fn header(cx: &mut Context, namespace: Oid, name: &str) -> Result<Header> {
     let is_dated = cx.txn.format()? >= lc_sql_txn::Format::Level15;
+    let owner = cx.session.role().to_owned();
+    let owner_key = if cx.session.owns_database() { 0 } else { cx.session.owner_key(&owner)? };
     Ok(Header {
         oid: cx.txn.next_oid()?,
         namespace,
         name: name.to_owned(),
-        owner: cx.session.role().to_owned(),
-        has_own_rights: !cx.session.owns_database(),
+        owner,
+        owner_key,
         created_ms: if is_dated { (cx.session.statement_micros / 1000).unsigned_abs() } else { 0 },
         grant_id: cx.session.host.random() >> 16,
         comment: None,
@@ -129,8 +132,13 @@ pub(super) fn for_constraint(schema: &Schema, table: &Table, columns: &str, suff
 }
 
 /// The named user, who must exist, or else the session's.
-pub(super) fn give(cx: &Context, header: &mut Header, name: Option<&str>) -> Result<()> {
-    let (name, access) = (name.unwrap_or(cx.session.role()), cx.session.access());
+pub(super) fn give(cx: &mut Context, header: &mut Header, name: Option<&str>) -> Result<()> {
+    let (name, access) = (&*name.unwrap_or(cx.session.role()).to_owned(), cx.session.access());
+    // A dump names this role if the owner is deleted or hidden.
+    if name == OWNER_ROLE && cx.session.owns_database() {
+        (header.owner, header.owner_key) = (name.to_owned(), 0);
+        return Ok(());
+    }
     let exists = match cx.session.directory() {
         Some(directory) => directory.rules(name).is_some() && name != lc_acl::PUBLIC_ROLE,
         None => name == cx.session.user,
@@ -142,6 +150,7 @@ pub(super) fn give(cx: &Context, header: &mut Header, name: Option<&str>) -> Res
     }
     // A dump names the owner of each object, also if that is the user who loads it.
     let is_other = name != cx.session.role() && cx.txn.format()? >= lc_sql_txn::Format::Level15;
-    (header.owner, header.has_own_rights) = (name.to_owned(), is_other || !cx.session.owns_database());
+    let key = if is_other || !cx.session.owns_database() { cx.session.owner_key(name)? } else { 0 };
+    (header.owner, header.owner_key) = (name.to_owned(), key);
     Ok(())
 }

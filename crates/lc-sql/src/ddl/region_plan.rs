@@ -141,7 +141,7 @@ impl RegionPlan {
                 owner: String::new(),
                 comment: None,
                 grant_id: 0,
-                has_own_rights: false,
+                owner_key: 0,
                 created_ms: 0,
             },
             enum_type: 0,

@@ -42,7 +42,8 @@ pub(super) fn create_owned(
         Some(name) => names::claim(cx, ObjectKind::Sequence, table.namespace, name).map(|()| name.clone())?,
         None => names::for_relation(cx, table, &column.name, "seq")?,
     };
-    let header = Header { owner: table.owner.clone(), ..names::header(cx, table.namespace, &name)? };
+    let header =
+        Header { owner: table.owner.clone(), owner_key: table.owner_key, ..names::header(cx, table.namespace, &name)? };
     let oid = header.oid;
     define(cx, header, column.ty, Some((table.oid, column.id)), &others)?;
     Ok(oid)

@@ -172,7 +172,7 @@ fn initial_public() -> Object {
         name: "public".into(),
         owner: "pg_database_owner".into(),
         grant_id: 0,
-        has_own_rights: false,
+        owner_key: 0,
         created_ms: 0,
         comment,
     };

@@ -38,11 +38,17 @@ pub(crate) struct Header {
     /// Names the object in the ACL. It is random, because a restore can reuse an oid.
     pub grant_id: u64,
     pub comment: Option<String>,
-    /// Whether `owner` has all privileges on it. Somebody who creates it with rights to the whole database does not
-    /// get them, and so loses the object together with these rights.
-    pub has_own_rights: bool,
+    /// The key of the role that has all privileges on it, or 0. Somebody who creates it with rights to the whole database
+    /// does not get them, and so loses the object together with these rights.
+    pub owner_key: u64,
     /// Unix ms, or 0 if it was created below format level 15. A restore to an earlier time cannot bring it back.
     pub created_ms: u64,
+}
+
+impl Header {
+    pub fn has_own_rights(&self) -> bool {
+        self.owner_key != 0
+    }
 }
 
 /// A schema in the sense of `CREATE SCHEMA`.

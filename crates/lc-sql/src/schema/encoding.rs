@@ -312,7 +312,7 @@ pub(crate) use {records, variants};
 records! {
     StorageId { 0 }
     Partitions { 0 }
-    Header { oid namespace name owner grant_id comment } + { has_own_rights created_ms }
+    Header { oid namespace name owner grant_id comment } + { owner_key created_ms }
     Namespace { header temporary }
     Table { header storage columns last_column indexes constraints options locality partitions }
     Column { id name ty typmod not_null default missing hidden comment } + { collation }

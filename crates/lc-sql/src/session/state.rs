@@ -76,20 +76,26 @@ impl State {
         thread: Arc<dyn Thread>,
         Login { user, pid, region, settings }: Login,
     ) -> Result<State> {
-        let defaults = host.database(&database.name)?.map(|it| it.settings).unwrap_or_default();
+        let mut defaults = host.database(&database.name)?.map(|it| it.settings).unwrap_or_default();
+        // As in PostgreSQL, a stored role that the user may not assume is ignored.
+        let counts = |name: &str, role: &str| name != "role" || host.access().is_some_and(|it| it.may_assume(role));
+        defaults.retain(|name, value| counts(name, value));
         let (directory, name) =
             (host.access().map(|it| it.directory()), lc_acl::Grants::database(&database.name, database.oid));
         let of_user =
             directory.iter().filter_map(|it| it.user(&user)).flat_map(|it| it.rules.settings.in_database(&name));
-        let settings = of_user.map(|(name, value)| (name.clone(), value.clone())).chain(settings).collect();
+        let settings = of_user
+            .filter(|(name, value)| counts(name, value))
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .chain(settings)
+            .collect();
         let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
         let (now, name) = (host.wall_micros(), database.name.clone());
         let client = host.addresses().map(|[client, _]| client);
         let activity =
             Activity { pid, database: name, user: user.clone(), client, backend_micros: now, ..Activity::default() };
         let process = Arc::new(Process::new(activity, &database, host.random() as u32, thread));
-        engine.add(&process);
-        Ok(State {
+        let state = State {
             schemas: SchemaReader::new(database.schemas.clone()),
             settings,
             host,
@@ -117,7 +123,10 @@ impl State {
             freshness: Freshness::Strong,
             has_queried: false,
             transaction_id: None,
-        })
+        };
+        state.settings.role.iter().try_for_each(|role| state.check_role(role))?;
+        state.engine.add(&state.process);
+        Ok(state)
     }
 
     /// The schemas of `search_path`, with `$user` replaced. The temporary schema precedes `pg_temp`, or is first.

@@ -2,6 +2,7 @@
 
 mod defaults;
 mod grant;
+mod owners;
 mod pending;
 
 use lc_acl::{
@@ -76,7 +77,8 @@ impl Session {
             Statement::Grant(it) => grant::execute(&mut self.schema_context()?, &directory, it, true, is_deferred)?,
             Statement::Revoke(it) => grant::execute(&mut self.schema_context()?, &directory, it, false, is_deferred)?,
             Statement::DefaultPrivileges { roles, schemas, grant, is_grant } => {
-                let edits = defaults::edits(&self.schema_context()?, &directory, (roles, schemas), grant, *is_grant)?;
+                let edits =
+                    defaults::edits(&mut self.schema_context()?, &directory, (roles, schemas), grant, *is_grant)?;
                 change_users(&mut self.state, edits, is_deferred)?;
             }
         }
@@ -89,7 +91,13 @@ fn access(state: &State) -> Result<&dyn Access> {
 }
 
 fn change_users(state: &mut State, edits: Vec<Edit>, is_deferred: bool) -> Result<()> {
-    if is_deferred { state.defer_user_edits(edits) } else { access(state)?.change_users(edits) }
+    if is_deferred {
+        return state.defer_user_edits(edits);
+    }
+    if !state.is_superuser() {
+        state.users_after(&edits)?;
+    }
+    access(state)?.change_users(edits)
 }
 
 /// Whether a node of release 76bd8ea would not honour it.
@@ -200,7 +208,9 @@ fn alter(
         rules.extend(["nocommands", "resetkeys", "resetchannels"].map(str::to_owned));
     }
     if has(options, "nocreatedb")
-        && directory.rules(name).is_some_and(|it| it.grants.iter().any(|it| it.0 == Grants::CLUSTER))
+        && directory
+            .rules(name)
+            .is_some_and(|it| it.grants.on(Grants::CLUSTER, Securable::DATABASE.id) != Privileges::NONE)
     {
         rules.extend(creation_rules(false));
     }

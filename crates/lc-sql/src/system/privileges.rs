@@ -118,7 +118,7 @@ fn grants(cx: &Context, object: &Header) -> Vec<(String, Privileges)> {
     let is_visible = |role: &str| {
         [user, PUBLIC_ROLE].contains(&role)
             || access.is_superuser()
-            || object.has_own_rights && access.is_member(&object.owner)
+            || cx.session.owns(object)
             || roles_of(cx, user).iter().any(|it| it == role)
     };
     let all = directory.grantees().map(|(role, grants)| (role, grants.on(&database, object.grant_id)));
@@ -139,7 +139,11 @@ pub(super) fn acl(cx: &Context, oid: Oid) -> Value {
         Object::Sequence(_) => "s",
         _ => "r",
     };
-    let owner = if names::role_oid(cx, &header.owner).is_ok() { &header.owner } else { OWNER_ROLE };
+    let owner = Some(cx.session.owner_of(header)).filter(|it| names::role_oid(cx, it).is_ok()).unwrap_or(OWNER_ROLE);
+    // Loaded from a dump, the view would have all rights of the database, and its readers with it.
+    if matches!(object, Object::View(_)) && header.has_own_rights() && owner == OWNER_ROLE {
+        return Value::Null;
+    }
     if header.grant_id == Securable::PUBLIC {
         let granted = grants.extract_if(.., |it| it.0 == PUBLIC_ROLE).fold(Privileges::USAGE, |all, it| all | it.1);
         grants.insert(0, (PUBLIC_ROLE.to_owned(), granted));

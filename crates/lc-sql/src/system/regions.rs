@@ -56,7 +56,7 @@ pub(super) fn table(rows: &mut Rows, relation: Relation) -> Result<()> {
     let homes = placed.map(|(own, table)| BTreeSet::from_iter(table.partitions.iter().map(|it| own.home_of(it))));
     row! { rows;
         schema_name: rows.namespace(relation.namespace()), table_name: relation.name(), type: kind,
-        owner: &*relation.header().owner,
+        owner: rows.cx.session.owner_of(relation.header()),
         estimated_row_count: table.map(|table| sizes::row_count(rows.cx, table)).transpose()?,
         locality: placed.map(|(_, table)| locality(table)), home_regions: homes.map(array),
         regions: placed.and_then(|(own, table)| placement(own, table)).map(array),

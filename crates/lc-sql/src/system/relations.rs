@@ -107,6 +107,7 @@ pub(super) fn is_identity(schema: &Schema, sequence: &Sequence) -> bool {
 
 pub(super) fn namespaces(rows: &mut Rows) -> Result<()> {
     for (oid, name, owner) in names::namespaces(&rows.cx.schema) {
+        let owner = rows.cx.schema.namespace(oid).map_or(owner, |namespace| rows.cx.session.owner_of(namespace));
         row! { rows; oid: oid, nspname: name, nspowner: rows.owner(owner), nspacl: privileges::acl(rows.cx, oid) }
     }
     Ok(())
@@ -127,7 +128,7 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         table.iter().flat_map(|table| &table.constraints).filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
     row! { rows;
         oid: relation.oid(), relname: relation.name(), relnamespace: relation.namespace(),
-        relowner: rows.owner(&relation.header().owner), relam: method,
+        relowner: rows.owner(rows.cx.session.owner_of(relation.header())), relam: method,
         relfilenode: storage(relation).map_or(0, |storage| storage.0 as Oid),
         reltuples: count.map_or(-1.0, |count| f64::from(count as f32)),
         relhasindex: table.is_some_and(|table| !table.indexes.is_empty()),
@@ -279,7 +280,7 @@ pub(super) fn table_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
     if kind(relation) == "r" {
         let (header, table) = (relation.header(), rows.cx.schema.table(relation.oid()));
         row! { rows;
-            schemaname: rows.namespace(header.namespace), tablename: &*header.name, tableowner: &*header.owner,
+            schemaname: rows.namespace(header.namespace), tablename: &*header.name, tableowner: rows.cx.session.owner_of(header),
             hasindexes: table.is_some_and(|table| !table.indexes.is_empty()), hasrules: false,
             hastriggers: table.is_some_and(|table| has_triggers(&rows.cx.schema, table)), rowsecurity: false,
         }
@@ -290,7 +291,7 @@ pub(super) fn table_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
 pub(super) fn view_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
     let (Relation::View(view), "v") = (relation, kind(relation)) else { return Ok(()) };
     row! { rows;
-        schemaname: rows.namespace(view.namespace), viewname: &*view.name, viewowner: &*view.owner,
+        schemaname: rows.namespace(view.namespace), viewname: &*view.name, viewowner: rows.cx.session.owner_of(view),
         definition: deparse::view(rows.cx, view.oid, false)?,
     }
     Ok(())
@@ -318,7 +319,7 @@ pub(super) fn last_value(cx: &Context, sequence: &Sequence) -> Result<Value> {
 pub(super) fn sequence_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
     let Relation::Sequence(sequence) = relation else { return Ok(()) };
     row! { rows;
-        schemaname: rows.namespace(sequence.namespace), sequencename: &*sequence.name, sequenceowner: &*sequence.owner,
+        schemaname: rows.namespace(sequence.namespace), sequencename: &*sequence.name, sequenceowner: rows.cx.session.owner_of(sequence),
         data_type: sequence.ty.oid(), start_value: sequence.start, min_value: sequence.min, max_value: sequence.max,
         increment_by: sequence.increment, cycle: sequence.cycle, cache_size: sequence.cache,
         last_value: last_value(rows.cx, sequence)?,

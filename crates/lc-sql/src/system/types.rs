@@ -52,7 +52,7 @@ pub(super) fn layout(ty: Type) -> (bool, &'static str, &'static str) {
 pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
     let schema = &rows.cx.schema;
     let ((namespace, name), (by_value, alignment, storage)) = (internal_name(schema, ty), layout(ty));
-    let owner = schema.enum_type(ty.base().oid()).map_or(SYSTEM_OWNER, |named| &named.owner);
+    let owner = schema.enum_type(ty.base().oid()).map_or(SYSTEM_OWNER, |named| rows.cx.session.owner_of(named));
     let kind = match ty.kind() {
         TypeKind::Enum => "e",
         _ if ty.is_pseudo() => "p",

@@ -6,6 +6,7 @@ use lc_acl::{Directory, Edit, EditKind, Grants, Privileges};
 use lc_sql_syntax::ast::{Grant, GrantTarget, Grantee};
 use lc_sql_types::{Result, bail, error};
 
+use super::owners::keys_of;
 use super::{access, edit, grant, name_of};
 use crate::context::Context;
 use crate::schema::{Header, Object, Oid};
@@ -27,8 +28,9 @@ pub(super) fn is_default(id: u64) -> bool {
 }
 
 /// FNV-1a, because the id is stored.
-fn id_of(owner: &str, schema: Option<&Header>, kind: char) -> u64 {
-    let text = format!("{kind}{}:{owner}", schema.map_or(String::new(), |schema| format!("{:x}", schema.grant_id)));
+fn id_of(owner_key: u64, schema: Option<&Header>, kind: char) -> u64 {
+    let text =
+        format!("{kind}{}:{owner_key:x}", schema.map_or(String::new(), |schema| format!("{:x}", schema.grant_id)));
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
         | MARK
 }
@@ -39,7 +41,7 @@ fn database(cx: &Context) -> String {
 
 /// `ALTER DEFAULT PRIVILEGES`.
 pub(super) fn edits(
-    cx: &Context,
+    cx: &mut Context,
     directory: &Directory,
     (roles, schemas): (&[Grantee], &[String]),
     statement: &Grant,
@@ -57,13 +59,16 @@ pub(super) fn edits(
         if !cx.session.owns_database() && !access(cx.session)?.is_member(&owner) {
             bail!(INSUFFICIENT_PRIVILEGE, "must be member of role \"{owner}\"");
         }
-        for name in schemas {
+        // A later `REVOKE` must find the grant, also if the owner has got another key by then.
+        let first = cx.session.owner_key(&owner)?;
+        let keys = if grants { vec![first] } else { keys_of(directory, &owner).collect() };
+        for (name, key) in schemas.iter().flat_map(|name| keys.iter().map(move |key| (name, *key))) {
             let found = cx.schema.find_namespace(name);
             let schema = found.ok_or_else(|| error!(INVALID_SCHEMA_NAME, "schema \"{name}\" does not exist"))?;
-            changed.add(&database(cx), id_of(&owner, Some(schema), kind), privileges);
+            changed.add(&database(cx), id_of(key, Some(schema), kind), privileges);
         }
-        if schemas.is_empty() {
-            changed.add(&database(cx), id_of(&owner, None, kind), privileges);
+        for key in keys.iter().filter(|_| schemas.is_empty()) {
+            changed.add(&database(cx), id_of(*key, None, kind), privileges);
         }
     }
     grant::edits(cx, directory, &statement.grantees, &changed, grants)
@@ -80,11 +85,12 @@ pub(crate) fn grant_defaults(cx: &mut Context, object: &Object) -> Result<()> {
         _ => return Ok(()),
     };
     let Some(directory) = cx.session.directory() else { return Ok(()) };
-    let [general, specific] = [None, schema].map(|schema| id_of(&header.owner, schema.map(|it| &it.header), kind));
+    let ids_of = |key| [None, schema].map(|schema| id_of(key, schema.map(|it| &it.header), kind));
+    let ids: Vec<u64> = keys_of(&directory, &header.owner).flat_map(ids_of).collect();
     let (database, mut edits) = (database(cx), Vec::new());
     for (role, held) in directory.grantees() {
         let mut new = Grants::default();
-        new.add(&database, header.grant_id, held.on(&database, general) | held.on(&database, specific));
+        ids.iter().for_each(|id| new.add(&database, header.grant_id, held.on(&database, *id)));
         if !new.is_empty() {
             let rules = [grant::obsolete(cx, &directory, role)?.rules(false), new.rules(true)].concat();
             edits.push(edit(EditKind::Alter, role, rules));
@@ -106,7 +112,9 @@ pub(crate) fn default_lists(cx: &Context) -> BTreeMap<(String, Oid, char), Vec<(
         for schema in cx.schema.namespaces().map(|it| Some(&it.header)).chain([None]) {
             for (kind, ..) in kinds() {
                 let key = (owner.name.clone(), schema.map_or(0, |schema| schema.oid), kind);
-                lists.extend(by_id.remove(&id_of(&owner.name, schema, kind)).map(|list| (key, list)));
+                let ids = keys_of(&directory, &owner.name).map(|owner_key| id_of(owner_key, schema, kind));
+                let list: Vec<_> = ids.filter_map(|id| by_id.remove(&id)).flatten().collect();
+                lists.extend((!list.is_empty()).then_some((key, list)));
             }
         }
     }

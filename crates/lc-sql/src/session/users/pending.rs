@@ -11,6 +11,9 @@ use lc_sql_types::{Result, bail, error};
 use super::{EDITS_MAX, access};
 use crate::session::State;
 
+/// Of the 8 KiB of a user or role, only a superuser can fill the rest.
+const OWNERS_BYTES_MAX: usize = 7 << 10;
+
 #[derive(Default)]
 pub(crate) struct PendingEdits {
     edits: Vec<Edit>,
@@ -59,11 +62,23 @@ impl State {
 
     /// Keeps edits for the commit.
     pub(super) fn defer_user_edits(&mut self, edits: Vec<Edit>) -> Result<()> {
-        let before = self.directory().unwrap_or_default();
-        let after = before.apply(&UserChange::Edit(edits.clone()), true);
-        self.user_edits.after = Some(Arc::new(after.map_err(|why| error!(INVALID_PARAMETER_VALUE, "{why}"))?));
+        self.user_edits.after = Some(Arc::new(self.users_after(&edits)?));
         self.user_edits.edits.extend(edits);
         Ok(())
+    }
+
+    /// Fails if the edits are invalid, or leave a superuser no room in the rules of some role.
+    pub(super) fn users_after(&self, edits: &[Edit]) -> Result<Directory> {
+        let before = self.directory().unwrap_or_default();
+        let after = before.apply(&UserChange::Edit(edits.to_vec()), true);
+        let after = after.map_err(|why| error!(INVALID_PARAMETER_VALUE, "{why}"))?;
+        let size = |of: &Directory, name: &str| of.rules(name).map_or(0, |rules| rules.to_string().len());
+        let is_overfull = |it: &&Edit| size(&after, &it.name) > size(&before, &it.name).max(OWNERS_BYTES_MAX);
+        match edits.iter().find(is_overfull).filter(|_| !self.is_superuser()) {
+            Some(Edit { name, .. }) => Err(error!(PROGRAM_LIMIT_EXCEEDED, "role \"{name}\" has too many privileges")
+                .with_hint("Grant them to another role, or use a key pattern such as ~sql@shop:public.*.")),
+            None => Ok(after),
+        }
     }
 
     pub(in crate::session) fn apply_user_edits(&mut self) -> Result<()> {

@@ -4,6 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
+from databases import Database
 from harness import wait_until
 from sessions import (
     AP,
@@ -48,6 +49,15 @@ def test_a_database_of_one_node_fails_over_once_there_are_three_regions(nodes):
     first.stop(is_crash=True)
     wait_until(lambda: not refusal(second), "a client connects")
     assert value(second.connect(), "UPDATE t SET n = n + 1 RETURNING n") == 2
+
+
+def test_a_raised_dial_prevents_no_removal(nodes):
+    first, _ = grow(nodes)
+    for table in ("sql@shop", "sql@postgres"):
+        wait_until(lambda table=table: "consensus" in str(policy(first, table)), "the dials have changed")
+    first.cli("region", "remove", AP)
+    assert "consensus" not in str(policy(first))
+    assert value(Database(first.port + 3, "shop").connect(), "UPDATE t SET n = 5 RETURNING n") == 5
 
 
 def test_the_dials_of_an_operator_stay_and_an_alarm_names_them(nodes):

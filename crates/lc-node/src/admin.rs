@@ -14,6 +14,7 @@ mod merge_functions;
 pub(crate) mod moves;
 mod overlap;
 mod preparations;
+pub(crate) mod raised_dials;
 pub(crate) mod record_moves;
 mod refusal;
 mod regions;

@@ -1,15 +1,16 @@
 //! Raises the durability and the failover of SQL partitions when the cluster has grown.
 //!
-//! The rule reads only the catalogue. It never lowers a dial, and leaves alone those that an operator has set.
+//! The rule reads only the catalogue. It leaves alone the dials that an operator has set. A removal or a split lowers
+//! those that are in its way (`raised_dials.rs` in `lc-node`).
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use lc_catalogue::{Catalogue, DatabaseState, TableHistory};
+use lc_catalogue::{Catalogue, DatabaseState, Node, NodeState, TableHistory};
 use lc_core::Level;
-use lc_node::{NOTE_OF_SQL, OPERATOR};
+use lc_node::{NOTE_OF_SQL, OPERATOR, is_automatic};
 use lc_policy::{
     Ack, Failback, Failover, Home, Policy, PolicyChange, REGIONS_FOR_FAILOVER, Topology, Writers, sql_partition_table,
 };
@@ -72,6 +73,13 @@ fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials
     changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
 }
 
+/// When a statement or command last set some dials.
+fn chosen_ms<T: PartialEq>(table: &TableHistory, dials: fn(&Policy) -> T) -> u64 {
+    let pairs = table.versions().zip(table.versions().skip(1)).filter(|(_, new)| !is_automatic(&new.note));
+    let changes = pairs.filter(|(old, new)| old.policy.as_ref().map(dials) != new.policy.as_ref().map(dials));
+    changes.last().map(|(_, new)| new).or(table.versions().next()).map_or(0, |version| version.at_ms)
+}
+
 /// The dials that a new partition in the same place would get. `None` if there is nothing to gain.
 fn stronger(partition: Partition, has_regions: bool, old: &Policy, topology: &Topology) -> Option<PolicyChange> {
     let Writers::Home(Home::Region(home)) = &old.writers else { return None };
@@ -93,17 +101,18 @@ fn stronger(partition: Partition, has_regions: bool, old: &Policy, topology: &To
 
 fn improvements<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Vec<Improvement<'a>> {
     let (topology, numbers) = (catalogue.topology(), Vec::from_iter(catalogue.partitions_of_database(name)));
-    let last_join_ms = catalogue.active_nodes().map(|node| node.joined_ms).max().unwrap_or(0);
+    let changed_ms = |node: &Node| if let NodeState::Left(at_ms) = node.state { at_ms } else { node.joined_ms };
+    let last_change_ms = catalogue.nodes().map(changed_ms).max().unwrap_or(0);
     let improvement = |partition: Partition| {
         let table = catalogue.history(&sql_partition_table(name, partition.0)).filter(|it| it.target().is_none())?;
         let old = table.policy()?;
         let better = stronger(partition, numbers.len() > 1, old, &topology);
         let reached = better.as_ref().map(|change| strength(&change.apply(old)));
         let dials = |it: &Policy| (it.consensus, it.ack, it.failover == Failover::Manual);
-        // DDL gives a new partition its dials in several steps, and the earlier ones may look too weak.
-        let has_grown = table.versions().next().is_some_and(|first| first.at_ms <= last_join_ms);
+        // Dials that were chosen for today's nodes may look too weak in the middle of DDL, or just before a removal.
+        let is_outdated = chosen_ms(table, dials) <= last_change_ms;
         let mut change =
-            better.filter(|_| has_grown && !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
+            better.filter(|_| is_outdated && !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
         if partition != Partition::GLOBAL
             && old.failback == Failback::Manual
             && !is_set_by_operator(table, created_ms, |it| it.failback)

@@ -176,6 +176,8 @@ impl Node {
     /// Removes these nodes, and waits until they can be stopped. Returns those whose vote is still needed.
     async fn remove(&self, change: Change, nodes: &[u16]) -> Result<Vec<u16>, Refusal> {
         self.check_votes_can_end(nodes)?;
+        let command = self.catalogue_command(change.clone());
+        self.lower(self.lowerings(|catalogue| catalogue.preview(&command).is_ok()).0).await?;
         self.propose_removal(change, nodes).await?;
         Ok(self.wait_for_end_of_votes(nodes).await)
     }

@@ -22,7 +22,8 @@ impl Node {
     pub async fn split_shard(self: &Arc<Node>, request: NewSplit) -> Result<SplitResult, Refusal> {
         let catalogue = self.control_plane.catalogue();
         let nodes = if request.nodes.is_empty() { catalogue.newer_half() } else { request.nodes.into_iter().collect() };
-        let plan = catalogue.plan_split(&nodes, self.right_ms()).map_err(Refusal::of_catalogue)?;
+        let (lowerings, lowered) = self.lowerings(|it| it.plan_split(&nodes, self.right_ms()).is_ok());
+        let plan = lowered.plan_split(&nodes, self.right_ms()).map_err(Refusal::of_catalogue)?;
         if !self.reaches_level(Level::LIFECYCLE).await {
             return Err(not_split(
                 "not every node is known to run this release, and earlier ones freeze bounded counters",
@@ -37,6 +38,10 @@ impl Node {
             paused_ms: None,
         };
         if !request.dry_run {
+            if !lowerings.is_empty() {
+                self.wait_until_fit_for_split().await?;
+                self.lower(lowerings).await?;
+            }
             let reserved = crate::growth::reserve_number(self, plan.new.number).await;
             reserved.map_err(|why| not_split(&format!("shard 0 did not reserve the new shard's number ({why})")))?;
         }

@@ -1,0 +1,73 @@
+//! Lowers the dials that SQL databases have got by themselves, if these would prevent a removal or a split.
+//!
+//! Afterwards `lc-pg-server` raises them again as far as the smaller cluster allows.
+
+use lc_catalogue::{Alteration, Catalogue, Change, TableHistory};
+use lc_policy::{Home, PolicyChange, Writers};
+
+use super::Refusal;
+use crate::{NOTE_OF_SQL, Node, OPERATOR};
+
+/// Whether a version of a table with this note has followed the cluster, without any statement or command.
+pub fn is_automatic(note: &str) -> bool {
+    note.strip_prefix(NOTE_OF_SQL) == Some(OPERATOR)
+}
+
+/// The change back to the dials that a statement or command has set last.
+fn lowering(table: &TableHistory) -> Option<Change> {
+    let (now, version) = (table.policy()?, table.version());
+    let pairs = table.versions().zip(table.versions().skip(1));
+    let changes = pairs.filter_map(|(old, new)| Some((old.policy.as_ref()?, new.policy.as_ref()?, &new.note)));
+    let changes: Vec<_> =
+        changes.filter(|(old, new, _)| (old.consensus, old.ack) != (new.consensus, new.ack)).collect();
+    let (first, ..) = changes.into_iter().rev().take_while(|(.., note)| is_automatic(note)).last()?;
+    let dials = PolicyChange {
+        writers: (now.consensus != first.consensus).then_some(Writers::Home(Home::Unsaid)),
+        ack: Some(first.ack),
+        failover: Some(first.failover.clone()),
+        ..PolicyChange::default()
+    };
+    let (name, note) = (table.name().to_owned(), format!("{NOTE_OF_SQL}a cluster that shrinks"));
+    let alteration = Alteration::Change(dials);
+    Some(Change::AlterTable { name, alteration, expect_version: Some(version), collapse: false, note })
+}
+
+impl Node {
+    /// The fewest such changes after which `is_possible` holds, and the catalogue after them. None if they would not help.
+    pub(super) fn lowerings(&self, is_possible: impl Fn(&Catalogue) -> bool) -> (Vec<Change>, Catalogue) {
+        let catalogue = self.control_plane.catalogue();
+        let after = |changes: &[Change]| {
+            let mut after = Catalogue::clone(&catalogue);
+            changes.iter().for_each(|change| _ = after.apply(&self.catalogue_command(change.clone())));
+            after
+        };
+        let mut needed: Vec<Change> = catalogue.declared().filter_map(lowering).collect();
+        if needed.is_empty() || is_possible(&catalogue) || !is_possible(&after(&needed)) {
+            return (Vec::new(), after(&[]));
+        }
+        for at in (0..needed.len()).rev() {
+            let change = needed.remove(at);
+            if !is_possible(&after(&needed)) {
+                needed.insert(at, change);
+            }
+        }
+        let lowered = after(&needed);
+        (needed, lowered)
+    }
+
+    /// Not safe to cancel: some dials may be lowered then, which the alarm `sql-durability` reports.
+    pub(super) async fn lower(&self, changes: Vec<Change>) -> Result<(), Refusal> {
+        for change in changes {
+            let version = self
+                .propose(change)
+                .await
+                .map_err(|refusal| Refusal {
+                    text: format!("cannot lower the dials of a SQL database for the smaller cluster: {}", refusal.text),
+                    ..refusal
+                })?
+                .version;
+            self.control_plane.wait_for(version).await;
+        }
+        Ok(())
+    }
+}

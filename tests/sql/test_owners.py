@@ -217,7 +217,7 @@ def test_a_session_begins_only_with_a_role_of_its_user(either):
     assert value(replace(either, user=name).connect(password="secret"), "SELECT current_user") == name
 
 
-def test_an_owner_sees_its_grants_and_leaves_a_superuser_room_for_more(database):
+def test_an_owner_sees_its_grants_and_leaves_a_superuser_space_for_more(database):
     admin, reader = database.connect(), unique_name()
     owner = limited(database, admin, unique_name(), "pg_database_owner")
     admin.execute(f"CREATE USER {reader}")

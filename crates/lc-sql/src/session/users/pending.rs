@@ -67,7 +67,7 @@ impl State {
         Ok(())
     }
 
-    /// Fails if the edits are invalid, or leave a superuser no room in the rules of some role.
+    /// Fails if the edits are invalid, or leave a superuser no space in the rules of some role.
     pub(super) fn users_after(&self, edits: &[Edit]) -> Result<Directory> {
         let before = self.directory().unwrap_or_default();
         let after = before.apply(&UserChange::Edit(edits.to_vec()), true);

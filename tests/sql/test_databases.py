@@ -122,6 +122,24 @@ def test_a_backup_has_rows_indexes_and_settings(start_cluster, nodes, tmp_path):
     assert value(client, "UPDATE t SET n = n + 1 RETURNING n") == 1
 
 
+def test_a_copy_with_one_node_names_the_commands_that_open_its_partitions(start_cluster, nodes, tmp_path):
+    cluster = start_cluster(options=NEARBY)
+    admin = at(cluster, US, "postgres").create("shop").connect()
+    admin.execute(f'ALTER DATABASE shop SET PRIMARY REGION "{US}"')
+    admin.execute("CREATE TABLE people (name text) LOCALITY REGIONAL BY ROW")
+    for region in cluster.regions:
+        at(cluster, region).connect().execute("INSERT INTO people VALUES ('somebody')")
+    cluster.wait_converged()
+    cluster.cli("backup", "--region", US, "--to", str(tmp_path / "backup"))
+    (alone := nodes.init(US)).restore("--from", tmp_path / "backup", "--wait-for", "none")
+    client = Database(start_with_sql(alone).port, "shop").connect()
+    with pytest.raises(psycopg.errors.CannotConnectNow) as caught:
+        client.execute("TABLE people")
+    for command in caught.value.diag.message_hint.split("`")[1::2]:
+        alone.cli(*command.split()[1:])
+    assert value(client, "SELECT count(*) FROM people") == 3
+
+
 def test_a_removed_node_ends_its_sessions_and_refuses_new_ones(start_cluster):
     cluster = start_cluster(regions=[US, EU], options=NEARBY)
     create_shop(at(cluster, US, "postgres")).close()

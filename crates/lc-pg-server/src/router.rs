@@ -45,10 +45,11 @@ pub(crate) fn check_regions(server: &SqlServer, database: &str, home: Partition)
         return Ok(());
     }
     let all = catalogue.partitions_of_database(database).map(|number| sql_partition_table(database, number));
-    let (tables, here) = (Vec::from_iter(all.filter(is_consensus)).join(", "), server.region());
-    let hint = format!(
-        "Add regions, or run `lightcone table alter TABLE --writers home --home {here} --failover manual` for {tables}."
-    );
+    let alter = |table: String| {
+        let ack = if table == sql_partition_table(database, Partition::GLOBAL.0) { " --ack majority" } else { "" };
+        format!("`lightcone table alter {table} --home {} --failover manual{ack}`", server.region())
+    };
+    let hint = format!("Add regions, or run {}.", Vec::from_iter(all.filter(is_consensus).map(alter)).join(" and "));
     Err(error!(
         CANNOT_CONNECT_NOW,
         "database \"{database}\" has no primary until the cluster has {REGIONS_FOR_FAILOVER} regions"

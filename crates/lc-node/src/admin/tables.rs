@@ -236,6 +236,7 @@ impl Node {
         let base = preset.map(|preset| self.preset_of_table(&preset, &dials, from.wanted())).transpose()?;
         let base = base.map(|base| with_kept_dials(base, current));
         let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
+        let base = base.or_else(|| without_consensus(&wanted, &dials));
         let topology = self.topology();
         let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, &topology);
         super::sql_partitions::check_dials(name, from.wanted(), &policy)?;
@@ -495,6 +496,13 @@ impl Body {
     fn change(self) -> Result<PolicyChange, Refusal> {
         serde_json::from_value(Value::Object(self.0)).map_err(Refusal::invalid)
     }
+}
+
+/// A new home alone would keep a consensus table. With manual failover, it can only mean a plain home table.
+fn without_consensus(old: &Policy, dials: &PolicyChange) -> Option<Policy> {
+    let moves = dials.writers.is_some() && !dials.consensus && !dials.keeps_home_of(old);
+    let is_plain = old.consensus && moves && dials.failover == Some(lc_policy::Failover::Manual);
+    is_plain.then(|| Policy { consensus: false, ..old.clone() })
 }
 
 /// A preset's dials for an existing table: it keeps its `hash_tags`, `cache` and residency dials, and its home if a consensus preset names none.

@@ -65,7 +65,8 @@ def test_a_purge_leaves_deleted_values_in_no_file(start_cluster):
     client.execute("UPDATE people SET name = 'new' WHERE name = %s", [replaced])
     # A forwarded commit stores its reply.
     at(cluster, EU).connect().execute("DELETE FROM people WHERE name = %s RETURNING name", [deleted])
-    (reader := at(cluster, US).connect()).execute("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE log")
+    # Its snapshot has `log` too. Reading that table would block the TRUNCATE.
+    (reader := at(cluster, US).connect()).execute("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE t")
     client.execute("TRUNCATE log")
     client.execute("DROP DATABASE other WITH (FORCE)")
     cluster.wait_converged()

@@ -49,6 +49,12 @@ impl TableHistory {
         TableHistory { name: name.to_owned(), versions: VecDeque::from([first]), forgotten: 0 }
     }
 
+    /// Each version that has changed some dials or dropped the table, after its predecessor. The oldest comes first.
+    pub fn changes_of<T: PartialEq>(&self, dials: fn(&Policy) -> T) -> impl Iterator<Item = (&Version, &Version)> {
+        let pairs = self.versions().zip(self.versions().skip(1));
+        pairs.filter(move |(old, new)| old.policy.as_ref().map(dials) != new.policy.as_ref().map(dials))
+    }
+
     /// The table's name.
     pub fn name(&self) -> &str {
         &self.name

@@ -67,16 +67,15 @@ fn strength(policy: &Policy) -> Strength {
 
 /// Whether the last change of some dials, since the database was created, was an operator's.
 fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
-    let pairs = table.versions().zip(table.versions().skip(1)).filter(|(_, new)| new.at_ms >= created_ms);
-    let changes = pairs
-        .filter(|(old, new)| old.policy.as_ref().zip(new.policy.as_ref()).is_some_and(|(a, b)| dials(a) != dials(b)));
+    let changes = table
+        .changes_of(dials)
+        .filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some() && new.policy.is_some());
     changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
 }
 
 /// When a statement or command last set some dials.
 fn chosen_ms<T: PartialEq>(table: &TableHistory, dials: fn(&Policy) -> T) -> u64 {
-    let pairs = table.versions().zip(table.versions().skip(1)).filter(|(_, new)| !is_automatic(&new.note));
-    let changes = pairs.filter(|(old, new)| old.policy.as_ref().map(dials) != new.policy.as_ref().map(dials));
+    let changes = table.changes_of(dials).filter(|(_, new)| !is_automatic(&new.note));
     changes.last().map(|(_, new)| new).or(table.versions().next()).map_or(0, |version| version.at_ms)
 }
 

@@ -16,11 +16,9 @@ pub fn is_automatic(note: &str) -> bool {
 /// The change back to the dials that a statement or command has set last.
 fn lowering(table: &TableHistory) -> Option<Change> {
     let (now, version) = (table.policy()?, table.version());
-    let pairs = table.versions().zip(table.versions().skip(1));
-    let changes = pairs.filter_map(|(old, new)| Some((old.policy.as_ref()?, new.policy.as_ref()?, &new.note)));
-    let changes: Vec<_> =
-        changes.filter(|(old, new, _)| (old.consensus, old.ack) != (new.consensus, new.ack)).collect();
-    let (first, ..) = changes.into_iter().rev().take_while(|(.., note)| is_automatic(note)).last()?;
+    let changes = table.changes_of(|it| (it.consensus, it.ack)).filter(|(_, new)| new.policy.is_some());
+    let changes: Vec<_> = changes.filter_map(|(old, new)| Some((old.policy.as_ref()?, &new.note))).collect();
+    let (first, _) = changes.into_iter().rev().take_while(|(_, note)| is_automatic(note)).last()?;
     let dials = PolicyChange {
         writers: (now.consensus != first.consensus).then_some(Writers::Home(Home::Unsaid)),
         ack: Some(first.ack),

@@ -56,3 +56,9 @@ SELECT count(*) OVER (ROWS -1 PRECEDING) FROM a;
 SELECT count(*) OVER (ROWS x PRECEDING) FROM a;
 SELECT ntile(0) OVER () FROM a;
 SELECT rank() OVER (w ORDER BY x) FROM a WINDOW w AS (ORDER BY id);
+
+-- Equal columns are separate keys of a grouping set.
+SELECT concat(a, '/', b) FROM (SELECT g AS a, g AS b FROM generate_series(1, 2) g GROUP BY a, ROLLUP (b)) s ORDER BY 1;
+SELECT concat(a, '/', b) FROM (SELECT g + 1 AS a, g + 1 AS b FROM generate_series(1, 2) g GROUP BY CUBE (1, 2)) s ORDER BY 1;
+SELECT g AS a, g AS b FROM generate_series(1, 2) g GROUP BY ROLLUP (g) ORDER BY 1, 2;
+SELECT g AS a, g AS b FROM generate_series(1, 2) g GROUP BY a, b ORDER BY 1, 2;

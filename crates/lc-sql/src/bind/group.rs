@@ -9,22 +9,27 @@ use crate::plan::node::{Aggregate, Node, Step};
 use crate::plan::{Expr, Op, Slot, Slots};
 
 impl Binder<'_, '_> {
-    /// Aggregates `input`, and rewrites the expressions `above`. `sets` has positions in `keys`.
+    /// Aggregates `input`, and rewrites the expressions `above`. Each key has its position among them, and `sets` has
+    /// positions in `keys`.
     pub(super) fn group(
         &mut self,
         input: Node,
-        keys: Vec<Expr>,
+        keys: Vec<(usize, Expr)>,
         sets: Option<&Vec<Vec<usize>>>,
-        above: Vec<&mut Expr>,
+        mut above: Vec<&mut Expr>,
     ) -> Result<Node> {
         let mut aggregate = Aggregate::default();
-        let mut positions = Vec::new();
-        for key in keys {
+        let (mut positions, mut targets) = (Vec::new(), Vec::new());
+        for (target, key) in keys {
             self.cx.check_interrupts()?;
-            let earlier = aggregate.keys.iter().position(|(_, other)| *other == key);
-            positions.push(earlier.unwrap_or(aggregate.keys.len()));
+            // Two equal columns of the select list are two keys, because a grouping set can have only one of them.
+            let earlier = targets.iter().position(|other| *other == target);
+            positions.push(earlier.unwrap_or(targets.len()));
             if earlier.is_none() {
-                aggregate.keys.push((self.slot_for(&key).0, key));
+                let slot = self.slot_for(&key).0;
+                (above[target].op, above[target].args) = (Op::Slot(slot), vec![]);
+                aggregate.keys.push((slot, key));
+                targets.push(target);
             }
         }
         aggregate.sets = sets.map(|sets| {

@@ -156,7 +156,7 @@ impl Binder<'_, '_> {
         Ok(())
     }
 
-    fn group_key(&mut self, targets: &mut Targets, key: &ast::Expr) -> Result<Expr> {
+    fn group_key(&mut self, targets: &mut Targets, key: &ast::Expr) -> Result<(usize, Expr)> {
         let (index, _) = self.target(targets, key, Clause::GroupBy, "GROUP BY")?;
         let key = &targets.columns[index].expr;
         if let Some(call) = self.level.find_aggregate(key) {
@@ -165,7 +165,7 @@ impl Binder<'_, '_> {
         if let Some(call) = self.level.find_window_call(key) {
             return Err(error!(WINDOWING_ERROR, "window functions are not allowed in GROUP BY").at(call.pos));
         }
-        Ok(key.clone())
+        Ok((index, key.clone()))
     }
 
     fn distinct(&mut self, targets: &mut Targets, distinct: &Distinct) -> Result<()> {

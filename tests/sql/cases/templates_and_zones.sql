@@ -10,6 +10,7 @@ SELECT to_date('2021--05', 'YYYY-MM');
 SELECT to_date('2021 y 05', 'YYYY "y" MM'), to_date('2021y05', 'YYYY"x"MM'), to_date('1,582nd VIII', 'Y,YYYth RM');
 SELECT to_timestamp('2000 -10', 'YYYY TZH'), to_timestamp('2000 -10', 'YYYY  TZH'), to_timestamp('2000 20', 'YYYY TZM');
 SELECT timestamptz '2013-06-01 12:00 MSK', timestamptz '2020-06-01 12:00 MSK', timestamptz '2005-06-01 12:00 MSK';
+SELECT timestamptz '2011-03-27 01:59 MSK', timestamptz '2011-03-27 02:30 MSK', timestamptz '2014-10-26 01:30 MSK';
 SELECT timestamptz '2010-01-01 00:00 UTC' AT TIME ZONE zone FROM unnest('{VET,ART,SGT,CLT,AFT,NZT,wast}'::text[]) zone;
 SELECT time '09:30 Europe/Paris';
 SELECT timetz '09:30 Europe/Paris';

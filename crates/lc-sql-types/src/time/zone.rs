@@ -112,8 +112,13 @@ impl Zone {
 
     /// A local time that occurs twice gets the later offset, and one that is skipped gets the earlier.
     pub(crate) fn offset_of_local(&self, local: i64) -> i32 {
-        let after = self.offset_at(local.saturating_add(DAY));
-        self.offset_at(local.saturating_sub(i64::from(after) * SECOND))
+        let instant = |offset: i32| local.saturating_sub(i64::from(offset) * SECOND);
+        let Rules::Abbreviated(rules, _) = &self.rules else {
+            return self.offset_at(instant(self.offset_at(local.saturating_add(DAY))));
+        };
+        // The abbreviation has the meaning of the instant that its zone gives to the local time.
+        let in_zone = |at: i64| rules.to_offset(within_rules(at)).seconds();
+        self.offset_at(instant(in_zone(instant(in_zone(local.saturating_add(DAY))))))
     }
 
     pub(crate) fn to_local(&self, instant: i64) -> i64 {

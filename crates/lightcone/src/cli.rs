@@ -324,6 +324,9 @@ pub enum ConfigAction {
     Check {
         /// The configuration file.
         file: PathBuf,
+        /// Print the output as JSON.
+        #[arg(long)]
+        json: bool,
     },
 }
 

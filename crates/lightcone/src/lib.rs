@@ -19,6 +19,7 @@ mod output;
 mod reference;
 mod server;
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -88,21 +89,23 @@ fn config_action(action: &ConfigAction) -> Result<(), Error> {
     match action {
         ConfigAction::Example => print!("{}", config::page::example()),
         ConfigAction::Reference => print!("{}", config::page::document()),
-        ConfigAction::Check { file } => {
-            let mut config = config::load(file)?;
-            for trouble in config::troubles(&config, RealClock::default().wall_ms()) {
-                eprintln!("warning: {trouble}");
-            }
-            server::startup::prepare(&mut config)?;
-            server::startup::check_machine(&config)?;
-            println!("{}", memory_line(&config));
-            println!(
-                "{} is valid: {} in {}",
-                file.display(),
-                commands::new_node::title(config.node.node_id),
-                config.node.region
-            );
-        }
+        ConfigAction::Check { file, json } => check_config(file, *json)?,
+    }
+    Ok(())
+}
+
+fn check_config(file: &Path, as_json: bool) -> Result<(), Error> {
+    let mut config = config::load(file)?;
+    let warnings = config::troubles(&config, RealClock::default().wall_ms());
+    warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    server::startup::prepare(&mut config)?;
+    server::startup::check_machine(&config)?;
+    let (node_id, region) = (config.node.node_id, &config.node.region);
+    if as_json {
+        println!("{}", serde_json::json!({ "node_id": node_id, "region": region, "warnings": warnings }));
+    } else {
+        println!("{}", memory_line(&config));
+        println!("{} is valid: {} in {region}", file.display(), commands::new_node::title(node_id));
     }
     Ok(())
 }

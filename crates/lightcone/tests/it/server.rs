@@ -282,6 +282,9 @@ fn a_configuration_can_be_checked_without_starting() {
     let output = run(&["config", "check", &config.to_string_lossy()]);
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success() && said.ends_with("is valid: node 1 in oslo\n"), "{output:?}");
+    let output = run(&["config", "check", "--json", &config.to_string_lossy()]);
+    let said: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!((&said["node_id"], &said["region"]), (&1.into(), &"oslo".into()));
 }
 
 /// Waits until the catalogue is founded.

@@ -8,6 +8,7 @@ mod combine;
 mod eval;
 mod footprint;
 mod join;
+mod locked_rows;
 mod modify;
 mod rows;
 mod scan;
@@ -23,6 +24,7 @@ use lc_sql_txn::{Partition, Snapshot};
 use lc_sql_types::{Result, Value};
 
 pub(crate) use footprint::Footprint;
+pub(crate) use locked_rows::LockedRows;
 pub(crate) use rows::Rows;
 
 use crate::context::Context;
@@ -50,7 +52,9 @@ pub(crate) struct Variables {
     pub parameters: Vec<Value>,
     pub subplans: Vec<subplan::State>,
     /// The tables that were locked for the sake of row locks.
-    entered: BTreeSet<(Oid, Partition)>,
+    pub entered: BTreeSet<(Oid, Partition)>,
+    /// Set if the plan's only locking step runs as the client fetches rows.
+    pub locked_rows: Option<LockedRows>,
     /// A lookup must not return a row that a commit in progress has moved to an unread partition.
     pub checks_moves: bool,
     /// Cursors measure their time.

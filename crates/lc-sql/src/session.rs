@@ -161,6 +161,12 @@ impl Session {
         Ok(())
     }
 
+    /// Begins a step of a statement. Planning can wait for locks too, so every step shows the session as active.
+    fn enter_statement(&mut self, parsed: &Arc<Parsed>) -> Result<()> {
+        self.begin_statement(parsed);
+        self.admit(parsed.statement.as_ref()).map(|()| self.show_active(parsed))
+    }
+
     fn show_active(&self, parsed: &Parsed) {
         let text = &*parsed.shown;
         let end = (0..=text.len().min(QUERY_BYTES_SHOWN)).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);

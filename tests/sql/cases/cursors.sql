@@ -40,3 +40,16 @@ PREPARE one (int) AS SELECT $1;
 EXPLAIN (COSTS OFF) EXECUTE one (1);
 EXPLAIN EXECUTE one (1, 2);
 EXPLAIN EXECUTE missing;
+
+-- A locking cursor passes over the rows that its transaction has changed before it reaches them.
+CREATE TABLE queue (id int PRIMARY KEY, n int DEFAULT 0);
+INSERT INTO queue SELECT generate_series(1, 6);
+BEGIN;
+DECLARE jobs CURSOR FOR SELECT * FROM queue ORDER BY id OFFSET 1 LIMIT 3 FOR UPDATE;
+FETCH 1 FROM jobs;
+UPDATE queue SET n = 1 WHERE id = 3;
+INSERT INTO queue VALUES (0);
+MOVE 1 IN jobs;
+FETCH ALL FROM jobs;
+FETCH ALL FROM jobs;
+COMMIT;

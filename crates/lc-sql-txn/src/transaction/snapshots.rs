@@ -169,6 +169,12 @@ impl Transaction {
         snapshot.0.as_ref().map_or(Snapshot::latest(), |it| self.snapshot_of(it.version.clone(), it.is_current))
     }
 
+    /// The version of `snapshot`, with only the own writes that `earlier` shows.
+    pub fn with_writes_of(&self, snapshot: &Snapshot, earlier: &Snapshot) -> Snapshot {
+        let (position, moment) = (earlier.position(), snapshot.0.as_deref());
+        Snapshot(moment.map(|it| Arc::new(Moment { version: it.version.clone(), position, ..*it })))
+    }
+
     fn snapshot_of(&self, version: Version, is_current: bool) -> Snapshot {
         Snapshot(Some(Arc::new(Moment { version, position: self.buffer.borrow().position(), is_current })))
     }

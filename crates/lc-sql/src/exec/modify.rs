@@ -22,6 +22,13 @@ fn enter_row(table: &Table, row_id: Slot, mode: LockMode, m: &mut Machine) -> Re
 
 pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
     'rows: while inputs.next(0, m)? {
+        let mut ids = Vec::new();
+        if let Some(locked) = &m.vars.locked_rows {
+            ids = locks.iter().map(|it| Ok(m.vars.slots[it.row_id].as_int()? as RowId)).collect::<Result<_>>()?;
+            if locked.kept.contains(&ids) {
+                continue;
+            }
+        }
         for wanted in locks {
             let id = enter_row(&wanted.table, wanted.row_id, LockMode::RowShare, m)?;
             match lock_row(m.cx, m.snapshot, &wanted.table, id, wanted.mode, wanted.wait)? {
@@ -30,7 +37,7 @@ pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut 
                 RowLock::Changed => return Err(request_rerun(m.cx)),
             }
         }
-        return Ok(true);
+        return m.vars.locked_rows.as_mut().map_or(Ok(()), |locked| locked.add(ids)).map(|()| true);
     }
     Ok(false)
 }

@@ -62,7 +62,7 @@ impl Rows {
         index < self.len
     }
 
-    pub(super) fn clear(&mut self, m: &mut Machine) {
+    pub fn clear(&mut self, m: &mut Machine) {
         if self.bytes > 0 {
             m.memory().shrink(mem::take(&mut self.bytes));
         }

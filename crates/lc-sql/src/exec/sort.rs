@@ -107,6 +107,11 @@ impl LimitState {
                 (_, 0) => return Ok(false),
                 _ => {}
             }
+            if let Some(locked) = m.vars.locked_rows.as_ref().filter(|_| inputs.nodes[0].lock_steps() > 0) {
+                // The rows of earlier runs count.
+                let earlier = locked.kept.len() as i64;
+                (offset, self.remaining) = (offset - earlier, (self.remaining - (earlier - offset).max(0)).max(0));
+            }
             while offset > 0 && inputs.next(0, m)? {
                 offset -= 1;
             }

@@ -199,6 +199,11 @@ impl Node {
         &read - &self.defined()
     }
 
+    /// The number of steps that lock rows.
+    pub fn lock_steps(&self) -> usize {
+        usize::from(matches!(self.step, Step::Lock(_))) + self.inputs.iter().map(Node::lock_steps).sum::<usize>()
+    }
+
     /// True if a second run may have other rows or further effects.
     pub fn is_volatile(&mut self) -> bool {
         let mut volatile = false;

@@ -89,6 +89,9 @@ impl Cursor {
             return Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
                 .with_hint("Declare it with SCROLL."));
         }
+        if let Some(execution) = self.execution.as_mut().filter(|_| distance > 0) {
+            execution.lock_ahead(cx, distance as usize)?;
+        }
         for count in 0..distance.unsigned_abs() {
             let is_ahead = distance > 0 && self.position == self.skipped + self.stored.len() as i64;
             if let Some(execution) = self.execution.as_mut().filter(|_| is_ahead) {
@@ -151,6 +154,8 @@ impl Session {
             Some((portal, out)) => out.row(encode(cx, portal, values, &mut self.row)?, &self.row),
             None => Ok(()),
         });
+        // A query that has started again may have a newer schema.
+        cursor.scope.schema = cx.schema;
         self.row.clear();
         self.row.shrink_to(64 << 10);
         count
@@ -167,7 +172,7 @@ impl Session {
         if !declared.hold {
             self.require_block("DECLARE CURSOR")?;
         }
-        let mut cursor = self.start(plan, values, scope)?;
+        let mut cursor = self.start(plan, values, scope, true)?;
         cursor.is_scrollable = declared.scroll.unwrap_or(!plan.locks);
         if declared.scroll == Some(true) {
             cursor.store_rest(&mut cursor.scope.clone().context(&self.txn, &mut self.state))?;
@@ -191,7 +196,7 @@ impl Session {
         let (name, mut source) = self.portals.remove_entry(name).ok_or_else(|| missing(name))?;
         let (mut cursor, tag) = match std::mem::replace(&mut source.stage, Stage::Done) {
             Stage::Bound(plan, values, scope) if source.columns.is_some() => {
-                (self.start(&plan, values, scope)?, "SELECT")
+                (self.start(&plan, values, scope, true)?, "SELECT")
             }
             Stage::Started(cursor, tag) => (cursor, tag),
             _ => bail!(OBJECT_NOT_IN_PREREQUISITE_STATE, "portal \"{name}\" cannot be run"),

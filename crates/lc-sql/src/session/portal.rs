@@ -114,8 +114,7 @@ impl Session {
     pub fn open(&mut self, parsed: Parsed, is_alone: bool) -> Result<()> {
         self.close_portal("");
         let parsed = Arc::new(parsed);
-        self.begin_statement(&parsed);
-        self.admit(parsed.statement.as_ref())?;
+        self.enter_statement(&parsed)?;
         self.block.has_several |= !is_alone;
         let mut portal = if parsed.has_plan() {
             let (Planned { plan, columns, .. }, scope) =
@@ -150,8 +149,7 @@ impl Session {
             );
         }
         formats.check(given)?;
-        self.begin_statement(&parsed);
-        self.admit(parsed.statement.as_ref())?;
+        self.enter_statement(&parsed)?;
         let portal = if parsed.has_plan() {
             let (Planned { plan, columns, .. }, scope) = self.with_read_locks(|it| it.current_plan(statement))?;
             let cx = scope.context(&self.txn, &mut self.state);
@@ -223,10 +221,8 @@ impl Session {
     /// Runs a portal until it ends or has sent `limit` rows.
     pub fn execute(&mut self, name: &str, limit: Option<u64>, out: &mut dyn Output) -> Result<Outcome> {
         let (name, mut portal) = self.portals.remove_entry(name).ok_or_else(|| self.missing_portal(name))?;
-        self.begin_statement(&portal.parsed);
-        self.admit(portal.parsed.statement.as_ref())?;
+        self.enter_statement(&portal.parsed)?;
         self.routing.is_home_given = false;
-        self.show_active(&portal.parsed);
         let txn = self.txn.clone();
         let outcome = confirmed(&txn, self.run(&mut portal, limit, &mut Confirmed { txn: &txn, out }))?;
         self.state.meter.has_run = true;
@@ -244,7 +240,9 @@ impl Session {
             (Stage::Bound(plan, values, scope), Statement::DeclareCursor(cursor)) => {
                 return self.declare(&parsed, cursor, &plan, values, scope);
             }
-            (Stage::Bound(plan, values, scope), _) => (self.start(&plan, values, scope)?, tag_of(&plan)),
+            (Stage::Bound(plan, values, scope), _) => {
+                (self.start(&plan, values, scope, limit.is_some())?, tag_of(&plan))
+            }
             (Stage::Started(cursor, tag), _) => (cursor, tag),
             (Stage::Unplanned, Statement::Fetch { cursor, direction, .. }) => {
                 return self.fetch(cursor, *direction, portal, limit, out);
@@ -266,13 +264,21 @@ impl Session {
         Ok(outcome)
     }
 
-    pub(super) fn start(&mut self, plan: &Arc<Plan>, values: Vec<Value>, scope: Scope) -> Result<Box<Cursor>> {
+    /// `is_partial` says that the client may not fetch all rows.
+    pub(super) fn start(
+        &mut self,
+        plan: &Arc<Plan>,
+        values: Vec<Value>,
+        scope: Scope,
+        is_partial: bool,
+    ) -> Result<Box<Cursor>> {
         let mut cx = scope.context(&self.txn, &mut self.state);
         if plan.locks || !plan.writes.is_empty() {
             // Other portals may have written since this one was bound.
             cx.snapshot = cx.txn.refreshed(&cx.snapshot);
         }
-        let execution = Execution::start(&mut cx, plan, values)?;
+        let start = if is_partial { Execution::open } else { Execution::start };
+        let execution = start(&mut cx, plan, values)?;
         Ok(Cursor::running(execution, Scope::of(cx)))
     }
 }

@@ -190,6 +190,7 @@ impl Session {
         }
         let parsed = self.parse_one(text)?;
         self.admit(parsed.statement.as_ref())?;
+        self.show_active(&parsed);
         let mut type_of = |oid: u32| match Type::from_oid(oid) {
             None if oid != 0 => user_type(&self.context()?, oid),
             built_in => Ok(built_in.unwrap_or(Type::UNKNOWN)),

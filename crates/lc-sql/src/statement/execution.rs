@@ -1,5 +1,7 @@
 //! One run of a plan: its snapshot, its table locks, and its reruns.
 
+mod on_demand;
+
 use std::sync::Arc;
 
 use lc_sql_txn::{Freshness, Isolation, LockMode, LockName, LockWait, Partition, Partitions, Snapshot};
@@ -31,6 +33,8 @@ pub(crate) struct Execution {
     held: Rows,
     returned: usize,
     is_complete: bool,
+    /// Set if rows are locked only as they are fetched.
+    on_demand: Option<Start>,
 }
 
 /// What the attempts of a statement hand on to each other.
@@ -65,9 +69,7 @@ impl Plan {
 impl Execution {
     /// May move the context on to a newer snapshot and schema.
     pub fn start(cx: &mut Context, plan: &Arc<Plan>, mut parameters: Vec<Value>) -> Result<Execution> {
-        plan.locked_tables.iter().try_for_each(|table| cx.check_read_write(plan.description(), *table))?;
-        let (freshness, is_stale, none) = (plan.freshness(cx)?, plan.as_of.is_some(), Partitions::NONE);
-        let mut start = Start { plan: plan.clone(), freshness, is_stale, missed: none, possible: none };
+        let mut start = Start::new(cx, plan)?;
         let expected = plan.explain.as_ref().filter(|_| cx.schema.regions().is_some());
         let expected = expected.map(|_| plan.expected_distance(cx, &parameters)).transpose()?;
         let began = plan.explain.as_ref().map(|_| (cx.session.now(), cx.txn.round_trips()));
@@ -75,7 +77,7 @@ impl Execution {
         loop {
             start.prepare(cx, &parameters)?;
             let mut execution = Execution::new(cx, start.plan.clone(), parameters)?;
-            execution.vars.checks_moves = freshness == Freshness::Strong
+            execution.vars.checks_moves = start.freshness == Freshness::Strong
                 && plan.locked_tables.is_empty()
                 && cx.txn.isolation() == Isolation::ReadCommitted;
             let unread = start.possible - cx.snapshot.partitions();
@@ -90,13 +92,9 @@ impl Execution {
                 }
                 return Ok(execution);
             }
-            cx.txn.undo_statement(&execution.snapshot)?;
             cx.session.deferred.rollback_to(&deferred);
-            cx.check_interrupts()?;
-            // The second miss is the last one.
-            let missing = cx.session.attempt.missing;
-            start.missed |= if start.missed.is_empty() || missing.is_empty() { missing } else { missing | unread };
-            (parameters, start.is_stale) = (execution.vars.parameters, true);
+            start.undo(cx, &execution.snapshot, unread)?;
+            parameters = execution.vars.parameters;
         }
     }
 
@@ -106,8 +104,8 @@ impl Execution {
         }
         plan.program.storages.iter().try_for_each(|storage| cx.txn.will_read(&cx.snapshot, *storage))?;
         let vars = Variables::new(&plan.program, parameters, plan.explain.as_ref().is_some_and(|it| it.timing));
-        let (cursor, row, held) = Default::default();
-        Ok(Execution { plan, snapshot: cx.snapshot.clone(), vars, cursor, row, held, returned: 0, is_complete: false })
+        let (snapshot, (cursor, row, held, on_demand)) = (cx.snapshot.clone(), Default::default());
+        Ok(Execution { plan, snapshot, vars, cursor, row, held, returned: 0, is_complete: false, on_demand })
     }
 
     fn parts<'a, 'c>(
@@ -121,12 +119,12 @@ impl Execution {
     /// Does the work that must precede the first row. The scans may turn out to need the `unread` partitions.
     fn run_ahead(&mut self, cx: &mut Context, unread: Partitions) -> Result<()> {
         if !self.plan.locked_tables.is_empty() {
-            batched(cx, |cx| self.hold_rows(cx, usize::MAX).and_then(|()| self.parts(cx).3.finish_writes()))?;
+            batched(cx, |cx| self.hold_rows(cx, |_| true).and_then(|()| self.parts(cx).3.finish_writes()))?;
             return self.parts(cx).3.check_writes();
         }
         self.is_complete = !self.plan.runs();
         if !unread.is_empty() || self.plan.explain.is_some() {
-            self.hold_rows(cx, HELD_BYTES_MAX)?;
+            self.hold_rows(cx, |held| held.bytes() < HELD_BYTES_MAX)?;
             if !self.is_complete && !readable(cx, unread)?.is_empty() {
                 cx.session.attempt.missing |= unread;
                 return Err(request_rerun(cx));
@@ -135,9 +133,9 @@ impl Execution {
         Ok(())
     }
 
-    fn hold_rows(&mut self, cx: &mut Context, bytes_max: usize) -> Result<()> {
+    fn hold_rows(&mut self, cx: &mut Context, wants_more: impl Fn(&Rows) -> bool) -> Result<()> {
         let mut row = Vec::new();
-        while self.held.bytes() < bytes_max && self.compute(cx, &mut row)? {
+        while wants_more(&self.held) && self.compute(cx, &mut row)? {
             let (plan, _, held, m) = &mut self.parts(cx);
             if plan.columns.is_some() && plan.explain.is_none() {
                 held.push(&row, &[], m)?;
@@ -160,6 +158,9 @@ impl Execution {
     }
 
     pub fn next(&mut self, cx: &mut Context) -> Result<Option<&[Value]>> {
+        if self.on_demand.is_some() && self.returned == self.held.len() {
+            self.lock_ahead(cx, usize::MAX)?;
+        }
         if self.returned < self.held.len() {
             self.returned += 1;
             return Ok(Some(self.held.get(self.returned - 1)));
@@ -183,6 +184,22 @@ impl Execution {
 }
 
 impl Start {
+    fn new(cx: &mut Context, plan: &Arc<Plan>) -> Result<Start> {
+        plan.locked_tables.iter().try_for_each(|table| cx.check_read_write(plan.description(), *table))?;
+        let (freshness, is_stale, none) = (plan.freshness(cx)?, plan.as_of.is_some(), Partitions::NONE);
+        Ok(Start { plan: plan.clone(), freshness, is_stale, missed: none, possible: none })
+    }
+
+    /// Takes back an attempt that began at this snapshot, and notes what the next one needs.
+    fn undo(&mut self, cx: &mut Context, before: &Snapshot, unread: Partitions) -> Result<()> {
+        cx.txn.undo_statement(before)?;
+        // The second miss is the last one.
+        let missing = cx.session.attempt.missing;
+        self.missed |= if self.missed.is_empty() || missing.is_empty() { missing } else { missing | unread };
+        self.is_stale = true;
+        cx.check_interrupts()
+    }
+
     /// Locks the tables against DDL, takes a snapshot, and makes the plan fit the snapshot's schema.
     fn prepare(&mut self, cx: &mut Context, parameters: &[Value]) -> Result<()> {
         let mut is_replanned = false;

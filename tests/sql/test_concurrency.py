@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import psycopg
 import pytest
 from databases import Database
+from harness import wait_until
 
 pytestmark = pytest.mark.short
 
@@ -392,3 +393,84 @@ def test_a_new_child_passes_a_deletion_that_waits(clients):
     assert c.run("INSERT INTO child VALUES (1)") == INSERTED
     a.run("ROLLBACK")
     assert waiting.result() == "23503"
+
+
+def test_a_shared_row_lock_passes_an_exclusive_one_that_waits(clients):
+    a, b, c = clients
+    a.begin("SELECT FROM parent WHERE id = 1 FOR SHARE")
+    waiting = b.wait_for(a, INCREMENT)
+    assert c.run("SELECT id FROM parent WHERE id = 1 FOR SHARE") == [(1,)]
+    a.run("ROLLBACK")
+    assert waiting.result() == [(1,)]
+
+
+FREE_ROWS = "SELECT id FROM parent ORDER BY id FOR UPDATE SKIP LOCKED"
+
+
+def test_a_cursor_locks_only_the_rows_that_it_has_fetched(clients):
+    a, b, _ = clients
+    a.begin(f"DECLARE jobs CURSOR FOR {FREE_ROWS}")
+    assert b.run(FREE_ROWS) == [(1,), (2,), (3,)]
+    assert a.run("FETCH 1 FROM jobs") == [(1,)]
+    b.begin("SELECT FROM parent WHERE id = 2 FOR UPDATE NOWAIT")
+    assert a.run("FETCH ALL FROM jobs") == [(3,)]
+
+
+@pytest.mark.parametrize(
+    ("query", "rest"),
+    [
+        ("parent WHERE n < 5 ORDER BY id", [(2, 1), (5, 0), (6, 0)]),
+        ("parent WHERE n < 5 ORDER BY id LIMIT 3", [(2, 1), (5, 0)]),
+        ("parent, cascading WHERE n < 5 AND id < 5 ORDER BY id", [(1, 0), (2, 1), (2, 1)]),
+        ("parent, cascading WHERE n < 5 ORDER BY id OFFSET 1 LIMIT 4", [(2, 1), (2, 1), (5, 0)]),
+    ],
+)
+def test_a_cursor_continues_after_others_have_changed_its_next_rows(clients, query, rest):
+    a, b, _ = clients
+    a.run("INSERT INTO parent VALUES (5), (6); INSERT INTO cascading VALUES (1), (1)")
+    a.begin(f"DECLARE jobs CURSOR FOR SELECT id, n FROM {query} FOR UPDATE")
+    assert a.run("FETCH 1 FROM jobs") == [(1, 0)]
+    assert a.run(INSERT) == INSERTED
+    assert b.run("UPDATE parent SET n = (id - 1) ^ 3 WHERE id IN (2, 3)") == "UPDATE 2"
+    assert a.run("FETCH ALL FROM jobs") == rest
+
+
+def test_a_cursor_loses_no_row_that_it_joins_with_unlocked_ones(clients):
+    a, b, _ = clients
+    a.run("INSERT INTO plain VALUES (1), (2)")
+    a.begin("DECLARE jobs CURSOR FOR SELECT plain.n, id FROM parent, plain WHERE id < 3 ORDER BY 1, 2 FOR SHARE OF parent")
+    assert a.run("FETCH 1 FROM jobs") == [(1, 1)]
+    b.run("DELETE FROM plain WHERE n = 1")
+    b.run("SET lock_timeout = 50; UPDATE parent SET n = 1 WHERE id = 2")
+    assert a.run("FETCH ALL FROM jobs") == [(1, 2), (2, 1), (2, 2)]
+
+
+@pytest.mark.parametrize("change", ["REINDEX TABLE parent", "ALTER TABLE parent ADD r float DEFAULT random()"])
+def test_a_cursor_never_continues_on_a_table_that_its_transaction_has_rebuilt(clients, change):
+    a, b, _ = clients
+    a.begin("DECLARE jobs CURSOR FOR SELECT id FROM parent ORDER BY id FOR UPDATE; FETCH 1 FROM jobs")
+    b.run("UPDATE parent SET n = 1 WHERE id = 2")
+    assert "55006" in (a.run(change), a.run("FETCH ALL FROM jobs"))
+
+
+def test_a_deferrable_reader_waits_for_a_writer_that_may_come_before_it(clients):
+    writer, other, reader = clients
+    serializable = "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"
+    writer.begin(f"{serializable}; SELECT * FROM parent")
+    other.begin(f"{serializable}; {INCREMENT}; COMMIT")
+    reader.begin(f"{serializable}, READ ONLY, DEFERRABLE")
+    waiting = reader.pool.submit(reader.run, "SELECT n FROM parent ORDER BY id")
+    state = f"SELECT state FROM pg_stat_activity WHERE pid = {reader.connection.info.backend_pid}"
+    wait_until(lambda: waiting.done() or other.run(state) == [("active",)], "the reader has begun")
+    assert writer.run("UPDATE parent SET n = 7 WHERE id = 2") == "UPDATE 1"
+    assert writer.run("COMMIT") == "COMMIT"
+    assert waiting.result() == [(1,), (7,), (0,)]
+
+
+def test_a_reader_that_waits_for_a_table_shows_its_statement(clients):
+    a, b, c = clients
+    a.begin("LOCK parent")
+    waiting = b.wait_for(a, "SELECT count(*) FROM parent")
+    shown = c.run(f"SELECT state, query FROM pg_stat_activity WHERE pid = {b.connection.info.backend_pid}")
+    a.run("COMMIT")
+    assert (shown, waiting.result()) == ([("active", "SELECT count(*) FROM parent")], [(3,)])

@@ -89,3 +89,36 @@ def test_a_locked_parent_gets_no_child_from_another_region(clients, start_waitin
     waiting = start_waiting(eu, "INSERT INTO lines VALUES (1)", EU)
     us.execute("DELETE FROM orders WHERE id = 1; COMMIT")
     assert waiting.result() == "23503"
+
+
+def test_ddl_on_a_global_parent_waits_for_a_new_child_of_another_region(clients, start_waiting):
+    us, eu = clients
+    us.execute("ALTER TABLE orders SET LOCALITY GLOBAL")
+    eu.execute("BEGIN; INSERT INTO lines VALUES (1)")
+    waiting = start_waiting(us, "ALTER TABLE orders ADD note text", EU)
+    assert not waiting.done()
+    eu.execute("COMMIT")
+    assert waiting.result() == "ALTER TABLE"
+
+
+def test_a_cursor_locks_a_row_of_another_region_when_it_is_fetched(clients, start_waiting):
+    us, eu = clients
+    us.execute("BEGIN; DECLARE jobs CURSOR FOR SELECT id, n FROM orders ORDER BY id FOR UPDATE")
+    assert us.execute("FETCH 1 FROM jobs").fetchall() == [(1, 0)]
+    eu.execute(CHANGE.format(2))
+    assert us.execute("FETCH ALL FROM jobs").fetchall() == [(2, 1)]
+    assert failure(eu, "SELECT FROM orders WHERE id = 2 FOR UPDATE NOWAIT") == "55P03"
+
+
+def test_a_deferrable_reader_of_all_regions_lets_a_running_report_commit(clients, regional):
+    report, serializable = clients[0], "BEGIN ISOLATION LEVEL SERIALIZABLE"
+    report.execute("CREATE TABLE batch AS SELECT 1 AS n; CREATE TABLE totals (n int)")
+    report.execute(f"{serializable}; INSERT INTO totals SELECT n FROM batch")
+    with regional[US].connect() as other, regional[US].connect() as reader, ThreadPoolExecutor() as pool:
+        other.execute(f"{serializable}; UPDATE batch SET n = 2; COMMIT")
+        reader.execute(f"{serializable} READ ONLY DEFERRABLE")
+        total = pool.submit(value, reader, "SELECT sum(totals.n + batch.n) FROM totals, batch")
+        state = f"SELECT state FROM pg_stat_activity WHERE pid = {reader.info.backend_pid}"
+        wait_until(lambda: total.done() or value(other, state) == "active", "the reader has begun")
+        assert report.execute("COMMIT").statusmessage == "COMMIT"
+        assert total.result() == 3

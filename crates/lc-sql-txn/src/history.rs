@@ -29,7 +29,8 @@ struct Running {
     latest: Time,
     /// A transaction whose reads are on another node has used the partition since.
     has_unknown_reader: bool,
-    /// It is `DEFERRABLE`, so it must not fail.
+    is_read_only: bool,
+    /// It is `DEFERRABLE` and has stopped waiting, so it must not fail.
     is_protected: bool,
 }
 
@@ -67,14 +68,28 @@ impl Running {
 
 impl History {
     /// Call this before a snapshot, and [`History::took_snapshot`] after it.
-    pub(crate) fn begin(&mut self, owner: Owner, is_protected: bool) {
-        let new = Running { earliest: self.now, latest: Time::MAX, has_unknown_reader: false, is_protected };
+    pub(crate) fn begin(&mut self, owner: Owner, is_read_only: bool) {
+        let (has_unknown_reader, is_protected) = (false, false);
+        let new = Running { earliest: self.now, latest: Time::MAX, has_unknown_reader, is_read_only, is_protected };
         self.running.entry(owner).or_insert(new).latest = Time::MAX;
     }
 
     pub(crate) fn took_snapshot(&mut self, owner: Owner) {
         let is_changing = !self.committing.is_empty() || self.backdated.iter().any(|it| it.ended == Time::MAX);
         self.running.entry(owner).and_modify(|running| running.latest = self.now + Time::from(is_changing));
+    }
+
+    /// Whether a running transaction could still be backdated to a place before this reader's snapshot.
+    pub(crate) fn has_earlier_writer(&self, reader: Owner) -> bool {
+        let Some(own) = self.running.get(&reader) else { return false };
+        self.running.values().any(|it| !it.is_read_only && !it.has_unknown_reader && it.earliest < own.latest)
+    }
+
+    /// Lets no writer be backdated before this reader's snapshot. False if one has been already.
+    pub(crate) fn protect(&mut self, reader: Owner) -> bool {
+        let Some(own) = self.running.get_mut(&reader) else { return true };
+        own.is_protected = !self.backdated.iter().any(|writer| own.may_miss(writer));
+        own.is_protected
     }
 
     pub(crate) fn note_unknown_reader(&mut self, reader: Owner) {

@@ -53,9 +53,9 @@ impl LockName {
         if let LockName::Key(storage, _) = self { storage.partition() } else { Partition::MAIN }
     }
 
-    /// As in PostgreSQL, a new child does not wait for a deletion of its parent that is itself still waiting.
-    fn skips_queue(&self, mode: LockMode) -> bool {
-        matches!(self, LockName::Key(..)) && mode == LockMode::FOR_KEY_SHARE
+    /// As in PostgreSQL, a request for a row is granted at once unless a holder conflicts with it.
+    fn skips_queue(&self) -> bool {
+        matches!(self, LockName::Key(id, _) if id.base() != StorageId::STATE)
     }
 
     /// The lock's entry in the table, and its name in its holder's list.
@@ -215,7 +215,7 @@ impl LockTable {
             return Requested::AlreadyHeld;
         }
         let mut ahead = lock.queue.range(..lock.place_in_queue(claim.owner));
-        let is_behind = !name.skips_queue(claim.mode) && ahead.any(|it| it.claim.mode.conflicts_with(claim.mode));
+        let is_behind = !name.skips_queue() && ahead.any(|it| it.claim.mode.conflicts_with(claim.mode));
         if is_behind || !lock.admits(claim, &self.applied) {
             return Requested::Refused;
         }

@@ -102,6 +102,7 @@ pub struct Transaction {
 #[derive(Default)]
 struct Progress {
     isolation: Isolation,
+    is_read_only: bool,
     is_deferrable: bool,
     /// The primaries whose history has this serializable transaction.
     histories: Vec<Arc<Primary>>,

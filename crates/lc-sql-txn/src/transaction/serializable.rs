@@ -1,39 +1,86 @@
 //! What SERIALIZABLE adds to one snapshot for all statements: the checks at the commit.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use lc_sql_types::{Error, Result};
 
 use super::{Isolation, Transaction};
+use crate::database::Primary;
 use crate::fault::not_serializable;
 use crate::history::Overlap;
 use crate::read_set::Footprint;
 use crate::{Freshness, KeyRange, LockMode, Partition, Partitions, StorageId, Version, Wanted, state};
 
 impl Transaction {
-    /// Promises that the transaction only reads. Writers then fail rather than make its commit fail.
-    pub fn set_deferrable(&self) {
-        self.progress.borrow_mut().is_deferrable = true;
+    /// Promises that the transaction only reads. A deferrable one waits for a snapshot with which it cannot fail.
+    pub fn set_read_only(&self, is_deferrable: bool) {
+        let progress = &mut *self.progress.borrow_mut();
+        (progress.is_read_only, progress.is_deferrable) = (true, is_deferrable);
     }
 
-    /// A strong version for a serializable transaction. The primary of each partition learns of this reader, either
-    /// from its history or from its validation lock. Nobody is backdated in the global partition.
+    /// A strong version for a serializable transaction.
     pub(super) fn serializable_version(&self, partitions: Partitions) -> Result<Version> {
         let here: Vec<_> = (partitions - Partition::GLOBAL).iter().filter_map(|it| self.primary_here(it)).collect();
-        for primary in &here {
+        if !self.progress.borrow().is_deferrable {
+            return self.announced_version(partitions, &here);
+        }
+        if partitions.len() > 1 {
+            // Such a snapshot itself keeps the running writers from being backdated, so they must end before it.
+            self.announce(&here, || ());
+            self.await_earlier_writers(&here)?;
+        }
+        loop {
+            let version = self.announced_version(partitions, &here)?;
+            self.await_earlier_writers(&here)?;
+            if here.iter().all(|primary| primary.history.lock().protect(self.owner)) {
+                return Ok(version);
+            }
+            here.iter().for_each(|primary| primary.history.lock().end(self.owner));
+            self.pause()?;
+        }
+    }
+
+    /// Waits for the writers that could be backdated before this reader. One with locks does not wait, because those
+    /// writers may be waiting for it. They then fail instead of being backdated.
+    fn await_earlier_writers(&self, primaries: &[Arc<Primary>]) -> Result<()> {
+        let has_locks = self.has_session_locks()
+            || !self.locks.borrow().transaction.is_empty()
+            || self.read_locks.borrow().len() > 0;
+        let is_unsafe = |it: &Arc<Primary>| !it.has_ended() && it.history.lock().has_earlier_writer(self.owner);
+        while !has_locks && primaries.iter().any(is_unsafe) {
+            self.pause()?;
+        }
+        Ok(())
+    }
+
+    fn pause(&self) -> Result<()> {
+        self.waiter.park(Duration::from_millis(10));
+        self.waiter.check_interrupt()
+    }
+
+    /// The primary of each partition learns of this reader, either from its history or from its validation lock.
+    /// Nobody is backdated in the global partition.
+    fn announced_version(&self, partitions: Partitions, here: &[Arc<Primary>]) -> Result<Version> {
+        let needs_no_lock = |only| only == Partition::GLOBAL || !here.is_empty() || !self.has_localities();
+        self.announce(here, || match partitions.only().is_some_and(needs_no_lock) {
+            true => self.strong_version(partitions),
+            false => self.exclude_writers(partitions),
+        })
+    }
+
+    /// Records in these histories when a snapshot is taken.
+    fn announce<T>(&self, primaries: &[Arc<Primary>], take_snapshot: impl FnOnce() -> T) -> T {
+        for primary in primaries {
             let progress = &mut *self.progress.borrow_mut();
-            primary.history.lock().begin(self.owner, progress.is_deferrable);
+            primary.history.lock().begin(self.owner, progress.is_read_only);
             if !progress.histories.iter().any(|known| Arc::ptr_eq(known, primary)) {
                 progress.histories.push(primary.clone());
             }
         }
-        let needs_no_lock = |only| only == Partition::GLOBAL || !here.is_empty() || !self.has_localities();
-        let version = match partitions.only().is_some_and(needs_no_lock) {
-            true => self.strong_version(partitions),
-            false => self.exclude_writers(partitions),
-        };
-        here.iter().for_each(|primary| primary.history.lock().took_snapshot(self.owner));
-        version
+        let snapshot = take_snapshot();
+        primaries.iter().for_each(|primary| primary.history.lock().took_snapshot(self.owner));
+        snapshot
     }
 
     /// A version from a moment at which no serializable transaction was committing in these partitions.

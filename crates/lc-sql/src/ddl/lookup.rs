@@ -53,11 +53,15 @@ fn lock_in_partitions(cx: &Context, oids: &[Oid], mode: LockMode) -> Result<()> 
     Ok(())
 }
 
-/// The partitions in which a lock can conflict with others. A sequence is locked in its user's home partition.
+/// The partitions in which a lock can conflict with others. A sequence is locked in its user's home partition, and a
+/// parent table in that of its new child.
 fn lock_partitions(schema: &Schema, oid: Oid, mode: LockMode) -> Partitions {
     let others = match (schema.object(oid), schema.regions()) {
         _ if mode < LockMode::ShareUpdateExclusive => Partitions::NONE,
-        (Some(Object::Table(table)), _) => table.partitions,
+        (Some(Object::Table(table)), _) => {
+            let children = schema.references_to(oid).filter(|_| mode.conflicts_with(LockMode::RowShare));
+            children.fold(table.partitions, |all, (child, ..)| all | child.partitions)
+        }
         (Some(Object::Sequence(_)), Some(regions)) => regions.partitions(),
         _ => Partitions::NONE,
     };
@@ -225,13 +229,8 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
     if mode == LockMode::AccessExclusive {
         cx.txn.exclude_readers();
     }
-    // A child locks its parent table in its own partition.
-    let partitions = |schema: &Schema, oid: Oid| {
-        let children = schema.references_to(oid).filter(|_| mode.conflicts_with(LockMode::RowShare));
-        children.fold(lock_partitions(schema, oid, mode), |all, (child, ..)| all | child.partitions)
-    };
     for name in names {
-        let oids = with_locks(cx, mode, |cx| {
+        with_locks(cx, mode, |cx| {
             let relation = find_relation(cx, name)?;
             if !matches!(relation, Relation::Table(_) | Relation::View(_)) {
                 bail!(WRONG_OBJECT_TYPE, "cannot lock relation \"{}\"", name.name);
@@ -239,17 +238,14 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
             access::require(cx, relation.oid(), privileges)?;
             let oids = Vec::from_iter(super::view::with_sources(&cx.schema, relation.oid()));
             for oid in oids.iter().filter(|_| nowait) {
-                for partition in partitions(&cx.schema, *oid).iter() {
+                for partition in lock_partitions(&cx.schema, *oid, mode).iter() {
                     if !cx.txn.lock_in(partition, LockName::Object(*oid), mode, LockWait::NoWait)? {
                         bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on relation \"{}\"", name.name);
                     }
                 }
             }
-            Ok((oids.clone(), oids))
+            Ok(((), oids))
         })?;
-        for oid in oids.into_iter().filter(|_| cx.schema.regions().is_some()) {
-            cx.txn.lock_in_all(partitions(&cx.schema, oid), LockName::Object(oid), mode)?;
-        }
     }
     Ok(())
 }

@@ -33,8 +33,8 @@ impl Session {
         let (is_stable, is_read_only) = (settings.isolation != Isolation::ReadCommitted, settings.is_read_only);
         if !self.state.has_queried {
             self.txn.set_isolation(settings.isolation);
-            if is_stable && is_read_only && settings.get("transaction_deferrable")? == "on" {
-                self.txn.set_deferrable();
+            if is_stable && is_read_only {
+                self.txn.set_read_only(settings.get("transaction_deferrable")? == "on");
             }
         }
         let regional = self.regional_scope()?;

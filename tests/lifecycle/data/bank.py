@@ -1,4 +1,4 @@
-"""A SQL database of accounts and transfers, with an index, foreign keys, a collation, row locks and a sequence.
+"""A SQL database of accounts and transfers, with indexes, foreign keys, a collation, row locks and a sequence.
 
 Most seeds with several regions spread the accounts over them, so that most transfers have several primaries. They also
 have a table with a canary, which is restricted to the anchor region.
@@ -19,7 +19,7 @@ from .kind import Kind
 from .transfers import ACCOUNTS, OPENING_BALANCE, Ledger
 
 SCHEMA = f"""
-CREATE TABLE currencies (code text COLLATE "en_US" PRIMARY KEY);
+CREATE TABLE currencies (code text {{collation}} PRIMARY KEY);
 INSERT INTO currencies VALUES ('EUR');
 CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL);
 CREATE TABLE transfers (
@@ -27,6 +27,7 @@ CREATE TABLE transfers (
     currency text DEFAULT 'EUR' REFERENCES currencies
 );
 CREATE INDEX by_source ON transfers (source, id);
+CREATE INDEX by_name ON transfers (name) WHERE name ~ '^[[:xdigit:]]+$';
 INSERT INTO accounts SELECT generate_series(0, {len(ACCOUNTS) - 1}), {OPENING_BALANCE}
 """
 LOCALITIES = """
@@ -40,6 +41,10 @@ SECRETS = (
     f"INSERT INTO secrets VALUES ('{SQL_CANARY}') ON CONFLICT DO NOTHING",
 )
 INSERT = "INSERT INTO transfers (name, source, target, amount) VALUES (%s, %s, %s, %s)"
+LOCK_ACCOUNTS = """
+DECLARE locked CURSOR FOR SELECT FROM accounts WHERE id IN ({}, {}) ORDER BY id FOR NO KEY UPDATE;
+MOVE 1 IN locked; MOVE ALL IN locked
+"""
 TRANSFERS = "SELECT concat_ws(' ', name, source, target, amount) FROM transfers"
 
 
@@ -101,7 +106,8 @@ def administer(run: Run, node: Server, database: str, statement: str) -> None:
 def create_database(run: Run, node: Server) -> None:
     assert SQL_TABLES[0] not in node.tables(), f"{node} has a database from after its restore point"
     administer(run, node, "postgres", "CREATE DATABASE bank")
-    administer(run, node, "bank", SCHEMA)
+    # The previous release has no such collation. An upgrade from it rebuilds the index with the regular expression.
+    administer(run, node, "bank", SCHEMA.format(collation='COLLATE "en_US"' if run.cluster.is_upgraded else ""))
     run.model.bank = Database(Table(home=node.region, is_consensus=len(run.cluster.regions) >= 3), Ledger(read=()))
     if len(run.cluster.regions) > 1 and run.sql_random.random() < 0.7:
         administer(run, node, "bank", f'ALTER DATABASE bank SET PRIMARY REGION "{node.region}"')
@@ -163,7 +169,7 @@ def new_transfer(bank: Database, dice: random.Random, node: Server) -> Callable[
         member = " ".join(map(str, row))
         with session(node) as connection, connection.transaction():
             connection.execute(INSERT, row)
-            connection.execute("SELECT FROM accounts WHERE id IN (%s, %s) ORDER BY id FOR NO KEY UPDATE", (source, target))
+            connection.execute(LOCK_ACCOUNTS.format(source, target))
             for account, change in ((source, -amount), (target, amount)):
                 connection.execute("UPDATE accounts SET balance = balance + %s WHERE id = %s", (change, account))
             bank.ledger.attempted.add(member)

@@ -99,6 +99,17 @@ pub const STEPS: &[Step] = &[
         .long(More("24 seeds, six of which begin with the previous release"))
         .soak("16 further seeds")
         .with_assertions(),
+    Step::suite(
+        "sql",
+        "SQL has PostgreSQL's results; psql, pgbench, Django, SQLAlchemy and node-postgres run unchanged",
+    )
+    .long(More("all its tests, with the suites of asyncpg and pg8000"))
+    .reads(&[SERVER, Folder("examples")]),
+    Step::suite("cluster", "failover, forwarding, placement, a single node and more").long(ALL_TESTS).reads(&[
+        SERVER,
+        Program("lc-sim"),
+        MANUAL,
+    ]),
     Step::pooled("bucket", "records on SeaweedFS survive outages, killed servers and crashes", bucket)
         .long(ALL_TESTS)
         .soak("twenty rounds of crashes with a new seed"),
@@ -121,17 +132,6 @@ pub const STEPS: &[Step] = &[
     Step::suite("residency", "restricted data stays in its jurisdiction; users, encryption, erasure and audit work")
         .long(ALL_TESTS)
         .reads(&[SERVER, MANUAL]),
-    Step::suite(
-        "sql",
-        "SQL has PostgreSQL's results; psql, pgbench, Django, SQLAlchemy and node-postgres run unchanged",
-    )
-    .long(More("all its tests, with the suites of asyncpg and pg8000"))
-    .reads(&[SERVER, Folder("examples")]),
-    Step::suite("cluster", "failover, forwarding, placement, a single node and more").long(ALL_TESTS).reads(&[
-        SERVER,
-        Program("lc-sim"),
-        MANUAL,
-    ]),
     Step::suite("routing", "DNS, gateways, clients and edges follow drains, partitions and region failures")
         .long(ALL_TESTS)
         .reads(&[SERVER, Program("lightcone-client"), MANUAL, Folder("examples")]),

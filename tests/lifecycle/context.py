@@ -30,8 +30,8 @@ class Run:
         self.numbers = itertools.count(1)
         # The time at which each active alarm was first seen, by node and id.
         self.alarms_seen: dict[tuple[str, str], float] = {}
-        # The times of the requests that were refused because a restored table had no primary yet.
-        self.restore_refusals: list[float] = []
+        # The times of the requests that failed during a fault, or because a restored table had no primary yet.
+        self.expected_failures: list[float] = []
         # The consumer of each shard's change feed, and of all shards'. Like a real one, it keeps its cursor through a restore.
         self.consumers: dict[str, Any] = {}
 
@@ -66,7 +66,7 @@ class Run:
         credentials = {"username": user, "password": password_of(user)} if user else {}
         connection = redis.Connection("127.0.0.1", node.port, decode_responses=True, socket_timeout=30, **credentials)
         connection.lib_name = connection.lib_version = None
-        replies = []
+        replies, was_healthy = [], self.cluster.is_healthy
         try:
             connection.send_packed_command(connection.pack_commands(commands))
             for command in commands:
@@ -74,8 +74,8 @@ class Run:
                     replies.append(connection.read_response())
                 except redis.ResponseError as error:
                     replies.append(error)
-                    if "was restored from a backup" in str(error):
-                        self.restore_refusals.append(time.monotonic())
+                    if not (was_healthy and self.cluster.is_healthy) or "was restored from a backup" in str(error):
+                        self.expected_failures.append(time.monotonic())
                 self.inspect(replies[-1], command, node, user)
         finally:
             connection.disconnect()

@@ -114,7 +114,7 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
 
     def alarms() -> list[str]:
         active = {(node.name, name): text for node in run.cluster.nodes for name, text in node.alarms().items()}
-        active = {alarm: text for alarm, text in active.items() if not reports_recent_restore(run, text)}
+        active = {alarm: text for alarm, text in active.items() if not reports_expected_failures(run, text)}
         now = time.monotonic()
         run.alarms_seen = {alarm: run.alarms_seen.get(alarm, now) for alarm in active}
         if active:
@@ -127,11 +127,11 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
         run.alarms_seen.clear()
 
 
-def reports_recent_restore(run: Run, alarm_text: str) -> bool:
-    """The alarm `writes` looks back five minutes. It is correct if a restore refused that many requests."""
+def reports_expected_failures(run: Run, alarm_text: str) -> bool:
+    """The alarm `writes` looks back five minutes. It is correct if a fault or a restore failed that many requests."""
     failed = re.search(r"(\d+) of \d+ writes failed", alarm_text)
     since = time.monotonic() - 5 * 60
-    return failed is not None and int(failed[1]) <= sum(at > since for at in run.restore_refusals)
+    return failed is not None and int(failed[1]) <= sum(at > since for at in run.expected_failures)
 
 
 def archives_cover_the_present(run: Run) -> None:

@@ -139,6 +139,15 @@ def leave_region(run: Run, region: str) -> None:
         administer(run, node, "bank", f'ALTER DATABASE bank DROP REGION IF EXISTS "{region}"')
 
 
+def open_in_one_zone(run: Run, shard: int) -> None:
+    """After a restore. A database in one region needs two zones if that region had three."""
+    node = run.cluster.anchor(shard)
+    for name, table in node.tables().items():
+        if name in SQL_TABLES and table["policy"]["ack"] == "zones(2)":
+            node.cli("table", "alter", name, "--failover", "manual", "--ack", "local")
+    allow_one_zone(run, shard)
+
+
 def allow_one_zone(run: Run, shard: int) -> None:
     """The partition of `secrets` needs two zones if the anchor region had them. Transfers must work without it."""
     if not run.model.bank or shard != run.cluster.shard_of(SQL_TABLES[0]):

@@ -200,4 +200,4 @@ def wait_until_writable(run: Run) -> None:
     run.until("all nodes are healthy", lambda: [it for it in run.cluster.nodes if it.http("GET", "/health")[0] != 200])
     for shard in run.cluster.shards:
         if len(run.cluster.select(ANCHOR, shard)) == 1:
-            bank.allow_one_zone(run, shard)
+            bank.open_in_one_zone(run, shard)

@@ -150,6 +150,8 @@ def test_siblings_quotas_request_ids_and_sessions_outlast_a_move(cluster: Sharde
     client = cluster.redis(NEAR, single_connection_client=True)
     cluster.fault("cut", "ap-northeast")
     cluster.redis("ap-northeast/s0").set("kept:{b}", "far")
+    # Within one millisecond, the later of two concurrent writes need not win.
+    time.sleep(0.002)
     client.set("kept:{b}", "near")
     cluster.fault("heal")
     run(client, "QUOTA.CREATE K 9", "{b}stock")
@@ -157,6 +159,7 @@ def test_siblings_quotas_request_ids_and_sessions_outlast_a_move(cluster: Sharde
     assert run(client, "WITH ID once INCR K", "{b}n") == 1
     token = client.execute_command("SESSION", "TOKEN")
     wait_until(lambda: "far" in str(run(client, "SIBLINGS K", "kept:{b}")), "the partition has healed")
+    assert client.get("kept:{b}") == "near"
     move(cluster)
     later = cluster.redis("us-east/s1", single_connection_client=True)
     later.execute_command("SESSION", "RESUME", token)

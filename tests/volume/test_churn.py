@@ -120,8 +120,9 @@ def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_c
         return cluster
 
     try:
-        # Each half has to include a compaction of the records, which happens every 25 to 37 rounds.
-        cluster = assert_steady(start, COORDINATION_FREE, REGIONS, rounds=80, slack_mib=8)
+        # Each half has to include a compaction of the records, which happens every 25 to 37 rounds. Memory
+        # reaches its plateau only with the second one.
+        cluster = assert_steady(start, COORDINATION_FREE, REGIONS, rounds=160, slack_mib=8)
         assert all(consumer.poll() is None for consumer in consumers), "a feed has ended"
     finally:
         for consumer in consumers:

@@ -7,11 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
-from delays import delay, sender
+from delays import delay, reference_work_s, sender
 from filling import REGIONS, fill, twice, write
 from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline, encoded
 from primaries import create
+
+# `TURN_MAX` in lc-node: how long a task may run queued commands before it yields.
+TURN_S = 0.005
 
 
 def test_a_long_write_outlives_its_client_and_a_crash_leaves_all_or_nothing(
@@ -194,9 +197,11 @@ def test_a_pipeline_of_slow_commands_delays_no_other_client(start_cluster: Calla
     for number in range(250):
         write(cluster, "set", 3000, f"t:{number}", home)
     cluster.wait_converged()
+    # Each step of the other client's write can wait for a turn and a core. Turns do not get shorter on a faster machine.
+    limit = max(0.2, 16 * TURN_S / reference_work_s())
     with Pipeline(cluster.resp_port("us-east")) as client:
         replies: list[object] = []
-        assert delay(cluster, lambda: replies.extend(client.run([["DEL", f"t:{n}"] for n in range(250)]))) < 0.2
+        assert delay(cluster, lambda: replies.extend(client.run([["DEL", f"t:{n}"] for n in range(250)]))) < limit
     assert replies == [1] * 250
 
 

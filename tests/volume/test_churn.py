@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from harness import Cluster
+from harness import Cluster, wait_until
 from harness.pipeline import Command, Pipeline
 
 Workloads = dict[str, Callable[[int], list[Command]]]
@@ -35,7 +35,7 @@ GREATEST = """lua(return function(key, versions)
 end)"""
 REGIONS = ["us-east", "eu-west"]
 STEPS, BATCH = 10_000, 500
-LEDGER_BYTES = 64 << 10
+LEDGER_BYTES, CACHE_BYTES = 64 << 10, 1 << 20
 
 
 def cpu_seconds(cluster: Cluster, node: str) -> float:
@@ -69,8 +69,21 @@ def disk_bytes(directory: Path) -> int:
 
 def allocated_bytes(cluster: Cluster, node: str) -> int:
     """Resident memory without the program's own pages. The kernel evicts those at any time, which would hide a leak."""
-    status = dict(line.split(":", 1) for line in Path(f"/proc/{cluster.pid(node)}/status").read_text().splitlines())
+    pid = cluster.redis(node).info("server")["process_id"]
+    status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
     return int(status["RssAnon"].split()[0]) << 10
+
+
+def restart_with_small_caches(cluster: Cluster, processes: list[subprocess.Popen[bytes]]) -> None:
+    """Each flush adds a few blocks to the store's cache, and each block keeps a page of the allocator in use. With the
+    dev cluster's smallest cache, memory therefore rises for 200 rounds before it is steady."""
+    for node in REGIONS:
+        cluster.fault("kill", node)
+        config = cluster.directory(node) / "node.toml"
+        config.write_text(config.read_text().replace("[storage]\n", f"[storage]\ncache_bytes = {CACHE_BYTES}\n"))
+        processes.append(subprocess.Popen([cluster.program, "server", "--config", config], stderr=subprocess.DEVNULL))
+    wait_until(lambda: all(cluster.redis(node).set("ready", 1) for node in REGIONS), "the nodes take writes")
+    assert all(cluster.redis(node).info("memory")["clean_rows_bytes_max"] == CACHE_BYTES for node in REGIONS)
 
 
 def assert_steady(
@@ -107,28 +120,28 @@ def test_mixed_churn_keeps_its_cost_memory_and_disk_use(start_cluster: Callable[
 
 @pytest.mark.timeout(3600)
 def test_quotas_conflicts_and_a_feed_keep_their_cost_memory_and_disk_use(start_cluster: Callable[..., Cluster]) -> None:
-    consumers: list[subprocess.Popen[bytes]] = []
+    processes: list[subprocess.Popen[bytes]] = []
 
     def start() -> Cluster:
         cluster = start_cluster(regions=REGIONS, options=["--memory-percent", "0.2"])
+        restart_with_small_caches(cluster, processes)
         # The conflict ledger grows until it is full. Under its default limit, that growth would hide a leak.
         cluster.create_table("merged", "--merge", GREATEST, "--ledger-bytes-max", str(LEDGER_BYTES))
         cluster.redis("us-east").execute_command("QUOTA.CREATE", "stock", 1_000_000)
         cluster.wait_converged()
         follow = [cluster.program, "changes", "merged", "--follow", "--at", cluster.url("eu-west")]
-        consumers.append(subprocess.Popen(follow, stdout=subprocess.DEVNULL))
+        processes.append(subprocess.Popen(follow, stdout=subprocess.DEVNULL))
         return cluster
 
     try:
-        # Each half has to include a compaction of the records, which happens every 25 to 37 rounds. Memory
-        # reaches its plateau only with the second one.
+        # Each half has to include a compaction of the records, which happens every 25 to 37 rounds.
         cluster = assert_steady(start, COORDINATION_FREE, REGIONS, rounds=160, slack_mib=8)
-        assert all(consumer.poll() is None for consumer in consumers), "a feed has ended"
+        assert all(process.poll() is None for process in processes), "a node or a feed has ended"
+        for node in cluster.nodes:
+            assert cluster.metric("lightcone_conflicts_evicted_total", node) > 0
+            assert cluster.metric("lightcone_conflict_bytes", node) <= LEDGER_BYTES
+        assert "conflicts:merged" not in cluster.run("alarms").stdout
     finally:
-        for consumer in consumers:
-            consumer.kill()
-            consumer.wait()
-    for node in cluster.nodes:
-        assert cluster.metric("lightcone_conflicts_evicted_total", node) > 0
-        assert cluster.metric("lightcone_conflict_bytes", node) <= LEDGER_BYTES
-    assert "conflicts:merged" not in cluster.run("alarms").stdout
+        for process in processes:
+            process.kill()
+            process.wait()

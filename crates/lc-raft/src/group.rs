@@ -55,6 +55,7 @@ struct Member {
     core: Core,
     wire: Arc<Wire>,
     log: Log,
+    snapshots: Snapshots,
     lineage: Lineage,
     /// The disk with the files of all beginnings of the group.
     files: Arc<dyn Disk>,
@@ -103,7 +104,7 @@ impl Group {
         let log = Log::open(Arc::clone(&disk), settings.disk_work, settings.segment_bytes).await?;
         let snapshots = Snapshots::open(disk, settings.disk_work).await?;
         let (machine_alive, alive) = watch::channel(());
-        let machine = StateMachine::new(machine, log.clone(), snapshots, settings.snapshot_bytes_max, alive);
+        let machine = StateMachine::new(machine, log.clone(), snapshots.clone(), settings.snapshot_bytes_max, alive);
         let beginning = lineage.last().copied().unwrap_or(0);
         let wire = Arc::new(Wire::new(carrier, settings.random.as_ref(), settings.group, beginning));
         let answer_timeout = Duration::from_millis(settings.answer_timeout_ms);
@@ -121,6 +122,7 @@ impl Group {
             core,
             wire,
             log,
+            snapshots,
             machine_alive,
             lineage,
             files: whole,
@@ -361,6 +363,8 @@ impl Group {
         let _ = self.member.core.shutdown().await;
         self.member.keeper.abort();
         self.member.log.close().await;
+        // A snapshot is written by a task that openraft does not wait for.
+        self.member.snapshots.close().await;
         // The machine runs in a task of its own, which may still be applying entries.
         self.member.machine_alive.closed().await;
     }

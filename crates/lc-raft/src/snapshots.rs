@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader};
@@ -16,7 +17,9 @@ use crate::{DiskWork, Error, codec};
 pub(crate) struct Snapshots {
     disk: Arc<dyn Disk>,
     work: DiskWork,
+    /// Locked during a write.
     newest: Arc<Mutex<Option<Snapshot>>>,
+    is_closed: Arc<AtomicBool>,
 }
 
 impl Snapshots {
@@ -25,7 +28,7 @@ impl Snapshots {
         let from = Arc::clone(&disk);
         let read = work.run(move || read(from.as_ref())).await;
         let newest = read.map_err(|error| Error::Stopped { why: error.to_string() })??;
-        Ok(Snapshots { disk, work, newest: Arc::new(Mutex::new(newest)) })
+        Ok(Snapshots { disk, work, newest: Arc::new(Mutex::new(newest)), is_closed: Arc::default() })
     }
 
     pub(crate) async fn newest(&self) -> Option<Snapshot> {
@@ -51,7 +54,16 @@ impl Snapshots {
         Ok(())
     }
 
+    /// Waits for the write in progress, and refuses later ones. Another member can then use the disk.
+    pub(crate) async fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        drop(self.newest.lock().await);
+    }
+
     async fn write(&self, bytes: Bytes) -> io::Result<lc_env::Result<()>> {
+        if self.is_closed.load(Ordering::SeqCst) {
+            return Err(io::Error::other("the member has stopped"));
+        }
         let disk = Arc::clone(&self.disk);
         self.work.run(move || disk.write_atomic(FILE, &bytes)).await
     }
@@ -160,6 +172,20 @@ mod tests {
         disk.set_lacking_descriptors(false);
         kept.await.unwrap().unwrap();
         assert_eq!(snapshots.newest().await.unwrap().snapshot, "state 7");
+    }
+
+    /// The next member on this disk writes the same draft file.
+    #[tokio::test]
+    async fn closing_ends_a_write_that_is_waiting() {
+        let disk = MemoryDisk::new();
+        let snapshots = Snapshots::open(Arc::new(disk.clone()), DiskWork::Inline).await.unwrap();
+        disk.set_full(true);
+        let (kept, ()) = tokio::join!(biased; snapshots.keep(snapshot(7)), async {
+            snapshots.close().await;
+            disk.set_full(false);
+        });
+        assert!(kept.is_err() && snapshots.keep(snapshot(8)).await.is_err());
+        assert!(!disk.list().unwrap().contains(&FILE.to_owned()));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The crate graph, as `ARCHITECTURE.md` draws it. An edge that is not here is a change of the drawing: make it here
 //! and there, with the reason.
 //!
-//! Rules: imports go down only; chains are at most eight steps; a vendor is named by the crate that owns it; pure crates
+//! Rules: imports go down only; chains are at most nine steps; a vendor is named by the crate that owns it; pure crates
 //! name no vendor that could reach the world.
 
 use std::collections::BTreeMap;
@@ -61,6 +61,7 @@ const CRATES: &[Crate] = &[
         ring: Ring::Engine,
         below: &["lc-core", "lc-crdt", "lc-policy", "lc-repl", "lc-db", "lc-env", "lc-journal", "lc-store"],
     },
+    Crate { name: "lc-duty", ring: Ring::Engine, below: &["lc-catalogue", "lc-core", "lc-member", "lc-policy"] },
     // It belongs to the world, because openraft runs its timers and tasks on tokio; lc-catalogue applies the commands that were agreed on.
     Crate { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
     Crate { name: "lc-alloc", ring: Ring::World, below: &["lc-env"] },
@@ -84,6 +85,7 @@ const CRATES: &[Crate] = &[
             "lc-repl",
             "lc-script",
             "lc-db",
+            "lc-duty",
             "lc-env",
             "lc-journal",
             "lc-store",
@@ -113,6 +115,7 @@ const CRATES: &[Crate] = &[
             "lc-catalogue",
             "lc-core",
             "lc-db",
+            "lc-duty",
             "lc-env",
             "lc-net",
             "lc-node",
@@ -164,6 +167,7 @@ const CRATES: &[Crate] = &[
             "lc-catalogue",
             "lc-repl",
             "lc-db",
+            "lc-duty",
             "lc-env",
             "lc-journal",
             "lc-store",
@@ -302,7 +306,8 @@ const PURE_VENDORS: &[&str] = &[
 const WORLDLY_VENDORS: &[&str] = &["tokio", "socket2", "rand", "getrandom", "tempfile", "mio"];
 
 /// The longest chain of imports from the binary. The HTTP API is two steps, because only one of them is optimised.
-const DEPTH_MAX: usize = 8;
+/// The small crates between the member and the node are one more.
+const DEPTH_MAX: usize = 9;
 
 /// The imports of each crate of the workspace, without those of its tests.
 type Imports = BTreeMap<String, Vec<String>>;

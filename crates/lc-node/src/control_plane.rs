@@ -3,18 +3,15 @@
 //! Clients' commands never wait for consensus. They use [`Known`], which is replaced whenever the catalogue changes. Without a reachable
 //! leader the last known state stays in force.
 
-mod arrivals;
 pub(crate) mod bootstrap;
 mod clone_detection;
 mod elections;
-mod failover;
 mod frames;
 mod handovers;
 mod instance;
 mod level;
 mod newcomer;
 pub(crate) mod quorum_recovery;
-mod readiness;
 mod rehoming;
 pub(crate) mod relay;
 mod remote;
@@ -49,7 +46,6 @@ pub(crate) use relay::is_reachable;
 pub(crate) use removal::on_farewell;
 pub(crate) use removed_voters::is_ignored;
 pub(crate) use restored_tables::RESTORED_TABLES;
-pub(crate) use split::ATTEMPT_MAX as SPLIT_ATTEMPT_MAX;
 
 use frames::LinkCarrier;
 
@@ -290,6 +286,11 @@ impl ControlPlane {
         let _ = tokio::time::timeout(Duration::from_secs(2), reached).await;
     }
 
+    /// The version of the catalogue that the member follows.
+    pub(crate) fn followed(&self) -> watch::Receiver<u64> {
+        self.followed.subscribe()
+    }
+
     /// Waits until the catalogue known here meets a condition. Returns false if it does not do so within `within`.
     pub(crate) async fn wait_until(&self, within: Duration, is_so: impl Fn(&Catalogue) -> bool) -> bool {
         let mut published = self.published.clone();
@@ -352,12 +353,14 @@ pub(crate) fn follow(node: &Arc<Node>) {
         return;
     }
     task::spawn(bootstrap::take_part(node.clone()));
-    task::spawn(arrivals::tell(node.clone()));
-    task::spawn(readiness::tell(node.clone()));
+    crate::duties::start(node, Box::new(lc_duty::Arrivals));
+    crate::duties::start(node, Box::new(lc_duty::Readiness));
+    crate::duties::start(node, Box::new(lc_duty::Failovers));
+    crate::duties::start(node, Box::new(lc_duty::Handovers::default()));
+    crate::duties::start(node, Box::new(lc_duty::Excuses::default()));
     task::spawn(restored_tables::report_merges(node.clone()));
-    task::spawn(split::follow(node.clone()));
-    task::spawn(failover::follow(node.clone()));
-    task::spawn(handovers::follow(node.clone()));
+    task::spawn_until_stop(node, split::follow(node.clone()));
+    task::spawn(elections::watch(node.clone()));
     task::spawn(rehoming::follow(node.clone()));
     task::spawn(removed_voters::watch(node.clone()));
     task::spawn(stuck_leader::watch(node.clone()));
@@ -387,6 +390,7 @@ async fn apply_changes(node: Arc<Node>) {
     while published.changed().await.is_ok() && !node.is_stopping() {
         let catalogue = published.borrow_and_update().clone();
         if let Some(before) = applied.replace(catalogue.clone()) {
+            crate::shards::log_slot_move(&before, &catalogue);
             crate::archive::TimelineEnd::advance(&node, before);
         }
         apply(&node, &catalogue);

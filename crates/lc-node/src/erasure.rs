@@ -1,6 +1,5 @@
 //! Takes this node through the stages of erasures. docs/internals/erasure.md has the protocol.
 
-mod absence;
 mod deletion;
 mod edges;
 pub(crate) mod lists;
@@ -51,11 +50,10 @@ impl Erasing {
 /// Call before the node accepts writes: it must not forget a fence that it has reported.
 pub(crate) fn start(node: &Arc<Node>) {
     node.update_erasure_fence();
-    task::spawn(lists::import_restored(node.clone()));
-    task::spawn(lists::index_older_lists(node.clone()));
-    task::spawn(absence::follow(node.clone()));
-    task::spawn(deletion::follow(node.clone()));
-    task::spawn(purge::follow(node.clone()));
+    task::spawn_until_stop(node, lists::import_restored(node.clone()));
+    task::spawn_until_stop(node, lists::index_older_lists(node.clone()));
+    task::spawn_until_stop(node, deletion::follow(node.clone()));
+    task::spawn_until_stop(node, purge::follow(node.clone()));
 }
 
 impl Node {
@@ -127,7 +125,7 @@ impl Node {
         }
         let ids: BTreeSet<u64> = erasures.iter().map(|erasure| erasure.id).collect();
         let done = ErasureChange::Done { node: self.config.node_id, stage, ids, last: (last.replica.0, last.seq) };
-        while self.change_erasures(done.clone()).await.is_err() && !self.is_stopping() {
+        while self.change_erasures(done.clone()).await.is_err() {
             tokio::time::sleep(RETRY).await;
         }
         Ok(())
@@ -156,8 +154,8 @@ impl Node {
         self.durable(end).await.map_err(|error| error.to_string())
     }
 
-    /// Waits until an erasure is unfinished here or elsewhere, or a fence must be lifted. False once the node is stopping.
-    async fn wait_for_erasures(&self) -> bool {
+    /// Waits until an erasure is unfinished here or elsewhere, or a fence must be lifted.
+    async fn wait_for_erasures(&self) {
         tokio::time::sleep(INTERVAL).await;
         let has_work = |catalogue: &Catalogue| {
             catalogue
@@ -165,13 +163,8 @@ impl Node {
                 .iter()
                 .any(|it| it.ended_ms.is_none() || catalogue.awaits_erasure(it, self.config.node_id))
         };
-        while !self.is_stopping() {
-            let is_fencing = !self.erasing.fenced.lock().is_empty();
-            if is_fencing || self.control_plane.wait_until(IDLE, has_work).await {
-                return true;
-            }
-        }
-        false
+        let is_fencing = || !self.erasing.fenced.lock().is_empty();
+        while !is_fencing() && !self.control_plane.wait_until(IDLE, has_work).await {}
     }
 }
 

@@ -14,6 +14,7 @@ mod blocking;
 mod config;
 mod control_plane;
 mod drill;
+mod duties;
 pub mod encryption;
 mod erasure;
 mod error;

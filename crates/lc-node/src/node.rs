@@ -44,6 +44,7 @@ pub struct Node {
     pub(crate) watchdog: Watchdog,
     pub(crate) durable: watch::Sender<Durable>,
     pub(crate) stopping: AtomicBool,
+    pub(crate) stop_signal: tokio::sync::Notify,
     /// Bytes of changed rows, by which writers are slowed down when the store cannot keep up.
     pub(crate) dirty_bytes: AtomicUsize,
     pub(crate) store: Arc<dyn Store>,
@@ -131,6 +132,7 @@ impl Node {
             activity: Activity::default(),
             watchdog: Watchdog::start(tokio::runtime::Handle::current()),
             stopping: AtomicBool::new(false),
+            stop_signal: tokio::sync::Notify::new(),
             dirty_bytes: AtomicUsize::new(0),
             store,
             truncate_again_at: AtomicU64::new(0),
@@ -286,6 +288,7 @@ impl Node {
     /// Ends links and threads, makes everything durable, and marks the journal as cleanly closed.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
+        self.stop_signal.notify_waiters();
         self.activity.stir(self.now());
         self.wakeup.urgent();
         self.slices.wakeup.urgent();

@@ -40,6 +40,7 @@ pub use admin::{AdminHandler, AdminRequest, AdminResponse, ShardProblem};
 pub(crate) use forwarder::Forwarder;
 pub(crate) use founding::check_records;
 
+pub(crate) use self::slot_moves::log_slot_move;
 use crate::{Node, task};
 
 /// The section `[shard]` of a node's configuration.
@@ -156,7 +157,7 @@ pub(crate) fn start(node: &Arc<Node>) {
         }
         task::spawn(founding::enable(node.clone()));
         task::spawn(definitions::follow(node.clone()));
-        task::spawn(slot_moves::follow(node.clone()));
+        crate::duties::start(&node, Box::new(lc_duty::SlotMoves));
         task::spawn(discovery::store_hints(node.clone()));
         let _ = node.shards.running.set((tokio::runtime::Handle::current(), Arc::downgrade(&node)));
         discovery::run(node).await;

@@ -32,6 +32,11 @@ pub struct SqlNode(pub Arc<Node>);
 pub const NOTE_OF_SQL: &str = "SQL, by ";
 
 impl SqlNode {
+    /// Performs a duty until the node stops.
+    pub fn start_duty(&self, duty: Box<dyn lc_duty::Duty>) {
+        crate::duties::start(&self.0, duty);
+    }
+
     /// Fails if this node cannot serve SQL. A cluster that has just started gets a moment. Safe to cancel.
     pub async fn check_offered(&self) -> Result<(), Refusal> {
         let (kind, why) = if self.is_removed() {

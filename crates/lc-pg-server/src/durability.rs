@@ -3,25 +3,20 @@
 //! The rule reads only the catalogue. It leaves alone the dials that an operator has set. A removal or a split lowers
 //! those that are in its way (`raised_dials.rs` in `lc-node`).
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use lc_catalogue::{Catalogue, DatabaseState, Node, NodeState, TableHistory};
+use lc_catalogue::{Alteration, Catalogue, Change, DatabaseState, Node, NodeState, TableHistory};
 use lc_core::Level;
+use lc_duty::{Due, Duty, Member, Pause, Situation};
 use lc_node::{NOTE_OF_SQL, OPERATOR, is_automatic};
 use lc_policy::{
-    Ack, Failback, Failover, Home, Policy, PolicyChange, REGIONS_FOR_FAILOVER, Topology, Writers, sql_partition_table,
+    Ack, Failback, Failover, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, SqlKey, Topology, Writers,
+    sql_partition_table, sql_table,
 };
 use lc_sql::{PartitionPlan, Survival};
 use lc_sql_txn::Partition;
 
-use crate::threads::{self, Origin};
 use crate::{SqlServer, partitions};
-
-/// A change needs every node, so it fails for as long as one is down.
-const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// What a partition's commits survive, from the least to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,9 +47,13 @@ struct Improvement<'a> {
     change: PolicyChange,
 }
 
-/// Set while a thread makes changes.
+/// The duty to improve the databases whose main primary this node is.
 #[derive(Default)]
-pub(crate) struct Durability(Arc<AtomicBool>);
+pub(crate) struct Durability {
+    due: Vec<Change>,
+    /// Those of the catalogue and the tables from which `due` follows.
+    versions: Option<(u64, u64)>,
+}
 
 fn strength(policy: &Policy) -> Strength {
     match (policy.consensus, &policy.ack) {
@@ -146,28 +145,33 @@ pub(crate) fn weaknesses(server: &SqlServer) -> Vec<(String, Weakness)> {
     found.flatten().collect()
 }
 
-/// Starts the changes that are due in the databases whose main primary this node is.
-pub(crate) fn review(server: &Arc<SqlServer>) {
-    let catalogue = server.node.catalogue();
-    let own = of_databases(&catalogue).filter(|(name, _)| server.node.primary(name) == Some(server.node_id()));
-    let due = own.flat_map(|(_, all)| all).filter(|it| !it.change.is_empty());
-    let due: Vec<_> = due.map(|it| (it.table.clone(), it.change)).collect();
-    let is_running = server.durability.0.clone();
-    if due.is_empty() || is_running.swap(true, SeqCst) {
-        return;
-    }
-    let has_started = threads::spawn(server, Origin::Node, move |server| {
-        let mut has_failed = false;
-        for (table, change) in due {
-            match partitions::alter(server, OPERATOR, &table, change) {
-                Ok(()) => {
-                    tracing::info!(table = table.name(), "changed the dials of a SQL partition to fit the cluster")
-                }
-                Err(_) => has_failed = true,
-            }
+impl Duty for Durability {
+    fn prepare(&mut self, &Situation { node, catalogue, tables, .. }: &Situation<'_>) {
+        let versions = (catalogue.version(), tables.version);
+        if self.versions.replace(versions) == Some(versions) {
+            return;
         }
-        server.wait_until(RETRY_AFTER, || !has_failed);
-        is_running.store(false, SeqCst);
-    });
-    server.durability.0.fetch_and(has_started, SeqCst);
+        let is_own = |database: &str| {
+            let key = SqlKey::Database.in_table(&sql_table(database));
+            matches!(tables.primary(&key), Ok(Primary::Node(primary, _)) if primary == node)
+        };
+        let all = of_databases(catalogue).filter(|(name, _)| is_own(name)).flat_map(|(_, all)| all);
+        let alteration = |Improvement { table, change, .. }| Change::AlterTable {
+            name: table.name().to_owned(),
+            alteration: Alteration::Change(change),
+            expect_version: Some(table.version()),
+            collapse: false,
+            note: format!("{NOTE_OF_SQL}{OPERATOR}"),
+        };
+        self.due = all.filter(|it| !it.change.is_empty()).map(alteration).collect();
+    }
+
+    fn next(&mut self, _: &Situation<'_>, _: &mut Member) -> Due {
+        Due::new(self.due.clone(), Pause::UntilChange)
+    }
+
+    /// A change needs every node, so it fails for as long as one is down.
+    fn retry_after(&self) -> Duration {
+        Duration::from_secs(2)
+    }
 }

@@ -70,7 +70,6 @@ pub struct SqlServer {
     pub(crate) deletion: Deletion,
     pub(crate) maintenance: Maintenance,
     pub(crate) index_repair: IndexRepair,
-    pub(crate) durability: Durability,
     pub(crate) problems: Problems,
     pub(crate) statistics: Statistics,
     pub(crate) password: NodePassword,
@@ -94,7 +93,6 @@ impl SqlServer {
             deletion: Deletion::default(),
             maintenance: Maintenance::default(),
             index_repair: IndexRepair::default(),
-            durability: Durability::default(),
             problems: Problems::default(),
             statistics: Statistics::default(),
             password: NodePassword::default(),
@@ -115,6 +113,7 @@ impl SqlServer {
             }
         });
         lc_node::changes::decode_sql_with(&server.node.0, crate::feed::decode_tables);
+        server.node.start_duty(Box::new(Durability::default()));
         tokio::spawn(server.clone().supervise());
         server
     }
@@ -149,7 +148,6 @@ impl SqlServer {
             crate::deletion::resume(&self);
             crate::maintenance::review(&self);
             crate::index_repair::review(&self);
-            crate::durability::review(&self);
             let is_used = self.threads.are_running() || self.node.catalogue().databases().next().is_some();
             tokio::select! {
                 _ = version.changed() => {}

@@ -12,7 +12,6 @@ use lc_policy::Shard;
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
-use crate::control_plane::SPLIT_ATTEMPT_MAX;
 
 impl Node {
     /// Gives the upper half of this shard's slots to a new shard. If the future is dropped, the split continues.
@@ -91,7 +90,7 @@ impl Node {
                     return Ok(Some((last, paused)));
                 }
                 None if catalogue.version() < version => {}
-                None if paused < SPLIT_ATTEMPT_MAX / 2 => return Ok(None),
+                None if paused < lc_duty::SplitReports::ATTEMPT_MAX / 2 => return Ok(None),
                 None => return Err(not_split(&awaited(&catalogue, last.as_ref()))),
             }
             if paused >= OUTCOME_WITHIN {

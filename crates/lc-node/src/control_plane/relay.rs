@@ -35,7 +35,7 @@ pub(crate) fn first_hop(node: &Node, to: u16, frame: &[u8]) -> Option<(u16, Byte
 }
 
 /// Whether frames for `to` go through other nodes at the moment.
-pub(super) fn is_used_for(node: &Node, to: u16) -> bool {
+pub(crate) fn is_used_for(node: &Node, to: u16) -> bool {
     relays_to(node, to).is_some()
 }
 

@@ -4,19 +4,21 @@
 //! peers. The nodes of the other half refuse its links, and name the split as their reason.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_catalogue::{Catalogue, Change, Split, SplitChange};
+use lc_catalogue::{Catalogue, Split};
 use lc_core::NodeId;
+use lc_duty::SplitReports;
 use lc_raft::Group;
 use parking_lot::Mutex;
 
 use super::relay;
-use crate::Node;
 use crate::peers::Tag;
+use crate::{Node, duties};
 
 /// What this node has heard about splits from other nodes.
 #[derive(Default)]
@@ -33,10 +35,10 @@ impl SplitNews {
     }
 }
 
-/// Takes part in every split until the node stops.
+/// Takes part in every split.
 pub(super) async fn follow(node: Arc<Node>) {
     let mut published = node.control_plane.published.clone();
-    while !node.is_stopping() {
+    loop {
         let running = published.borrow_and_update().split().map(|split| split.version);
         let Some(version) = running else {
             node.next_tick_or(REST, published.changed()).await;
@@ -44,7 +46,7 @@ pub(super) async fn follow(node: Arc<Node>) {
         };
         // A proposal to a group that the others have left would wait for its whole timeout.
         tokio::select! {
-            () = report(&node, version) => {}
+            never = report(&node, version) => match never {},
             is_committed = outcome(&node, version) => if is_committed {
                 divide(&node, version).await;
             }
@@ -52,50 +54,30 @@ pub(super) async fn follow(node: Arc<Node>) {
     }
 }
 
-/// Proposes this node's reports, or the end of the attempt. Never returns.
-async fn report(node: &Node, version: u64) {
-    let (began, mut accepted) = (node.now(), None);
-    loop {
-        let links = node.links.stats();
-        let gives_up = node.now() >= began + ATTEMPT_MAX || links.iter().any(|link| !link.up);
-        let change = if gives_up { Some(SplitChange::CallOff { version }) } else { next_report(node, version) };
-        if let Some(change) = change.filter(|change| Some(change) != accepted.as_ref()) {
-            match node.control_plane.propose(node.right_ms(), node.actor(), Change::Split(change.clone())).await {
-                Ok(_) => accepted = Some(change),
-                Err(refusal) => {
-                    tracing::warn!(%refusal, "cannot record this node's step of the split");
-                    tokio::time::sleep(REST).await;
-                }
+/// Proposes this node's reports, and the end of the attempt once a link is down.
+async fn report(node: &Arc<Node>, version: u64) -> Infallible {
+    let link_fails = async {
+        while node.links.stats().iter().all(|link| link.up) {
+            if node.member.read().wants_sync() {
+                // Other nodes' entries are otherwise synced only after a delay.
+                node.wakeup.urgent();
             }
+            tokio::time::sleep(POLL).await;
         }
-        tokio::time::sleep(POLL).await;
+    };
+    tokio::select! {
+        biased;
+        () = link_fails => duties::perform(node.clone(), Box::new(SplitReports::giving_up(version))).await,
+        never = duties::perform(node.clone(), Box::new(SplitReports::new(version, node.now()))) => never,
     }
-}
-
-fn next_report(node: &Node, version: u64) -> Option<SplitChange> {
-    let (catalogue, me) = (node.control_plane.catalogue(), node.config.node_id);
-    let split = catalogue.split().filter(|split| split.version == version)?;
-    if !node.control_plane.has_place(&catalogue) {
-        return None;
-    }
-    let member = node.member.read();
-    if member.wants_sync() {
-        // Other nodes' entries are otherwise synced only after a delay.
-        node.wakeup.urgent();
-    }
-    if split.stopped.contains(&me) {
-        return Some(SplitChange::Confirmed { version, node: me, digest: member.digest_at_cut(version)? as u64 });
-    }
-    let has = member.stopped_for_split(version)?.iter().map(|(replica, seq)| (replica.0, seq)).collect();
-    Some(SplitChange::Stopped { version, node: me, has })
 }
 
 /// Waits until the split is committed or called off, and returns whether it was committed.
 async fn outcome(node: &Node, version: u64) -> bool {
     let (control_plane, mut asked_at) = (&node.control_plane, node.now());
-    while !node.is_stopping() {
+    loop {
         let catalogue = control_plane.catalogue();
-        let Some(split) = catalogue.split().filter(|split| split.version == version) else { break };
+        let Some(split) = catalogue.split().filter(|split| split.version == version) else { return false };
         if split.is_committed || control_plane.split_news.committed.load(Ordering::Relaxed) == version {
             return true;
         }
@@ -105,7 +87,6 @@ async fn outcome(node: &Node, version: u64) -> bool {
         }
         tokio::time::sleep(POLL).await;
     }
-    false
 }
 
 /// Moves to the group of this node's half. The pause ends when that group publishes its catalogue. A crash before then
@@ -189,8 +170,6 @@ pub(super) fn on_farewell(node: &Node, from: u16, words: &str) -> bool {
 const ASKS: u8 = 0;
 const COMMITTED: u8 = 1;
 const FAREWELL: &str = "the nodes are in different shards since the split at catalogue version ";
-/// A node calls an attempt off after this time. Waiting writes outlast it.
-pub(crate) const ATTEMPT_MAX: Duration = Duration::from_secs(4);
 const ASK_EVERY: Duration = Duration::from_millis(250);
 const POLL: Duration = Duration::from_millis(5);
 const REST: Duration = Duration::from_millis(500);

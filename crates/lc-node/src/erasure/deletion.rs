@@ -14,7 +14,8 @@ use crate::Node;
 
 pub(super) async fn follow(node: Arc<Node>) {
     let mut swept = Vec::new();
-    while node.wait_for_erasures().await {
+    loop {
+        node.wait_for_erasures().await;
         node.update_erasure_fence();
         let began = node.now();
         let outcome = run(&node, ErasureStage::Fencing).await.and(run(&node, ErasureStage::Deleting).await);
@@ -164,7 +165,7 @@ struct Found {
 /// Scans all keys. Stored replies can be numerous, so it redacts them at once.
 async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<Found, String> {
     let (mut keys, mut from) = (Found::default(), None);
-    while !node.is_stopping() {
+    loop {
         let mut replies = Vec::new();
         let step = node.census_step(false, from.as_deref(), &mut |key, _, _| match erased.covers(key) {
             true if keys.erased.len() < FOUND_MAX => keys.erased.push(key.to_vec()),
@@ -186,7 +187,6 @@ async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<F
         }
         tokio::time::sleep(PAUSE).await;
     }
-    Err("the node is stopping".to_owned())
 }
 
 /// Empties a stored reply that may show an erased key. Returns whether the stage must wait for that.

@@ -129,21 +129,14 @@ pub(super) async fn import_restored(node: Arc<Node>) {
             && !node.tables().may_hold(&node.config.region, &erasure_list_key(&keys.table));
         if is_elsewhere || node.change_erasure_lists(std::slice::from_ref(keys), import).await.is_ok() {
             lists.pop();
-        } else if node.is_stopping() {
-            return;
         } else {
             tokio::time::sleep(RETRY / 20).await;
         }
     }
     // The catalogue does not know the tables that were dropped before the restore.
-    if !index_lists(&node, &tables).await {
-        return;
-    }
+    index_lists(&node, &tables).await;
     let id = RealRandom.u64();
     while let Err(why) = purge_merged(&node, id).await {
-        if node.is_stopping() {
-            return;
-        }
         tracing::debug!(why, "cannot purge the merged backups yet");
         tokio::time::sleep(RETRY / 4).await;
     }
@@ -184,18 +177,17 @@ pub(super) async fn index_older_lists(node: Arc<Node>) {
     index_lists(&node, &BTreeSet::new()).await;
 }
 
-/// Waits for level 14, and indexes the lists of the catalogue's tables and of `others`. False if the node stops first.
-async fn index_lists(node: &Node, others: &BTreeSet<String>) -> bool {
-    while !node.is_stopping() {
+/// Waits for level 14, and indexes the lists of the catalogue's tables and of `others`.
+async fn index_lists(node: &Node, others: &BTreeSet<String>) {
+    loop {
         if node.tables().level() >= Level::LIFECYCLE
             && let Ok(lists) = unindexed_lists(node, others)
             && (lists.is_empty() || node.change_erasure_lists(&lists, ErasedKeys::add_to_index).await.is_ok())
         {
-            return true;
+            return;
         }
         tokio::time::sleep(RETRY / 4).await;
     }
-    false
 }
 
 fn unindexed_lists(node: &Node, others: &BTreeSet<String>) -> Result<Vec<ErasedKeys>, lc_db::Error> {

@@ -4,16 +4,18 @@
 use std::sync::Arc;
 
 use lc_catalogue::{Erasure, ErasureStage};
+use lc_core::NodeId;
+use lc_duty::absent_nodes;
 use lc_journal::Position;
 use lc_member::Kept;
 use lc_store::Store;
 
-use super::absence::absent_nodes;
 use super::{INTERVAL, RETRY, hashes_of};
 use crate::{Node, task};
 
 pub(super) async fn follow(node: Arc<Node>) {
-    while node.wait_for_erasures().await {
+    loop {
+        node.wait_for_erasures().await;
         let began = node.now();
         let outcome = run(&node).await;
         let has_failed = outcome.is_err();
@@ -54,8 +56,8 @@ async fn run(node: &Node) -> Result<(), String> {
     node.sync_journal().await?;
     node.flush_for_backup().await.map_err(|refusal| refusal.text)?;
     // The journal goes first, because that frees space for the store's rewrite.
-    wait_while(node, || journal_delay(node, end, &ready)).await?;
-    wait_while(node, || store_delay(node)).await?;
+    wait_while(node, || journal_delay(node, end, &ready)).await;
+    wait_while(node, || store_delay(node)).await;
     node.erasing.delays.lock().purge = "rewriting the record store".to_owned();
     repeat_on_store(node, |store| store.purge()).await?;
     repeat_on_store(node, |store| store.is_purged()).await?;
@@ -68,7 +70,7 @@ async fn run(node: &Node) -> Result<(), String> {
 fn journal_delay(node: &Node, end: Position, erasures: &[Erasure]) -> Option<String> {
     let catalogue = node.control_plane.catalogue();
     let served = || catalogue.erasures().iter().filter(|it| erasures.iter().any(|ready| ready.id == it.id));
-    let mut absent = absent_nodes(node, &catalogue);
+    let mut absent = absent_nodes(node.now(), NodeId(node.config.node_id), &catalogue, &node.member.read());
     absent.retain(|id| served().any(|erasure| catalogue.is_exempt(erasure, id.0)));
     node.member.write().release_journal(end, absent);
     let journal = node.member.read().journal_view();
@@ -90,11 +92,10 @@ fn store_delay(node: &Node) -> Option<String> {
     lacks_space.then(|| format!("the disk needs {} MB of free space to rewrite the store", needed.div_ceil(1_000_000)))
 }
 
-async fn wait_while(node: &Node, delay: impl Fn() -> Option<String>) -> Result<(), String> {
+async fn wait_while(node: &Node, delay: impl Fn() -> Option<String>) {
     while let Some(why) = delay() {
-        pause(node, why).await?;
+        pause(node, why).await;
     }
-    Ok(())
 }
 
 /// Repeats a blocking step until no snapshot prevents it.
@@ -109,12 +110,11 @@ async fn repeat_on_store(node: &Node, step: fn(&dyn Store) -> Result<bool, lc_st
             Some(stats) => node.bucket_outage().or(stats.purge_delay).unwrap_or_default(),
             None => "waiting for a backup or a long command that reads the old files".to_owned(),
         };
-        pause(node, why).await?;
+        pause(node, why).await;
     }
 }
 
-async fn pause(node: &Node, why: String) -> Result<(), String> {
+async fn pause(node: &Node, why: String) {
     node.erasing.delays.lock().purge = why;
     tokio::time::sleep(INTERVAL * 2).await;
-    if node.is_stopping() { Err("the node is stopping".to_owned()) } else { Ok(()) }
 }

@@ -121,11 +121,6 @@ pub(super) fn why_incomplete(node: &Node) -> Option<String> {
     lc_member::slot_moves::why_incomplete(&node.member.read())
 }
 
-/// What this node has to report about a move of slots.
-pub(super) fn next_move_step(node: &Node) -> Option<lc_policy::MoveStep> {
-    lc_member::slot_moves::proposal(&node.member.read())
-}
-
 impl Node {
     /// The addresses to poll, and whether a shard is missing. The seeds are polled only then. Other regions are polled
     /// if this region's nodes of a shard are missing or cut off: they may have been removed.

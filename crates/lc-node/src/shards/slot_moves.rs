@@ -1,13 +1,10 @@
-//! Starts and aborts a move of slots away from this shard, and proposes the member's steps of every move.
+//! Starts and aborts a move of slots away from this shard. The duty `SlotMoves` proposes its steps.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use lc_catalogue::{Change, Command};
+use lc_catalogue::{Catalogue, Change, Command};
 use lc_core::Level;
-use lc_policy::{MovePhase, MoveStep, SlotMove, SlotSet};
+use lc_policy::{MoveStep, SlotMove, SlotSet};
 
-use super::discovery::{next_move_step, poll_missing, why_incomplete};
+use super::discovery::{poll_missing, why_incomplete};
 use crate::Node;
 use crate::admin::Refusal;
 
@@ -44,36 +41,12 @@ pub(crate) async fn abort(node: &Node) -> Result<(), Refusal> {
     propose(node, MoveStep::Abort { id, why: "an operator has aborted the move".to_owned() }).await
 }
 
-/// Takes part in every move until the node stops.
-pub(super) async fn follow(node: Arc<Node>) {
-    let mut logged = None;
-    while !node.is_stopping() {
-        let catalogue = node.control_plane.catalogue();
-        let moves = catalogue.slot_moves();
-        if let Some(it) = moves.latest().filter(|it| logged.replace((it.id, it.phase)) != Some((it.id, it.phase))) {
-            let SlotMove { id, peer, slots, phase, outcome, .. } = it;
-            tracing::info!(id, other_shard = peer, %slots, ?phase, ?outcome, "move of slots");
-            node.activity.stir(node.now());
-        }
-        let is_due = |step: &MoveStep| match step {
-            MoveStep::Report(report) if report.phase == MovePhase::Committed => moves
-                .running
-                .as_ref()
-                .is_some_and(|it| it.is_committed() && crate::archive::is_archived(&node, it.at_ms)),
-            _ => true,
-        };
-        let step = next_move_step(&node);
-        if let Some(step) = step.filter(is_due).filter(|_| node.control_plane.has_place(&catalogue))
-            && let Err(refusal) = propose(&node, step).await
-        {
-            tracing::warn!(%refusal, "cannot record this node's step of the move of slots; retrying");
-            tokio::time::sleep(REST).await;
-        }
-        if moves.running.is_some() {
-            tokio::time::sleep(POLL).await;
-        } else {
-            tokio::time::sleep(REST).await;
-        }
+/// Logs each phase of a move once.
+pub(crate) fn log_slot_move(before: &Catalogue, after: &Catalogue) {
+    let known = before.slot_moves().latest().map(|it| (it.id, it.phase));
+    if let Some(it) = after.slot_moves().latest().filter(|it| known != Some((it.id, it.phase))) {
+        let SlotMove { id, peer, slots, phase, outcome, .. } = it;
+        tracing::info!(id, other_shard = peer, %slots, ?phase, ?outcome, "move of slots");
     }
 }
 
@@ -82,6 +55,3 @@ async fn propose(node: &Node, step: MoveStep) -> Result<(), Refusal> {
     node.control_plane.wait_for(answer.version).await;
     Ok(())
 }
-
-const POLL: Duration = Duration::from_millis(5);
-const REST: Duration = Duration::from_millis(200);

@@ -395,13 +395,10 @@ impl FailoverScenario {
     fn propose_steps(&mut self, index: usize) {
         let place = &mut self.places[index];
         let now = place.time(self.sim.now);
-        let Some(member) = place.machine.member.as_mut().filter(|_| self.sim.now >= place.proposes_from) else {
+        if self.sim.now < place.proposes_from {
             return;
-        };
-        let me = place.machine.settings.node;
-        let steps = member.failover_steps(now).into_iter().map(|step| control::change_of(me, step));
-        let steps = steps.chain(member.primary_steps(now).into_iter().map(Change::Primary));
-        let changes: Vec<Change> = steps.chain(self.control.readiness_of(me, member)).collect();
+        }
+        let changes = self.control.due(now, &mut place.machine);
         if changes.is_empty() {
             return;
         }

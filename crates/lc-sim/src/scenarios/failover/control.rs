@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_catalogue::{
-    Alteration, Catalogue, Change, ClusterId, Command, DatabaseChange, FencedAt, NodeClaim, Promotion, Refused, Secret,
+    Alteration, Catalogue, Change, ClusterId, Command, DatabaseChange, NodeClaim, Promotion, Refused, Secret,
     ShardChange,
 };
 use lc_core::{Level, NodeId};
-use lc_member::{FailoverStep, Member};
+use lc_duty::{Duty, Failovers, Handovers, Readiness, Situation};
 use lc_policy::{Placement, Policy, PolicyChange, Shard, Tables};
 
 use super::FailoverBug;
+use crate::cluster::Machine;
 use crate::layout::Layout;
 use crate::rng::Rng;
 use crate::settings::{node, region_name};
@@ -134,14 +135,20 @@ impl Control {
         self.catalogue.awaited(version)
     }
 
-    /// The change by which a node says that it is ready for another home, as soon as it is.
-    pub(super) fn readiness_of(&self, node: NodeId, member: &Member) -> Option<Change> {
-        let version = member.is_ready_for()?;
-        let is_draining =
-            self.last().draining().is_some() && self.last().preparing().is_some_and(|it| !it.primary_changes);
-        let last = if is_draining { None } else { Some(member.executed_before(version)?) };
-        let is_awaited = self.awaited(version)?.contains(&node);
-        is_awaited.then_some(Change::Ready { node, version, decided: last.map(|it| (it.replica.0, it.seq)) })
+    /// The changes that a node's duties of failover, handover and readiness ask for. They see the newest catalogue.
+    pub(super) fn due(&self, now: Duration, machine: &mut Machine) -> Vec<Change> {
+        let Some(member) = &mut machine.member else { return Vec::new() };
+        let situation = Situation {
+            now,
+            // No operator of this world leaves a preparation.
+            wall_ms: 0,
+            node: machine.settings.node,
+            region: &machine.settings.region,
+            catalogue: &self.catalogue,
+            tables: &machine.tables,
+        };
+        let duties: [&mut dyn Duty; 3] = [&mut Failovers, &mut Handovers::default(), &mut Readiness];
+        duties.into_iter().flat_map(|duty| duty.next(&situation, member).changes).collect()
     }
 
     /// True if the last change has replaced a primary.
@@ -178,20 +185,6 @@ impl Control {
         let primary =
             |table: &str, number| tables.primary(key(table, "n", number).as_bytes()).map(|it| format!("{it:?}"));
         format!("near {:?} and {:?}, far {:?}, {:?}", primary(NEAR, 0), primary(NEAR, 1), primary(FAR, 0), homes.rounds)
-    }
-}
-
-/// The change that records a step of a member, as a node proposes it.
-pub(super) fn change_of(me: NodeId, step: FailoverStep) -> Change {
-    match step {
-        FailoverStep::Fence { of, round, replica, last, version, live } => {
-            let has = FencedAt { last: (replica.0, last), version };
-            Change::Fence { node: me, of, round, has, live }
-        }
-        FailoverStep::Promotion { of, round } => {
-            Change::Promotion(Promotion { of, round, table: None, to: None, accept_loss: false })
-        }
-        FailoverStep::Reopen { of, round } => Change::Reopen { of, round },
     }
 }
 

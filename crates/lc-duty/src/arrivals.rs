@@ -1,34 +1,31 @@
-//! Reports to the catalogue which tables have arrived here, so that this region counts among their holders once all its nodes have reported.
+//! A node's report that a table has arrived. Its region counts among the table's holders once all its nodes have reported.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use lc_catalogue::{Catalogue, Change};
 use lc_core::{Level, NodeId};
-use tokio::task::JoinSet;
+use lc_member::Member;
 
-use crate::{Node, task};
+use crate::{Due, Duty, Pause, Situation};
 
-/// Checks until the node stops. A failed proposal is repeated; until it succeeds, the table only stays with its previous holders.
-pub(super) async fn tell(node: Arc<Node>) {
-    let (mut telling, mut under_way) = (JoinSet::new(), BTreeSet::new());
-    while !node.is_stopping() {
-        while let Some(told) = telling.try_join_next() {
-            // A task that panicked returned no table, so its table is not proposed again until the node restarts.
-            if let Ok(table) = told {
-                under_way.remove(&table);
-            }
-        }
-        let arrived = node.member.read().arrived();
-        let catalogue = node.control_plane.catalogue();
-        for (table, placement_version) in awaited(&catalogue, NodeId(node.config.node_id), &node.config.region, arrived)
-        {
-            if under_way.len() < AT_ONCE && under_way.insert(table.clone()) {
-                telling.spawn(task::boxed(propose(node.clone(), table, placement_version)));
-            }
-        }
-        node.activity.next_poll(node.now(), PAUSE).await;
+/// The catalogue ignores the arrivals of earlier placements.
+pub struct Arrivals;
+
+impl Duty for Arrivals {
+    fn next(&mut self, &Situation { node, region, catalogue, .. }: &Situation<'_>, member: &mut Member) -> Due {
+        // Members of earlier releases cannot read a report of a single node.
+        let own = (catalogue.level() >= Level::ZONES).then_some(node);
+        let report = |(table, placement_version)| Change::Arrived {
+            table,
+            region: region.to_owned(),
+            node: own,
+            placement_version,
+        };
+        Due::new(awaited(catalogue, node, region, member.arrived()).into_iter().map(report), Pause::WhileBusy(PAUSE))
+    }
+
+    fn at_once(&self) -> usize {
+        16
     }
 }
 
@@ -46,40 +43,16 @@ fn awaited(catalogue: &Catalogue, node: NodeId, region: &str, arrived: Vec<(Stri
     arrived.into_iter().filter(is_awaited).collect()
 }
 
-/// Proposes that a table has arrived, and returns the table's name so that it can be proposed again. The catalogue ignores arrivals of earlier placements.
-async fn propose(node: Arc<Node>, table: String, placement_version: u64) -> String {
-    let region = node.config.region.clone();
-    // Members of earlier releases cannot read a report of a single node.
-    let is_read = node.control_plane.catalogue().level() >= Level::ZONES;
-    let own = is_read.then_some(NodeId(node.config.node_id));
-    let change = Change::Arrived { table: table.clone(), region, node: own, placement_version };
-    match node.change_catalogue(change).await {
-        Ok(answer) => {
-            if answer.changed {
-                tracing::info!(
-                    table,
-                    "received the table's records; this region joins the placement once all its nodes have them"
-                );
-            }
-        }
-        Err(refusal) => tracing::debug!(table, %refusal, "cannot report yet that the table's records have arrived"),
-    }
-    table
-}
-
 /// Delay before a newly arrived table is noticed.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Proposals in flight at once.
-const AT_ONCE: usize = 16;
 
 #[cfg(test)]
 mod tests {
-    use lc_catalogue::{Alteration, Catalogue, Change, Command, NodeClaim};
+    use lc_catalogue::{Alteration, Catalogue, Change, ClusterId, Command, NodeClaim, Secret};
     use lc_core::NodeId;
     use lc_policy::{Policy, PolicyChange};
 
     use super::awaited;
-    use crate::control_plane::voters::tests::cluster;
 
     fn claim(node: u16, region: &str) -> NodeClaim {
         NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"))
@@ -96,8 +69,10 @@ mod tests {
         let create = Change::CreateTable { name: name.clone(), policy, note: note.clone() };
         let alteration = Alteration::Change(place("everywhere"));
         let widen = Change::AlterTable { name, alteration, expect_version: None, collapse: false, note };
-        let mut catalogue = cluster(&[(1, "oslo"), (2, "kyiv"), (3, "rome")]);
-        for (at_ms, change) in (1..).zip([create, widen]) {
+        let nodes = vec![claim(1, "oslo"), claim(2, "kyiv"), claim(3, "rome")];
+        let (cluster, cluster_id, session_key) = ("shop".to_owned(), ClusterId([9; 16]), Secret::new([1; 32]));
+        let mut catalogue = Catalogue::default();
+        for (at_ms, change) in (0..).zip([Change::Genesis { cluster, cluster_id, session_key, nodes }, create, widen]) {
             catalogue.apply(&Command { at_ms, actor: "ann".to_owned(), change }).expect("right");
         }
         catalogue

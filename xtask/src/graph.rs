@@ -62,6 +62,11 @@ const CRATES: &[Crate] = &[
         below: &["lc-core", "lc-crdt", "lc-policy", "lc-repl", "lc-db", "lc-env", "lc-journal", "lc-store"],
     },
     Crate { name: "lc-duty", ring: Ring::Engine, below: &["lc-catalogue", "lc-core", "lc-member", "lc-policy"] },
+    Crate {
+        name: "lc-backup",
+        ring: Ring::Engine,
+        below: &["lc-api", "lc-catalogue", "lc-core", "lc-crdt", "lc-db", "lc-member", "lc-policy", "lc-store"],
+    },
     // It belongs to the world, because openraft runs its timers and tasks on tokio; lc-catalogue applies the commands that were agreed on.
     Crate { name: "lc-raft", ring: Ring::World, below: &["lc-core", "lc-env", "lc-journal"] },
     Crate { name: "lc-alloc", ring: Ring::World, below: &["lc-env"] },
@@ -76,6 +81,7 @@ const CRATES: &[Crate] = &[
             "lc-acl",
             "lc-audit",
             "lc-api",
+            "lc-backup",
             "lc-bucket",
             "lc-bundle",
             "lc-core",
@@ -187,6 +193,7 @@ const CRATES: &[Crate] = &[
             "lc-alloc",
             "lc-audit",
             "lc-api",
+            "lc-backup",
             "lc-bucket",
             "lc-bundle",
             "lc-core",

@@ -69,6 +69,15 @@ pub enum Error {
     UnknownPeer(u16),
 }
 
+impl From<lc_backup::Error> for Error {
+    fn from(error: lc_backup::Error) -> Error {
+        match error {
+            lc_backup::Error::Records(error) => Error::Member(error),
+            error => Error::Restore(error.to_string()),
+        }
+    }
+}
+
 impl From<lc_raft::Error> for Error {
     fn from(error: lc_raft::Error) -> Error {
         use lc_journal::Error::{Corrupt, Gap};

@@ -53,8 +53,7 @@ pub use request::changes;
 pub use request::clients::{ClientExcess, ClientInfo};
 pub use request::connection::{Connection, Unreleased};
 pub use request::waiting::Hold;
-pub use restored::tables::keep_restrictions;
-pub use restored::{Draft, Lacking, Restored, Source, Target, discard_draft, lacking, placed_elsewhere};
+pub use restored::{Draft, Restored, Target, discard_draft};
 pub use routing::Locator;
 pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,

@@ -1,31 +1,25 @@
 //! Makes a data directory from a backup before the node's first start: completely or not at all.
 
-pub(crate) mod tables;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use lc_api::erasures::ErasureList;
+use lc_backup::erasures::exported;
+use lc_backup::{Plan, Replay, Source, TableList, Vector, is_wanted, stored};
 use lc_bucket::CLAIM_FILE;
-use lc_catalogue::{Access, Edition, Origin, Provenance, Restore, RestorePlan, RestoredWrites, Setup};
-use lc_core::{Hlc, Level, NodeId, Numbering, ReplicaId, VersionVector};
+use lc_catalogue::{Edition, Origin, Provenance, Restore, RestorePlan, RestoredWrites};
+use lc_core::{NodeId, ReplicaId, VersionVector};
 use lc_env::encryption::Keys;
 use lc_env::{Disk, RealDisk};
-use lc_member::{BackupMoment, Reached, Restoring};
-use lc_policy::{Placement, Shard, Table, Tables, Writers};
+use lc_policy::{Shard, Table, Tables, Writers};
 use lc_store::Store;
-use serde::Deserialize;
-use serde_json::Value;
 
-use self::tables::{declarations_of, tables_of};
 use crate::control_plane::RESTORED_TABLES;
 use crate::encryption::{self, create_store, records_name};
-use crate::erasure::lists::{RESTORED_ERASURES, exported, imported};
-use crate::storage::archive::{Checkpoint, Definitions, Vector, stored, vector_of};
+use crate::erasure::lists::RESTORED_ERASURES;
 use crate::storage::bucket::begin_restore;
 use crate::{BEGINS_CLUSTER, Config, Error};
 
@@ -35,30 +29,10 @@ pub struct Draft {
     source: Source,
     draft: PathBuf,
     store: Arc<dyn Store>,
-    restoring: Restoring,
-    tables: Arc<Tables>,
+    replay: Replay,
     keys: Option<Arc<dyn Keys>>,
-    /// The source's last uncommitted writes at the latest moment that was read.
-    uncommitted: Vector,
-    /// Entries that wait for more, so that their rows are fetched together.
-    entries: Vec<Bytes>,
     /// The last field, because it must be dropped after the store.
     prefix: Option<lc_bucket::Restore>,
-}
-
-/// Where a backup comes from. It has the tables whose placements allow both regions.
-#[derive(Clone, Debug)]
-pub struct Source {
-    /// The region of the node that was backed up.
-    pub region: String,
-    /// The region in which an archive is stored; for other backups the same as `region`.
-    pub location: String,
-}
-
-impl Source {
-    fn has(&self, table: &Table) -> bool {
-        table.is_held_in(&self.region) && table.is_held_in(&self.location)
-    }
 }
 
 /// The node that is restored.
@@ -76,12 +50,8 @@ pub struct Target<'a> {
     pub only: &'a [String],
     /// The erasures that are known beside the backup.
     pub erasures: &'a ErasureList,
-    /// The tables to declare: those of the backup, or the result of [`keep_restrictions`](tables::keep_restrictions).
-    pub tables: &'a Value,
-    /// The users and audit settings to declare; null if there are none.
-    pub access: &'a Value,
-    /// The services, DNS records and reports to declare.
-    pub setup: &'a Setup,
+    /// The tables, users and services to declare.
+    pub declared: &'a Plan,
     /// The old cluster, as far as the backup records it.
     pub provenance: &'a Provenance,
     /// The edition at the time of the records. That of `provenance` may be later.
@@ -96,16 +66,6 @@ pub struct Target<'a> {
     pub plan: Option<&'a RestorePlan>,
     /// Whether the node begins the new cluster, although its configuration is that of a member.
     pub begins_cluster: bool,
-}
-
-impl Target<'_> {
-    fn wants(&self, table: &Table) -> bool {
-        // A SQL database is consistent only with all its partitions.
-        let database = lc_policy::sql_database(&table.name);
-        let names =
-            |name: &String| *name == table.name || database.is_some() && lc_policy::sql_database(name) == database;
-        self.only.is_empty() || self.only.iter().any(names)
-    }
 }
 
 /// The result of a restore.
@@ -131,53 +91,18 @@ pub struct Restored {
     pub awaited: Vec<String>,
 }
 
-/// A table that the node would begin without, although its region is to have the records or the backup has them.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Lacking {
-    /// Its name.
-    pub table: String,
-    /// The table's placement.
-    pub placement: String,
-    /// The backup has the table's records, but the region must not have them; otherwise the other way round.
-    pub is_in_backup: bool,
-}
-
-/// The tables that the target would lack after restoring a backup with these tables.
-pub fn lacking(tables: &Value, source: &Source, target: &Target<'_>) -> Result<Vec<Lacking>, Error> {
-    let (old, declared) = (tables_of(tables)?, tables_of(target.tables)?);
-    let lacking = declared.iter().filter_map(|table| {
-        let before = old.named_or_enclosing(&table.name);
-        let is_in_backup = source.has(before);
-        // A table that was taken from this region since is missed only if its new regions have no backup of it.
-        let has_moved =
-            matches!(&table.policy.placement, Placement::Regions(new) if !new.iter().any(|it| before.is_held_in(it)));
-        let is_missed = match table.is_held_in(target.in_place_of) {
-            true => !is_in_backup,
-            false => is_in_backup && (has_moved || !before.is_held_in(target.in_place_of)),
-        };
-        let placement = if is_in_backup { &table.policy.placement } else { &before.policy.placement };
-        let lacking = Lacking { table: table.name.clone(), placement: placement.to_string(), is_in_backup };
-        (is_missed && target.wants(before)).then_some(lacking)
-    });
-    Ok(lacking.collect())
-}
-
-/// The tables without records in a backup made in `region`, because they are placed elsewhere. Each comes with whether
-/// the backup has its global fields.
-pub fn placed_elsewhere(tables: &Value, region: &str) -> Result<Vec<(String, bool)>, Error> {
-    let tables = tables_of(tables)?;
-    let elsewhere = tables.iter().filter(|table| !table.is_held_in(region));
-    Ok(elsewhere.map(|table| (table.name.clone(), !table.policy.residency.global_fields.is_empty())).collect())
-}
-
 impl Draft {
     /// Begins a restore beside the node's data directory, which must not exist yet.
     /// `tables` are the backup's tables, as they applied in its source.
-    pub fn begin(node: &Config, source: Source, tables: &Value, keys: Option<Arc<dyn Keys>>) -> Result<Draft, Error> {
+    pub fn begin(
+        node: &Config,
+        source: Source,
+        tables: &TableList,
+        keys: Option<Arc<dyn Keys>>,
+    ) -> Result<Draft, Error> {
         let place = node.data_dir.as_path();
         refuse_taken(place)?;
         let draft = draft_of(place)?;
-        let tables = Arc::new(tables_of(tables)?);
         clear(&draft, place).map_err(on(&draft))?;
         if node.bucket.is_none() && draft.exists() {
             return Err(Error::Restore(format!("{REMAINS}, and then remove {}", draft.display())));
@@ -188,19 +113,13 @@ impl Draft {
             Some((prefix, store)) => (Some(prefix), store),
             None => (None, create_store(&draft.join(records_name(keys.is_some())), keys.as_ref())?),
         };
-        let restoring = Restoring::new(store.clone(), &source.region, tables.clone())?;
-        Ok(Draft {
-            place: place.to_owned(),
-            source,
-            draft,
-            store,
-            restoring,
-            tables,
-            keys,
-            uncommitted: Vector::new(),
-            entries: Vec::new(),
-            prefix,
-        })
+        let replay = Replay::new(store.clone(), &source, tables)?;
+        Ok(Draft { place: place.to_owned(), source, draft, store, replay, keys, prefix })
+    }
+
+    /// Takes the rows and entries.
+    pub fn replay(&mut self) -> &mut Replay {
+        &mut self.replay
     }
 
     /// Whether a restore to `place` has finished, and its node has not started yet.
@@ -213,99 +132,16 @@ impl Draft {
         &self.draft
     }
 
-    /// Adds a row.
-    pub fn row(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
-        Ok(self.restoring.row(key, value)?)
-    }
-
-    /// Ends the rows, and checks them against the backup's moment.
-    pub fn rows_end(&mut self, moment: &Value) -> Result<(), Error> {
-        Ok(self.restoring.rows_end(&moment_of(moment)?)?)
-    }
-
-    /// Adds an entry.
-    pub fn entry(&mut self, entry: Bytes) -> Result<(), Error> {
-        let is_large = entry.len() > WAITING_ENTRY_BYTES_MAX;
-        self.entries.push(entry);
-        if is_large || self.entries.len() >= WAITING_ENTRIES_MAX { self.replay() } else { Ok(()) }
-    }
-
-    fn replay(&mut self) -> Result<(), Error> {
-        Ok(self.restoring.entries(std::mem::take(&mut self.entries))?)
-    }
-
-    /// Ends the entries of one backup, and checks the records against its moment.
-    pub fn entries_end(&mut self, moment: &Value) -> Result<(), Error> {
-        self.replay()?;
-        let level = moment["level"].as_u64().and_then(|level| level.try_into().ok()).map_or(Level::FIRST, Level);
-        self.needs(level)?;
-        let end = moment_of(moment)?;
-        let uncommitted = Option::<Vector>::deserialize(&moment["uncommitted"]);
-        self.uncommitted =
-            uncommitted.map_err(|error| Error::Restore(format!("uncommitted: {error}")))?.unwrap_or_default();
-        // Releases c1fe62a and 9eb22f9 do not name their numbering, but no node above 63 exists at their levels.
-        let has_high_id = end.vector.iter().any(|(id, _)| Numbering::Standard.decode(id).0.0 > NodeId::SHORT_MAX);
-        if moment["legacy_numbering"] == true || level < Level::HANDOVER && has_high_id {
-            Numbering::Legacy.adopt();
-        }
-        Ok(self.restoring.entries_end(&end)?)
-    }
-
-    /// Makes this a restore from an archive, which leaves out discarded writes and the entries from `before_ms` on.
-    pub fn stop_at(&mut self, before_ms: Option<u64>, definitions: &Definitions) -> Result<(), Error> {
-        let tables = self.tables.as_ref().clone().with_homes(definitions.discards.homes());
-        self.restoring.stop_at(before_ms, Arc::new(tables.at_level(Level(definitions.level))));
-        if definitions.legacy_numbering {
-            Numbering::Legacy.adopt();
-        }
-        self.needs(Level(definitions.level))
-    }
-
-    /// After [`Draft::stop_at`], also leaves out the entries that rely on more than these shards have.
-    pub fn stay_within(&mut self, shards: BTreeMap<u16, Reached>) {
-        self.restoring.stay_within(shards);
-    }
-
-    /// Ends the rows of an archive's snapshot, and checks them if their digest is known.
-    pub fn snapshot_end(&mut self, checkpoint: &Checkpoint) -> Result<(), Error> {
-        match checkpoint.digest {
-            Some(_) => Ok(self.restoring.rows_end(&moment_at(checkpoint)?)?),
-            None => Ok(self.restoring.rows_end_unchecked(&moment_at(checkpoint)?)?),
-        }
-    }
-
-    /// Checks the records after a segment of an archive's log, if they can be compared with the source's.
-    pub fn segment_end(&mut self, checkpoint: &Checkpoint) -> Result<(), Error> {
-        self.replay()?;
-        // A segment that ends in the middle of an upload has only a vector.
-        if checkpoint.hlc > 0 {
-            self.uncommitted.clone_from(&checkpoint.uncommitted);
-        }
-        match checkpoint.digest {
-            Some(_) => Ok(self.restoring.check_if_at(&moment_at(checkpoint)?)?),
-            None => Ok(()),
-        }
-    }
-
-    fn needs(&mut self, level: Level) -> Result<(), Error> {
-        if level > Level::NEWEST {
-            let (level, newest) = (level.0, Level::NEWEST.0);
-            return Err(Error::Restore(format!(
-                "the backup has records of format level {level}; this release reads up to {newest}"
-            )));
-        }
-        // Earlier releases cannot read the file with the restored tables.
-        self.restoring.needs(level.max(Level::LIFECYCLE));
-        Ok(())
-    }
-
     /// Moves the directory to its place. Leaves out the tables that the target must not have by the declared
     /// placements, and those that it does not want.
     pub fn finish(self, target: &Target<'_>) -> Result<Restored, Error> {
-        let Draft { prefix, place, source, draft, store, mut restoring, tables, keys, uncommitted, .. } = self;
-        let (Target { cluster, node_id, in_place_of, .. }, declared) = (*target, tables_of(target.tables)?);
+        let Draft { prefix, place, source, draft, store, mut replay, keys } = self;
+        let (Target { cluster, node_id, in_place_of, .. }, declared) = (*target, target.declared.tables.in_force());
+        let tables = replay.tables.clone();
         // Records are in the backup by their table of that time, and may be here by their table in the new cluster.
-        let is_here = |then: &Table, now: &Table| source.has(then) && target.wants(then) && now.is_held_in(in_place_of);
+        let is_here = |then: &Table, now: &Table| {
+            source.has(then) && is_wanted(target.only, &then.name) && now.is_held_in(in_place_of)
+        };
         // Tables that were never in the backup need not be removed, unless they have claimed tagged keys since.
         let is_absent = |then: &Table, now: &Table| {
             let is_elsewhere = !then.receives(&source.region) || !then.receives(&source.location);
@@ -314,9 +150,9 @@ impl Draft {
         let pairs = || declared.iter().map(|now| (tables.named_or_enclosing(&now.name), now));
         let has_all = pairs().all(|(then, now)| is_here(then, now) || is_absent(then, now));
         let left_out = pairs().filter(|&(then, now)| !is_here(then, now)).map(|(_, now)| now.name.clone()).collect();
+        let erased = replay.apply_erasures(target.erasures, &declared, has_all)?;
+        let Replay { mut restoring, uncommitted, .. } = replay;
         restoring.follow_incarnation(target.provenance.incarnations.get(&node_id).copied().unwrap_or(0));
-        let erased =
-            restoring.apply_erasures(&imported(target.erasures).map_err(Error::Restore)?, &declared, has_all)?;
         let keep = |key: &[u8]| {
             is_here(tables.of_key(key), declared.of_key(key))
                 && !erased.keys.covers(key)
@@ -339,7 +175,7 @@ impl Draft {
             let kept = create_store(&draft.join("kept"), keys.as_ref())?;
             restoring.finish(disk.as_ref(), cluster, node, Some((kept, &keep)))?
         };
-        let restore = serde_json::to_vec(&declaration(&moment.vector, uncommitted, &erased.ids, target)?);
+        let restore = serde_json::to_vec(&declaration(&moment.vector, uncommitted, &erased.ids, target));
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
         let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
         disk.write_atomic(RESTORED_ERASURES, lc_api::to_json(&list).to_string().as_bytes())?;
@@ -372,12 +208,7 @@ fn awaited_by_homes(tables: &Tables, target: &Target<'_>) -> Vec<String> {
 }
 
 /// What the restored node tells the catalogue at its first start.
-fn declaration(
-    vector: &VersionVector,
-    mut uncommitted: Vector,
-    erasures: &[u64],
-    target: &Target<'_>,
-) -> Result<Restore, Error> {
+fn declaration(vector: &VersionVector, mut uncommitted: Vector, erasures: &[u64], target: &Target<'_>) -> Restore {
     let mut used: BTreeMap<u16, u16> = target.provenance.incarnations.clone();
     for (replica, _) in vector.iter() {
         let highest = used.entry(replica.node().0).or_default();
@@ -389,7 +220,7 @@ fn declaration(
         *seq = vector.get(ReplicaId(*replica)).min(*seq);
         !discarded.iter().any(|entries| entries.include(*replica, *seq))
     });
-    let tables = declarations_of(target.tables)?;
+    let tables = target.declared.tables.declarations();
     let has_homes = tables.iter().any(|table| table.policy.writers != Writers::Any);
     let origin = Origin {
         writes: RestoredWrites { node: target.node_id, vector: stored(vector) },
@@ -406,12 +237,10 @@ fn declaration(
         is_shard: target.shard.is_some_and(|shard| *shard != Shard::whole()),
     };
     let Target { region, in_place_of, .. } = *target;
-    let invalid = |error| Error::Restore(format!("invalid users in the backup: {error}"));
-    let mut access = Option::<Access>::deserialize(target.access).map_err(invalid)?.unwrap_or_default();
+    let (mut access, mut setup) = (target.declared.access.clone(), target.declared.setup.clone());
     access.directory.rename_region(in_place_of, region);
-    let mut setup = target.setup.clone();
     setup.services.values_mut().for_each(|service| service.rename_region(in_place_of, region));
-    Ok(Restore {
+    Restore {
         access,
         setup,
         origin: Some(origin),
@@ -421,12 +250,7 @@ fn declaration(
         incarnations: used.into_iter().map(|(node, incarnation)| (node, incarnation.saturating_add(1))).collect(),
         tables: tables.into_iter().map(|table| table.renamed(in_place_of, region)).collect(),
         replaces: (in_place_of != region).then(|| (in_place_of.to_owned(), region.to_owned())),
-    })
-}
-
-/// The users and audit settings for a backup; null if there are none.
-pub(crate) fn access_to_json(access: &Access) -> Value {
-    if access.is_empty() { Value::Null } else { serde_json::json!(access) }
+    }
 }
 
 /// Removes the remains of a failed restore to `place`. Fails if its records may still be in a bucket.
@@ -513,31 +337,6 @@ fn on(path: &Path) -> impl Fn(io::Error) -> Error {
     move |error| Error::Restore(format!("{path}: {error}"))
 }
 
-fn moment_at(checkpoint: &Checkpoint) -> Result<BackupMoment, Error> {
-    let (digest, keys) = checkpoint.digest.as_ref().map_or(("0", 0), |(digest, keys)| (digest, *keys));
-    let digest = u128::from_str_radix(digest, 16).map_err(|error| Error::Restore(format!("digest: {error}")))?;
-    let (vector, hlc) = (vector_of(&checkpoint.vector), Hlc(checkpoint.hlc));
-    Ok(BackupMoment { vector, digest, keys, hlc, ..BackupMoment::default() })
-}
-
-/// Parses a moment from a backup's manifest.
-fn moment_of(told: &Value) -> Result<BackupMoment, Error> {
-    let wrong = || Error::Restore("the backup's manifest has missing or invalid times".to_owned());
-    let mut moment = BackupMoment {
-        digest: told["digest"].as_str().and_then(|hex| u128::from_str_radix(hex, 16).ok()).ok_or_else(wrong)?,
-        keys: told["keys"].as_u64().ok_or_else(wrong)?,
-        hlc: Hlc(told["hlc"].as_u64().ok_or_else(wrong)?),
-        ..BackupMoment::default()
-    };
-    for (replica, seq) in told["vector"].as_object().ok_or_else(wrong)? {
-        let replica = replica.parse().map_err(|_| wrong())?;
-        moment.vector.raise(ReplicaId(replica), seq.as_u64().filter(|seq| *seq > 0).ok_or_else(wrong)?);
-    }
-    Ok(moment)
-}
-
-const WAITING_ENTRIES_MAX: usize = 256;
-const WAITING_ENTRY_BYTES_MAX: usize = 64 << 10;
 /// File that marks a draft directory, which a later restore may remove.
 const MARK: &str = "restore-draft";
 const MARK_TEXT: &str = "Made by `lightcone restore`, which was interrupted if this is still here.\n";

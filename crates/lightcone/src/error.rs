@@ -68,6 +68,18 @@ impl From<lc_cli::Error> for Error {
     }
 }
 
+impl From<lc_backup::Error> for Error {
+    fn from(error: lc_backup::Error) -> Error {
+        match error {
+            lc_backup::Error::Refused(text) => Error::Usage(text),
+            lc_backup::Error::LiftsRestriction(why) => {
+                Error::Asked(format!("{why}; restore a later state, or pass --roll-back restrictions"))
+            }
+            lc_backup::Error::Invalid(_) | lc_backup::Error::Records(_) => Error::Node(error.into()),
+        }
+    }
+}
+
 impl Error {
     /// Adds the failed operation to an error of the operating system.
     pub fn system(what: impl Into<String>) -> impl FnOnce(io::Error) -> Error {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_api::backup_reads::{Backup, BackupEnd, BackupOver, Moment};
+use lc_backup::stored;
 use lc_core::{Numbering, ReplicaId, VersionVector};
 use lc_env::{Random, RealRandom};
 use lc_journal::Position;
@@ -14,7 +15,6 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::Refusal;
-use crate::storage::archive::stored;
 use crate::{Node, control_plane, task};
 
 /// The one backup that is under way, if any.
@@ -278,11 +278,11 @@ impl Node {
             why_full: why_full.map(str::to_owned),
             begin: moment(&running.begin),
             placement_version: running.placement_version,
-            tables: crate::restored::tables::to_json(&self.tables()),
+            tables: json!(lc_backup::TableList::of(&self.tables())),
             store_bytes: self.store.approximate_bytes(),
             has_erasures: !self.erasure_lists(&self.config.region).is_ok_and(|lists| lists.is_empty()),
             provenance: provenance.map(|provenance| json!(provenance)),
-            access: Some(crate::restored::access_to_json(access)).filter(|access| !access.is_null()),
+            access: (!access.is_empty()).then(|| json!(access)),
             setup: (!setup.is_empty()).then(|| json!(setup)),
         }
     }

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use lc_api::sessions::{NewSession, SessionWait, SessionWaited};
+use lc_backup::stored;
 use lc_core::{ReplicaId, VersionVector};
 use serde::{Deserialize, Serialize};
 
 use super::{Refusal, RefusalKind};
-use crate::storage::archive::stored;
 use crate::{Node, Peer};
 
 /// How far a node is, as it reports to the other nodes of its region.

@@ -1,7 +1,7 @@
 //! The objects of an archive. Each has a header in JSON and records, compressed and followed by a checksum.
 
 use bytes::Bytes;
-use lc_node::archive::{Checkpoint, Continuity, Discards, Vector};
+use lc_backup::{Checkpoint, Continuity, Discards, Vector};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -103,7 +103,7 @@ async fn complete(
     }
     let dir = draft.finish(&manifest)?;
     report(endpoint, &dir, &manifest).await;
-    let elsewhere = lc_node::placed_elsewhere(&manifest.tables, &manifest.region)?;
+    let elsewhere = manifest.table_list()?.placed_elsewhere(&manifest.region);
     Ok(match options.endpoint.json {
         true => told_json(&dir, &manifest, why_full, &elsewhere),
         false => told_text(&dir, &manifest, why_full, &told, &elsewhere),

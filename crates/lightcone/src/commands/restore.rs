@@ -1,7 +1,6 @@
 //! `lightcone restore`: makes a data directory from a backup or an archive, before the node's first start.
 
 mod cluster_cut;
-mod databases;
 mod from_archive;
 mod from_backups;
 mod fullest;
@@ -18,15 +17,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use lc_api::erasures::ErasureList;
+use lc_backup::{Found, Latest, Replay, Source, TableList};
+use lc_catalogue::Edition;
 use lc_env::encryption::Keys;
 use lc_env::{Clock, RealClock, RealDisk};
 use lc_keys::{DirectoryKeys, Provider};
-use lc_node::archive::Setup;
-use lc_node::{Draft, Lacking, Restored, Shard, Source, Target, keep_restrictions, lacking};
-use serde_json::{Value, json};
+use lc_node::{Draft, Restored, Shard, Target};
+use serde_json::json;
 
-use self::from_archive::Plan;
-use self::latest::Latest;
+use self::from_archive::Selection;
 use self::report::{notes, report, warn_of_divided};
 use self::shards::Part;
 pub use self::shards::{missing_archive, on_spare};
@@ -46,11 +45,8 @@ use crate::server::encryption::{DATA, context};
 /// What a restore knows about its source before it reads the records.
 struct Content<'a> {
     source: Source,
-    /// The tables, the users and the setup at the restored time.
-    tables: &'a Value,
-    edition: lc_node::archive::Edition,
-    access: &'a Value,
-    setup: &'a Setup,
+    found: Found<'a>,
+    edition: Edition,
     latest: &'a Latest,
     erasures: ErasureList,
     /// See [`Target::placement_version`].
@@ -110,20 +106,18 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let cut = |backup: &super::backup::manifest::Backup| {
         backup.manifest.run.filter(|_| backup.dir == last.dir).and_then(|run| run.before_ms)
     };
-    let fill = async |draft: &mut Draft| {
+    let fill = async |replay: &mut Replay| {
         let mut backups = chain.iter().zip(&keys);
-        backups.try_for_each(|(it, keys)| from_backups::take(draft, it, keys.as_ref(), cut(it))).map(|()| None)
+        backups.try_for_each(|(it, keys)| from_backups::take(replay, it, keys.as_ref(), cut(it))).map(|()| None)
     };
     let setup = &last.manifest.setup.clone().unwrap_or_default();
     let placement_version = last.manifest.provenance.is_none().then_some(last.manifest.placement_version);
-    let tables = &last.manifest.tables;
+    let tables = &last.manifest.table_list()?;
     let edition = last.manifest.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
     let content = Content {
         source,
-        tables,
+        found: Found { tables, access: &access, setup },
         edition,
-        access: &access,
-        setup,
         latest: &latest,
         erasures,
         placement_version,
@@ -153,19 +147,16 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
     if let Some((shard, timeline)) = &part.first {
         (wanted.shard, wanted.timeline) = (shard.clone(), Some(timeline.as_str()));
     }
-    let plan = Plan::make(store.clone(), &timelines, &wanted, cut).await?;
+    let plan = Selection::make(store.clone(), &timelines, &wanted, cut).await?;
     let shard = restored_shard(&node, &wanted.shard, plan.shard.as_ref())?;
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
-    let source = Source { region: region.clone(), location: plan.location.clone() };
-    let fill = async |draft: &mut Draft| plan.fill(draft, cut).await;
-    let (tables, access, setup) = (&plan.definitions.tables, &plan.definitions.access, &plan.definitions.setup);
+    let source = plan.source();
+    let fill = async |replay: &mut Replay| plan.fill(replay, cut).await;
     let edition = plan.definitions.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
     let content = Content {
         source,
-        tables,
+        found: plan.definitions.found(),
         edition,
-        access,
-        setup,
         latest: &plan.latest,
         erasures,
         placement_version: None,
@@ -222,20 +213,14 @@ async fn restore(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     options: &RestoreOptions,
-    Content { source, tables, edition, access, setup, latest, mut erasures, placement_version, shard, part }: Content<
-        '_,
-    >,
-    fill: impl AsyncFnOnce(&mut Draft) -> Result<Option<u64>, Error>,
+    Content { source, found, edition, latest, mut erasures, placement_version, shard, part }: Content<'_>,
+    fill: impl AsyncFnOnce(&mut Replay) -> Result<Option<u64>, Error>,
 ) -> Result<Outcome, Error> {
     for file in &options.erasures {
         erasures.merge(list::read_file(file)?);
     }
-    let (declared, restricted, setup) =
-        declarations(shard.as_ref().unwrap_or(&Shard::whole()), (tables, setup), latest, options)?;
-    check_tables(tables, "--table", &options.table, part)?;
-    check_tables(&declared, "--may-leave-out", &options.may_leave_out, part)?;
-    let in_place_of = options.in_place_of.as_deref().unwrap_or(&node.region);
-    check_jurisdictions(&declared, node, in_place_of)?;
+    let wanted = lc_backup::Wanted { is_one_of_shards: part.plan.is_some(), ..wishes(node, options, shard.as_ref()) };
+    let (declared, in_place_of) = (lc_backup::plan(&source, found, &wanted, latest)?, wanted.in_place_of);
     let mut awaited = match &part.plan {
         Some(plan) => plan.regions.iter().cloned().collect(),
         None => awaited_regions(node, &options.wait_for, &latest.provenance.regions)?,
@@ -248,9 +233,7 @@ async fn restore(
         in_place_of,
         only: &options.table,
         erasures: &erasures,
-        tables: &declared,
-        access: if options.roll_back.contains(&RollBack::Users) { access } else { &latest.access },
-        setup: &setup,
+        declared: &declared,
         provenance: &latest.provenance,
         edition,
         placement_version,
@@ -259,16 +242,17 @@ async fn restore(
         plan: part.plan.as_ref().filter(|_| part.first.is_some()),
         begins_cluster: begins_cluster(node, options, latest, part.first.is_some())?,
     };
-    refuse_lacking(&lacking(tables, &source, &target)?, &source, in_place_of, options)?;
-    let local = without_bucket(node, &source, tables, &target);
-    let mut draft = begin_draft(local.as_ref().unwrap_or(node), provider, source, tables).await?;
-    let outcome = match fill(&mut draft).await {
+    let local = without_bucket(node, &source, found.tables, &target);
+    let mut draft = begin_draft(local.as_ref().unwrap_or(node), provider, source, found.tables).await?;
+    let outcome = match fill(draft.replay()).await {
         Ok(complete_ms) => {
             // No other archive has more writes from before a time until which this one is complete.
             let has_all = options.wait_for.is_empty() && options.to_time.is_some_and(|ms| complete_ms >= Some(ms));
             let none = BTreeSet::new();
             let finished = draft.finish(&Target { awaited: if has_all { &none } else { &awaited }, ..target });
-            finished.map(|restored| Outcome { restored, complete_ms, restricted }).map_err(Error::from)
+            finished
+                .map(|restored| Outcome { restored, complete_ms, restricted: declared.restricted })
+                .map_err(Error::from)
         }
         Err(error) => {
             drop(draft);
@@ -282,15 +266,14 @@ async fn restore(
 fn without_bucket(
     node: &lc_node::Config,
     source: &Source,
-    tables: &Value,
+    tables: &TableList,
     target: &Target<'_>,
 ) -> Option<lc_node::Config> {
     node.bucket.as_ref()?;
-    let mut declared = target.tables.as_array().into_iter().flatten().filter_map(|table| table["name"].as_str());
-    let name = declared.find(|&name| {
-        let [then, now] = [tables, target.tables].map(|all| databases::policy_of(all, name).unwrap_or_default());
-        let was_moving =
-            tables.as_array().into_iter().flatten().any(|it| it["name"] == name && !it["target"].is_null());
+    let mut declared = target.declared.tables.iter().map(|table| (&table.name, &table.policy));
+    let (name, _) = declared.find(|&(name, now)| {
+        let old = tables.named(name).cloned().unwrap_or_default();
+        let (then, was_moving) = (old.policy, old.target.is_some());
         let was_held = then.placement.holds(&source.region) && then.placement.holds(&source.location);
         (was_held || was_moving || then.hash_tags != now.hash_tags) && !now.placement.holds(target.in_place_of)
     })?;
@@ -307,7 +290,7 @@ async fn begin_draft(
     node: &lc_node::Config,
     provider: Option<&Provider>,
     source: Source,
-    tables: &Value,
+    tables: &TableList,
 ) -> Result<Draft, Error> {
     let Some(provider) = provider else { return Ok(Draft::begin(node, source, tables, None)?) };
     let keys = DirectoryKeys::create(provider, context(node, DATA), RealClock::default().wall_ms()).await?;
@@ -316,25 +299,24 @@ async fn begin_draft(
     Ok(draft)
 }
 
-/// The tables that a shard declares, the names of those that keep a later restriction, and its setup.
-fn declarations(
-    shard: &Shard,
-    (tables, setup): (&Value, &Setup),
-    latest: &Latest,
-    options: &RestoreOptions,
-) -> Result<(Value, Vec<String>, Setup), Error> {
-    let (mut tables, mut setup) = (databases::filtered(tables, |name| databases::is_in(shard, name)), setup.clone());
-    setup.databases.retain(|name, _| databases::is_in(shard, name));
-    let mut restricted = Vec::new();
-    if !options.roll_back.contains(&RollBack::Restrictions) {
-        let later = databases::filtered(&latest.tables, |name| setup.databases.contains_key(name));
-        (tables, restricted) = keep_restrictions(&tables, &later)?;
-        databases::check_restrictions((&setup, options.to_time), &tables, latest, &options.table)?;
+/// The options that concern the definitions.
+fn wishes<'a>(
+    node: &'a lc_node::Config,
+    options: &'a RestoreOptions,
+    shard: Option<&'a Shard>,
+) -> lc_backup::Wanted<'a> {
+    lc_backup::Wanted {
+        shard,
+        is_one_of_shards: false,
+        in_place_of: options.in_place_of.as_deref().unwrap_or(&node.region),
+        jurisdictions: &node.jurisdictions,
+        time_ms: options.to_time,
+        only: &options.table,
+        may_leave_out: &options.may_leave_out,
+        rolls_back_restrictions: options.roll_back.contains(&RollBack::Restrictions),
+        rolls_back_users: options.roll_back.contains(&RollBack::Users),
+        rolls_back_services: options.roll_back.contains(&RollBack::Services),
     }
-    if !options.roll_back.contains(&RollBack::Services) {
-        setup = databases::latest_setup(&setup, &latest.setup);
-    }
-    Ok((tables, restricted, setup))
 }
 
 /// Whether `lightcone cluster init` has written the configuration. It names no peer, so the node cannot join a cluster.
@@ -383,70 +365,4 @@ fn awaited_regions(
             Err(Error::Usage(format!("--wait-for {wrong}: must be none, or regions of the old cluster{known}")))
         }
     }
-}
-
-/// Refuses a node that would take the place of a table's region without being in that table's jurisdiction.
-fn check_jurisdictions(tables: &Value, node: &lc_node::Config, in_place_of: &str) -> Result<(), Error> {
-    let tables = || tables.as_array().into_iter().flatten();
-    for table in tables() {
-        let name = table["name"].as_str().unwrap_or_default();
-        let is_held =
-            table["policy"]["placement"].as_array().is_some_and(|names| names.iter().any(|it| it == in_place_of));
-        let parent = tables().filter(|other| name.split_once(':').is_some_and(|(parent, _)| other["name"] == parent));
-        let mut constraints = [table].into_iter().chain(parent).filter_map(|it| it["policy"]["within"].as_str());
-        if let Some(within) = constraints.find(|within| is_held && !node.jurisdictions.iter().any(|it| it == within)) {
-            return Err(Error::Usage(format!(
-                "nothing was restored: table {name} has within={within}, and this node's `jurisdictions` setting does \
-                 not include {within}\nrestore the backup on a node in that jurisdiction"
-            )));
-        }
-    }
-    Ok(())
-}
-
-fn check_tables(tables: &Value, option: &str, named: &[String], part: &Part) -> Result<(), Error> {
-    // Only one of a plan's shards has each SQL database.
-    let mut named = named.iter().filter(|name| part.plan.is_none() || lc_policy::sql_database(name).is_none());
-    let known: Vec<&str> = tables.as_array().into_iter().flatten().filter_map(|table| table["name"].as_str()).collect();
-    match named.find(|name| !known.contains(&name.as_str())) {
-        None => Ok(()),
-        Some(unknown) => {
-            Err(Error::Usage(format!("{option} {unknown}: the backup has no such table; it has {}", known.join(", "))))
-        }
-    }
-}
-
-/// Refuses to leave out tables that the operator did not name. A missing table would go unnoticed: it has no keys and causes no error.
-fn refuse_lacking(lacking: &[Lacking], source: &Source, region: &str, options: &RestoreOptions) -> Result<(), Error> {
-    let unnamed: Vec<&Lacking> = lacking.iter().filter(|lost| !options.may_leave_out.contains(&lost.table)).collect();
-    if unnamed.is_empty() {
-        return Ok(());
-    }
-    let backup = match source.region == source.location {
-        true => format!("a backup of {}", source.region),
-        false => format!("an archive of {} that is stored in {}", source.region, source.location),
-    };
-    let why = |lost: &&Lacking| match lost.is_in_backup {
-        true => {
-            format!(
-                "table {}: its placement allows only {}, and this node is restored as {region}",
-                lost.table, lost.placement
-            )
-        }
-        false => format!("table {}: it is placed in {}, so {backup} does not contain it", lost.table, lost.placement),
-    };
-    let (lines, names): (Vec<String>, Vec<&str>) = unnamed.iter().map(|lost| (why(lost), lost.table.as_str())).unzip();
-    let next = match unnamed.iter().any(|lost| lost.is_in_backup) {
-        true => {
-            "if this region replaces another region, pass --in-place-of REGION; if a table has moved since, restore \
-             this backup in its new region too (from an archive with --source-region)"
-        }
-        false => "restore from a backup of a region that stores the table",
-    };
-    Err(Error::Usage(format!(
-        "nothing was restored, because all keys of these tables would be missing here\n  {}\n\
-         {next}\nto restore without them, pass --may-leave-out {}",
-        lines.join("\n  "),
-        names.join(" --may-leave-out ")
-    )))
 }

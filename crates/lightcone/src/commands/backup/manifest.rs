@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use lc_backup::TableList;
 use lc_core::Level;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -36,7 +37,7 @@ pub struct Manifest {
     pub end: Value,
     /// The catalogue's version whose placements determined which tables were here.
     pub placement_version: u64,
-    /// All tables with their policies.
+    /// All tables as the node has listed them, with the fields that this program does not know.
     pub tables: Value,
     /// Number of rows.
     pub rows: u64,
@@ -49,7 +50,7 @@ pub struct Manifest {
     pub users: Option<DataFile>,
     /// The services, DNS records and reports; absent if there are none, and below format level 14.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub setup: Option<lc_node::archive::Setup>,
+    pub setup: Option<lc_catalogue::Setup>,
     /// The key of an encrypted backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<KeyName>,
@@ -58,7 +59,7 @@ pub struct Manifest {
     pub shard: Option<lc_node::Shard>,
     /// The node's cluster; absent below format level 14.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub provenance: Option<lc_node::archive::Provenance>,
+    pub provenance: Option<lc_catalogue::Provenance>,
     /// Set if all shards were backed up together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
@@ -108,6 +109,14 @@ pub struct Backup {
 pub fn format_of(end: &Value) -> u32 {
     let level = end["level"].as_u64().unwrap_or(0);
     if level > u64::from(Level::FIRST.0) { FORMAT_ABOVE_FIRST_LEVEL } else { FORMAT }
+}
+
+impl Manifest {
+    /// Parses the tables.
+    pub fn table_list(&self) -> Result<TableList, Error> {
+        let invalid = |error| lc_backup::Error::Invalid(format!("invalid tables in the backup: {error}"));
+        Ok(TableList::deserialize(&self.tables).map_err(invalid)?)
+    }
 }
 
 impl Backup {

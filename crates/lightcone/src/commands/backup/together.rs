@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use lc_backup::{Vector, vector_of};
 use lc_core::Hlc;
 use lc_env::{Clock, RealClock};
 use lc_node::Shard;
-use lc_node::archive::{Reached, Survey, Vector, vector_of};
+use lc_node::archive::{Reached, Survey};
 
 use super::chain_keys::NewKey;
 use super::manifest::{Backup, Manifest, Parent, Run};

@@ -6,6 +6,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use lc_catalogue::Access;
 use lc_env::encryption::{decrypt_file, encrypt_file};
 use lc_keys::Keyring;
 use serde_json::Value;
@@ -27,9 +28,9 @@ pub fn write(dir: &Path, access: &Value, keys: Option<&Keyring>) -> Result<Optio
     Ok(Some(DataFile { name: NAME.to_owned(), bytes: bytes.len() as u64, sha256: hex(&Sha256::digest(&bytes)) }))
 }
 
-/// The verified content of a backup's file; null if its manifest lists none.
-pub fn read(backup: &Backup, keys: Option<&Keyring>) -> Result<Value, Error> {
-    let Some(listed) = &backup.manifest.users else { return Ok(Value::Null) };
+/// The verified content of a backup's file; empty if its manifest lists none.
+pub fn read(backup: &Backup, keys: Option<&Keyring>) -> Result<Access, Error> {
+    let Some(listed) = &backup.manifest.users else { return Ok(Access::default()) };
     let path = backup.dir.join(NAME);
     let bytes = fs::read(&path).map_err(Error::system(format!("read {}", path.display())))?;
     let intact = Some(bytes).filter(|bytes| hex(&Sha256::digest(bytes)) == listed.sha256);
@@ -37,8 +38,9 @@ pub fn read(backup: &Backup, keys: Option<&Keyring>) -> Result<Value, Error> {
         Some(keys) => decrypt_file(keys, NAME.as_bytes(), bytes),
         None => Some(bytes),
     });
-    text.and_then(|text| serde_json::from_slice(&text).ok())
-        .ok_or_else(|| Error::Usage(format!("{} is corrupt: it does not match the manifest", path.display())))
+    let corrupt = || Error::Usage(format!("{} is corrupt: it does not match the manifest", path.display()));
+    let invalid = |error| lc_backup::Error::Invalid(format!("invalid users in the backup: {error}"));
+    Ok(serde_json::from_slice(&text.ok_or_else(corrupt)?).map_err(invalid)?)
 }
 
 const NAME: &str = "users";

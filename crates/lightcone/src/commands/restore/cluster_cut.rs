@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use futures_util::StreamExt;
-use lc_node::archive::{Reached, Survey, Vector, stored, vector_of};
+use lc_backup::{Vector, stored, vector_of};
+use lc_node::archive::{Reached, Survey};
 use lc_node::backup::{Item, items};
 use serde::{Deserialize, Serialize};
 

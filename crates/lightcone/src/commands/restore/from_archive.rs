@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use lc_node::archive::{Definitions, Discards, Vector};
+use lc_backup::{Definitions, Discards, Latest, Replay, Source, Vector};
+use lc_node::Shard;
 use lc_node::backup::{Item, items};
-use lc_node::{Draft, Shard};
 use serde::de::DeserializeOwned;
 
 use super::cluster_cut::ClusterCut;
-use super::latest::{self, Latest};
+use super::latest;
 use super::timeline_choice::{Wanted, choose};
 use crate::Error;
 use crate::archive::listing::{Restorable, Segment, Snapshot, Timeline};
@@ -17,7 +17,7 @@ use crate::archive::store::Store;
 use crate::output::utc::utc;
 
 /// The objects that a restore needs.
-pub struct Plan {
+pub struct Selection {
     store: Store,
     /// The timeline to restore.
     pub timeline: Timeline,
@@ -26,7 +26,7 @@ pub struct Plan {
     snapshot: (Snapshot, SnapshotHeader),
     segments: Vec<Segment>,
     before_ms: Option<u64>,
-    /// The time to which the plan restores, Unix ms.
+    /// The time to which it restores, Unix ms.
     pub time_ms: u64,
     /// The tables and users at that time, with the latest discards that any node of the shard has archived.
     pub definitions: Definitions,
@@ -35,17 +35,17 @@ pub struct Plan {
     /// The latest tables and users.
     pub latest: Latest,
     /// The region in which the archive is stored.
-    pub location: String,
+    location: String,
 }
 
-impl Plan {
+impl Selection {
     /// Chooses the timeline and the snapshot, and checks that no segment up to the time is missing.
     pub async fn make(
         store: Store,
         timelines: &[Timeline],
         wanted: &Wanted<'_>,
         cut: Option<&ClusterCut>,
-    ) -> Result<Plan, Error> {
+    ) -> Result<Selection, Error> {
         let choice = choose(&store, timelines, wanted).await?;
         let found = &choice.found;
         let time_ms = wanted.before_ms.unwrap_or(found.last.until_ms);
@@ -74,10 +74,10 @@ impl Plan {
             at_start = Some(store.read(&found.timeline.tables_key(earlier.catalogue_version)).await?.0);
         }
         if let Some(before_ms) = wanted.before_ms {
-            super::databases::rewind(&mut definitions, at_start.as_ref(), before_ms);
+            lc_backup::rewind(&mut definitions, at_start.as_ref(), before_ms);
         }
         let needed = if wanted.before_ms.is_some() { segments.len() } else { at_time + 1 };
-        Ok(Plan {
+        Ok(Selection {
             store,
             timeline: found.timeline.clone(),
             shard: found.shard_at(wanted.before_ms),
@@ -92,21 +92,27 @@ impl Plan {
         })
     }
 
-    /// Fills the draft. Returns the time before which it has the writes of all nodes, if that is known.
-    pub async fn fill(&self, draft: &mut Draft, cut: Option<&ClusterCut>) -> Result<Option<u64>, Error> {
+    /// Where the records come from.
+    pub fn source(&self) -> Source {
+        Source { region: self.timeline.region.clone(), location: self.location.clone() }
+    }
+
+    /// Fills the records. Returns the time before which it has the writes of all nodes, if that is known.
+    pub async fn fill(&self, replay: &mut Replay, cut: Option<&ClusterCut>) -> Result<Option<u64>, Error> {
         let (snapshot, header) = &self.snapshot;
-        draft.stop_at(self.before_ms, &self.definitions)?;
-        draft.stay_within(cut.map(ClusterCut::reached).unwrap_or_default());
+        replay.stop_at(self.before_ms, &self.definitions)?;
+        replay.stay_within(cut.map(ClusterCut::reached).unwrap_or_default());
         let keys = (0..header.parts).map(|part| self.timeline.part_key(*snapshot, part)).collect();
         let mut parts = std::pin::pin!(download::<()>(&self.store, keys));
         while let Some(part) = parts.next().await {
-            take(draft, &part?.1, true)?;
+            take(replay, &part?.1, true)?;
+            tokio::task::yield_now().await;
         }
-        draft.snapshot_end(&header.checkpoint)?;
-        self.replay(draft).await
+        replay.snapshot_end(&header.checkpoint)?;
+        self.apply_log(replay).await
     }
 
-    async fn replay(&self, draft: &mut Draft) -> Result<Option<u64>, Error> {
+    async fn apply_log(&self, replay: &mut Replay) -> Result<Option<u64>, Error> {
         let (snapshot, header) = &self.snapshot;
         let keys = self.segments.iter().map(|segment| self.timeline.segment_key(*segment)).collect();
         let mut downloads =
@@ -125,8 +131,8 @@ impl Plan {
                 }
                 Err(error) => return Err(error),
             };
-            take(draft, &records, false)?;
-            draft.segment_end(&header.end)?;
+            take(replay, &records, false)?;
+            replay.segment_end(&header.end)?;
             for (replica, seq) in header.end.vector {
                 read.entry(replica).and_modify(|last| *last = seq.max(*last)).or_insert(seq);
             }
@@ -144,7 +150,7 @@ impl Plan {
     }
 }
 
-/// Reads objects in order, several at a time. They are tasks, so that they continue while the draft is written.
+/// Reads objects in order, several at a time. They are tasks, so that they continue while the records are written.
 pub fn download<H: DeserializeOwned + Send + 'static>(
     store: &Store,
     keys: Vec<String>,
@@ -156,11 +162,11 @@ pub fn download<H: DeserializeOwned + Send + 'static>(
     tasks.buffered(DOWNLOADS_MAX).map(|done| done.unwrap_or_else(|error| Err(Error::Asked(error.to_string()))))
 }
 
-fn take(draft: &mut Draft, records: &Bytes, are_rows: bool) -> Result<(), Error> {
+fn take(replay: &mut Replay, records: &Bytes, are_rows: bool) -> Result<(), Error> {
     for item in items(records, 0) {
         match item {
-            Ok(Item::Row(key, value)) if are_rows => draft.row(&key, &value)?,
-            Ok(Item::Entry(_, entry)) if !are_rows => draft.entry(entry)?,
+            Ok(Item::Row(key, value)) if are_rows => replay.row(&key, &value)?,
+            Ok(Item::Entry(_, entry)) if !are_rows => replay.entry(entry)?,
             _ => return Err(Error::Usage("an object of the archive has invalid records".to_owned())),
         }
     }

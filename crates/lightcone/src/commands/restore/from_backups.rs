@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
+use lc_backup::{Checkpoint, Definitions, Replay};
 use lc_keys::Keyring;
-use lc_node::Draft;
-use lc_node::archive::{Checkpoint, Definitions};
 use lc_node::backup::Item;
 
 use crate::Error;
@@ -27,16 +26,15 @@ pub fn chain(from: &Path) -> Result<Vec<Backup>, Error> {
     }
 }
 
-/// Adds one backup of the chain to the draft, without its entries from `before_ms` on.
-pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>, before_ms: Option<u64>) -> Result<(), Error> {
+/// Adds one backup of the chain to the records, without its entries from `before_ms` on.
+pub fn take(replay: &mut Replay, backup: &Backup, keys: Option<&Keyring>, before_ms: Option<u64>) -> Result<(), Error> {
     let manifest = &backup.manifest;
     let invalid = |error: serde_json::Error| Error::Usage(format!("{}: {error}", backup.dir.display()));
     if before_ms.is_some() {
         let level = serde_json::from_value(manifest.end["level"].clone()).map_err(invalid)?;
         let legacy_numbering = manifest.end["legacy_numbering"] == true;
-        let (tables, discards, access, setup, provenance, nodes) = Default::default();
-        let definitions = Definitions { tables, discards, level, access, setup, legacy_numbering, provenance, nodes };
-        draft.stop_at(before_ms, &definitions)?;
+        let definitions = Definitions { level, legacy_numbering, ..Definitions::default() };
+        replay.stop_at(before_ms, &definitions)?;
     }
     let (mut rows, mut entries) = (0, 0);
     let out_of_order = || Error::Usage(format!("{}: unexpected rows after entries", backup.dir.display()));
@@ -45,19 +43,19 @@ pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>, before_m
             Item::Row(..) if entries > 0 || manifest.kind != "full" => Err(out_of_order()),
             Item::Row(key, value) => {
                 rows += 1;
-                Ok(draft.row(&key, &value)?)
+                Ok(replay.row(&key, &value)?)
             }
             Item::Entry(_, entry) => {
                 if entries == 0 && manifest.kind == "full" {
-                    draft.rows_end(&manifest.begin)?;
+                    replay.rows_end(&manifest.begin)?;
                 }
                 entries += 1;
-                Ok(draft.entry(entry)?)
+                Ok(replay.entry(entry)?)
             }
         })?;
     }
     if entries == 0 && manifest.kind == "full" {
-        draft.rows_end(&manifest.begin)?;
+        replay.rows_end(&manifest.begin)?;
     }
     if (rows, entries) != (manifest.rows, manifest.entries) {
         return Err(Error::Usage(format!(
@@ -68,7 +66,7 @@ pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>, before_m
         )));
     }
     if before_ms.is_some() {
-        // The draft compares the digest only if no entry was left out.
+        // The replay compares the digest only if no entry was left out.
         let end = &manifest.end;
         let checkpoint = serde_json::json!({
             "vector": end["vector"],
@@ -76,7 +74,7 @@ pub fn take(draft: &mut Draft, backup: &Backup, keys: Option<&Keyring>, before_m
             "hlc": end["hlc"],
             "uncommitted": end["uncommitted"].as_object().cloned().unwrap_or_default(),
         });
-        return Ok(draft.segment_end(&serde_json::from_value::<Checkpoint>(checkpoint).map_err(invalid)?)?);
+        return Ok(replay.segment_end(&serde_json::from_value::<Checkpoint>(checkpoint).map_err(invalid)?)?);
     }
-    Ok(draft.entries_end(&manifest.end)?)
+    Ok(replay.entries_end(&manifest.end)?)
 }

@@ -1,6 +1,6 @@
 //! Chooses among the nodes of one shard and region. The longest log may be that of a node that was cut off.
 
-use lc_node::archive::Vector;
+use lc_backup::Vector;
 
 use crate::Error;
 use crate::archive::listing::Restorable;

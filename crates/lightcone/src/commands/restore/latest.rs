@@ -1,15 +1,12 @@
-//! Finds the latest users and tables of a cluster, so that a restore to an earlier time undoes no revocation and lifts
-//! no restriction.
+//! Finds the latest users and tables of a cluster among its backups, or in its archive.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use lc_catalogue::DatabaseState;
+use lc_backup::{Definitions, Latest};
+use lc_catalogue::{Access, Provenance};
 use lc_keys::Provider;
-use lc_node::archive::{Definitions, Provenance, Setup};
-use serde_json::Value;
 
-use super::databases;
 use super::timeline_choice::Choice;
 use crate::Error;
 use crate::archive::listing::Timeline;
@@ -17,61 +14,20 @@ use crate::archive::store::Store;
 use crate::commands::backup::manifest::{Backup, names, number};
 use crate::commands::backup::{chain_keys, shards, users};
 
-/// The latest known state of the old cluster.
-pub struct Latest {
-    /// The tables, as in a backup's manifest.
-    pub tables: Value,
-    /// The users and audit settings; null if there are none.
-    pub access: Value,
-    /// The services, DNS records and reports.
-    pub setup: Setup,
-    /// The restored cluster or shard, with the edition of `tables` and `access`.
-    pub provenance: Provenance,
-    /// Whether the old cluster may have had later writes than the restored ones.
-    pub is_after_records: bool,
-}
-
-impl Latest {
-    /// Takes the shared definitions of a later state, which may be from another shard or from a restored cluster.
-    fn advance(&mut self, tables: Value, access: Value, setup: Setup, provenance: Option<&Provenance>) {
-        let own = std::mem::replace(&mut self.tables, databases::filtered(&tables, |_| false));
-        let databases = std::mem::take(&mut self.setup.databases);
-        databases.keys().for_each(|name| databases::copy_tables(name, &own, &mut self.tables));
-        (self.access, self.setup) = (access, Setup { databases, ..setup });
-        self.provenance.edition = provenance.map(|it| it.edition).unwrap_or_default().max(self.provenance.edition);
-        self.provenance.nodes = provenance.map_or(0, |it| it.nodes).max(self.provenance.nodes);
-    }
-
-    /// Takes the SQL databases of a later state. Only one shard has each, and editions do not order its changes.
-    fn advance_databases(&mut self, tables: &Value, setup: &Setup) {
-        for (name, database) in &setup.databases {
-            if database.state != DatabaseState::Open {
-                // A shard also lists a database as dropped if its slot has moved away, but without placements.
-                if !database.relocations.last_placements.is_empty() {
-                    let name = name.split(':').next().unwrap_or(name);
-                    self.setup.databases.insert(format!("{name}:{}", database.oid), database.clone());
-                }
-            } else if self.setup.databases.get(name).is_none_or(|known| known.created_ms <= database.created_ms) {
-                self.setup.databases.insert(name.clone(), database.clone());
-                self.tables = databases::filtered(&self.tables, |other| other != name);
-                databases::copy_tables(name, tables, &mut self.tables);
-            }
-        }
-    }
-}
-
 /// The state in the newest readable backup beside `restored`, whose users are `access`. The backups of shards count too.
 pub async fn of_backups(
     restored: &Backup,
-    access: &Value,
+    access: &Access,
     (keys, providers): (Option<&Path>, &[Provider]),
 ) -> Result<Latest, Error> {
     let provenance = restored.manifest.provenance.clone().unwrap_or_default();
     let setup = restored.manifest.setup.clone().unwrap_or_default();
-    let (tables, access, mut later) = (restored.manifest.tables.clone(), access.clone(), later_backups(restored)?);
+    let (tables, access, mut later) = (restored.manifest.table_list()?, access.clone(), later_backups(restored)?);
     let mut latest = Latest { tables, access, setup, provenance, is_after_records: !later.is_empty() };
     for Backup { manifest, .. } in &later {
-        manifest.setup.iter().for_each(|setup| latest.advance_databases(&manifest.tables, setup));
+        if let Some(setup) = &manifest.setup {
+            latest.advance_databases(&manifest.table_list()?, setup);
+        }
     }
     let edition = |backup: &Backup| backup.manifest.provenance.as_ref().map(|it| it.edition);
     later.retain(|backup| edition(backup).is_none() || edition(backup) > edition(restored));
@@ -80,8 +36,8 @@ pub async fn of_backups(
         let unlocked = chain_keys::unlock(&backup, &chain_keys::directory(keys, &backup.dir), providers).await;
         match unlocked.and_then(|keys| users::read(&backup, keys.as_ref())) {
             Ok(access) => {
-                let setup = backup.manifest.setup.unwrap_or_default();
-                latest.advance(backup.manifest.tables, access, setup, backup.manifest.provenance.as_ref());
+                let (tables, setup) = (backup.manifest.table_list()?, backup.manifest.setup.unwrap_or_default());
+                latest.advance(&tables, access, setup, backup.manifest.provenance.as_ref());
                 break;
             }
             Err(error) => warn_ignored(&backup.dir.display().to_string(), &error),
@@ -180,7 +136,7 @@ pub async fn of_archive(
     for (_, found) in states {
         latest.advance_databases(&found.tables, &found.setup);
         if found.provenance.as_ref().is_some_and(|it| it.edition > latest.provenance.edition) {
-            latest.advance(found.tables, found.access, found.setup, found.provenance.as_ref());
+            latest.advance(&found.tables, found.access, found.setup, found.provenance.as_ref());
         }
     }
     latest

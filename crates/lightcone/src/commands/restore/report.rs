@@ -5,14 +5,14 @@ use std::fmt::Write;
 use lc_node::{BEGINS_CLUSTER, Restored};
 use serde_json::{Value, json};
 
-use super::from_archive::Plan;
+use super::from_archive::Selection;
 use super::{Outcome, has_founder_in, is_first_node};
 use crate::Error;
 use crate::cli::RestoreOptions;
 use crate::output::utc::utc;
 
 /// What the operator should know about a restore from an archive.
-pub(super) fn notes(plan: &Plan, &Outcome { ref restored, complete_ms, .. }: &Outcome) -> String {
+pub(super) fn notes(plan: &Selection, &Outcome { ref restored, complete_ms, .. }: &Outcome) -> String {
     let mut notes = String::new();
     if complete_ms < Some(plan.time_ms) {
         let since = complete_ms.map_or(String::new(), |ms| format!(" after {} UTC", utc(ms)));

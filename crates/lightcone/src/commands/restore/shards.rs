@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
+use lc_backup::{TableList, Vector, declare, vector_of};
 use lc_catalogue::RestorePlan;
-use lc_node::archive::{Definitions, Reached, Vector, vector_of};
+use lc_node::archive::Reached;
 use lc_node::{Draft, Shard};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::cluster_cut::{ClusterCut, survey};
-use super::from_archive::Plan;
+use super::from_archive::Selection;
 use super::timeline_choice::{Wanted, choose, of_region};
-use super::{awaited_regions, databases, is_first_node, restore_archive};
+use super::{awaited_regions, is_first_node, restore_archive, wishes};
 use crate::Error;
 use crate::archive::listing::{self, Restorable, Timeline};
 use crate::archive::periods::{Layout, covered_periods, layout_at, text};
@@ -190,16 +191,16 @@ impl Planner<'_> {
                 shard: shard.clone(),
                 before_ms,
             };
-            let plan = Plan::make(self.store.clone(), self.timelines, &wanted, Some(cut)).await?;
-            let Definitions { tables, setup, nodes, .. } = &plan.definitions;
+            let plan = Selection::make(self.store.clone(), self.timelines, &wanted, Some(cut)).await?;
+            let nodes = &plan.definitions.nodes;
             if shard.number == 0 {
                 let regions = awaited_regions(node, &options.wait_for, &plan.latest.provenance.regions)?;
                 counts.extend(regions.into_iter().chain([own.clone()]).map(|region| (region, usize::MAX)));
             }
             // A shard that was about to be split had twice its nodes.
             counts.iter_mut().for_each(|(region, count)| *count = nodes.get(region).map_or(1, |it| *it.min(count)));
-            let (declared, ..) = super::declarations(shard, (tables, setup), &plan.latest, options)?;
-            self.add_sources(layout, &declared, &counts, &mut sources)?;
+            let declared = declare(plan.definitions.found(), &wishes(node, options, Some(shard)), &plan.latest)?;
+            self.add_sources(layout, &declared.tables, &counts, &mut sources)?;
             timelines.insert(shard.number, (found.timeline.shard_folder(), key));
         }
         let renamed = |region: &String| if region == own { node.region.clone() } else { region.clone() };
@@ -216,7 +217,7 @@ impl Planner<'_> {
     fn add_sources(
         &self,
         layout: &Layout<'_>,
-        tables: &Value,
+        tables: &TableList,
         regions: &BTreeMap<String, usize>,
         sources: &mut Vec<String>,
     ) -> Result<(), Error> {
@@ -227,8 +228,7 @@ impl Planner<'_> {
             layout.iter().all(|(shard, _)| shards.contains(shard))
         };
         let has_own_archive = |region: &&String| self.all.iter().all(|it| it.timeline.region != **region);
-        for name in tables.as_array().into_iter().flatten().filter_map(|table| table["name"].as_str()) {
-            let placement = databases::policy_of(tables, name).unwrap_or_default().placement;
+        for (name, placement) in tables.iter().map(|table| (&table.name, &table.policy.placement)) {
             let holders = || regions.keys().filter(|region| placement.holds(region));
             let is_needed = holders().next().is_some() && !self.options.may_leave_out.iter().any(|it| it == name);
             if is_needed && !holders().any(|region| sources.contains(region)) {

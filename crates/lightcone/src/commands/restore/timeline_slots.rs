@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use lc_node::archive::{Definitions, slot_of_row};
+use lc_backup::Definitions;
+use lc_node::archive::slot_of_row;
 use lc_node::backup::{Item, items};
 use lc_node::{Shard, SlotSet};
 

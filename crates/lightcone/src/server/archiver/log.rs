@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use lc_node::archive::{Checkpoint, Continuity, Definitions, State, Vector};
+use lc_backup::{Checkpoint, Continuity, Definitions, Vector};
+use lc_node::archive::State;
 use lc_node::{Node, Position, SlotSet};
 use lc_policy::SlotMoves;
 

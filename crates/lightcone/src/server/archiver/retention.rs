@@ -1,6 +1,7 @@
 //! Deletes the parts of an archive that are older than its retention period.
 
-use lc_node::archive::{Continuity, State};
+use lc_backup::Continuity;
+use lc_node::archive::State;
 use tokio::task::JoinHandle;
 
 use crate::Error;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use lc_backup::Continuity;
 use lc_core::Hlc;
 use lc_node::Node;
-use lc_node::archive::{Continuity, State};
+use lc_node::archive::State;
 use tokio::task::JoinHandle;
 
 use super::refused;

@@ -3,13 +3,9 @@
 use std::collections::BTreeSet;
 
 use lc_catalogue::{DatabaseState, Setup, limits};
-use lc_node::archive::Definitions;
 use lc_policy::{Placement, Policy, Shard, SqlKey, sql_partition_table, sql_table};
-use serde::Deserialize;
-use serde_json::Value;
 
-use super::latest::Latest;
-use crate::Error;
+use crate::{Definitions, Error, Latest, TableList};
 
 /// One node dates a new table, and another may stamp its commit.
 const CLOCKS_APART_MS: u64 = 1000;
@@ -27,7 +23,7 @@ pub fn rewind(definitions: &mut Definitions, earlier: Option<&Definitions>, time
         if let Some(earlier) = earlier
             && let Some(before) = earlier.setup.databases.get(name).filter(|it| is_successor || it.oid == database.oid)
         {
-            copy_tables(name, &earlier.tables, &mut definitions.tables);
+            definitions.tables.copy_database(name, &earlier.tables);
             *database = before.clone();
         }
         let existed = database.created_ms < time_ms && time_ms <= dropped_ms;
@@ -35,34 +31,13 @@ pub fn rewind(definitions: &mut Definitions, earlier: Option<&Definitions>, time
     }
 }
 
-/// The database that a table of a backup belongs to.
-pub fn of_table(table: &Value) -> Option<&str> {
-    table["name"].as_str().and_then(lc_policy::sql_database)
-}
-
-/// The tables without those of the databases that `keep` rejects.
-pub fn filtered(tables: &Value, keep: impl Fn(&str) -> bool) -> Value {
-    tables.as_array().into_iter().flatten().filter(|table| of_table(table).is_none_or(&keep)).cloned().collect()
-}
-
-/// Adds or replaces the tables of one database.
-pub fn copy_tables(database: &str, from: &Value, to: &mut Value) {
-    let Some(tables) = to.as_array_mut() else { return };
-    for table in from.as_array().into_iter().flatten().filter(|table| of_table(table) == Some(database)) {
-        match tables.binary_search_by(|known| known["name"].as_str().cmp(&table["name"].as_str())) {
-            Ok(at) => tables[at] = table.clone(),
-            Err(at) => tables.insert(at, table.clone()),
-        }
-    }
-}
-
 /// Whether a shard has the slot of a database.
-pub fn is_in(shard: &Shard, database: &str) -> bool {
+pub fn is_in_shard(shard: &Shard, database: &str) -> bool {
     shard.owns(&SqlKey::Database.in_table(&sql_table(database.split(':').next().unwrap_or(database))))
 }
 
 /// The latest setup with the restored databases. Those that still exist have their latest owner and settings.
-pub fn latest_setup(restored: &Setup, latest: &Setup) -> Setup {
+pub(crate) fn latest_setup(restored: &Setup, latest: &Setup) -> Setup {
     let mut databases = restored.databases.clone();
     for (name, database) in &mut databases {
         if let Some(later) = latest.databases.get(name).filter(|later| later.state == DatabaseState::Open) {
@@ -74,9 +49,9 @@ pub fn latest_setup(restored: &Setup, latest: &Setup) -> Setup {
 
 /// Refuses to lift a restriction that the `declared` tables cannot keep: to take a table back out of a restricted
 /// partition, or to widen a partition of a dropped database.
-pub fn check_restrictions(
+pub(crate) fn check_restrictions(
     (restored, time_ms): (&Setup, Option<u64>),
-    declared: &Value,
+    declared: &TableList,
     latest: &Latest,
     only: &[String],
 ) -> Result<(), Error> {
@@ -89,8 +64,7 @@ pub fn check_restrictions(
     for (name, then) in
         restored.databases.iter().filter(|(name, it)| it.state == DatabaseState::Open && is_wanted(name))
     {
-        let refuse =
-            |why: String| Err(Error::Asked(format!("{why}; restore a later state, or pass --roll-back restrictions")));
+        let refuse = |why: String| Err(Error::LiftsRestriction(why));
         let now = known.get(&format!("{name}:{}", then.oid)).or(known.get(name).filter(|it| it.oid == then.oid));
         let Some(now) = now else {
             if remembered >= limits::DELETED_DATABASES_MAX {
@@ -101,46 +75,18 @@ pub fn check_restrictions(
         for number in 0..limits::SQL_PARTITIONS_MAX {
             let (table, relocations) = (sql_partition_table(name, number), &now.relocations);
             let placement = match now.state {
-                DatabaseState::Open => policy_of(&latest.tables, &table).map(|it| it.placement),
+                DatabaseState::Open => latest.tables.named(&table).map(|it| it.policy.placement.clone()),
                 _ => relocations.last_placements.get(&number).cloned(),
             };
             let Some(placement) = placement.filter(|it| *it != Placement::Everywhere) else { continue };
             if relocations.has_moved(number, &then.relocations, time_ms, latest.is_after_records) {
                 return refuse(format!("a table of database {name} was moved into a restricted placement later"));
             }
-            if policy_of(declared, &table).is_some_and(|it| Policy { placement, ..it.clone() }.restricts_more_than(&it))
-            {
+            let policy = declared.named(&table).map(|it| &it.policy);
+            if policy.is_some_and(|it| Policy { placement, ..it.clone() }.restricts_more_than(it)) {
                 return refuse(format!("database {name} was restricted later, and then dropped"));
             }
         }
     }
     Ok(())
-}
-
-/// The dials of a backup's table.
-pub fn policy_of(tables: &Value, name: &str) -> Option<Policy> {
-    Policy::deserialize(&tables.as_array()?.iter().find(|table| table["name"] == name)?["policy"]).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use lc_catalogue::{Database, DatabaseState, Relocations, Setup};
-    use lc_policy::Policy;
-    use serde_json::{Value, json};
-
-    use super::{Latest, check_restrictions};
-
-    #[test]
-    fn a_move_whose_end_was_not_recorded_may_be_after_any_earlier_state() {
-        let relocations = Relocations { begun: 1, open: [2].into(), ..Relocations::default() };
-        let (owner, settings, state) = (String::new(), [].into(), DatabaseState::Open);
-        let database = Database { oid: 1, owner, settings, state, created_ms: 1, dropped_ms: None, relocations };
-        let setup = Setup { databases: [("shop".to_owned(), database)].into(), ..Setup::default() };
-        let tables = json!([{ "name": "sql@shop:2", "policy": Policy::from_words([("placement", "oslo")]).unwrap() }]);
-        for is_after_records in [false, true] {
-            let (access, provenance) = (Value::Null, Default::default());
-            let latest = Latest { tables: tables.clone(), access, setup: setup.clone(), provenance, is_after_records };
-            assert_eq!(check_restrictions((&setup, None), &tables, &latest, &[]).is_err(), is_after_records);
-        }
-    }
 }

@@ -1,0 +1,4 @@
+//! The rules of restores, without a server.
+
+mod erasures;
+mod plans;

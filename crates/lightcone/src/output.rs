@@ -1,4 +1,6 @@
-//! Formatting for the terminal, from `lc-cli`.
+//! Formatting for the terminal, mostly from `lc-cli`.
+
+pub(crate) mod contents;
 
 pub(crate) use lc_cli::output::{names, progress, shown, text_table, utc};
 

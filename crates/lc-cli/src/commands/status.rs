@@ -48,7 +48,6 @@ fn text(status: &Value, bold: bool) -> String {
         duration(&status["uptime_s"]),
     );
     let facts = [
-        ("keys", shown(&status["keys"])),
         ("clients", shown(&status["clients"])),
         ("journal", journal(status)),
         ("records", format!("{} flushed to disk", bytes(&status["store_bytes"]))),
@@ -59,8 +58,8 @@ fn text(status: &Value, bold: bool) -> String {
         ("tables", catalogue(&status["control_plane"])),
         ("clock", clock(&status["clock"])),
     ];
-    for (name, value) in facts
-        .into_iter()
+    for (name, value) in contents(status)
+        .chain(facts)
         .chain(certificates(&status["files"]))
         .chain(archive(&status["archive"]))
         .chain(arriving(&status["filling"]))
@@ -82,6 +81,13 @@ fn text(status: &Value, bold: bool) -> String {
     }
     refused_links(&status["links_refused"], &mut out);
     out
+}
+
+/// A node that has only SQL databases shows no number of keys.
+fn contents(status: &Value) -> impl Iterator<Item = (&'static str, String)> {
+    let databases = status["databases"].as_array().filter(|names| !names.is_empty());
+    let keys = (databases.is_none() || status["keys"] != 0).then(|| ("keys", shown(&status["keys"])));
+    keys.into_iter().chain(databases.map(|_| ("sql", format!("databases {}", shown(&status["databases"])))))
 }
 
 /// The journal's size, its oldest entry, and the node for which it is kept.

@@ -48,6 +48,8 @@ pub struct Status {
     pub digest_pending: bool,
     /// Number of keys.
     pub keys: u64,
+    /// The SQL databases of its shard. Their rows are not among the keys.
+    pub databases: Vec<String>,
     /// Expired keys that are not removed yet.
     pub keys_ended: u64,
     /// The node's hybrid logical clock, Unix ms and count.
@@ -344,6 +346,7 @@ impl Node {
             digest: format!("{:032x}", snapshot.digest),
             digest_pending: snapshot.digest_pending,
             keys: snapshot.keys,
+            databases: open_databases(&self.control_plane.catalogue()),
             keys_ended: snapshot.keys_ended,
             hlc: snapshot.hlc.to_string(),
             inbox_bytes: snapshot.inbox_bytes,
@@ -521,4 +524,9 @@ fn trouble(snapshot: &Snapshot, diverged: &[DivergenceStatus]) -> Option<String>
 
 fn named(vector: &VersionVector) -> BTreeMap<String, u64> {
     vector.iter().map(|(replica, seq)| (replica.to_string(), seq)).collect()
+}
+
+fn open_databases(catalogue: &lc_catalogue::Catalogue) -> Vec<String> {
+    let open = catalogue.databases().filter(|(_, database)| database.state == lc_catalogue::DatabaseState::Open);
+    open.map(|(name, _)| name.to_owned()).collect()
 }

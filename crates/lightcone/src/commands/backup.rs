@@ -31,6 +31,7 @@ use crate::Error;
 use crate::cli::BackupOptions;
 use crate::client::endpoint::{NextSteps, NodeEndpoint};
 use crate::client::http::segment;
+use crate::output::contents::contents;
 use crate::output::progress::Progress;
 
 /// Takes a backup. If the future is dropped half-way, a draft is left, which the next backup removes.
@@ -370,11 +371,11 @@ fn told_text(
         .flatten()
         .collect();
     format!(
-        "{why}{} is a complete backup ({kind}) of {region}: {} keys at version vector {}\n\
+        "{why}{} is a complete backup ({kind}) of {region}: {} at version vector {}\n\
          {rows} rows, {entries} entries, {measured}{chain}\n\
          {without}",
         dir.display(),
-        end["keys"],
+        contents(end["keys"].as_u64().unwrap_or(0), manifest.setup.as_ref()),
         end["vector"],
     )
 }

@@ -1,14 +1,14 @@
 //! `lightcone restore`: makes a data directory from a backup or an archive, before the node's first start.
 
 mod cluster_cut;
-mod from_archive;
+pub mod from_archive;
 mod from_backups;
 mod fullest;
 mod latest;
 mod report;
 mod shards;
 pub mod tables;
-mod timeline_choice;
+pub mod timeline_choice;
 mod timeline_slots;
 
 use std::collections::BTreeSet;
@@ -233,6 +233,7 @@ async fn restore(
         in_place_of,
         only: &options.table,
         erasures: &erasures,
+        erase_rows: lc_pg_server::leave_out_erased_rows,
         declared: &declared,
         provenance: &latest.provenance,
         edition,

@@ -20,7 +20,10 @@ pub fn text(table: &Value, bold: bool) -> String {
         page.heading("Dials");
     }
     let dials = of_answer(table);
-    let dialled = DIALS.into_iter().chain(OPTIONAL).chain(BOUNDS).filter(|name| !dials[name].is_null());
+    // The primary of a database orders all writes, so nothing is merged.
+    let applies = |name: &str| super::partition_of(table).is_none() || name != "merge" && !name.starts_with("ledger");
+    let dialled =
+        DIALS.into_iter().chain(OPTIONAL).chain(BOUNDS).filter(|name| !dials[name].is_null() && applies(name));
     let facts = dialled.map(|name| (spoken(name), dial(name, &dials[name])));
     let rehoming = table.get("rehoming").map(|trend| ("write trend".to_owned(), shown(trend)));
     page.facts(1, &facts.chain(rehoming).chain(moving(table)).collect::<Vec<_>>());

@@ -6,11 +6,24 @@ use super::dials::{DIALS, of_answer};
 use crate::output::shown::{shortened, shown};
 use crate::output::text_table::TextTable;
 
-/// All tables with their versions and dials.
+/// All tables with their versions and dials, and then the partitions of SQL databases.
 pub fn tables(tables: &[Value], bold: bool) -> String {
-    let mut text = TextTable::new(["table", "version"].into_iter().chain(DIALS));
+    let mut of_keys = TextTable::new(["table", "version"].into_iter().chain(DIALS));
+    let mut of_databases = TextTable::new(["database", "partition", "table"].into_iter().chain(DATABASE_DIALS));
     for table in tables {
-        text.row([shown(&table["name"]), shown(&table["version"])].into_iter().chain(dials(table)));
+        let name = shown(&table["name"]);
+        match super::partition_of(table) {
+            Some((database, partition)) => {
+                // A node leaves out `failover` if it is manual.
+                let dials = DATABASE_DIALS.map(|dial| of_answer(table).get(dial).map_or("manual".to_owned(), shown));
+                of_databases.row([database.to_owned(), partition.to_owned(), name].into_iter().chain(dials))
+            }
+            None => of_keys.row([name, shown(&table["version"])].into_iter().chain(dials(table))),
+        };
+    }
+    let mut text = of_keys.text(bold);
+    if tables.iter().any(|table| super::partition_of(table).is_some()) {
+        text = format!("{text}\n{}", of_databases.text(bold));
     }
     let notes = tables.iter().flat_map(|table| {
         super::temporary::sentences(table)
@@ -18,8 +31,8 @@ pub fn tables(tables: &[Value], bold: bool) -> String {
             .map(|sentence| format!("{}: {sentence}\n", shown(&table["name"])))
     });
     match notes.collect::<String>() {
-        notes if notes.is_empty() => text.text(bold),
-        notes => format!("{}\n{notes}", text.text(bold)),
+        notes if notes.is_empty() => text,
+        notes => format!("{text}\n{notes}"),
     }
 }
 
@@ -58,6 +71,8 @@ fn dials(answer: &Value) -> impl Iterator<Item = String> {
     })
 }
 
+/// A primary orders all writes, so nothing is merged.
+const DATABASE_DIALS: [&str; 4] = ["writers", "ack", "failover", "placement"];
 /// Only merge rules for JSON are longer; `lightcone table show` prints them in full.
 const DIAL_CHARS: usize = 32;
 
@@ -82,6 +97,17 @@ default        0  any      local     typed                             everywher
 carts          4  any      majority  json(items: union by sku, qty...  eu-west, us-east  quorum(2)
 ";
         assert_eq!(tables(&[default, carts], false), expected);
+    }
+
+    #[test]
+    fn the_partitions_of_databases_are_listed_apart() {
+        let policy = json!({ "writers": "home(oslo)", "ack": "local", "placement": ["oslo"] });
+        let listed = tables(&["sql@shop", "sql@shop:2"].map(|name| json!({ "name": name, "policy": policy })), false);
+        let lines =
+            Vec::from_iter(listed.lines().skip(2).map(|line| Vec::from_iter(line.split_whitespace()).join(" ")));
+        assert_eq!(lines[0], "database partition table writers ack failover placement");
+        assert_eq!(lines[1], "shop main sql@shop home(oslo) local manual oslo");
+        assert_eq!(lines[2], "shop 2 sql@shop:2 home(oslo) local manual oslo");
     }
 
     #[test]

@@ -11,7 +11,7 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
     if !told.is_object() {
         return Vec::new();
     }
-    let dials = of_answer(table);
+    let (dials, is_sql) = (of_answer(table), super::partition_of(table).is_some());
     let answers = [
         ("a write", write(told, dials)),
         ("a read", read(told, dials)),
@@ -19,8 +19,8 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
         ("a region failure", lost(told, dials)),
         ("a failed write", failed(dials)),
         ("concurrent writes", concurrent(dials)),
-        ("a job in a list", job(told, dials)),
-        ("the records", place(told)),
+        ("a job in a list", job(told, dials).filter(|_| !is_sql)),
+        (if is_sql { "the rows" } else { "the records" }, place(told)),
     ];
     answers.into_iter().filter_map(|(question, answer)| Some((question, answer?))).collect()
 }

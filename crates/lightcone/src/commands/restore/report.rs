@@ -9,6 +9,7 @@ use super::from_archive::Selection;
 use super::{Outcome, has_founder_in, is_first_node};
 use crate::Error;
 use crate::cli::RestoreOptions;
+use crate::output::contents::contents;
 use crate::output::utc::utc;
 
 /// What the operator should know about a restore from an archive.
@@ -56,7 +57,7 @@ fn warn_of_waits(node: &lc_node::Config, begins_cluster: bool, awaited: &[String
 /// The output, as text with `notes` or as JSON with `details`.
 pub(super) fn report(
     node: &lc_node::Config,
-    Outcome { restored, restricted, .. }: &Outcome,
+    Outcome { restored, declared: lc_backup::Plan { restricted, setup, .. }, .. }: &Outcome,
     options: &RestoreOptions,
     mut details: Value,
     notes: &str,
@@ -77,14 +78,15 @@ pub(super) fn report(
         shared.as_object().into_iter().flatten().for_each(|(name, value)| details[name] = value.clone());
         return format!("{details}\n");
     }
+    let contents = contents(*keys, Some(setup));
     let mut text =
-        format!("restored {data_dir}: {keys} keys at version vector {}, digest {digest}\n{notes}", json!(vector));
+        format!("restored {data_dir}: {contents} at version vector {}, digest {digest}\n{notes}", json!(vector));
     if !left_out.is_empty() {
         let why = "not named by --table, not placed in this region, or not in the backup";
         let _ = writeln!(text, "tables without records here ({why}): {}", left_out.join(", "));
     }
     if restored.erased > 0 {
-        let _ = writeln!(text, "erased records that were left out: {}", restored.erased);
+        let _ = writeln!(text, "erased records and rows that were left out: {}", restored.erased);
     }
     if !has_ledger {
         text.push_str("also left out: the conflict ledger (`lightcone conflicts` starts empty)\n");

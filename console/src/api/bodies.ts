@@ -1018,6 +1018,20 @@ export interface ReportSource {
   withheld: boolean | null;
 }
 
+/** What a node uses of its machine. A value is null if it is unknown. */
+export interface Resources {
+  /** Its records and its journal. */
+  disk_bytes: number;
+  /** Free space where its data directory is. */
+  disk_free_bytes: number | null;
+  /** The memory of its machine or container. */
+  machine_memory_bytes: number | null;
+  /** Resident memory. */
+  memory_bytes: number | null;
+  /** Processor time in the last seconds, in percent of one core. */
+  processor_percent: number | null;
+}
+
 /** One role. */
 export interface Role {
   /** The cluster's name, in the response to a change. */
@@ -1086,6 +1100,8 @@ export interface SeenNode {
   reachable: boolean;
   /** The age of its last report; null if there was none. */
   reported_ms_ago: number | null;
+  /** Its use of the machine; absent while it is unreachable, and for nodes of earlier releases. */
+  resources?: Resources;
   /** Whether it accepts writes; null if unknown. */
   takes_writes: boolean | null;
   /** Its problem; empty if it has none. */

@@ -1,7 +1,7 @@
 import { useAsked } from "../api/asked.ts";
 import type { Overview, Regions, RouteMap, SeenNode } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
-import { about, counted, duration, UNKNOWN } from "../format.ts";
+import { about, bytes, counted, duration, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Refusal } from "../parts/notices.tsx";
 import { useRoutes } from "../traffic/routes.ts";
@@ -67,8 +67,30 @@ function columns(overview: Overview, regions: Regions | null, routes: RouteMap |
     },
     { title: "Round trip", number: true, show: (row) => measured(row, "rtt_ms") },
     { title: "Replication lag", number: true, show: (row) => measured(row, "lag_ms") },
+    ...RESOURCES,
   ];
 }
+
+const RESOURCES: Column<Row>[] = [
+  {
+    title: "Processor",
+    number: true,
+    show: ({ resources }) => {
+      const percent = resources?.processor_percent ?? null;
+      return percent === null ? UNKNOWN : `${percent} % of a core`;
+    },
+  },
+  {
+    title: "Memory",
+    number: true,
+    show: ({ resources: it }) => (it ? `${bytes(it.memory_bytes)} of ${bytes(it.machine_memory_bytes)}` : UNKNOWN),
+  },
+  {
+    title: "Disk",
+    number: true,
+    show: ({ resources: it }) => (it ? `${bytes(it.disk_bytes)}, ${bytes(it.disk_free_bytes)} free` : UNKNOWN),
+  },
+];
 
 function state({ reachable, takes_writes, trouble, reported_ms_ago }: Row): string {
   if (!reachable)

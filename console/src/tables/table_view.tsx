@@ -97,10 +97,12 @@ function Eviction({ table }: { table: Table }) {
 
 function Dials({ table }: { table: Table }) {
   const excluded = (name: string) => table.explanation.excludes.find((line) => line.dial === name)?.excludes;
+  // The primary of a database orders all writes, so nothing is merged.
+  const dials = DIALS.filter(({ name }) => name !== "merge" || databaseOf(table.name) === null);
   return (
     <>
       <section class="card dials" aria-label="Dials">
-        {DIALS.map(({ name, question, words }) => (
+        {dials.map(({ name, question, words }) => (
           <article key={name}>
             <h3>{question}</h3>
             <div>

@@ -74,6 +74,25 @@ pub struct SeenNode {
     pub trouble: String,
     /// The age of its last report; null if there was none.
     pub reported_ms_ago: Option<u64>,
+    /// Its use of the machine; absent while it is unreachable, and for nodes of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Resources>,
+}
+
+/// What a node uses of its machine. A value is null if it is unknown.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Resources {
+    /// Processor time in the last seconds, in percent of one core.
+    pub processor_percent: Option<u64>,
+    /// Resident memory.
+    pub memory_bytes: Option<u64>,
+    /// The memory of its machine or container.
+    pub machine_memory_bytes: Option<u64>,
+    /// Its records and its journal.
+    pub disk_bytes: u64,
+    /// Free space where its data directory is.
+    pub disk_free_bytes: Option<u64>,
 }
 
 /// A link from one node to another, as measured by the first node.

@@ -196,17 +196,19 @@ fn operating_system() -> String {
     format!("{} {}", kernel.unwrap_or_else(|| std::env::consts::OS.to_owned()), std::env::consts::ARCH)
 }
 
-/// Processor time of this process since its start, seconds.
-fn processor_time() -> Vec<(&'static str, String)> {
-    let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else { return Vec::new() };
+/// The system and user time of this process since its start.
+pub(super) fn processor_seconds() -> Option<[f64; 2]> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The program's name stands in brackets and may contain anything. User and system time are the 12th and 13th field after it.
-    let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11);
-    let mut seconds = || Some(format!("{:.6}", fields.next()?.parse::<u64>().ok()? as f64 / TICKS_PER_SECOND));
-    let (user, system) = (seconds(), seconds());
-    [("used_cpu_sys", system), ("used_cpu_user", user)]
-        .into_iter()
-        .filter_map(|(name, seconds)| Some((name, seconds?)))
-        .collect()
+    let mut fields = stat.rsplit(')').next()?.split_whitespace().skip(11);
+    let mut seconds = || Some(fields.next()?.parse::<u64>().ok()? as f64 / TICKS_PER_SECOND);
+    let (user, system) = (seconds()?, seconds()?);
+    Some([system, user])
+}
+
+fn processor_time() -> Vec<(&'static str, String)> {
+    let seconds = processor_seconds().into_iter().flatten().map(|seconds| format!("{seconds:.6}"));
+    ["used_cpu_sys", "used_cpu_user"].into_iter().zip(seconds).collect()
 }
 
 const DATABASES: [&str; 16] = [

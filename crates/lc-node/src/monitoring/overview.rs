@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use lc_api::overview::{self as api, Overview, Rates, SeenNode, SeenRegion};
+use lc_api::overview::{self as api, Overview, Rates, Resources, SeenNode, SeenRegion};
 use lc_policy::Topology;
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use super::info::processor_seconds;
 use crate::peers::reports::{Link, Report, is_heard};
 use crate::request::clients::Rate;
 use crate::{Node, Status};
@@ -17,6 +18,23 @@ pub(crate) struct Glances {
     writes: Mutex<Rate>,
     conflicts: Mutex<Rate>,
     wan_bytes: Mutex<Rate>,
+    processor_ms: Mutex<Rate>,
+}
+
+/// What this node uses of its machine.
+pub(crate) fn resources(node: &Node, status: &Status) -> Resources {
+    let mut rate = node.glances.processor_ms.lock();
+    let processor_percent = processor_seconds().and_then(|[system, user]| {
+        rate.note(node.now(), ((system + user) * 1000.0) as u64);
+        Some(rate.per_second()? / 10)
+    });
+    Resources {
+        processor_percent,
+        memory_bytes: status.memory.resident_bytes,
+        machine_memory_bytes: status.memory.there_is_bytes,
+        disk_bytes: status.store_bytes + status.journal_bytes,
+        disk_free_bytes: status.disk.free_bytes,
+    }
 }
 
 impl Node {
@@ -69,6 +87,7 @@ impl Node {
                     takes_writes: Some(status.takes_writes),
                     trouble: status.trouble.clone(),
                     reported_ms_ago: Some(0),
+                    resources: Some(resources(self, status)),
                 };
             }
             let reported = self.reports.of(id, self.now());
@@ -81,6 +100,7 @@ impl Node {
                 takes_writes: report.filter(|_| is_up).map(|report| report.takes_writes),
                 trouble: report.map(|report| report.trouble.clone()).unwrap_or_default(),
                 reported_ms_ago: reported.as_ref().map(|(age, _)| age.as_millis() as u64),
+                resources: report.filter(|_| is_up).and_then(|report| report.resources.clone()),
             }
         };
         let regions = catalogue.regions().map(|region| {

@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use lc_api::overview::Resources;
 use lc_core::{Level, NodeId};
 use lc_member::Outgoing;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::monitoring::overview::resources;
 use crate::peers::Tag;
 use crate::{Node, PeerStatus, Status};
 
@@ -23,6 +25,8 @@ pub(crate) struct Report {
     pub takes_writes: bool,
     pub trouble: String,
     pub links: Vec<Link>,
+    #[serde(default)]
+    pub resources: Option<Resources>,
 }
 
 /// A link, as the node at one end measures it.
@@ -55,7 +59,12 @@ impl Report {
             unconfirmed: peer.unconfirmed_entries,
             sent_bytes: peer.wire_sent_bytes,
         });
-        Report { takes_writes: status.takes_writes, trouble: status.trouble.clone(), links: links.collect() }
+        Report {
+            takes_writes: status.takes_writes,
+            trouble: status.trouble.clone(),
+            links: links.collect(),
+            resources: None,
+        }
     }
 }
 
@@ -95,7 +104,9 @@ impl Node {
 }
 
 pub(crate) fn on_request(node: &Node, peer: u16) {
-    node.send(vec![Outgoing::metadata(NodeId(peer), Tag::Report.with_json(&Report::of(&node.status())))]);
+    let status = node.status();
+    let report = Report { resources: Some(resources(node, &status)), ..Report::of(&status) };
+    node.send(vec![Outgoing::metadata(NodeId(peer), Tag::Report.with_json(&report))]);
 }
 
 /// Ten heartbeats of an idle node.
@@ -110,7 +121,7 @@ mod tests {
     #[test]
     fn a_report_is_read_as_it_was_written_and_may_have_more_than_is_known() {
         let link = Link { to: 2, up: true, rtt_ms: None, lag_ms: Some(120), unconfirmed: 1, sent_bytes: 7 };
-        let report = Report { takes_writes: true, trouble: String::new(), links: vec![link] };
+        let report = Report { takes_writes: true, trouble: String::new(), links: vec![link], resources: None };
         let frame = Tag::Report.with_json(&report);
         assert_eq!((frame[0], Tag::of(&frame)), (21, Some(Tag::Report)));
         assert_eq!(serde_json::from_slice::<Report>(&frame[1..]).expect("its own"), report);

@@ -118,6 +118,7 @@ const CRATES: &[Crate] = &[
         below: &[
             "lc-acl",
             "lc-api",
+            "lc-backup",
             "lc-catalogue",
             "lc-core",
             "lc-db",

@@ -1,4 +1,4 @@
-//! Decides what a restored node declares, or refuses the restore before anything is written.
+//! Determines what a restored node declares, or refuses the restore before anything is written.
 
 use lc_catalogue::{Access, Setup};
 use lc_policy::{Placement, Shard, Table, parent_of, sql_database};

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use lc_core::{Level, NodeId};
 use lc_crdt::{Address, ElementReset, Entry, Kind, Number, Op, Reset};
 use lc_policy::{
-    DEFAULT_TABLE, ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, KeyClass, Quotes, Tables, erasure_list_key, record_key,
+    DEFAULT_TABLE, ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, KeyClass, Quotes, SqlKey, Tables, erasure_list_key,
+    record_key, sql_table,
 };
 use sha2::{Digest, Sha256};
 
@@ -46,6 +47,11 @@ pub struct KeyHashes(BTreeSet<KeyHash>);
 pub fn hash_of(key: &[u8]) -> KeyHash {
     let digest: [u8; 32] = Sha256::new().chain_update(b"lightcone erased key\0").chain_update(key).finalize().into();
     std::array::from_fn(|at| digest[at])
+}
+
+/// The hash under which a SQL row is listed. `name` identifies the row within its database.
+pub fn hash_of_row(database: &str, name: &[u8]) -> KeyHash {
+    hash_of(&[&SqlKey::Database.in_table(&sql_table(database)), name].concat())
 }
 
 /// The tables in the index of lists. It lacks `default`, the global list, and lists from before level 14 that no node has

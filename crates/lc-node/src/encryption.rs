@@ -44,7 +44,7 @@ pub(crate) fn records_name(is_encrypted: bool) -> &'static str {
 }
 
 /// Creates an empty record store.
-pub(crate) fn create_store(dir: &Path, keys: Option<&Arc<dyn Keys>>) -> Result<Arc<dyn Store>, Error> {
+pub fn create_store(dir: &Path, keys: Option<&Arc<dyn Keys>>) -> Result<Arc<dyn Store>, Error> {
     let options = FjallOptions::default();
     Ok(match keys {
         Some(keys) => lc_member::open_encrypted_records(dir, Arc::clone(keys), options.cache_bytes, true)?,

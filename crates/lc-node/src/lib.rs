@@ -36,6 +36,7 @@ pub use admin::raised_dials::is_automatic;
 pub use blocking::run_blocking;
 pub use config::{Config, LinkConfig, Peer, Queues, RemoteConfig};
 pub use control_plane::BEGINS_CLUSTER;
+pub use encryption::create_store;
 pub use error::Error;
 pub use lc_audit::Event as AuditEvent;
 pub use lc_journal::Position;

@@ -102,8 +102,7 @@ impl Node {
     }
 
     async fn begin(config: Config) -> Result<Arc<Node>, Error> {
-        lc_script::use_clock(lc_env::thread_time);
-        lc_script::set_time_limit(config.script_time);
+        limit_scripts(&config);
         let unusable = |source| Error::DataDirectory { directory: config.data_dir.display().to_string(), source };
         let disk = crate::encryption::with_keys(open_disk(&config).map_err(unusable)?, config.keys.as_ref());
         let (store, is_clone) = open_store(&config, &disk)?;
@@ -402,6 +401,11 @@ fn open_store(config: &Config, disk: &Arc<dyn lc_env::Disk>) -> Result<(Arc<dyn 
         Some(bucket) => crate::storage::bucket::open_store(config, bucket, disk),
         None => Ok((crate::encryption::open_store(config, disk.as_ref(), &store_options(config))?, false)),
     }
+}
+
+fn limit_scripts(config: &Config) {
+    lc_script::use_clock(lc_env::thread_time);
+    lc_script::set_time_limit(config.script_time);
 }
 
 /// Passes on the settings that a member can change while it runs.

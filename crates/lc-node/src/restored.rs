@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use lc_api::erasures::ErasureList;
 use lc_backup::erasures::exported;
-use lc_backup::{Plan, Replay, Source, TableList, Vector, is_wanted, stored};
+use lc_backup::{Erased, Plan, Replay, Source, TableList, Vector, is_wanted, stored};
 use lc_bucket::CLAIM_FILE;
 use lc_catalogue::{Edition, Origin, Provenance, Restore, RestorePlan, RestoredWrites};
 use lc_core::{NodeId, ReplicaId, VersionVector};
@@ -50,6 +50,8 @@ pub struct Target<'a> {
     pub only: &'a [String],
     /// The erasures that are known beside the backup.
     pub erasures: &'a ErasureList,
+    /// Removes the erased rows of SQL databases, which a node cannot decode, and returns their number.
+    pub erase_rows: fn(&mut Replay, &Erased) -> Result<u64, String>,
     /// The tables, users and services to declare.
     pub declared: &'a Plan,
     /// The old cluster, as far as the backup records it.
@@ -85,7 +87,7 @@ pub struct Restored {
     pub left_out: Vec<String>,
     /// Whether the conflict ledger was restored; it is not if a table was left out.
     pub has_ledger: bool,
-    /// The number of records that were left out because they have been erased.
+    /// The number of records and rows that were left out because they have been erased.
     pub erased: u64,
     /// The regions for which some table with a home waits.
     pub awaited: Vec<String>,
@@ -151,6 +153,7 @@ impl Draft {
         let has_all = pairs().all(|(then, now)| is_here(then, now) || is_absent(then, now));
         let left_out = pairs().filter(|&(then, now)| !is_here(then, now)).map(|(_, now)| now.name.clone()).collect();
         let erased = replay.apply_erasures(target.erasures, &declared, has_all)?;
+        let erased_rows = (target.erase_rows)(&mut replay, &erased).map_err(Error::Restore)?;
         let Replay { mut restoring, uncommitted, .. } = replay;
         restoring.follow_incarnation(target.provenance.incarnations.get(&node_id).copied().unwrap_or(0));
         let keep = |key: &[u8]| {
@@ -195,7 +198,7 @@ impl Draft {
             incarnation: identity.incarnation,
             left_out,
             has_ledger: has_all,
-            erased: erased.records,
+            erased: erased.records + erased_rows,
             awaited: awaited_by_homes(&declared, target),
         })
     }

@@ -8,15 +8,16 @@ use lc_acl::DEFAULT_USER;
 use lc_catalogue::{Change, Database, DatabaseChange as Step, DatabaseState};
 use lc_env::{Clock, Random, RealRandom};
 use lc_node::admin::{Refusal, RefusalKind};
-use lc_sql::{Access, Cluster, DatabaseChange, DatabaseInfo, Host, Monitor, UserInfo};
+use lc_sql::{Access, Cluster, DatabaseChange, DatabaseInfo, Host, Monitor, Past, UserInfo};
 use lc_sql_types::{Error, Result, SqlState, bail, error};
 
 use crate::access::ClusterAccess;
+use crate::at_primary::{self, Work};
 use crate::monitor::SessionMonitor;
 use crate::partitions::PartitionTables;
 use crate::peers::{self, Request};
 use crate::sessions::Identity;
-use crate::{SqlServer, region_changes, shards};
+use crate::{SqlServer, restore, shards};
 
 /// The database to which tools connect in order to create others. Its first client creates it.
 const POSTGRES: &str = "postgres";
@@ -41,6 +42,12 @@ impl ClusterHost {
             monitor: SessionMonitor::new(server, identity),
             partitions: PartitionTables { server: server.clone(), identity: identity.clone() },
         }
+    }
+
+    fn at_primary(&self, name: &str, work: &Work) -> Result<()> {
+        let (database, oid) = (name.to_owned(), find(&self.server, name)?.oid);
+        let identity = Identity { database, oid, settings: Vec::new(), ..Identity::clone(&self.identity) };
+        at_primary::request(&self.server, &Arc::new(identity), work)
     }
 
     /// An owner whose rules cover the database gets no grant, so that it loses the database together with these rules.
@@ -90,6 +97,10 @@ impl Host for ClusterHost {
         shards::database(&self.server, name)
     }
 
+    fn past(&self, database: &str, time_ms: u64, check: &dyn Fn() -> Result<()>) -> Result<Past> {
+        restore::past(&self.server, database, time_ms, check)
+    }
+
     fn users(&self) -> Vec<UserInfo> {
         self.access.users()
     }
@@ -114,11 +125,8 @@ impl Host for ClusterHost {
             DatabaseChange::Settings(settings) => {
                 propose(server, user, name, find(server, name)?.oid, Step::Settings(settings))
             }
-            DatabaseChange::Regions(change) => {
-                let (database, oid) = (name.to_owned(), find(server, name)?.oid);
-                let identity = Identity { database, oid, settings: Vec::new(), ..Identity::clone(&self.identity) };
-                region_changes::request(server, &Arc::new(identity), &change)
-            }
+            DatabaseChange::Regions(change) => self.at_primary(name, &Work::Regions(change)),
+            DatabaseChange::Restore { source, time_ms } => self.at_primary(name, &Work::Restore { source, time_ms }),
             DatabaseChange::Drop { ends_sessions } => {
                 self.access.require_drop(name)?;
                 let (oid, request) = (find(server, name)?.oid, Request::IsUnused { database: name.to_owned() });

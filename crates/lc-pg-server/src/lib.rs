@@ -9,6 +9,7 @@
 //! Start: [`SqlServer`], then `sign_in.rs`. docs/internals/sql-server.md has the reasons.
 
 mod access;
+mod at_primary;
 mod channel;
 mod databases;
 mod deletion;
@@ -25,7 +26,7 @@ mod partitions;
 mod peers;
 mod problems;
 mod query;
-mod region_changes;
+mod restore;
 mod router;
 mod server;
 mod sessions;
@@ -38,5 +39,6 @@ mod threads;
 pub use durability::Weakness;
 pub use listener::Listener;
 pub use problems::DatabaseHealth;
+pub use restore::{Archive, Archived, leave_out_erased_rows};
 pub use server::{Counts, Settings, SqlServer};
 pub use threads::is_panic_contained;

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::at_primary::{self, Work};
 use crate::channel::Channel;
 use crate::router::SessionChannel;
 use crate::sessions::{self, Client, Identity};
@@ -52,6 +53,13 @@ pub(crate) enum Request {
         version: u64,
         identity: Arc<Identity>,
         change: RegionChange,
+    },
+    /// The last step of `RESTORE DATABASE`. Sent only at level 15.
+    Restore {
+        version: u64,
+        identity: Arc<Identity>,
+        source: String,
+        time_ms: u64,
     },
     Cancel {
         pid: u32,
@@ -118,6 +126,7 @@ fn serve(server: &Arc<SqlServer>, mut channel: Channel, request: Request) {
         Request::Session { version, .. }
         | Request::Participant { version, .. }
         | Request::ChangeRegions { version, .. }
+        | Request::Restore { version, .. }
             if !awaits_catalogue(server, version) => {}
         Request::Session { identity, home, .. } => {
             let (home, region) = (Partition(home), server.region().to_owned());
@@ -132,7 +141,10 @@ fn serve(server: &Arc<SqlServer>, mut channel: Channel, request: Request) {
             participants::serve_channel(server, channel, &identity, Partition(partition));
         }
         Request::ChangeRegions { identity, change, .. } => {
-            crate::region_changes::serve(server, channel, &identity, &change)
+            at_primary::serve(server, channel, &identity, &Work::Regions(change))
+        }
+        Request::Restore { identity, source, time_ms, .. } => {
+            at_primary::serve(server, channel, &identity, &Work::Restore { source, time_ms })
         }
         request => _ = channel.send(answer(server, &request).to_string().as_bytes(), None),
     }
@@ -144,7 +156,10 @@ fn answer(server: &Arc<SqlServer>, request: &Request) -> Value {
             let applied = awaits_catalogue(server, *version).then(|| driver::connect(server).applied());
             return json!(applied.map(|it| it.iter().map(|(replica, seq)| (replica.0, seq)).collect::<Vec<_>>()));
         }
-        Request::Session { .. } | Request::Participant { .. } | Request::ChangeRegions { .. } => false,
+        Request::Session { .. }
+        | Request::Participant { .. }
+        | Request::ChangeRegions { .. }
+        | Request::Restore { .. } => false,
         Request::Statements => return json!(server.statistics.totals()),
         Request::RuleVersions => return json!(RuleSet::versions()),
         Request::Overview(viewer) => return json!(server.engine.overview(viewer)),

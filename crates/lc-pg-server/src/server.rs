@@ -18,6 +18,7 @@ use crate::index_repair::IndexRepair;
 use crate::maintenance::Maintenance;
 use crate::monitor::Statistics;
 use crate::problems::Problems;
+use crate::restore::Archive;
 use crate::sessions::Sessions;
 use crate::sign_in::NodePassword;
 use crate::threads::{Origin, Threads};
@@ -61,6 +62,7 @@ pub struct Counts {
 pub struct SqlServer {
     pub(crate) node: SqlNode,
     pub(crate) settings: Settings,
+    pub(crate) archive: Option<Arc<dyn Archive>>,
     pub(crate) runtime: Handle,
     pub(crate) clock: RealClock,
     pub(crate) engine: Arc<Engine>,
@@ -80,10 +82,11 @@ pub struct SqlServer {
 
 impl SqlServer {
     /// Begins to serve the other nodes. Call it on the node's runtime.
-    pub fn start(node: Arc<Node>, settings: Settings) -> Arc<SqlServer> {
+    pub fn start(node: Arc<Node>, settings: Settings, archive: Option<Arc<dyn Archive>>) -> Arc<SqlServer> {
         let server = Arc::new(SqlServer {
             node: SqlNode(node),
             settings,
+            archive,
             runtime: Handle::current(),
             clock: RealClock::new(),
             engine: Arc::new(Engine::new(settings.memory_bytes_max)),

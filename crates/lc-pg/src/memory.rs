@@ -145,6 +145,7 @@ impl Host for MemoryServer {
             (DatabaseChange::Regions(_), Some(_)) => {
                 bail!(FEATURE_NOT_SUPPORTED, "connect to \"{name}\" to change its regions")
             }
+            (DatabaseChange::Restore { .. }, Some(_)) => bail!(FEATURE_NOT_SUPPORTED, "this server has no archive"),
             (_, None) => bail!(INVALID_CATALOG_NAME, "database \"{name}\" does not exist"),
         }
         Ok(())

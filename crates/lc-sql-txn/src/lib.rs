@@ -21,6 +21,7 @@ mod range;
 mod read_set;
 mod state;
 mod storage;
+mod stored_maps;
 mod transaction;
 
 pub use database::Database;
@@ -35,4 +36,5 @@ pub use state::{CommitId, SequenceState};
 pub use storage::{
     At, Change, Format, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write,
 };
+pub use stored_maps::{StoredMaps, Visit};
 pub use transaction::{Isolation, ReadLock, Savepoint, Scan, SchemaVersion, Sequence, Served, Snapshot, Transaction};

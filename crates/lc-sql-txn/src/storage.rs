@@ -22,6 +22,8 @@ impl StorageId {
     pub(crate) const STATE: StorageId = StorageId(1);
     /// The locks of the transactions that a partition has prepared.
     pub const PREPARED: StorageId = StorageId(2);
+    /// Takes the names of erased rows. A node lists their hashes where restores find them, and leaves the map empty.
+    pub const ERASED: StorageId = StorageId(4);
 }
 
 /// How new a snapshot must be.

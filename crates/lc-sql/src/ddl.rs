@@ -24,6 +24,7 @@ mod region_plan;
 mod region_schema;
 mod reindex;
 mod rename;
+pub(crate) mod restore;
 mod retype;
 mod rights;
 mod sequence;
@@ -75,6 +76,7 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
         Ddl::Reindex { scope, name, concurrently: _ } => {
             return reindex::reindex(cx, *scope, name).map(|()| "REINDEX".to_owned());
         }
+        Ddl::RestoreTable { .. } => return Err(Error::internal("RESTORE needs several transactions")),
         Ddl::Comment { kind, name, member, text } => {
             return alter::comment(cx, *kind, name, member.as_deref(), text.clone()).map(|()| "COMMENT".to_owned());
         }

@@ -19,7 +19,9 @@ pub(crate) use descriptor::{
     IndexKey, KeySource, Namespace, Object, Oid, Sequence, SourceColumn, Table, View,
 };
 pub use feed::FeedTable;
-pub(crate) use regions::{Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig};
+pub(crate) use regions::{
+    Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig, encloses,
+};
 pub use regions::{Restrictions, Survival};
 
 /// The namespace `public`.

@@ -22,6 +22,7 @@ mod process;
 mod read_locks;
 mod regions;
 mod residency;
+mod restore;
 mod routines;
 mod routing;
 mod scope;
@@ -41,7 +42,7 @@ pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer}
 pub use block::{Checkpoint, Status};
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
-pub use host::{DatabaseChange, DatabaseInfo, Host, Login, STACK_BYTES, Thread, UserInfo};
+pub use host::{DatabaseChange, DatabaseInfo, Host, Login, Past, STACK_BYTES, Thread, UserInfo};
 use lc_sql_txn::{Storage, Transaction};
 use lc_sql_types::{Encoding, Error, Result, bail};
 pub(crate) use locale::DatabaseLocale;
@@ -55,7 +56,7 @@ pub use routing::Role;
 use scope::Scope;
 pub use state::Severity;
 pub(crate) use state::State;
-pub(crate) use users::{default_lists, grant_defaults};
+pub(crate) use users::{copy_grants, default_lists, grant_defaults};
 
 use crate::copy::CopyIn;
 

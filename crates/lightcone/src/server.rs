@@ -88,7 +88,7 @@ pub async fn run_and_announce(options: &ServerOptions, announcement: Option<Stri
     readiness::tell();
     tokio::spawn(readiness::announce(node.clone(), announcement));
     let archiver = archive.target.map(|target| Archiver::start(node.clone(), target));
-    let sql = lc_pg_server::SqlServer::start(node.clone(), sql);
+    let sql = lc_pg_server::SqlServer::start(node.clone(), sql, archiver.clone().map(|it| it as _));
     let watcher = Watcher::new(node.clone(), sql.clone(), reloads.clone(), archiver.clone(), budgets, alarms, webhooks);
     tokio::spawn(watcher.clone().run());
     let inside = Operated {

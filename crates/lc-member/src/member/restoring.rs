@@ -4,6 +4,7 @@ mod cut;
 pub(crate) mod erasures;
 mod in_bucket;
 mod locks;
+mod maps;
 pub(crate) mod references;
 mod replies;
 
@@ -51,6 +52,8 @@ pub struct Restoring {
     used_incarnation: u16,
     /// Whether a copy of the records includes the conflict ledger.
     copies_ledger: bool,
+    /// Set if only the keys with this prefix are wanted. Digests then cannot be checked.
+    prefix: Option<Vec<u8>>,
 }
 
 impl Restoring {
@@ -71,6 +74,7 @@ impl Restoring {
             rows_ms: 0,
             used_incarnation: 0,
             copies_ledger: false,
+            prefix: None,
         })
     }
 
@@ -94,6 +98,11 @@ impl Restoring {
         self.cut = self.cut.take().map(|(cut, tables)| (cut.within(shards), tables));
     }
 
+    /// After [`Restoring::stop_at`], also leaves out every key that lacks this prefix.
+    pub fn keep_only(&mut self, prefix: Vec<u8>) {
+        self.prefix = Some(prefix);
+    }
+
     /// The number of entries of which a failover discarded ops.
     pub fn discarded(&self) -> u64 {
         self.cut.as_ref().map_or(0, |(cut, _)| cut.discarded())
@@ -104,13 +113,15 @@ impl Restoring {
         if !is_copied(key) {
             return Err(wrong("the backup contains a row of a kind that is never backed up"));
         }
-        put(&mut self.records, key, value);
+        if self.prefix.as_ref().is_none_or(|prefix| key_of_any(key).is_some_and(|key| key.starts_with(prefix))) {
+            put(&mut self.records, key, value);
+        }
         flush_if_large(&mut self.records)
     }
 
     /// All rows came. Checks that they are those of this moment.
     pub fn rows_end(&mut self, moment: &BackupMoment) -> Result<(), Error> {
-        check(&self.records, moment, "the rows")?;
+        self.check(moment, "the rows")?;
         self.rows_end_unchecked(moment)
     }
 
@@ -130,10 +141,16 @@ impl Restoring {
             if self.standing.applied.covers(decoded.dot) {
                 return Ok(());
             }
-            match cut.judge(&decoded, tables) {
-                Verdict::Whole => {}
-                Verdict::Partly(ops) => (_, entry) = encoded(Entry { ops, ..decoded }),
+            let mut kept = match cut.judge(&decoded, tables) {
+                Verdict::Whole => self.prefix.is_some().then(|| decoded.ops.clone()),
+                Verdict::Partly(ops) => Some(ops),
                 Verdict::LeftOut => return Ok(()),
+            };
+            if let Some((ops, prefix)) = kept.as_mut().zip(self.prefix.as_ref()) {
+                ops.retain(|op| op.key().is_some_and(|key| key.starts_with(prefix)));
+            }
+            if let Some(ops) = kept {
+                (_, entry) = encoded(Entry { ops, ..decoded });
             }
         }
         let Restoring { region, records, ledger, standing, entries, ranges, .. } = self;
@@ -150,13 +167,13 @@ impl Restoring {
             )));
         }
         self.standing.hlc = self.standing.hlc.max(moment.hlc);
-        check(&self.records, moment, "the rows after replaying all entries")
+        self.check(moment, "the rows after replaying all entries")
     }
 
     /// Checks the records against a moment of the source, if they have exactly the writes of that moment.
     pub fn check_if_at(&self, moment: &BackupMoment) -> Result<(), Error> {
         let is_at = self.standing.applied == moment.vector && self.discarded() == 0;
-        if is_at { check(&self.records, moment, "the rows after replaying the log") } else { Ok(()) }
+        if is_at { self.check(moment, "the rows after replaying the log") } else { Ok(()) }
     }
 
     /// Whether the records have keys of other shards, as they do while slots move.
@@ -169,6 +186,17 @@ impl Restoring {
             })?;
         }
         Ok(is_found)
+    }
+
+    fn check(&self, moment: &BackupMoment, what: &str) -> Result<(), Error> {
+        let found = (self.records.digest.0, self.records.keys);
+        if self.prefix.is_none() && found != (moment.digest, moment.keys) {
+            return Err(wrong(&format!(
+                "{what} have digest {:032x} and {} keys, and the node had {:032x} and {} keys",
+                found.0, found.1, moment.digest, moment.keys
+            )));
+        }
+        Ok(())
     }
 
     fn keeps(&self, row: &[u8], keep: &dyn Fn(&[u8]) -> bool) -> bool {
@@ -246,17 +274,6 @@ fn put(records: &mut Records, key: &Bytes, value: &Bytes) {
         RowKind::Other => records.table.put(Bytes::copy_from_slice(key), Some(value)),
         _ => records.replace(key.to_vec(), None, Some(value)),
     }
-}
-
-fn check(records: &Records, moment: &BackupMoment, what: &str) -> Result<(), Error> {
-    let found = (records.digest.0, records.keys);
-    if found != (moment.digest, moment.keys) {
-        return Err(wrong(&format!(
-            "{what} have digest {:032x} and {} keys, and the node had {:032x} and {} keys",
-            found.0, found.1, moment.digest, moment.keys
-        )));
-    }
-    Ok(())
 }
 
 fn flush_if_large(records: &mut Records) -> Result<(), Error> {

@@ -4,8 +4,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::Dot;
+use lc_db::erasure::{ErasedKeys, hash_of, hash_of_row};
 use lc_db::{Error, Operation, Txn};
-use lc_policy::{Read, SqlKey, sql_partition_table};
+use lc_policy::{Read, SqlKey, sql_database, sql_partition_table};
 use lc_sql_txn::{Change, Fault, Partition, PrimaryFault, Storage, StorageId, Term};
 
 use super::{NodeStorage, OPERATION, map_key};
@@ -119,14 +120,32 @@ impl NodeStorage {
 
 fn apply(txn: &mut Txn<'_>, table: &str, changes: &[Change<'_>]) -> Result<(), Error> {
     changes.chunk_by(|one, next| one.storage == next.storage).try_for_each(|of_map| {
+        if of_map[0].storage.base() == StorageId::ERASED {
+            return list_erased(txn, table, of_map);
+        }
         let key = map_key(of_map[0].storage, table);
         txn.change_map(&key, of_map.iter().map(|change| (change.key, change.value)))
+    })
+}
+
+/// The list shares its entry with the deletion, so the erasure is finished in every state that lists it.
+fn list_erased(txn: &mut Txn<'_>, table: &str, names: &[Change<'_>]) -> Result<(), Error> {
+    let (database, now_ms, node) =
+        (sql_database(table).unwrap_or(table), txn.now_ms(), txn.provisional_dot().0.replica.node());
+    names.chunks(LISTED_HASHES_MAX).try_for_each(|names| {
+        let hashes: Vec<_> = names.iter().map(|name| hash_of_row(database, name.key)).collect();
+        let [id @ .., _, _, _, _, _, _, _, _] = hash_of(&[&now_ms.to_be_bytes(), hashes.as_flattened()].concat());
+        let (id, table) = (u64::from_be_bytes(id), table.to_owned());
+        let list = ErasedKeys { id, table, requested_ms: now_ms, deleted_ms: Some(now_ms), hashes };
+        list.add_to_list(txn).and_then(|()| list.mark_deleted(txn, node.0))
     })
 }
 
 /// Writes to the table with this name.
 type Run<'a> = dyn Fn(&mut Txn<'_>, &str) -> Result<(), Error> + 'a;
 
+/// As many as an erasure of keys can have.
+const LISTED_HASHES_MAX: usize = 1000;
 /// About a millisecond under the node's lock.
 const FILL_ROWS: usize = 1024;
 const FILL_BYTES: usize = 512 << 10;

@@ -37,6 +37,11 @@ pub enum Ddl {
         cascade: bool,
         concurrently: bool,
     },
+    RestoreTable {
+        name: Name,
+        time: String,
+        into: Name,
+    },
     Truncate {
         tables: Vec<Name>,
         restart_identity: bool,

@@ -233,6 +233,8 @@ pub struct Update {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Delete {
+    /// `ERASE`: no restore brings the rows back.
+    pub erases: bool,
     pub with: Option<With>,
     pub table: TableRef,
     pub using: Vec<FromItem>,

@@ -29,6 +29,11 @@ pub enum Statement {
         name: String,
         action: RegionAction,
     },
+    RestoreDatabase {
+        name: String,
+        time: String,
+        into: String,
+    },
     DropDatabase {
         name: String,
         if_exists: bool,

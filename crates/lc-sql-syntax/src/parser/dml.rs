@@ -18,7 +18,8 @@ impl Parser<'_> {
             match p.text() {
                 "insert" => p.expect("insert into")?.insert(with).map(Statement::Insert),
                 "update" => p.skip().update(with).map(Statement::Update),
-                "delete" => p.expect("delete from")?.delete(with).map(Statement::Delete),
+                "delete" => p.expect("delete from")?.delete(with, false).map(Statement::Delete),
+                "erase" => p.expect("erase from")?.delete(with, true).map(Statement::Delete),
                 "merge" => Err(unsupported("MERGE", p.pos())),
                 _ => p.query_after(with, pos).map(Statement::Query),
             }
@@ -70,8 +71,9 @@ impl Parser<'_> {
         }))
     }
 
-    fn delete(&mut self, with: Option<With>) -> Result<Box<Delete>> {
+    fn delete(&mut self, with: Option<With>, erases: bool) -> Result<Box<Delete>> {
         Ok(Box::new(Delete {
+            erases,
             with,
             table: self.changed_table()?,
             using: self.sources("using")?,

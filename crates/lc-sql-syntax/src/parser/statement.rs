@@ -35,6 +35,7 @@ impl Parser<'_> {
             "alter" => ddl(self.skip().alter()?),
             "drop" => ddl(self.skip().drop_objects()?),
             "reindex" => ddl(self.skip().reindex()?),
+            "restore" => self.skip().restore()?,
             "truncate" => ddl(self.skip().truncate()?),
             "comment" => ddl(self.expect("comment on")?.comment()?),
             "copy" => self.skip().copy()?,
@@ -371,6 +372,23 @@ impl Parser<'_> {
             _ if self.eat("owner to") => Ok(Statement::AlterDatabaseOwner { name, owner: self.role()? }),
             _ => Err(unsupported("this form of ALTER DATABASE", Pos(0))),
         }
+    }
+
+    fn restore(&mut self) -> Result<Statement> {
+        if self.eat("database") {
+            let (name, time) = (self.identifier()?, self.restored_time()?);
+            let into = self.after("into", Self::identifier)?.unwrap_or_else(|| name.clone());
+            return Ok(Statement::RestoreDatabase { name, time, into });
+        }
+        let (name, time) = (self.expect("table")?.table_name()?, self.restored_time()?);
+        let into = self.after("into", Self::table_name)?.unwrap_or_else(|| name.clone());
+        Ok(Statement::Ddl(Box::new(Ddl::RestoreTable { name, time, into })))
+    }
+
+    fn restored_time(&mut self) -> Result<String> {
+        let hint = "Write AS OF SYSTEM TIME '2026-03-01 14:30:00+00' after the name, and then INTO and the new name.";
+        let missing = Error::new(SqlState::SYNTAX_ERROR, "RESTORE needs a time").with_hint(hint).at(self.pos().0);
+        self.after(AS_OF, Self::string)?.ok_or(missing)
     }
 
     fn create_database(&mut self, name: String) -> Result<Statement> {

@@ -41,7 +41,7 @@ impl Target {
         let random = |values| random_columns(&self.table, values, input);
         let updated = random(conflict.as_ref().map_or(&values, |conflict| &conflict.values));
         let random = Random { inserted: random(&values), updated };
-        Modify { table: self.table, first: self.first, change, values, conflict, random }
+        Modify { table: self.table, first: self.first, change, values, conflict, random, erases: false }
     }
 
     fn default(&self, position: usize) -> Expr {
@@ -92,7 +92,7 @@ impl Binder<'_, '_> {
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Relation> {
         let target = self.open_target(&delete.table, Privileges::DELETE)?;
         let input = self.matching_rows(&target, &delete.using, delete.filter.as_ref())?;
-        let modify = target.modify(Change::Delete, &input, vec![], None);
+        let modify = Modify { erases: delete.erases, ..target.modify(Change::Delete, &input, vec![], None) };
         self.returning(input, modify, &delete.returning)
     }
 

@@ -78,7 +78,7 @@ pub(super) fn rename_column(object: &mut Object, from: &str, to: &str) -> Result
 }
 
 /// All expressions of an object except a view's query.
-fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
+pub(super) fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
     let Object::Table(table) = object else { return Vec::new() };
     let (table, mut all) = (Arc::make_mut(table), Vec::new());
     for column in &mut table.columns {

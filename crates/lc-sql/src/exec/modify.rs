@@ -1,7 +1,7 @@
 //! Locks and changes rows.
 
 use lc_sql_syntax::ast::LockWait;
-use lc_sql_txn::{LockMode, Partition};
+use lc_sql_txn::{Format, LockMode, Partition};
 use lc_sql_types::{Result, Value};
 
 use super::{Inputs, Machine};
@@ -53,7 +53,10 @@ impl State {
     pub fn next(&mut self, modify: &Modify, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         if inputs.starting {
             let mut writer = Writer::new(m.cx, &modify.table)?;
-            writer.random = modify.random.clone();
+            (writer.random, writer.erases) = (modify.random.clone(), modify.erases);
+            if modify.erases {
+                m.cx.txn.require_format(Format::Level15, "ERASE")?;
+            }
             let only_inserts = modify.change == Change::Insert
                 && modify.conflict.as_ref().is_none_or(|conflict| conflict.values.is_empty());
             if only_inserts && m.subplans.iter().all(|subplan| subplan.usage != Usage::Write) {

@@ -285,6 +285,7 @@ pub(crate) struct Modify {
     pub values: Vec<(usize, Expr)>,
     pub conflict: Option<Conflict>,
     pub random: Random,
+    pub erases: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_txn::{Direction, KeyRange, Scan, SchemaVersion, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{Direction, KeyRange, Scan, SchemaVersion, Snapshot, StorageId, StoredMaps, Transaction};
 use lc_sql_types::Result;
 use parking_lot::Mutex;
 
@@ -161,6 +161,27 @@ fn read(txn: &Transaction, snapshot: &Snapshot, known: &Arc<Schema>) -> Result<A
         Arc::make_mut(&mut schema).set(oid, object);
     }
     Ok(schema)
+}
+
+impl Schema {
+    /// The schema that a backup has.
+    pub fn stored(maps: &dyn StoredMaps) -> Result<Schema> {
+        let mut schema = Schema::default().with([initial_public()]);
+        maps.for_each(StorageId::SCHEMA, &mut |key, encoded| {
+            let oid = Oid::from_be_bytes(key.try_into().map_err(|_| encoding::corrupt())?);
+            let object = (!encoded.is_empty()).then(|| encoding::decode(encoded)).transpose()?;
+            schema.set(oid, object.map(|object| (object, Bytes::new())));
+            Ok(())
+        })?;
+        Ok(schema)
+    }
+
+    /// A copy with more or other objects, which only serves to look names up.
+    pub fn with(&self, objects: impl IntoIterator<Item = Object>) -> Schema {
+        let mut schema = self.clone();
+        objects.into_iter().for_each(|object| schema.set(object.header().oid, Some((object, Bytes::new()))));
+        schema
+    }
 }
 
 /// A new database stores nothing, but has this namespace.

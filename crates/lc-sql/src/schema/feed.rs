@@ -110,7 +110,7 @@ impl Table {
         txn.note_previous(storage, &id.to_be_bytes(), &encoded)
     }
 
-    fn key_columns(&self) -> impl Iterator<Item = ColumnId> {
+    pub(crate) fn key_columns(&self) -> impl Iterator<Item = ColumnId> {
         self.primary_key().into_iter().flat_map(|index| &index.keys).filter_map(|key| key.column())
     }
 }

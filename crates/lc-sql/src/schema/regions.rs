@@ -145,7 +145,8 @@ impl Regions {
     }
 }
 
-fn encloses(outer: Option<&[String]>, inner: Option<&[String]>) -> bool {
+/// `None` is everywhere.
+pub(crate) fn encloses(outer: Option<&[String]>, inner: Option<&[String]>) -> bool {
     outer.is_none_or(|outer| inner.is_some_and(|inner| inner.iter().all(|region| outer.contains(region))))
 }
 

@@ -22,6 +22,7 @@ impl Session {
             Statement::Transaction(it) => self.control(it)?,
             Statement::CreateDatabase { name, options, regions } => self.create_database(name, options, regions)?,
             Statement::AlterDatabaseRegions { name, action } => self.alter_regions(name, action)?,
+            Statement::RestoreDatabase { name, time, into } => self.restore_database(name, time, into)?,
             Statement::DropDatabase { name, if_exists, force } => self.drop_database(name, *if_exists, *force)?,
             Statement::AlterDatabaseSet { name, set } => self.alter_database(name, set.as_ref())?,
             Statement::AlterDatabaseOwner { name, owner } => self.give_database(name, owner.as_deref())?,
@@ -104,6 +105,7 @@ impl Session {
         match ddl {
             Ddl::CreateIndex(index) if index.concurrently => self.refuse_block("CREATE INDEX CONCURRENTLY")?,
             Ddl::Reindex { concurrently: true, .. } => self.refuse_block("REINDEX CONCURRENTLY")?,
+            Ddl::RestoreTable { name, time, into } => return self.restore_table(name, time, into),
             Ddl::Drop { concurrently: true, .. } => self.refuse_block("DROP INDEX CONCURRENTLY")?,
             _ => {}
         }

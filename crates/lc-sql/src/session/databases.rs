@@ -129,7 +129,7 @@ impl Session {
         Ok(tag)
     }
 
-    fn admit_change(&self, command: &'static str) -> Result<&'static str> {
+    pub(super) fn admit_change(&self, command: &'static str) -> Result<&'static str> {
         // The host checks the rights of the role that it was last told of.
         self.state.access();
         self.state.check_read_write(command)?;

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use lc_sql_types::Result;
+use lc_sql_txn::{Partitions, StoredMaps};
+use lc_sql_types::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{Cluster, RegionChange};
+use crate::schema::Restrictions;
 use crate::{Access, Monitor};
 
 /// The stack of a session's thread. It holds the deepest statement that is accepted, also in an unoptimised build.
@@ -41,6 +43,10 @@ pub trait Host {
     }
     /// Makes a change if the user has the right to. It cannot be rolled back.
     fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()>;
+    /// Reads a database from the node's archive. `check` fails once the statement is interrupted.
+    fn past(&self, _database: &str, _time_ms: u64, _check: &dyn Fn() -> Result<()>) -> Result<Past> {
+        Err(Error::unsupported("RESTORE on this server"))
+    }
     /// `None` if the server has no regions.
     fn cluster(&self) -> Option<&dyn Cluster> {
         None
@@ -73,7 +79,7 @@ pub enum DatabaseChange {
     Settings(BTreeMap<String, String>),
     /// Calls [`Session::change_regions`](super::Session::change_regions) in a new session of that database.
     Regions(RegionChange),
-    /// Like `Create`. This and the next need format level 15.
+    /// Like `Create`. This and the following need format level 15.
     CreateWith {
         /// It gets all rights in the database.
         owner: Option<String>,
@@ -82,6 +88,31 @@ pub enum DatabaseChange {
     },
     /// Moves these rights to another user or role.
     Owner(String),
+    /// Calls [`Session::restore_objects`](super::Session::restore_objects) in a new session of that database.
+    Restore {
+        /// The database in the archive.
+        source: String,
+        /// Unix ms.
+        time_ms: u64,
+    },
+}
+
+/// A database at an earlier time, without the rows that have been erased since.
+pub struct Past {
+    /// Its description then.
+    pub database: DatabaseInfo,
+    /// Writes from this time on are left out, Unix ms.
+    pub time_ms: u64,
+    /// Its descriptors and rows.
+    pub maps: Box<dyn StoredMaps>,
+    /// The partitions that `maps` has.
+    pub stored: Partitions,
+    /// The regions that were allowed to store a partition then, and still are.
+    pub restrictions: Restrictions,
+    /// Why a table may have been restricted in a way that `restrictions` does not show.
+    pub later_restriction: Option<String>,
+    /// Whether the archive is known to have the writes of all nodes.
+    pub is_complete: bool,
 }
 
 /// A row of `pg_database`.

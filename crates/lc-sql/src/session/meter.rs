@@ -103,7 +103,10 @@ impl Session {
             Some((parsed, began, round_trips)) => Finished {
                 text: parsed.shape.1.get_or_init(|| lc_sql_syntax::normalize(&parsed.text[parsed.shape.0.clone()])),
                 kind: parsed.statement.as_ref().and_then(kind),
-                is_definition: matches!(parsed.statement, Some(Statement::Ddl(_) | Statement::Access(_))),
+                is_definition: matches!(
+                    parsed.statement,
+                    Some(Statement::Ddl(_) | Statement::Access(_) | Statement::RestoreDatabase { .. })
+                ),
                 took: self.state.now().saturating_sub(*began),
                 round_trips: self.txn.round_trips().saturating_sub(*round_trips),
                 error,

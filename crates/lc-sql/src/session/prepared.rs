@@ -47,6 +47,7 @@ impl Parsed {
             S::Access(it) => !matches!(**it, Access::Grant(_) | Access::Revoke(_) | Access::DefaultPrivileges { .. }),
             S::CreateDatabase { .. }
             | S::DropDatabase { .. }
+            | S::RestoreDatabase { .. }
             | S::AlterDatabaseSet { .. }
             | S::AlterDatabaseOwner { .. }
             | S::Checkpoint => true,

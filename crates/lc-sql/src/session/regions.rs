@@ -47,7 +47,7 @@ impl Session {
         self.without_commit(|cx| zone::prepare(cx, table, if_exists, given))
     }
 
-    fn without_commit(&mut self, work: impl FnOnce(&mut Context) -> Result<()>) -> Result<()> {
+    pub(super) fn without_commit(&mut self, work: impl FnOnce(&mut Context) -> Result<()>) -> Result<()> {
         let notices = self.state.notices.len();
         work(&mut self.schema_context()?)?;
         self.state.notices.truncate(notices);

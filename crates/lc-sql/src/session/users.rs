@@ -14,6 +14,7 @@ use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, bail, error};
 
 pub(crate) use defaults::{default_lists, grant_defaults};
+pub(crate) use grant::copy_grants;
 pub(super) use pending::PendingEdits;
 
 use super::{Session, State, settings};

@@ -24,6 +24,8 @@ pub(super) struct Removal {
     pub from: Partition,
     /// The row's new partition, if it has kept the key.
     pub kept_in: Option<Partition>,
+    /// Whether the children that it deletes are erased.
+    pub erases: bool,
 }
 
 /// Why a key must have no children.
@@ -131,7 +133,7 @@ impl Link {
         };
         if !matches!(action, Action::Check | Action::Restrict) {
             let mut writer = Writer::in_schema(cx, self.schema.clone(), &self.child)?;
-            writer.queue = std::mem::take(queue);
+            (writer.queue, writer.erases) = (std::mem::take(queue), removal.erases);
             let deletes = action == Action::Cascade && new.is_none();
             let mode = if deletes { LockMode::FOR_UPDATE } else { LockMode::FOR_NO_KEY_UPDATE };
             self.for_each_child(cx, visible, old, mode, &mut |cx, id, row| {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, KeyRange, Partition, Partitions, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{Direction, KeyRange, Partition, Partitions, Scan, Snapshot, StorageId, StoredMaps, Transaction};
 use lc_sql_types::{Result, Value, bail, decode_row};
 
 use super::key::{encode_prefix, row_id};
@@ -161,6 +161,22 @@ pub(crate) fn fetch(txn: &Transaction, snapshot: &Snapshot, table: &Table, id: R
     let mut row = vec![Value::Null; table.columns.len()];
     decode(table, &stored, &all_columns(table).collect::<Vec<_>>(), &mut row)?;
     Ok(Some(row))
+}
+
+/// Visits the complete rows that a backup has in some partitions.
+pub(super) fn for_each_stored(
+    maps: &dyn StoredMaps,
+    table: &Table,
+    partitions: Partitions,
+    mut visit: impl FnMut(RowId, &mut [Value]) -> Result<()>,
+) -> Result<()> {
+    let (wanted, mut row) = (all_columns(table).collect::<Vec<_>>(), vec![Value::Null; table.columns.len()]);
+    partitions.iter().try_for_each(|partition| {
+        maps.for_each(table.storage.in_partition(partition), &mut |key, stored| {
+            decode(table, stored, &wanted, &mut row)?;
+            visit(row_id(key)?, &mut row)
+        })
+    })
 }
 
 fn all_columns(table: &Table) -> impl Iterator<Item = (u32, usize)> {

@@ -6,7 +6,7 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, SqlState, Type, Value};
 
 use super::children::find_children_in;
-use super::{build, readable};
+use super::{RowCopy, build, readable, restored};
 use crate::context::Context;
 use crate::schema::encoding::{self, Stored, corrupt, records, variants};
 use crate::schema::{ColumnId, Constraint, Index, Oid, Table};
@@ -35,7 +35,7 @@ pub(super) enum Work {
     },
 }
 
-enum Task {
+pub(super) enum Task {
     /// The table may differ from the stored one, because DDL stores it last.
     Rows {
         table: Box<Table>,
@@ -44,6 +44,11 @@ enum Task {
     Children {
         constraint: Oid,
         keys: Vec<Vec<Value>>,
+    },
+    Restore {
+        database: String,
+        time_ms: u64,
+        copies: Vec<RowCopy>,
     },
 }
 
@@ -57,10 +62,11 @@ struct Request {
 
 records! {
     Request { partition times settings task }
+    RowCopy { from source into numbers }
 }
 
 variants! {
-    Task { 1 Rows { table work }, 2 Children { constraint keys } }
+    Task { 1 Rows { table work }, 2 Children { constraint keys }, 3 Restore { database time_ms copies } }
     Work {
         1 BuildIndex(it), 2 CompareKeys(it), 3 Rewrite { into changes }, 4 NotNull(it), 5 Validate(it),
         6 FindLabel { ty region }
@@ -95,7 +101,7 @@ pub(super) fn find_children(
     Ok(found.map(|at| at as usize))
 }
 
-fn send(cx: &Context, partition: Partition, task: Task) -> Result<Vec<u8>> {
+pub(super) fn send(cx: &Context, partition: Partition, task: Task) -> Result<Vec<u8>> {
     let settings =
         SETTINGS.iter().map(|name| cx.session.settings.get(name).map(str::to_owned)).collect::<Result<_>>()?;
     let times = (cx.session.transaction_micros, cx.session.statement_micros);
@@ -115,6 +121,10 @@ pub(crate) fn run_task(cx: &mut Context, request: &[u8]) -> Result<Vec<u8>> {
         Task::Rows { table, work } => build::perform(cx, &table, partition, &work, true).map(|it| vec![it.into()]),
         Task::Children { constraint, keys } => {
             find_children_in(cx, partition, constraint, &keys).map(|found| encoding::encode(&found.map(|at| at as u32)))
+        }
+        Task::Restore { database, time_ms, copies } => {
+            let past = restored::open_for_task(cx, &database, time_ms, &copies)?;
+            restored::copy_rows(cx, &past, partition, &copies).map(|()| vec![past.is_complete.into()])
         }
     };
     outcome.map_err(without_values)

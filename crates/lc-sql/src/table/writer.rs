@@ -17,7 +17,7 @@ use super::partitions::is_within;
 use super::scanned_keys::ScannedIndex;
 use super::unique::UniqueKey;
 use super::{
-    Attempt, RowId, Rules, batched, enter, fetch, is_wide, locked_schema, request_rerun, require_readable,
+    Attempt, RowId, Rules, batched, enter, erasure, fetch, is_wide, locked_schema, request_rerun, require_readable,
     require_same_table, rerunnable, row_lock, row_storage, rules, stale, update_mode, violation,
 };
 use crate::access::{self, Use};
@@ -42,6 +42,8 @@ pub(crate) struct Writer {
     pub(super) queue: Queue,
     pub(super) bulk: Bulk,
     pub random: Random,
+    /// Whether restores must leave out the rows that it deletes.
+    pub erases: bool,
     /// The partitions in which the table is locked.
     entered: Partitions,
     rules: Arc<Rules>,
@@ -74,6 +76,7 @@ impl Writer {
             queue: Queue::default(),
             bulk: Bulk::No,
             random: Random::default(),
+            erases: false,
             key: EntryKey::default(),
             old_key: EntryKey::default(),
             encoded: Vec::new(),
@@ -157,6 +160,10 @@ impl Writer {
         let partition = Partition::of_row(id);
         self.enter(cx, partition)?;
         self.table.note_lost_key(cx.txn, (row_storage(&self.table, id), id), old, None)?;
+        if self.erases {
+            let names = erasure::names(&self.schema, &self.table, id, old);
+            names.iter().try_for_each(|name| cx.txn.put(StorageId::ERASED.in_partition(partition), name, &[]))?;
+        }
         cx.txn.remove(row_storage(&self.table, id), &id.to_be_bytes())?;
         for (index, rules) in self.table.indexes.iter().zip(&self.rules.indexes).filter(|(index, _)| !index.is_invalid)
         {
@@ -300,7 +307,8 @@ impl Writer {
                 continue;
             }
             let values = |row| values_of(&self.table, &key.parent_columns, row);
-            let removal = Removal { old: values(old), new: new.map(|(_, new)| values(new)), from, kept_in };
+            let removal =
+                Removal { old: values(old), new: new.map(|(_, new)| values(new)), from, kept_in, erases: self.erases };
             if self.schema.regions().is_some() {
                 // The locks join this batch, so that a check that finds no children needs no other one.
                 self.links.open_removal(cx, constraint.oid, &removal)?;

@@ -37,6 +37,8 @@ pub async fn run(options: EraseOptions) -> Result<(), Error> {
         Some(EraseAction::Status { id: Some(id) }) => print_one(&ask(&node, id).await?, None, &places, &options).await,
         Some(EraseAction::Status { id: None }) => print_all(&node, &options).await,
         Some(EraseAction::Purge) => {
+            // `ERASE` cannot reach the backups itself.
+            export(&node, &places).await?;
             let Erasures { erasures } = node.ask("POST", "/v1/erasures/purge", None, &[]).await?.parse()?;
             // An erasure that has failed in one shard is still unfinished in the others. Only a new one can replace it.
             let is_pending = |erasure: &&Erasure| erasure.ended_ms.is_none() && erasure.state != "failed";

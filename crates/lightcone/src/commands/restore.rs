@@ -60,8 +60,7 @@ struct Outcome {
     restored: Restored,
     /// The time before which an archive has the writes of all nodes, if that is known.
     complete_ms: Option<u64>,
-    /// The tables that have their latest dials, because those restrict more.
-    restricted: Vec<String>,
+    declared: lc_backup::Plan,
 }
 
 /// Makes the data directory, completely or not at all. If the future is dropped, the next restore removes its draft.
@@ -251,9 +250,7 @@ async fn restore(
             let has_all = options.wait_for.is_empty() && options.to_time.is_some_and(|ms| complete_ms >= Some(ms));
             let none = BTreeSet::new();
             let finished = draft.finish(&Target { awaited: if has_all { &none } else { &awaited }, ..target });
-            finished
-                .map(|restored| Outcome { restored, complete_ms, restricted: declared.restricted })
-                .map_err(Error::from)
+            finished.map(|restored| Outcome { restored, complete_ms, declared }).map_err(Error::from)
         }
         Err(error) => {
             drop(draft);

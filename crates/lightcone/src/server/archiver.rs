@@ -5,6 +5,7 @@
 
 mod erasures;
 mod log;
+mod reading;
 mod retention;
 mod snapshots;
 
@@ -36,6 +37,8 @@ pub struct Archiver {
 struct Progress {
     /// The archive can restore everything that the node had at this time, Unix ms.
     archived_ms: Option<u64>,
+    /// `RESTORE` needs an upload at this time or later, even if the node is idle.
+    awaited_ms: Option<u64>,
     snapshot_ms: Option<u64>,
     left_out: Vec<String>,
     error: Option<String>,
@@ -48,6 +51,7 @@ impl Archiver {
     /// Starts to archive the node.
     pub fn start(node: Arc<Node>, target: ArchiveTarget) -> Arc<Archiver> {
         set_archived_slots(&node, 0);
+        reading::remove_files(&node);
         let (started_ms, progress) = (node.right_ms(), Mutex::default());
         let archiver =
             Arc::new(Archiver { node, target, started_ms, progress, stop: Notify::new(), stopped: Notify::new() });
@@ -133,7 +137,8 @@ impl Archiver {
             Some(log) => log,
             None => slot.insert(self.open(&state).await?),
         };
-        if log.append(&self.node, &state, is_last).await? == Appended::EntriesGone {
+        let is_awaited = self.progress.lock().awaited_ms.is_some();
+        if log.append(&self.node, &state, is_last || is_awaited).await? == Appended::EntriesGone {
             *slot = Some(Log::begin(&self.node, &self.target.store, &state).await?);
             return Err(Error::Asked(
                 "the journal no longer has all entries that the archive lacks; a new timeline begins".to_owned(),
@@ -142,6 +147,7 @@ impl Archiver {
         let outcome = log.tend_snapshots(&self.node, &self.target, &state).await;
         let outcome = outcome.and(log.upload_erasures(&self.node, &self.target).await);
         let mut progress = self.progress.lock();
+        progress.awaited_ms.take_if(|awaited_ms| is_awaited && *awaited_ms <= state.at_ms);
         (progress.snapshot_ms, progress.left_out) = (log.snapshot_ms(), state.continuity.left_out);
         let prune_failure = log.prune_failure();
         progress.failures += u64::from(prune_failure.is_some() && prune_failure != progress.prune_failure);

@@ -13,6 +13,7 @@ use crate::access::held_by;
 use crate::context::Context;
 use crate::ddl::find_relation;
 use crate::schema::{Object, Oid};
+use crate::session::DatabaseInfo;
 
 /// Half of the space that a user or role has.
 const KEPT_BYTES_MAX: usize = 4 << 10;
@@ -135,6 +136,23 @@ pub(super) fn execute(
         }
     }
     Ok(())
+}
+
+/// At the commit, gives every role the privileges that it has on some objects of `source` for their copies in this
+/// database. `copy_of` returns the id of a copy.
+pub(crate) fn copy_grants(cx: &mut Context, source: &DatabaseInfo, copy_of: impl Fn(u64) -> Option<u64>) -> Result<()> {
+    let Some(directory) = cx.session.directory() else { return Ok(()) };
+    let from = Grants::database(&source.name, source.oid);
+    let to = Grants::database(&cx.session.database.name, cx.session.database.oid);
+    let mut edits = Vec::new();
+    for name in directory.users().into_keys().chain(directory.roles().keys().map(String::as_str)) {
+        let mut copies = Grants::default();
+        for (_, id, held) in directory.rules(name).iter().flat_map(|it| it.grants.iter()).filter(|it| it.0 == from) {
+            copy_of(id).into_iter().for_each(|copy| copies.add(&to, copy, held));
+        }
+        edits.extend((!copies.is_empty()).then(|| edit(EditKind::Alter, name, copies.rules(true))));
+    }
+    change_users(cx.session, edits, true)
 }
 
 pub(super) fn still_held(role: &str, object: &str) -> Error {

@@ -24,7 +24,7 @@ pub struct EraseOptions {
     #[arg(long)]
     pub now: bool,
     /// A directory of backups, an archive, or a directory above such places. The output lists the backups that still
-    /// contain the keys. `erase` and `erase export` also store the list of erased keys there. Can be repeated.
+    /// contain the keys. `erase`, `erase purge` and `erase export` also store the list of erased keys there. Can be repeated.
     #[arg(long, value_name = "DIR", global = true)]
     pub backups: Vec<String>,
     /// A TOML file, such as a node's configuration, whose `[archive]` section has the endpoint and the credentials for

@@ -1,4 +1,4 @@
-//! Changes the regions of a database other than the session's. That takes a session at its main primary.
+//! Changes the regions of a database other than the session's, or restores its objects. That takes a session at its main primary.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,12 @@ use crate::sessions::{self, Client, Identity};
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(100);
 
-/// The answer to [`Request::ChangeRegions`] is this or null.
+pub(crate) enum Work {
+    Regions(RegionChange),
+    Restore { source: String, time_ms: u64 },
+}
+
+/// The answer to [`Request::ChangeRegions`] and [`Request::Restore`] is this or null.
 #[derive(Serialize, Deserialize)]
 struct Failure {
     code: String,
@@ -26,24 +31,29 @@ struct Failure {
 }
 
 /// `identity` names the database.
-pub(crate) fn request(server: &Arc<SqlServer>, identity: &Arc<Identity>, change: &RegionChange) -> Result<()> {
+pub(crate) fn request(server: &Arc<SqlServer>, identity: &Arc<Identity>, work: &Work) -> Result<()> {
     let mut outcome = Ok(());
     server.wait_until(PRIMARY_TIMEOUT, || {
-        outcome = attempt(server, identity, change);
+        outcome = attempt(server, identity, work);
         !outcome.as_ref().is_err_and(|error| error.state == SqlState::SERIALIZATION_FAILURE)
     });
     outcome
 }
 
-fn attempt(server: &Arc<SqlServer>, identity: &Arc<Identity>, change: &RegionChange) -> Result<()> {
+fn attempt(server: &Arc<SqlServer>, identity: &Arc<Identity>, work: &Work) -> Result<()> {
     let lost = || error!(SERIALIZATION_FAILURE, "the primary of database \"{}\" is unreachable", identity.database);
     let primary = server.node.primary(&identity.database).ok_or_else(lost)?;
     let requester = server.sessions.of_this_thread();
     if primary == server.node_id() {
-        return execute(server, identity, Client::Nested(requester), change);
+        return execute(server, identity, Client::Nested(requester), work);
     }
     let version = server.node.catalogue().version();
-    let request = Request::ChangeRegions { version, identity: identity.clone(), change: change.clone() };
+    let request = match (work, identity.clone()) {
+        (Work::Regions(change), identity) => Request::ChangeRegions { version, identity, change: change.clone() },
+        (Work::Restore { source, time_ms }, identity) => {
+            Request::Restore { version, identity, source: source.clone(), time_ms: *time_ms }
+        }
+    };
     let mut channel = peers::send(server, primary, &request).ok_or_else(lost)?;
     loop {
         if let Some((answer, _)) = channel.receive(POLL).map_err(|_| lost())? {
@@ -57,8 +67,8 @@ fn attempt(server: &Arc<SqlServer>, identity: &Arc<Identity>, change: &RegionCha
     }
 }
 
-pub(crate) fn serve(server: &Arc<SqlServer>, mut channel: Channel, identity: &Arc<Identity>, change: &RegionChange) {
-    let outcome = execute(server, identity, Client::Forwarded(channel.endpoint().clone()), change);
+pub(crate) fn serve(server: &Arc<SqlServer>, mut channel: Channel, identity: &Arc<Identity>, work: &Work) {
+    let outcome = execute(server, identity, Client::Forwarded(channel.endpoint().clone()), work);
     let failure = outcome.err().map(|error| Failure {
         code: error.state.code().to_owned(),
         message: error.message.clone(),
@@ -68,10 +78,13 @@ pub(crate) fn serve(server: &Arc<SqlServer>, mut channel: Channel, identity: &Ar
     _ = channel.send(serde_json::json!(failure).to_string().as_bytes(), None);
 }
 
-fn execute(server: &Arc<SqlServer>, identity: &Arc<Identity>, client: Client, change: &RegionChange) -> Result<()> {
+fn execute(server: &Arc<SqlServer>, identity: &Arc<Identity>, client: Client, work: &Work) -> Result<()> {
     let mut session = sessions::open(server, identity, client)?;
     session.begin_request();
     session.require_primary()?;
-    session.change_regions(change)?;
+    match work {
+        Work::Regions(change) => session.change_regions(change)?,
+        Work::Restore { source, time_ms } => session.restore_objects(source, *time_ms)?,
+    }
     session.commit(None)
 }

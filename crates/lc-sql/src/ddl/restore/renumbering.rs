@@ -1,0 +1,123 @@
+//! Gives restored descriptors the oids and storage that they have in this database.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lc_sql_txn::Partitions;
+use lc_sql_types::{Result, Type, TypeKind, Value};
+
+use super::Selection;
+use crate::context::Context;
+use crate::ddl::{enum_type, text};
+use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Schema, Table};
+
+pub(super) struct Renumbering {
+    /// By the oid at the restored time.
+    oids: BTreeMap<Oid, Oid>,
+    copies: BTreeSet<Oid>,
+}
+
+impl Renumbering {
+    pub fn new(cx: &mut Context, selection: &Selection) -> Result<Renumbering> {
+        let (mut oids, mut copies) = (selection.existing.clone(), BTreeSet::new());
+        for object in selection.objects.iter().filter(|it| !selection.existing.contains_key(&it.header().oid)) {
+            let parts = match object {
+                Object::Table(it) => {
+                    it.indexes.iter().map(|it| it.oid).chain(it.constraints.iter().map(|it| it.oid)).collect()
+                }
+                Object::Enum(it) => it.label_oids.clone(),
+                _ => Vec::new(),
+            };
+            let new = if matches!(object, Object::Enum(_)) {
+                enum_type::header(cx, 0, "")?.oid
+            } else {
+                cx.txn.next_oid()?
+            };
+            oids.insert(object.header().oid, new);
+            copies.insert(new);
+            for part in parts {
+                oids.insert(part, cx.txn.next_oid()?);
+            }
+        }
+        Ok(Renumbering { oids, copies })
+    }
+
+    pub fn is_copy(&self, new: Oid) -> bool {
+        self.copies.contains(&new)
+    }
+
+    fn change(&self, oid: &mut Oid) {
+        *oid = self.oids.get(oid).copied().unwrap_or(*oid);
+    }
+
+    fn change_type(&self, ty: &mut Type) {
+        if let Some(oid) = self.oids.get(&ty.base().oid()).filter(|_| ty.base().kind() == TypeKind::Enum) {
+            *ty = if ty.is_array() { Type::enumeration(*oid).array() } else { Type::enumeration(*oid) };
+        }
+    }
+
+    /// A table is still in the main partition, and has no rows.
+    pub fn copy_of(&self, cx: &Context, old: &Object) -> Result<Object> {
+        let mut new = old.clone();
+        let header = new.header_mut();
+        [&mut header.oid, &mut header.namespace].into_iter().for_each(|oid| self.change(oid));
+        for column in new.columns_mut() {
+            self.change_type(&mut column.ty);
+            column.missing = Value::Null;
+            if let ColumnDefault::Identity { sequence, .. } = &mut column.default {
+                self.change(sequence);
+            }
+        }
+        text::expressions_mut(&mut new).into_iter().flat_map(|it| &mut it.objects).for_each(|oid| self.change(oid));
+        match &mut new {
+            Object::Table(table) => self.change_parts(cx, Arc::make_mut(table))?,
+            Object::View(view) => {
+                let view = Arc::make_mut(view);
+                let sources = view.sources.iter_mut().map(|source| &mut source.relation);
+                sources.chain(&mut view.query.objects).for_each(|oid| self.change(oid));
+            }
+            Object::Sequence(sequence) => {
+                let sequence = Arc::make_mut(sequence);
+                sequence.storage = cx.txn.create_storage()?;
+                sequence.owned_by.iter_mut().for_each(|(table, _)| self.change(table));
+            }
+            Object::Enum(it) => Arc::make_mut(it).label_oids.iter_mut().for_each(|oid| self.change(oid)),
+            Object::Namespace(_) | Object::Regions(_) => {}
+        }
+        Ok(new)
+    }
+
+    fn change_parts(&self, cx: &Context, table: &mut Table) -> Result<()> {
+        table.partitions = Partitions::MAIN;
+        table.storages_mut().try_for_each(|storage| cx.txn.create_storage().map(|new| *storage = new))?;
+        for index in &mut table.indexes {
+            self.change(&mut index.oid);
+            index.keys.iter_mut().for_each(|key| self.change_type(&mut key.ty));
+        }
+        for constraint in &mut table.constraints {
+            self.change(&mut constraint.oid);
+            match &mut constraint.kind {
+                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => self.change(index),
+                ConstraintKind::ForeignKey(key) => {
+                    [&mut key.parent, &mut key.parent_index].into_iter().for_each(|oid| self.change(oid))
+                }
+                ConstraintKind::Check(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The old and new numbers in a table's columns: the ranks of labels, and the oids of objects.
+    pub fn values(&self, old: &Schema, new: &Schema, table: &Table) -> Vec<(ColumnId, Vec<(i64, i64)>)> {
+        let pairs = |column: &Column| -> Option<Vec<_>> {
+            if column.ty.base().is_reg() {
+                return Some(self.oids.iter().map(|(old, new)| (i64::from(*old), i64::from(*new))).collect());
+            }
+            let then = old.enum_type(column.ty.base().oid())?;
+            let now = new.enum_type(*self.oids.get(&then.oid)?)?;
+            let rank = |label: &str| now.labels.iter().find(|it| it.label == label).map(|it| it.rank);
+            Some(then.labels.iter().filter_map(|it| Some((it.rank, rank(&it.label)?))).collect())
+        };
+        table.columns.iter().filter_map(|column| Some((column.id, pairs(column)?))).collect()
+    }
+}

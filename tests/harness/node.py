@@ -62,15 +62,15 @@ class Node:
         (self.directory / name).touch(mode=0o600)
         (self.directory / name).write_text(f"{text}\n")
 
-    def spawn(self) -> None:
+    def spawn(self, *options: str) -> None:
         """Starts the node without waiting for it."""
-        command = [*self.launcher, self.program, "server", "--config", self.config]
+        command = [*self.launcher, self.program, "server", "--config", self.config, *options]
         with self.log.open("a") as log:
             self.process = subprocess.Popen(command, stderr=log, env=self.environment)
 
-    def start(self, healthy: bool = True) -> None:
+    def start(self, healthy: bool = True, options: tuple[str, ...] = ()) -> None:
         """Starts the node and waits until it is healthy, or with `healthy=False` until it responds."""
-        self.spawn()
+        self.spawn(*options)
         process = self.process
 
         def is_up() -> bool:

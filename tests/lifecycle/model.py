@@ -71,6 +71,10 @@ class Database:
     ledger: Members
     # Empty if its tables have no localities.
     regions: list[str] = field(default_factory=list)
+    # Whether the accounts are in all regions. Otherwise the anchor region is a super region.
+    is_spread: bool = False
+    # The rows of the table `visitors`, including the erased ones.
+    visitors: list[str] = field(default_factory=list)
 
 
 @dataclass
@@ -109,6 +113,9 @@ class Model:
     tables: dict[str, Table] = field(default_factory=lambda: {"default": Table()})
     # The SQL database. There is none before an upgrade is complete.
     bank: Database | None = None
+    # Whether the operator has set the dials of a database, which then no longer follows its cluster.
+    has_sql_dials: bool = False
+    erased_visitors: set[str] = field(default_factory=set)
     canaries: dict[str, Canary] = field(default_factory=dict)
     # Whether each user is enabled. No user may read a canary.
     users: dict[str, bool] = field(default_factory=dict)

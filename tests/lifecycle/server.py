@@ -55,9 +55,9 @@ class Server(Node):
     def has_ca_key(self) -> bool:
         return (self.directory / "authority.key").exists()
 
-    def start(self, healthy: bool = False) -> None:
-        self.shell.note(f"lightcone server --config {self.config} &")
-        super().start(healthy)
+    def start(self, healthy: bool = False, options: tuple[str, ...] = ()) -> None:
+        self.shell.note(" ".join([f"lightcone server --config {self.config}", *options, "&"]))
+        super().start(healthy, options)
 
     def stand_by(self) -> None:
         """Starts a spare."""

@@ -1,7 +1,7 @@
 """A SQL database of accounts and transfers, with indexes, foreign keys, a collation, row locks and a sequence.
 
-Most seeds with several regions spread the accounts over them, so that most transfers have several primaries. They also
-have a table with a canary, which is restricted to the anchor region.
+Most seeds with several regions spread the accounts over them, so that most transfers have several primaries. The others
+make the anchor region a super region. Both have a table with a canary, which is restricted to the anchor region.
 """
 
 import random
@@ -28,6 +28,8 @@ CREATE TABLE transfers (
 );
 CREATE INDEX by_source ON transfers (source, id);
 CREATE INDEX by_name ON transfers (name) WHERE name ~ '^[[:xdigit:]]+$';
+CREATE TABLE visitors (name text PRIMARY KEY);
+CREATE TABLE receipts (name text);
 INSERT INTO accounts SELECT generate_series(0, {len(ACCOUNTS) - 1}), {OPENING_BALANCE}
 """
 LOCALITIES = """
@@ -35,10 +37,10 @@ ALTER TABLE currencies SET LOCALITY GLOBAL;
 ALTER TABLE accounts SET LOCALITY REGIONAL BY ROW;
 ALTER TABLE transfers SET LOCALITY REGIONAL BY ROW
 """
-SECRETS = (
-    "CREATE TABLE secrets (secret text PRIMARY KEY)",
-    f"ALTER TABLE secrets CONFIGURE ZONE USING constraints = '[+region={ANCHOR}]'",
-    f"INSERT INTO secrets VALUES ('{SQL_CANARY}') ON CONFLICT DO NOTHING",
+ZONE = f"ALTER TABLE secrets CONFIGURE ZONE USING constraints = '[+region={ANCHOR}]'"
+SUPER_REGION = (
+    f'ALTER DATABASE bank ADD SUPER REGION alone VALUES "{ANCHOR}"',
+    f'ALTER TABLE secrets SET LOCALITY REGIONAL BY TABLE IN "{ANCHOR}"',
 )
 INSERT = "INSERT INTO transfers (name, source, target, amount) VALUES (%s, %s, %s, %s)"
 LOCK_ACCOUNTS = """
@@ -59,6 +61,8 @@ class Bank(Kind):
             create_database(run, run.sql_random.choice(run.cluster.nodes))
         for node in serving_nodes(run):
             run.until(f"{node} commits a SQL transfer", new_transfer(run.model.bank, run.sql_random, node))
+        if run.model.bank.regions and run.cluster.is_healthy:
+            run.until("a transaction over a restricted and an ordinary row commits", lambda: keep_secret(run))
 
     def background_request(self, run: Run, dice: random.Random) -> None:
         if (bank := run.model.bank) and (nodes := run.cluster.serving):
@@ -73,6 +77,7 @@ class Bank(Kind):
             run.until(f"{node} answers a strong SQL read", lambda it=node: check_primary(run.model.bank, it))
             run.until(f"the SQL rows of {node} match the model", lambda it=node: problem(run.model.bank, it, "session"))
             run.until(f"exactly the enabled users can use SQL at {node}", lambda it=node: misjudged_users(run, it))
+            run.until(f"{node} has the SQL visitors and their grant", lambda it=node: check_visitors(run, it))
             if run.model.bank.regions and run.cluster.is_healthy:
                 run.until(f"{node} answers a read of the restricted SQL row", lambda it=node: check_secret(it))
 
@@ -109,21 +114,34 @@ def create_database(run: Run, node: Server) -> None:
     # The previous release has no such collation. An upgrade from it rebuilds the index with the regular expression.
     administer(run, node, "bank", SCHEMA.format(collation='COLLATE "en_US"' if run.cluster.is_upgraded else ""))
     run.model.bank = Database(Table(home=node.region, is_consensus=len(run.cluster.regions) >= 3), Ledger(read=()))
-    if len(run.cluster.regions) > 1 and run.sql_random.random() < 0.7:
+    bank = run.model.bank
+    bank.visitors = [uuid4().hex for _ in range(8)]
+    administer(run, node, "bank", f"INSERT INTO visitors SELECT unnest(ARRAY{bank.visitors}) ON CONFLICT DO NOTHING")
+    administer(run, node, "bank", "CREATE ROLE IF NOT EXISTS clerk")
+    administer(run, node, "bank", "GRANT SELECT ON visitors TO clerk")
+    if len(run.cluster.regions) > 1 and (choice := run.sql_random.random()) < 0.9:
         administer(run, node, "bank", f'ALTER DATABASE bank SET PRIMARY REGION "{node.region}"')
-        administer(run, node, "bank", LOCALITIES)
+        if choice < 0.6:
+            administer(run, node, "bank", LOCALITIES)
+            bank.is_spread = True
         spread_accounts(run, run.cluster.regions)
-        for statement in SECRETS:
+        restriction = [ZONE] if bank.is_spread else SUPER_REGION
+        secret = f"INSERT INTO secrets VALUES ('{SQL_CANARY}') ON CONFLICT DO NOTHING"
+        for statement in ("CREATE TABLE secrets (secret text PRIMARY KEY)", *restriction, secret):
             administer(run, run.cluster.anchor(), "bank", statement)
 
 
 def spread_accounts(run: Run, regions: list[str]) -> None:
     region = f"(ARRAY{regions})[id % {len(regions)} + 1]::crdb_internal_region"
-    administer(run, run.sql_random.choice(run.cluster.nodes), "bank", f"UPDATE accounts SET crdb_region = {region}")
+    if run.model.bank.is_spread:
+        administer(run, run.sql_random.choice(run.cluster.nodes), "bank", f"UPDATE accounts SET crdb_region = {region}")
     run.model.bank.regions = list(regions)
 
 
 def add_region(run: Run, region: str) -> None:
+    if run.model.bank and run.cluster.is_upgraded and len(run.cluster.regions) >= 3 and not run.model.has_sql_dials:
+        node = run.cluster.anchor(run.cluster.shard_of(SQL_TABLES[0]))
+        run.until("the database gets automatic failover", lambda: "consensus" not in node.tables()[SQL_TABLES[0]]["policy"]["writers"])
     if run.model.bank and run.model.bank.regions:
         administer(run, run.cluster.anchor(), "bank", f'ALTER DATABASE bank ADD REGION IF NOT EXISTS "{region}"')
         spread_accounts(run, [*run.model.bank.regions, region])
@@ -135,7 +153,8 @@ def leave_region(run: Run, region: str) -> None:
         move(run, ANCHOR)
     if bank and region in bank.regions:
         spread_accounts(run, [other for other in bank.regions if other != region])
-        administer(run, node, "bank", f"UPDATE transfers SET crdb_region = '{ANCHOR}' WHERE crdb_region = '{region}'")
+        if bank.is_spread:
+            administer(run, node, "bank", f"UPDATE transfers SET crdb_region = '{ANCHOR}' WHERE crdb_region = '{region}'")
         administer(run, node, "bank", f'ALTER DATABASE bank DROP REGION IF EXISTS "{region}"')
 
 
@@ -145,6 +164,7 @@ def open_in_one_zone(run: Run, shard: int) -> None:
     for name, table in node.tables().items():
         if name in SQL_TABLES and table["policy"]["ack"] == "zones(2)":
             node.cli("table", "alter", name, "--failover", "manual", "--ack", "local")
+            run.model.has_sql_dials = True
     allow_one_zone(run, shard)
 
 
@@ -196,11 +216,34 @@ def check_primary(bank: Database, node: Server) -> None:
         raise AssertionError(f"{node} accepts a transfer to an unknown account")
 
 
+def keep_secret(run: Run) -> None:
+    node, name = run.cluster.anchor(), uuid4().hex
+    try:
+        with session(node) as connection, connection.transaction():
+            connection.execute("INSERT INTO secrets VALUES (%s)", [name])
+            connection.execute("INSERT INTO receipts VALUES (%s)", [name])
+    except psycopg.errors.FeatureNotSupported:
+        # After `allow_one_zone`, or before the upgrade, a failover within the region could keep half of the transaction.
+        assert len(run.cluster.select(ANCHOR, run.cluster.shard_of(SQL_TABLES[0]))) > 1
+
+
 def check_secret(node: Server) -> None:
-    rows = None
+    """Every secret but the canary has a receipt."""
+    rows, unpaired = None, "SELECT secret FROM secrets FULL JOIN receipts ON name = secret WHERE name IS NULL OR secret IS NULL"
     with session(node) as connection, suppress(psycopg.errors.InsufficientPrivilege):
-        rows = connection.execute("SELECT secret FROM secrets").fetchall()
+        rows = connection.execute(unpaired).fetchall()
     assert rows == ([(SQL_CANARY,)] if node.region == ANCHOR else None), f"{node} reads the restricted rows {rows}"
+
+
+def living_visitors(run: Run) -> list[str]:
+    return sorted(set(run.model.bank.visitors) - run.model.erased_visitors) if run.model.bank else []
+
+
+def check_visitors(run: Run, node: Server) -> None:
+    with session(node) as connection:
+        names = [name for (name,) in connection.execute("SELECT name FROM visitors ORDER BY name")]
+        assert names == living_visitors(run), f"{node} has the visitors {names}"
+        assert connection.execute("SELECT has_table_privilege('clerk', 'visitors', 'SELECT')").fetchone()[0]
 
 
 def problem(bank: Database, node: Server, read: str) -> str | None:

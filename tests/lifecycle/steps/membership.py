@@ -3,6 +3,7 @@
 import shutil
 import socket
 
+import invariants
 import tables
 from context import Run
 from data import bank
@@ -84,4 +85,25 @@ def replace_disk(run: Run) -> None:
     # Earlier releases know `reinitialize-node` only as `renew-node`.
     other.cli("region", "renew-node", node.id)
     node.start()
+    run.model.retirements += 1
+
+
+def only_anchor_nodes(run: Run) -> list[Server]:
+    """They alone store the restricted tables of their shards, which keep their majority without them."""
+    nodes = [node for node in run.cluster.select(ANCHOR) if node not in redundant_nodes(run)]
+    return [node for node in nodes if len(run.cluster.select(shard=node.shard)) >= 3]
+
+
+@step(when=only_anchor_nodes, under_load=False)
+def restore_lost_disk(run: Run) -> None:
+    """The archive has every write, so none is lost."""
+    node = run.random.choice(only_anchor_nodes(run))
+    invariants.archives_cover_the_present(run)
+    node.kill()
+    run.shell.note(f"rm -r {node.directory / 'data'}")
+    shutil.rmtree(node.directory / "data")
+    node.local_cli("restore")
+    other = next(other for other in run.cluster.select(shard=node.shard) if other != node)
+    other.cli("region", "reinitialize-node", node.id)
+    node.start(options=("--give-up-lost-writes",))
     run.model.retirements += 1

@@ -1,0 +1,43 @@
+"""Erasing SQL rows, and restoring one table into the running cluster."""
+
+from contextlib import suppress
+
+import psycopg
+from context import Run
+from data import bank
+from model import ANCHOR, SQL_CANARY, SQL_TABLES
+from restoring import moment, utc
+
+from .erasure import backup_options, wait_for_erasure
+from .registry import step
+
+
+@step(when=bank.living_visitors, weight=2)
+def erase_row(run: Run) -> None:
+    name = run.sql_random.choice(bank.living_visitors(run))
+    node = run.cluster.anchor(run.cluster.shard_of(SQL_TABLES[0]))
+    bank.administer(run, node, "bank", f"ERASE FROM visitors WHERE name = '{name}'")
+    run.model.erased_visitors.add(name)
+    run.until(f"{node} lacks the erased row", lambda: bank.check_visitors(run, node))
+    wait_for_erasure(run, "export", *backup_options(run))
+
+
+@step(when=lambda run: run.model.bank, weight=2)
+def drop_and_restore_table(run: Run) -> None:
+    """A row is erased between the restored time and the drop. The restricted table is copied too."""
+    node, before = run.sql_random.choice(run.cluster.nodes), f"AS OF SYSTEM TIME '{utc(moment())}'"
+    if bank.living_visitors(run):
+        erase_row(run)
+    bank.administer(run, node, "bank", "DROP TABLE IF EXISTS visitors")
+    bank.administer(run, node, "bank", f"RESTORE TABLE visitors {before}")
+    if run.model.bank.regions:
+        bank.administer(run, node, "bank", f"RESTORE TABLE secrets {before} INTO copied")
+
+        def check() -> None:
+            rows = None
+            with bank.session(node) as connection, suppress(psycopg.errors.InsufficientPrivilege):
+                rows = connection.execute(f"SELECT count(*) FROM copied WHERE secret LIKE '{SQL_CANARY[:6]}%'").fetchall()
+            assert rows == ([(1,)] if node.region == ANCHOR else None), f"{node} counts {rows} in the copy"
+
+        run.until(f"{node} answers a read of the copy", check)
+        bank.administer(run, node, "bank", "DROP TABLE IF EXISTS copied")

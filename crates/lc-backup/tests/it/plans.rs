@@ -69,8 +69,8 @@ fn a_dropped_table_has_the_restriction_of_the_default_table() {
 
 #[test]
 fn a_table_is_left_out_only_if_the_operator_names_it() {
-    let placed = tables(&[("ids", &[("placement", "oslo")])]);
-    let ((then, latest), named) = (between(placed.clone(), placed), ["ids".to_owned()]);
+    let placed_in = |region| tables(&[("ids", &[("placement", region)])]);
+    let ((then, latest), named) = (between(placed_in("rome"), placed_in("oslo")), ["ids".to_owned()]);
     let refusal = in_rome(&then, &latest, Wanted::default()).unwrap_err().to_string();
     assert!(refusal.ends_with("--may-leave-out ids"), "{refusal}");
     assert!(in_rome(&then, &latest, Wanted { may_leave_out: &named, ..Wanted::default() }).is_ok());

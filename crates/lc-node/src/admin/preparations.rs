@@ -1,5 +1,5 @@
 //! A table's placement changes only once every region is ready: no region may then lack records whose entries the journals have dropped, and none may
-//! remove the last copy. The node that is asked for the change waits here for the others; `control_plane::readiness` says when this node is ready.
+//! remove the last copy. The node that is asked for the change waits here for the others; the duty `Readiness` says when this node is ready.
 
 use std::time::Duration;
 

@@ -364,7 +364,13 @@ impl Node {
             return Ok(answer);
         }
         let change = self.prepared(change).await?;
-        self.change_catalogue(change).await
+        let Change::Prepared { version, .. } = change else { return self.change_catalogue(change).await };
+        let answer = self.change_catalogue(change).await;
+        // A change that another request has made meanwhile has no effect, and its preparation would delay the next one.
+        if answer.as_ref().is_ok_and(|it| !it.changed) && self.control_plane.catalogue().awaited(version).is_some() {
+            let _ = self.control_plane.propose(self.right_ms(), self.actor(), Change::CallOff { version }).await;
+        }
+        answer
     }
 
     /// The catalogue's answer to a change without making it, with the version that the table would get.

@@ -184,7 +184,9 @@ impl Control {
         let homes = tables.homes();
         let primary =
             |table: &str, number| tables.primary(key(table, "n", number).as_bytes()).map(|it| format!("{it:?}"));
-        format!("near {:?} and {:?}, far {:?}, {:?}", primary(NEAR, 0), primary(NEAR, 1), primary(FAR, 0), homes.rounds)
+        let in_progress = (tables.preparing().map(|it| it.version), &homes.handovers, &homes.moving);
+        let primaries = format!("near {:?} and {:?}, far {:?}", primary(NEAR, 0), primary(NEAR, 1), primary(FAR, 0));
+        format!("{primaries}, {:?}, in progress {in_progress:?}", homes.rounds)
     }
 }
 

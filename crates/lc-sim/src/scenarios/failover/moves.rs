@@ -49,11 +49,7 @@ impl FailoverScenario {
         if self.control.apply(self.sim.now, &prepare) == Ok(true)
             && let Some(version) = self.control.last().preparing().map(|preparing| preparing.version)
         {
-            // No node reports for a move that changes nothing, and it would keep slots from moving.
-            let tables = self.control.last();
-            let is_needless = tables.draining().is_none() && tables.preparing().is_some_and(|it| !it.primary_changes);
-            let timeout = if is_needless && self.sharded.is_some() { Duration::ZERO } else { TIMEOUT };
-            self.moving = Some(Move { version, change, until: self.sim.now + timeout });
+            self.moving = Some(Move { version, change, until: self.sim.now + TIMEOUT });
             self.spread(&prepare);
             self.sim.after(ms(50), Event::MoveOn);
         }
@@ -77,6 +73,11 @@ impl FailoverScenario {
             Ok(true) => self.spread(&next),
             Ok(false) => {}
             Err(refused) => self.sim.note(format_args!("the move is refused: {refused}")),
+        }
+        // As a node does: a change that has no effect leaves its preparation behind.
+        let call_off = Change::CallOff { version: moving.version };
+        if self.control.apply(self.sim.now, &call_off) == Ok(true) {
+            self.spread(&call_off);
         }
     }
 }

@@ -224,8 +224,8 @@ const ALTER_NEXT_STEPS: NextSteps<'static> = &[
 #[cfg(test)]
 mod tests;
 
-/// The database and the partition that a table stores, if it is a part of one.
-fn partition_of(table: &Value) -> Option<(&str, &str)> {
+/// The database of which a table is a partition.
+fn database_of(table: &Value) -> Option<&str> {
     let name = table["name"].as_str()?.strip_prefix("sql@")?;
-    Some(name.split_once(':').unwrap_or((name, "main")))
+    name.split(':').next()
 }

@@ -21,7 +21,7 @@ pub fn text(table: &Value, bold: bool) -> String {
     }
     let dials = of_answer(table);
     // The primary of a database orders all writes, so nothing is merged.
-    let applies = |name: &str| super::partition_of(table).is_none() || name != "merge" && !name.starts_with("ledger");
+    let applies = |name: &str| super::database_of(table).is_none() || name != "merge" && !name.starts_with("ledger");
     let dialled =
         DIALS.into_iter().chain(OPTIONAL).chain(BOUNDS).filter(|name| !dials[name].is_null() && applies(name));
     let facts = dialled.map(|name| (spoken(name), dial(name, &dials[name])));

@@ -9,20 +9,20 @@ use crate::output::text_table::TextTable;
 /// All tables with their versions and dials, and then the partitions of SQL databases.
 pub fn tables(tables: &[Value], bold: bool) -> String {
     let mut of_keys = TextTable::new(["table", "version"].into_iter().chain(DIALS));
-    let mut of_databases = TextTable::new(["database", "partition", "table"].into_iter().chain(DATABASE_DIALS));
+    let mut of_databases = TextTable::new(["table", "database"].into_iter().chain(DATABASE_DIALS));
     for table in tables {
         let name = shown(&table["name"]);
-        match super::partition_of(table) {
-            Some((database, partition)) => {
+        match super::database_of(table) {
+            Some(database) => {
                 // A node leaves out `failover` if it is manual.
                 let dials = DATABASE_DIALS.map(|dial| of_answer(table).get(dial).map_or("manual".to_owned(), shown));
-                of_databases.row([database.to_owned(), partition.to_owned(), name].into_iter().chain(dials))
+                of_databases.row([name, database.to_owned()].into_iter().chain(dials))
             }
             None => of_keys.row([name, shown(&table["version"])].into_iter().chain(dials(table))),
         };
     }
     let mut text = of_keys.text(bold);
-    if tables.iter().any(|table| super::partition_of(table).is_some()) {
+    if tables.iter().any(|table| super::database_of(table).is_some()) {
         text = format!("{text}\n{}", of_databases.text(bold));
     }
     let notes = tables.iter().flat_map(|table| {
@@ -105,9 +105,9 @@ carts          4  any      majority  json(items: union by sku, qty...  eu-west, 
         let listed = tables(&["sql@shop", "sql@shop:2"].map(|name| json!({ "name": name, "policy": policy })), false);
         let lines =
             Vec::from_iter(listed.lines().skip(2).map(|line| Vec::from_iter(line.split_whitespace()).join(" ")));
-        assert_eq!(lines[0], "database partition table writers ack failover placement");
-        assert_eq!(lines[1], "shop main sql@shop home(oslo) local manual oslo");
-        assert_eq!(lines[2], "shop 2 sql@shop:2 home(oslo) local manual oslo");
+        assert_eq!(lines[0], "table database writers ack failover placement");
+        assert_eq!(lines[1], "sql@shop shop home(oslo) local manual oslo");
+        assert_eq!(lines[2], "sql@shop:2 shop home(oslo) local manual oslo");
     }
 
     #[test]

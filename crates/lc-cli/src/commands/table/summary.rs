@@ -11,7 +11,7 @@ pub fn sentences(table: &Value) -> Vec<(&'static str, String)> {
     if !told.is_object() {
         return Vec::new();
     }
-    let (dials, is_sql) = (of_answer(table), super::partition_of(table).is_some());
+    let (dials, is_sql) = (of_answer(table), super::database_of(table).is_some());
     let answers = [
         ("a write", write(told, dials)),
         ("a read", read(told, dials)),

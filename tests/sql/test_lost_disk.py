@@ -2,8 +2,10 @@
 
 import shutil
 import urllib.error
+from contextlib import suppress
 from dataclasses import replace
 
+import psycopg
 import pytest
 from harness import wait_until
 from restoring import must, wait_agreeing
@@ -54,7 +56,15 @@ def test_the_node_names_its_lost_writes_and_serves_again_once_they_are_given_up(
     first.cli("region", "reinitialize-node", 2)
 
     lost.spawn()
-    wait_until(lambda: "--give-up-lost-writes" in str(lost.get("/status")), "the node names the next step")
+    served = []
+
+    def names_next_step() -> bool:
+        with suppress(psycopg.Error):
+            served.append(value(europe.connect(), "SELECT count(*) FROM orders"))
+        return "--give-up-lost-writes" in str(lost.get("/status"))
+
+    wait_until(names_next_step, "the node names the next step")
+    assert not served, "no client has seen the table without its last rows"
     assert "sql@shop:" in lost.get("/status")["trouble"] and not is_healthy(lost)
     if not has_backup:
         wait_until(lambda: "--give-up-lost-writes" in str(lost.alarms()), "an alarm names it too")

@@ -289,6 +289,7 @@ impl Member {
     /// Refuses writes until it is called with `None`; peers' entries are still applied.
     pub fn wait_with_writes(&mut self, why: Option<String>) {
         self.health.wait(why);
+        self.look_at_departed();
     }
 
     /// Answers no read either, until the present wait of [`Member::wait_with_writes`] ends.

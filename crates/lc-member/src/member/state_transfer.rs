@@ -433,7 +433,7 @@ impl Member {
         if self.state_transfer.looked_at.is_none_or(|at| now.saturating_sub(at) >= LOOK_EVERY || now < at) {
             self.state_transfer.looked_at = Some(now);
             self.state_transfer.now = now;
-            self.look_at_departed(now);
+            self.look_at_departed();
             self.look_at_progress(now);
             self.look_at_newcomer(now);
             self.look_at_missed(now);

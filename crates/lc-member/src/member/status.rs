@@ -116,6 +116,8 @@ pub struct Health {
     pub(super) awaits_missed: bool,
     /// A write that only this node's lost data directory had whole, and what the operator can do.
     pub(super) lost_writes: Option<(Dot, String)>,
+    /// Whether peers have writes of the lost data directory, which may have changed tables that only this node stores.
+    pub(super) awaits_own_writes: bool,
 }
 
 impl Health {
@@ -155,7 +157,7 @@ impl Health {
         if let Some((_, why)) = &self.lost_writes {
             return Err(format!("this node does not serve clients: {why}"));
         }
-        let why = self.refuses_clients.as_ref();
+        let why = self.refuses_clients.as_deref().or(self.awaits_own_writes.then_some(AWAITS_OWN_WRITES));
         why.map_or(Ok(()), |why| Err(format!("this node temporarily does not serve clients: {why}")))
     }
 
@@ -463,6 +465,7 @@ impl Member {
 }
 
 const BEHIND: &str = "this node is catching up on the writes that it missed; use another node, or retry shortly";
+const AWAITS_OWN_WRITES: &str = "it awaits the last writes of its lost data directory, for which all nodes must be up";
 const INCOMPLETE: &str =
     "this node is new and is still copying the existing records; use another node, or retry shortly";
 

@@ -90,9 +90,13 @@ impl Member {
     }
 
     /// Records whether all other nodes are reachable, and forgets writes that have been applied. Call often.
-    pub(crate) fn look_at_departed(&mut self, now: Time) {
+    pub(crate) fn look_at_departed(&mut self) {
         self.state_transfer.departed.forget(self.replicator.applied());
         self.health.lost_writes.take_if(|(dot, _)| self.replicator.applied().covers(*dot));
+        // It takes seconds to learn whether such writes are lost. Until then, clients must not see the rows without them.
+        let may_lack = self.incarnation() > 0 && !self.tables.restricted().is_empty();
+        self.health.awaits_own_writes =
+            may_lack && self.first_unaccepted_loss().is_some() && self.has_something_alone();
         let is_new = |replica: ReplicaId| replica.incarnation() > 0;
         if !self.state_transfer.departed.has_new_disk && !self.tables.restricted().is_empty() {
             let mut replicas = self.replicator.peers().filter_map(|(_, peer)| peer.replica).chain([self.me]);
@@ -100,7 +104,7 @@ impl Member {
                 self.tables.level() >= Level::APPLICATIONS && replicas.any(is_new);
         }
         self.state_transfer.departed.together =
-            self.is_everybody_there().then(|| self.state_transfer.departed.together.unwrap_or(now));
+            self.is_everybody_there().then(|| self.state_transfer.departed.together.unwrap_or(self.state_transfer.now));
     }
 
     pub(crate) fn is_everybody_there(&self) -> bool {

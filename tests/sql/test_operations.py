@@ -60,6 +60,16 @@ def test_a_raised_dial_prevents_no_removal(nodes):
     assert value(Database(first.port + 3, "shop").connect(), "UPDATE t SET n = 5 RETURNING n") == 5
 
 
+def test_databases_that_began_in_three_regions_let_one_leave(start_cluster):
+    cluster = start_cluster(regions=[US, EU, AP])
+    create_shop(admin := at(cluster, US, "postgres")).close()
+    admin.connect().execute(f'CREATE DATABASE spread PRIMARY REGION "{US}" REGIONS "{EU}"')
+    at(cluster, US, "spread").connect().execute("CREATE TABLE t (n int) LOCALITY GLOBAL; INSERT INTO t VALUES (1)")
+    cluster.cli("region", "remove", AP)
+    for name in ("shop", "spread"):
+        assert value(at(cluster, EU, name).connect(), "UPDATE t SET n = 5 RETURNING n") == 5
+
+
 def test_the_dials_of_an_operator_stay_and_an_alarm_names_them(nodes):
     first, _ = grow(nodes, "--ack", "regions(1)")
     wait_until(lambda: "sql@shop --writers consensus" in str(first.alarms()), "the alarm is raised")

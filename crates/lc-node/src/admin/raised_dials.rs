@@ -1,9 +1,9 @@
-//! Lowers the dials that SQL databases have got by themselves, if these would prevent a removal or a split.
+//! Lowers the dials of SQL databases that no operator has set, if these would prevent a removal or a split.
 //!
 //! Afterwards `lc-pg-server` raises them again as far as the smaller cluster allows.
 
 use lc_catalogue::{Alteration, Catalogue, Change, TableHistory};
-use lc_policy::{Home, PolicyChange, Writers};
+use lc_policy::{Ack, Failover, Home, Placement, PolicyChange, Writers, sql_partition};
 
 use super::Refusal;
 use crate::{NOTE_OF_SQL, Node, OPERATOR};
@@ -13,21 +13,42 @@ pub fn is_automatic(note: &str) -> bool {
     note.strip_prefix(NOTE_OF_SQL) == Some(OPERATOR)
 }
 
-/// The change back to the dials that a statement or command has set last.
-fn lowering(table: &TableHistory) -> Option<Change> {
-    let (now, version) = (table.policy()?, table.version());
+/// The dials that a statement or command has set last, if they were raised since.
+fn before_raising(table: &TableHistory) -> Option<PolicyChange> {
+    let now = table.policy()?;
     let changes = table.changes_of(|it| (it.consensus, it.ack)).filter(|(_, new)| new.policy.is_some());
     let changes: Vec<_> = changes.filter_map(|(old, new)| Some((old.policy.as_ref()?, &new.note))).collect();
     let (first, _) = changes.into_iter().rev().take_while(|(_, note)| is_automatic(note)).last()?;
-    let dials = PolicyChange {
+    Some(PolicyChange {
         writers: (now.consensus != first.consensus).then_some(Writers::Home(Home::Unsaid)),
         ack: Some(first.ack),
         failover: Some(first.failover.clone()),
         ..PolicyChange::default()
-    };
+    })
+}
+
+/// The dials of a small cluster, for a partition that SQL has created in a larger one. A restricted partition and a
+/// database's goal to survive a zone stay, because a statement has asked for their regions or zones.
+fn without_failover(catalogue: &Catalogue, table: &TableHistory) -> Option<PolicyChange> {
+    let (now, (name, _)) = (table.policy()?, sql_partition(table.name())?);
+    let (created_ms, has_regions) =
+        (catalogue.database(name)?.created_ms, catalogue.partitions_of_database(name).count() > 1);
+    let changes = table.changes_of(|it| (it.consensus, it.ack, it.failover == Failover::Manual));
+    let last = changes.filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some()).last();
+    let is_operators = last.is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL));
+    let follows = now.placement == Placement::Everywhere && (now.consensus || now.failover.is_auto() && !has_regions);
+    (follows && !is_operators).then(|| PolicyChange {
+        writers: now.consensus.then_some(Writers::Home(Home::Unsaid)),
+        ack: Some(if has_regions { Ack::Majority } else { Ack::Local }),
+        failover: Some(Failover::Manual),
+        ..PolicyChange::default()
+    })
+}
+
+fn lowering(catalogue: &Catalogue, table: &TableHistory) -> Option<Change> {
+    let alteration = Alteration::Change(before_raising(table).or_else(|| without_failover(catalogue, table))?);
     let (name, note) = (table.name().to_owned(), format!("{NOTE_OF_SQL}a cluster that shrinks"));
-    let alteration = Alteration::Change(dials);
-    Some(Change::AlterTable { name, alteration, expect_version: Some(version), collapse: false, note })
+    Some(Change::AlterTable { name, alteration, expect_version: Some(table.version()), collapse: false, note })
 }
 
 impl Node {
@@ -39,7 +60,7 @@ impl Node {
             changes.iter().for_each(|change| _ = after.apply(&self.catalogue_command(change.clone())));
             after
         };
-        let mut needed: Vec<Change> = catalogue.declared().filter_map(lowering).collect();
+        let mut needed: Vec<Change> = catalogue.declared().filter_map(|table| lowering(&catalogue, table)).collect();
         if needed.is_empty() || is_possible(&catalogue) || !is_possible(&after(&needed)) {
             return (Vec::new(), after(&[]));
         }

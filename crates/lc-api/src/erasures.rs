@@ -88,6 +88,9 @@ pub const AWAITS_REMOTE: &str = "for the report of this remote region";
 pub struct ErasureList {
     /// One item for each erasure and table.
     pub erased: Vec<ErasedKeys>,
+    /// With `for`: the tables of that region whose lists this node does not store.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_stored: Vec<String>,
 }
 
 /// The keys of one table that one erasure has removed.

@@ -180,7 +180,7 @@ impl Draft {
         };
         let restore = serde_json::to_vec(&declaration(&moment.vector, uncommitted, &erased.ids, target));
         disk.write_atomic(RESTORED_TABLES, &restore.map_err(|error| Error::Restore(error.to_string()))?)?;
-        let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect() };
+        let list = ErasureList { erased: erased.unfinished.iter().map(exported).collect(), ..ErasureList::default() };
         disk.write_atomic(RESTORED_ERASURES, lc_api::to_json(&list).to_string().as_bytes())?;
         if let Some((prefix, store)) = prefix.zip(Some(store)) {
             prefix.finish(store, is_copied).map_err(|error| Error::Bucket(error.to_string()))?;

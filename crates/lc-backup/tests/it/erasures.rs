@@ -42,7 +42,8 @@ fn restored_to(before_ms: u64) -> Erased {
     replay.segment_end(&Checkpoint::default()).unwrap();
     let keys =
         ErasedKeys { id: 7, table: "users".to_owned(), requested_ms: 20, deleted_ms: Some(20), hashes: vec![hash] };
-    replay.apply_erasures(&ErasureList { erased: vec![exported(&keys)] }, &definitions.tables.in_force(), true).unwrap()
+    let list = ErasureList { erased: vec![exported(&keys)], ..ErasureList::default() };
+    replay.apply_erasures(&list, &definitions.tables.in_force(), true).unwrap()
 }
 
 #[test]

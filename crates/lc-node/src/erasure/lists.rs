@@ -38,7 +38,11 @@ impl Node {
     pub async fn erased_keys_for_backups(&self, region: &str) -> Result<ErasureList, Refusal> {
         let catalogue = self.control_plane.catalogue();
         let lists = self.own_lists(|table| !catalogue.has_never_stored(region, table))?;
-        self.read_lists(lists).await
+        let tables = self.tables();
+        let elsewhere =
+            tables.restricted().iter().filter(|it| it.is_held_in(region) && !it.is_held_in(&self.config.region));
+        let not_stored = elsewhere.map(|table| table.name.clone()).collect();
+        Ok(ErasureList { not_stored, ..self.read_lists(lists).await? })
     }
 
     /// The content of [`RESTORED_ERASURES`], if that file exists.
@@ -67,7 +71,7 @@ impl Node {
             }
             erased.extend(found.values().filter(|keys| !keys.hashes.is_empty()).map(exported));
         }
-        Ok(ErasureList { erased })
+        Ok(ErasureList { erased, ..ErasureList::default() })
     }
 
     /// [`ErasedKeys::read_page`] on this node's records.

@@ -11,6 +11,7 @@ use crate::Error;
 use crate::archive::store::Store;
 use crate::client::endpoint::NodeEndpoint;
 use crate::client::http::segment;
+use crate::output::shown::printable;
 
 /// The route that returns a node's list.
 pub const ROUTE: &str = "/v1/erased-keys";
@@ -50,11 +51,20 @@ pub async fn update(node: &NodeEndpoint, directory: &Path) -> Result<(), Error> 
 
 /// The part of a node's list that the backups of a region need.
 pub async fn for_region(node: &NodeEndpoint, region: &str) -> Result<ErasureList, Error> {
-    match node.ask("GET", &format!("{ROUTE}?for={}", segment(region)), None, &[]).await {
+    let mut list: ErasureList = match node.ask("GET", &format!("{ROUTE}?for={}", segment(region)), None, &[]).await {
         // Release 7458f05 has one list for all regions.
-        Err(error) if error.has_code("invalid_request") => Ok(node.ask("GET", ROUTE, None, &[]).await?.parse()?),
-        answer => Ok(answer?.parse()?),
+        Err(error) if error.has_code("invalid_request") => node.ask("GET", ROUTE, None, &[]).await?.parse()?,
+        answer => answer?.parse()?,
+    };
+    let not_stored = std::mem::take(&mut list.not_stored).join(", ");
+    if !not_stored.is_empty() {
+        let (region, tables) = (printable(region), printable(&not_stored));
+        eprintln!(
+            "warning: the backups of {region} do not get the erased keys of {tables}, which this node does not store; \
+             run `lightcone erase export --backups` at a node in {region}"
+        );
     }
+    Ok(list)
 }
 
 /// Adds to the list of a directory of backups.

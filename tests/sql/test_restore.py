@@ -1,12 +1,13 @@
 """RESTORE TABLE and RESTORE DATABASE in a running cluster, and rows that stay erased."""
 
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 
 import psycopg
 import pytest
 from harness import wait_until
-from restoring import moment, utc, wait_agreeing
+from restoring import lightcone, moment, utc, wait_agreeing
 from sessions import AP, EU, US, failure, serve_sql, value
 
 SCHEMA = """
@@ -108,7 +109,7 @@ def test_bad_requests_change_nothing(node):
         "RESTORE TABLE orders AS OF SYSTEM TIME '2999-01-01' INTO copy": "22023",
         "RESTORE DATABASE shop AS OF SYSTEM TIME '2001-01-01' INTO copy": "55000",
         f"RESTORE TABLE later {now} INTO copy": "42P01",
-        f"RESTORE TABLE paid {now} INTO copy": "42P01",
+        f"RESTORE TABLE paid {now} INTO copy": "42809",
         f"RESTORE DATABASE absent {now} INTO copy": "3D000",
         f"SELECT 1; RESTORE TABLE orders {now} INTO copy": "25001",
     }
@@ -152,6 +153,24 @@ def test_erased_rows_stay_erased_after_every_kind_of_restore(nodes, node, tmp_pa
         wait_until(lambda it=restored: "sql@shop" in str(it.get("/v1/erased-keys")), "the new cluster has the list")
 
 
+def test_a_restore_without_erased_rows_keeps_every_constraint(node):
+    client = connect(node)
+    client.execute("""
+        CREATE TABLE users (id int PRIMARY KEY, code int NOT NULL);
+        CREATE TABLE posts (author int DEFAULT 0 REFERENCES users ON DELETE SET DEFAULT);
+        CREATE TABLE cards (holder int UNIQUE DEFAULT 0 REFERENCES users ON DELETE SET DEFAULT);
+        CREATE TABLE notes (author int DEFAULT -1 REFERENCES users ON DELETE SET DEFAULT);
+        INSERT INTO users VALUES (0, 9), (1, 2), (2, 1);
+        INSERT INTO posts VALUES (1); INSERT INTO cards VALUES (0), (1); INSERT INTO notes VALUES (1)""")
+    before = as_of(moment())
+    client.execute("DROP TABLE posts, cards, notes; ALTER TABLE users DROP CONSTRAINT users_pkey, ADD PRIMARY KEY (code)")
+    client.execute("ERASE FROM users WHERE id = 1")
+    client.execute(f"RESTORE DATABASE shop {before} INTO copy")
+    expected = {"users": "(0,9) (2,1)", "posts": "(0)", "cards": "(0)", "notes": None}
+    rows = "SELECT string_agg(t::text, ' ' ORDER BY t::text) FROM {} t"
+    assert {table: value(connect(node, "copy"), rows.format(table)) for table in expected} == expected
+
+
 def test_restricted_rows_are_restored_by_their_own_region_and_stay_restricted(nodes, tmp_path):
     us = archiving(nodes.init(US), tmp_path, US).start()
     eu, ap = (archiving(nodes.join(us, region), tmp_path, region) for region in (EU, AP))
@@ -173,6 +192,9 @@ def test_restricted_rows_are_restored_by_their_own_region_and_stay_restricted(no
     european.execute("INSERT INTO people (name, likes) VALUES ('Ada-5c1e', 1), ('Erased', 1); INSERT INTO pay VALUES ('Ada-5c1e')")
     before = as_of(moment())
     european.execute("ERASE FROM people WHERE name = 'Erased'; DELETE FROM people; DELETE FROM pay")
+    warning = f"the backups of {EU} do not get the erased keys of sql@shop:"
+    exports = [lightcone("erase", "export", "--backups", eu.archive, "--at", it.url) for it in (us, eu)]
+    assert [(it.returncode, warning in it.stderr) for it in exports] == [(0, True), (0, False)]
 
     for table in ("people", "pay"):
         admin.execute(f"RESTORE TABLE {table} {before} INTO old_{table}")
@@ -204,3 +226,26 @@ def test_a_table_beyond_the_limit_of_a_commit_is_restored(node):
     client.execute("RESET statement_timeout")
     client.execute(f"RESTORE TABLE big {before} INTO copy")
     assert value(client, "SELECT count(*) FROM copy WHERE id > 0 AND pad = repeat(md5(id::text), 10)") == 100_000
+    client.execute("TRUNCATE copy")
+    with ThreadPoolExecutor() as pool:
+        restoring = pool.submit(failure, client, f"RESTORE DATABASE shop {before} INTO closed")
+        observer = connect(node)
+        wait_until(lambda: value(observer, "SELECT count(*) FROM pg_database WHERE datname = 'closed'"), "it is created")
+        with pytest.raises(psycopg.OperationalError, match="is being restored"):
+            connect(node, "closed")
+        client.cancel()
+        assert restoring.result() == "57014"
+    assert not value(client, "SELECT count(*) FROM pg_database WHERE datname = 'closed'")
+
+
+def test_a_restored_table_that_is_restricted_later_is_not_restored_everywhere(nodes, tmp_path):
+    us = archiving(nodes.init(US), tmp_path, US).start()
+    wait_agreeing(us, eu := archiving(nodes.join(us, EU), tmp_path, EU).start())
+    eu.wait_archived()
+    eu.sql.connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{EU}" REGIONS "{US}"')
+    (client := connect(eu)).execute("CREATE TABLE pay (name text); INSERT INTO pay VALUES ('Ada')")
+    before = as_of(moment())
+    client.execute("DROP TABLE pay")
+    client.execute(f"RESTORE TABLE pay {before}")
+    client.execute(f"ALTER TABLE pay CONFIGURE ZONE USING constraints = '[+region={EU}]'")
+    assert failure(client, f"RESTORE TABLE pay {before} INTO wider") == "42501"

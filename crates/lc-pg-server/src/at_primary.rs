@@ -45,7 +45,9 @@ fn attempt(server: &Arc<SqlServer>, identity: &Arc<Identity>, work: &Work) -> Re
     let primary = server.node.primary(&identity.database).ok_or_else(lost)?;
     let requester = server.sessions.of_this_thread();
     if primary == server.node_id() {
-        return execute(server, identity, Client::Nested(requester), work);
+        // The nested session takes the requester's interrupt for a client that has left.
+        let outcome = execute(server, identity, Client::Nested(requester.clone()), work);
+        return outcome.map_err(|error| requester.and_then(|it| it.check_interrupt().err()).unwrap_or(error));
     }
     let version = server.node.catalogue().version();
     let request = match (work, identity.clone()) {

@@ -156,7 +156,12 @@ pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32>
             outcome => outcome?,
         }
     }
-    Ok(find(server, name)?.oid)
+    let database = find(server, name)?;
+    if database.settings.contains_key(lc_sql::IS_RESTORING) {
+        return Err(error!(CANNOT_CONNECT_NOW, "database \"{name}\" is being restored")
+            .with_hint("If its RESTORE DATABASE is no longer running, drop it and restore it again."));
+    }
+    Ok(database.oid)
 }
 
 fn find(server: &SqlServer, name: &str) -> Result<Database> {

@@ -31,9 +31,9 @@ pub use access::{Access, Hashes, Use, roles_of};
 pub use schema::{FeedTable, Restrictions, Survival};
 pub use session::{
     Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats,
-    Host, LockRow, Locked, Login, Monitor, Outcome, Output, Overview, Parsed, PartitionPlan, Past, PlanPart, Process,
-    RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity, Signalled, StatementTotals, Status, Thread,
-    UserInfo, Viewer,
+    Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Outcome, Output, Overview, Parsed, PartitionPlan, Past,
+    PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity, Signalled, StatementTotals,
+    Status, Thread, UserInfo, Viewer,
 };
 pub use statement::ResultColumn;
 pub use table::{MapEdit, RowErasure};

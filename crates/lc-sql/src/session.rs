@@ -42,7 +42,7 @@ pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer}
 pub use block::{Checkpoint, Status};
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
-pub use host::{DatabaseChange, DatabaseInfo, Host, Login, Past, STACK_BYTES, Thread, UserInfo};
+pub use host::{DatabaseChange, DatabaseInfo, Host, IS_RESTORING, Login, Past, STACK_BYTES, Thread, UserInfo};
 use lc_sql_txn::{Storage, Transaction};
 use lc_sql_types::{Encoding, Error, Result, bail};
 pub(crate) use locale::DatabaseLocale;

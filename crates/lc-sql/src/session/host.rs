@@ -115,6 +115,10 @@ pub struct Past {
     pub is_complete: bool,
 }
 
+/// Among the settings of a database while `RESTORE DATABASE` fills it. No client may connect then, because a failed
+/// restore drops the database. No statement can set it.
+pub const IS_RESTORING: &str = "lightcone.is_restoring";
+
 /// A row of `pg_database`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DatabaseInfo {

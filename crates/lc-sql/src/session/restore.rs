@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::Name;
 use lc_sql_txn::{Format, Snapshot, StoredMaps};
-use lc_sql_types::{Result, Type, Value, bail, error};
+use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::{DatabaseChange, Session};
 use crate::context::Context;
@@ -27,17 +27,19 @@ impl Session {
             let error = error!(DUPLICATE_DATABASE, "database \"{into}\" already exists");
             return Err(error.with_hint("Give the copy another name with INTO."));
         }
-        let (creation, regions) = Restore::open(&self.state, name, time_ms)?.plan_database(&self.state)?;
+        let restore = Restore::open(&self.state, name, time_ms)?;
+        let ((creation, regions), opening) = (restore.plan_database(&self.state)?, restore.opening());
+        drop(restore);
         let host = &self.state.host;
         host.change_database(into, creation)?;
+        let left_over = |error: Error| error.with_hint(format!("Drop the database \"{into}\", which is left over."));
         let contents = DatabaseChange::Restore { source: name.to_owned(), time_ms };
         let mut changes = regions.into_iter().map(DatabaseChange::Regions).chain([contents]);
-        changes.try_for_each(|change| host.change_database(into, change)).map(|()| "RESTORE").map_err(
-            |error| match host.change_database(into, DatabaseChange::Drop { ends_sessions: true }) {
-                Ok(()) => error,
-                Err(_) => error.with_hint(format!("Drop the database \"{into}\", which is left over.")),
-            },
-        )
+        if let Err(error) = changes.try_for_each(|change| host.change_database(into, change)) {
+            let is_dropped = host.change_database(into, DatabaseChange::Drop { ends_sessions: true }).is_ok();
+            return Err(if is_dropped { error } else { left_over(error) });
+        }
+        host.change_database(into, opening).map(|()| "RESTORE").map_err(left_over)
     }
 
     /// Fills the session's new database, at its main primary. The caller commits.

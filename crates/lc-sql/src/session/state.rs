@@ -79,7 +79,7 @@ impl State {
         let mut defaults = host.database(&database.name)?.map(|it| it.settings).unwrap_or_default();
         // As in PostgreSQL, a stored role that the user may not assume is ignored.
         let counts = |name: &str, role: &str| name != "role" || host.access().is_some_and(|it| it.may_assume(role));
-        defaults.retain(|name, value| counts(name, value));
+        defaults.retain(|name, value| counts(name, value) && name != super::IS_RESTORING);
         let (directory, name) =
             (host.access().map(|it| it.directory()), lc_acl::Grants::database(&database.name, database.oid));
         let of_user =

@@ -14,7 +14,7 @@ use super::reader::for_each_stored;
 use super::writer::encode;
 use super::{RowId, row_storage, rules};
 use crate::context::Context;
-use crate::schema::{Action, ForeignKey, Oid, Schema, Table};
+use crate::schema::{Action, ColumnId, ForeignKey, Index, IndexKey, KeySource, Oid, Schema, Table};
 
 /// What a restore must change in a backup's maps.
 #[derive(Default, Debug)]
@@ -38,15 +38,22 @@ pub struct MapEdit {
     pub row: (StorageId, [u8; 8]),
 }
 
-/// A row is known by its primary key, which survives rewrites and moves, or else by its id. Its table is known both by
-/// its name and by its id in grants, so that a table which was renamed or created again is found too.
-pub(super) fn names(schema: &Schema, table: &Table, id: RowId, row: &[Value]) -> [Vec<u8>; 2] {
-    let namespace = schema.namespace(table.namespace).map_or("", |it| &it.name);
+/// A row is known by its id, and by its primary key, which survives rewrites and moves. The key's table and columns are
+/// known both by their names and by their ids, so that a table which was renamed or created again is found too.
+pub(super) fn names(schema: &Schema, table: &Table, id: RowId, row: &[Value]) -> Vec<Vec<u8>> {
+    let grant_id = table.grant_id.to_be_bytes();
+    let by_row = [b"r", &grant_id[..], &table.created_ms.to_be_bytes(), &id.to_be_bytes()].concat();
     let mut columns: Vec<_> = table.key_columns().collect();
+    if columns.is_empty() {
+        return vec![by_row];
+    }
     columns.sort_unstable();
-    let key = if columns.is_empty() { id.to_be_bytes().into() } else { key_of(&values_of(table, &columns, row)) };
-    let by_name = [b"n", namespace.as_bytes(), b"\0", table.name.as_bytes(), b"\0", &key].concat();
-    [by_name, [b"i", &table.grant_id.to_be_bytes()[..], &key].concat()]
+    let namespace = schema.namespace(table.namespace).map_or("", |it| &it.name);
+    let words = [namespace, &table.name].into_iter().chain(columns.iter().map(|id| &*table.column(*id).name));
+    let words: Vec<u8> = words.flat_map(|word| word.bytes().chain([0])).chain([0]).collect();
+    let ids: Vec<u8> = columns.iter().flat_map(|id| u32::from(*id).to_be_bytes()).chain([0xff; 4]).collect();
+    let key = key_of(&values_of(table, &columns, row));
+    vec![by_row, [b"n", &words[..], &key].concat(), [b"i", &grant_id[..], &ids, &key].concat()]
 }
 
 fn key_of(values: &[Value]) -> Vec<u8> {
@@ -80,8 +87,9 @@ pub(crate) fn leave_out_erased(
         for (child, _, key) in schema.references_to(parent.oid).filter(|_| !removed.is_empty()) {
             let keys = removed.iter().map(|row| values_of(parent, &key.parent_columns, row));
             let keys = keys.filter(|values| !values.iter().any(Value::is_null)).map(|values| key_of(&values)).collect();
+            let remaining = remaining_parents(maps, (parent, key), changes.get(&parent.oid))?;
             let changed = changes.entry(child.oid).or_default();
-            parents.push((child, follow(cx, maps, (parent, key, child), &keys, changed)?));
+            parents.push((child, follow(cx, maps, (parent, key, child), (&keys, &remaining), changed)?));
         }
     }
     let mut erasure = RowErasure::default();
@@ -92,29 +100,82 @@ pub(crate) fn leave_out_erased(
     Ok(erasure)
 }
 
-/// Changes the children of the removed `keys` as `ON DELETE` says, or else removes them. Returns the removed rows.
+/// The keys that `SET DEFAULT` may refer to, with their partitions.
+fn remaining_parents(
+    maps: &dyn StoredMaps,
+    (parent, key): (&Table, &ForeignKey),
+    changed: Option<&BTreeMap<RowId, Option<Vec<Value>>>>,
+) -> Result<BTreeMap<Vec<u8>, Partition>> {
+    let mut remaining = BTreeMap::new();
+    if key.on_delete == Action::SetDefault {
+        for_each_stored(maps, parent, parent.partitions, |id, row| {
+            if changed.and_then(|it| it.get(&id)).is_none_or(Option::is_some) {
+                remaining.insert(key_of(&values_of(parent, &key.parent_columns, row)), Partition::of_row(id));
+            }
+            Ok(())
+        })?;
+    }
+    Ok(remaining)
+}
+
+/// Changes the children of the `erased` keys as `ON DELETE` says, or else removes them. Returns the removed rows.
 fn follow(
     cx: &mut Context,
     maps: &dyn StoredMaps,
     (parent, key, child): (&Table, &ForeignKey, &Arc<Table>),
-    keys: &BTreeSet<Vec<u8>>,
+    (erased, remaining): (&BTreeSet<Vec<u8>>, &BTreeMap<Vec<u8>, Partition>),
     changed: &mut BTreeMap<RowId, Option<Vec<Value>>>,
 ) -> Result<Vec<Vec<Value>>> {
-    let mut removed = Vec::new();
-    for_each_stored(maps, child, child.partitions, |id, stored| {
-        let Some(row) = changed.get(&id).map_or(Some(&*stored), Option::as_deref) else { return Ok(()) };
+    let parent_of = |cx: &mut Context, row: &[Value]| {
         let pairs = key.columns.iter().zip(&key.parent_columns);
         let cast = pairs
             .map(|(&own, &its)| row[child.position(own)].clone().cast(child.column(own).ty, parent.column(its).ty, cx));
-        if cast.collect::<Result<Vec<_>>>().is_ok_and(|values| keys.contains(&key_of(&values))) {
-            let kept = without_parent(cx, child, key, row)?
-                .filter(|it| child.partition_of_row(it) == Ok(Partition::of_row(id)));
+        cast.collect::<Result<Vec<_>>>().ok().map(|values| key_of(&values))
+    };
+    let mut removed = Vec::new();
+    for_each_stored(maps, child, child.partitions, |id, stored| {
+        let Some(row) = changed.get(&id).map_or(Some(&*stored), Option::as_deref) else { return Ok(()) };
+        if parent_of(cx, row).is_some_and(|it| erased.contains(&it)) {
+            let partition = Partition::of_row(id);
+            let kept = without_parent(cx, child, key, row)?.filter(|new| {
+                // Not every node that has the row has the other partitions.
+                let found = parent_of(cx, new).and_then(|it| remaining.get(&it));
+                let has_parent = found.is_some_and(|it| [partition, Partition::GLOBAL].contains(it));
+                (has_parent || needs_no_parent(child, key, new))
+                    && child.partition_of_row(new) == Ok(partition)
+                    && keeps_other_keys(&cx.schema, child, key, (row, new))
+            });
             removed.extend(kept.is_none().then(|| row.to_vec()));
             changed.insert(id, kept);
         }
         Ok(())
     })?;
     Ok(removed)
+}
+
+fn needs_no_parent(table: &Table, key: &ForeignKey, row: &[Value]) -> bool {
+    let mut values = key.columns.iter().map(|id| &row[table.position(*id)]);
+    if key.match_full { values.all(Value::is_null) } else { values.any(Value::is_null) }
+}
+
+/// Whether a changed row satisfies the unique indexes and the other foreign keys, whatever the other rows are.
+fn keeps_other_keys(schema: &Schema, table: &Table, key: &ForeignKey, (old, new): (&[Value], &[Value])) -> bool {
+    let differ =
+        |columns: &[ColumnId]| key_of(&values_of(table, columns, old)) != key_of(&values_of(table, columns, new));
+    let stays_unique = |index: &Index| {
+        let is_null = |key: &IndexKey| key.column().is_some_and(|id| new[table.position(id)].is_null());
+        let is_changed = |key: &IndexKey| match &key.source {
+            KeySource::Column(id) => differ(&[*id]),
+            KeySource::Expression(expression) => differ(&expression.columns),
+        };
+        !index.nulls_not_distinct && index.keys.iter().any(is_null)
+            || !index.keys.iter().any(is_changed) && index.predicate.iter().all(|it| !differ(&it.columns))
+    };
+    let keeps_parent =
+        |other: &ForeignKey| other == key || !differ(&other.columns) || needs_no_parent(table, other, new);
+    table.indexes.iter().filter(|index| index.unique).all(stays_unique)
+        && table.foreign_keys().all(|(_, other)| keeps_parent(other))
+        && schema.references_to(table.oid).all(|(_, _, other)| !differ(&other.parent_columns))
 }
 
 /// The row after `SET NULL` or `SET DEFAULT`, if the key has such an action and the row's constraints allow it.

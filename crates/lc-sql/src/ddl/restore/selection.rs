@@ -13,7 +13,7 @@ use crate::ddl::{check_first_regions, is_temporary, locality, lookup, names, nam
 use crate::schema::{
     ConstraintKind, Header, Locality, Namespace, Object, Oid, PUBLIC, Relation, Table, ZoneConfig, encloses,
 };
-use crate::session::{DatabaseChange, RegionChange, State};
+use crate::session::{DatabaseChange, IS_RESTORING, RegionChange, State};
 
 /// Stands for the namespace of a restored table among the old oids.
 const NEW_NAMESPACE: Oid = Oid::MAX;
@@ -54,7 +54,9 @@ impl Selection {
         // Ownership is a privilege, and so does not go back in time.
         let latest = cx.schema.objects().map(Object::header).find(|it| it.grant_id == old.grant_id).unwrap_or(old);
         let (owner, owner_key) = (latest.owner.clone(), latest.owner_key);
-        *old = Header { oid: old.oid, comment: old.comment.take(), owner, owner_key, ..new };
+        // The copy has the old rows, so a later restriction of it must block a restore of the original too.
+        let created_ms = old.created_ms;
+        *old = Header { oid: old.oid, comment: old.comment.take(), owner, owner_key, created_ms, ..new };
         self.objects.push(object);
         Ok(())
     }
@@ -77,8 +79,10 @@ impl Restore {
         let namespace = claim_name(cx, into)?;
         lookup::check_database(cx, name)?;
         let found = self.old.find_relation(cx.session.search_path(), name.schema.as_deref(), &name.name);
-        let Some(Relation::Table(old)) = found.filter(|it| !is_temporary(&self.old, it.namespace())) else {
-            bail!(UNDEFINED_TABLE, "table \"{}\" did not exist at that time", name.name);
+        let old = match found.filter(|it| !is_temporary(&self.old, it.namespace())) {
+            Some(Relation::Table(old)) => old,
+            Some(_) => bail!(WRONG_OBJECT_TYPE, "\"{}\" was not a table at that time", name.name),
+            None => bail!(UNDEFINED_TABLE, "table \"{}\" did not exist at that time", name.name),
         };
         if old.locality != Locality::Primary {
             locality::lock_regions(cx, LockMode::AccessShare)?;
@@ -168,19 +172,30 @@ impl Restore {
             let is_permanent = !is_temporary(&self.old, oid) && !is_temporary(&self.old, namespace);
             is_permanent && !matches!(object, Object::Regions(_)) && enums.is_none_or(|(then, _)| then != oid)
         };
-        let objects: Vec<Object> = self.old.objects().filter(is_copied).cloned().collect();
+        let mut objects: Vec<Object> = self.old.objects().filter(is_copied).cloned().collect();
+        // The rows get new ids, which must not be taken for those of the original when they are erased.
+        let created_ms = (cx.session.host.wall_micros() / 1000).unsigned_abs();
+        objects.iter_mut().for_each(|object| object.header_mut().created_ms = created_ms);
         self.old.tables().try_for_each(|table| self.check_targets(cx, table))?;
         let (existing, drops_public) = (public.into_iter().chain(enums).collect(), public.is_none() && enums.is_none());
         Ok(Selection { objects, existing, grant_ids: None, drops_public })
     }
 
-    /// The changes that create a database like the old one, without objects.
+    /// The change that opens the restored database to clients.
+    pub fn opening(&self) -> DatabaseChange {
+        let mut settings = self.past.database.settings.clone();
+        settings.remove(IS_RESTORING);
+        DatabaseChange::Settings(settings)
+    }
+
+    /// The changes that create a database like the old one, without objects and closed to clients.
     pub fn plan_database(&self, session: &State) -> Result<(DatabaseChange, Vec<RegionChange>)> {
         self.past.later_restriction.iter().try_for_each(|why| Err(lifts_restriction(why).with_hint(SINGLE_TABLES)))?;
         let database = &self.past.database;
         let is_known = |owner: &String| session.directory().is_some_and(|it| it.rules(owner).is_some());
         let owner = Some(database.owner.clone()).filter(|owner| *owner != session.user && is_known(owner));
-        let creation = DatabaseChange::CreateWith { owner, settings: database.settings.clone() };
+        let settings = database.settings.clone().into_iter().chain([(IS_RESTORING.to_owned(), "on".to_owned())]);
+        let creation = DatabaseChange::CreateWith { owner, settings: settings.collect() };
         let Some(old) = self.old.regions() else { return Ok((creation, Vec::new())) };
         for table in self.old.tables() {
             let check = |source| self.require_within(table, source, old.placement_of(source));

@@ -190,6 +190,10 @@ def test_restricted_rows_are_restored_by_their_own_region_and_stay_restricted(no
     ):
         admin.execute(statement)
     european.execute("INSERT INTO people (name, likes) VALUES ('Ada-5c1e', 1), ('Erased', 1); INSERT INTO pay VALUES ('Ada-5c1e')")
+    # A node that gets a new partition begins a new timeline, and no time in between can be restored.
+    wait_agreeing(us, eu, ap)
+    for it in (us, eu, ap):
+        it.wait_archived()
     before = as_of(moment())
     european.execute("ERASE FROM people WHERE name = 'Erased'; DELETE FROM people; DELETE FROM pay")
     warning = f"the backups of {EU} do not get the erased keys of sql@shop:"

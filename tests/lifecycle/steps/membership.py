@@ -1,5 +1,6 @@
 """Adding and removing nodes and regions."""
 
+import re
 import shutil
 import socket
 
@@ -102,6 +103,10 @@ def restore_lost_disk(run: Run) -> None:
     node.kill()
     run.shell.note(f"rm -r {node.directory / 'data'}")
     shutil.rmtree(node.directory / "data")
+    # The slots may have changed since the file was written.
+    config = node.directory / "node.toml"
+    config.write_text(re.sub(r"(?ms)^\[shard\]$.*?(?=^\[|\Z)", "", config.read_text()))
+    run.cluster.configure_shard(node, next((it for it in run.cluster.nodes if it.shard != node.shard), None))
     node.local_cli("restore")
     other = next(other for other in run.cluster.select(shard=node.shard) if other != node)
     other.cli("region", "reinitialize-node", node.id)

@@ -112,7 +112,7 @@ fn check_names(tables: &TableList, option: &str, named: &[String], wanted: &Want
     Err(Error::Refused(format!("{option} {unknown}: the backup has no such table; it has {known}")))
 }
 
-/// Refuses a node that would take the place of a table's region without being in that table's jurisdiction.
+/// Refuses a node that would replace a table's region without being in that table's jurisdiction.
 fn check_jurisdictions(tables: &TableList, wanted: &Wanted<'_>) -> Result<(), Error> {
     let is_named = |placement: &Placement| *placement != Placement::Everywhere && placement.holds(wanted.in_place_of);
     for table in tables.iter().filter(|table| is_named(&table.policy.placement)) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_catalogue::{Alteration, Catalogue, Change, DatabaseState, Node, NodeState, TableHistory};
 use lc_core::Level;
 use lc_duty::{Due, Duty, Member, Pause, Situation};
-use lc_node::{NOTE_OF_SQL, OPERATOR, is_automatic};
+use lc_node::{NOTE_OF_SQL, OPERATOR, is_automatic, is_set_by_operator};
 use lc_policy::{
     Ack, Failback, Failover, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, SqlKey, Topology, Writers,
     sql_partition_table, sql_table,
@@ -62,14 +62,6 @@ fn strength(policy: &Policy) -> Strength {
         _ if policy.failover.is_auto() => Strength::Zone,
         _ => Strength::TwoNodes,
     }
-}
-
-/// Whether the last change of some dials, since the database was created, was an operator's.
-fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
-    let changes = table
-        .changes_of(dials)
-        .filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some() && new.policy.is_some());
-    changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
 }
 
 /// When a statement or command last set some dials.

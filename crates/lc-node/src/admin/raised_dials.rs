@@ -3,7 +3,7 @@
 //! Afterwards `lc-pg-server` raises them again as far as the smaller cluster allows.
 
 use lc_catalogue::{Alteration, Catalogue, Change, TableHistory};
-use lc_policy::{Ack, Failover, Home, Placement, PolicyChange, Writers, sql_partition};
+use lc_policy::{Ack, Failover, Home, Placement, Policy, PolicyChange, Writers, sql_partition};
 
 use super::Refusal;
 use crate::{NOTE_OF_SQL, Node, OPERATOR};
@@ -11,6 +11,14 @@ use crate::{NOTE_OF_SQL, Node, OPERATOR};
 /// Whether a version of a table with this note has followed the cluster, without any statement or command.
 pub fn is_automatic(note: &str) -> bool {
     note.strip_prefix(NOTE_OF_SQL) == Some(OPERATOR)
+}
+
+/// Whether the last change of some dials, since the database was created, was an operator's.
+pub fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
+    let changes = table
+        .changes_of(dials)
+        .filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some() && new.policy.is_some());
+    changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
 }
 
 /// The dials that a statement or command has set last, if they were raised since.
@@ -33,9 +41,8 @@ fn without_failover(catalogue: &Catalogue, table: &TableHistory) -> Option<Polic
     let (now, (name, _)) = (table.policy()?, sql_partition(table.name())?);
     let (created_ms, has_regions) =
         (catalogue.database(name)?.created_ms, catalogue.partitions_of_database(name).count() > 1);
-    let changes = table.changes_of(|it| (it.consensus, it.ack, it.failover == Failover::Manual));
-    let last = changes.filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some()).last();
-    let is_operators = last.is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL));
+    let is_operators =
+        is_set_by_operator(table, created_ms, |it| (it.consensus, it.ack, it.failover == Failover::Manual));
     let follows = now.placement == Placement::Everywhere && (now.consensus || now.failover.is_auto() && !has_regions);
     (follows && !is_operators).then(|| PolicyChange {
         writers: now.consensus.then_some(Writers::Home(Home::Unsaid)),

@@ -156,6 +156,7 @@ impl Draft {
         let erased_rows = (target.erase_rows)(&mut replay, &erased).map_err(Error::Restore)?;
         let Replay { mut restoring, uncommitted, .. } = replay;
         restoring.follow_incarnation(target.provenance.incarnations.get(&node_id).copied().unwrap_or(0));
+        target.provenance.discarded.iter().for_each(|range| restoring.note_rolled_back(ReplicaId(range.0), range.2));
         let keep = |key: &[u8]| {
             is_here(tables.of_key(key), declared.of_key(key))
                 && !erased.keys.covers(key)

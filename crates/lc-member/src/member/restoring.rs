@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Level, NodeId, Numbering, VersionVector};
+use lc_core::{Level, NodeId, Numbering, ReplicaId, VersionVector};
 use lc_crdt::{Entry, RowKind, Rows, head_of, head_span};
 use lc_env::Disk;
 use lc_policy::{Shard, Tables};
@@ -21,6 +21,7 @@ use lc_store::{RowTable, Store, TableOptions, Trailer};
 use self::cut::{Cut, Verdict};
 use self::references::Reached;
 use super::backup::{BackupMoment, is_copied, is_ledger};
+use super::failover::rollback::{ROLLBACK_ROW, Rollback};
 use super::opening::replay_one;
 use super::state_transfer::ranges::Ranges;
 use super::storage::missing::key_of_any;
@@ -54,6 +55,8 @@ pub struct Restoring {
     copies_ledger: bool,
     /// Set if only the keys with this prefix are wanted. Digests then cannot be checked.
     prefix: Option<Vec<u8>>,
+    /// For each replica, the end of its last discarded range that the records are known to lack.
+    rolled_back: VersionVector,
 }
 
 impl Restoring {
@@ -75,6 +78,7 @@ impl Restoring {
             used_incarnation: 0,
             copies_ledger: false,
             prefix: None,
+            rolled_back: VersionVector::new(),
         })
     }
 
@@ -86,6 +90,12 @@ impl Restoring {
     /// The node's id had this incarnation in the old cluster, even if it wrote nothing then.
     pub fn follow_incarnation(&mut self, incarnation: u16) {
         self.used_incarnation = incarnation;
+    }
+
+    /// The source knew of this replica's discarded ranges up to `upto`, so the records lack their writes. Without the
+    /// journal, a node that rejoins the same cluster could not tell that, and would fetch all records.
+    pub fn note_rolled_back(&mut self, replica: ReplicaId, upto: u64) {
+        self.rolled_back.raise(replica, upto);
     }
 
     /// Leaves out the entries from `before_ms` on, and the writes that `tables` lists as discarded by a failover.
@@ -216,6 +226,9 @@ impl Restoring {
         if let Some((store, keep)) = elsewhere {
             flush(&mut self.records, None)?;
             self.records = copied(&self, store, keep)?;
+        }
+        if !self.rolled_back.is_empty() {
+            self.records.table.put(Bytes::from_static(ROLLBACK_ROW), Some(Rollback::restored_row(&self.rolled_back)));
         }
         let standing =
             Standing { digest: self.records.digest, keys: self.records.keys, databases: None, ..self.standing };

@@ -626,7 +626,8 @@ impl Member {
     /// Reports missing writes that no reachable region can supply, once that has lasted longer than a restart.
     fn report_unavailable_writes(&mut self, now: Time, nobody_can: bool) {
         let lasts = self.state_transfer.stranded_since.is_some_and(|since| now.saturating_sub(since) >= STRANDED_TOLD);
-        self.health.stranded = (nobody_can && lasts).then_some(STRANDED_TEXT);
+        let awaits_rollback = self.records.rolled_back && self.upkeep.disk_repair.has_lacked_source(now, STRANDED_TOLD);
+        self.health.stranded = (nobody_can && lasts || awaits_rollback).then_some(STRANDED_TEXT);
     }
 
     /// Begins to transfer the first table that arrives in this region and is not here yet.

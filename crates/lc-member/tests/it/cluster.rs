@@ -8,12 +8,13 @@ use bytes::Bytes;
 use lc_crdt::{Address, Kind};
 use lc_db::{AckRequirement, Expiry, ReadRequirement, Reply, Txn};
 use lc_env::MemoryDisk;
-use lc_member::{Frame, Member, Outgoing, Pace, Settings, Ticket, wire};
-use lc_policy::Tables;
+use lc_member::backup::{Item, items};
+use lc_member::{Frame, Member, Outgoing, Pace, Restoring, Settings, Ticket, frozen_rows, wire};
+use lc_policy::{DiscardedRange, Tables};
 use lc_repl::Message;
 use lc_store::MemoryStore;
 
-use crate::fixtures::{WALL_MS, execute, node, read_key, settings_at, sync_journal};
+use crate::fixtures::{WALL_MS, execute, flush_rows, node, read_key, settings_at, sync_journal};
 
 const WAY_MS: u64 = 20;
 pub const HOUR_MS: u64 = 3_600_000;
@@ -103,6 +104,16 @@ impl Cluster {
         cluster
     }
 
+    /// Like [`Cluster::pass`], with the flushes that a state transfer waits for.
+    pub fn pass_with_flushes(&mut self, ms: u64) {
+        for _ in 0..ms / 100 {
+            self.pass(100);
+            for member in &mut self.members {
+                flush_rows(member, true);
+            }
+        }
+    }
+
     /// Gives every member these tables.
     pub fn adopt(&mut self, tables: impl Into<Arc<Tables>>) {
         let tables = tables.into();
@@ -128,6 +139,26 @@ impl Cluster {
         settings.table.hash_seed += 100;
         self.members[index] = open(&self.places[index]);
         self.link(index);
+    }
+
+    /// Replaces a member's disk by a backup of its records, which has no journal, and lacks these discarded writes.
+    pub fn restore(&mut self, index: usize, rolled_back: &[DiscardedRange]) {
+        let (now, member) = (self.now(index), &mut self.members[index]);
+        sync_journal(member, now, &mut Vec::new());
+        flush_rows(member, true);
+        let (frozen, moment) = member.freeze().unwrap();
+        let rows = Bytes::from(frozen_rows(frozen.as_ref(), b"", usize::MAX).unwrap());
+        let (settings, disk, store) = &mut self.places[index];
+        (*disk, *store) = (Arc::new(MemoryDisk::new()), Arc::new(MemoryStore::new()));
+        let mut restoring = Restoring::new(store.clone(), &settings.region, Arc::default()).unwrap();
+        for item in items(&rows, 0) {
+            let Item::Row(key, value) = item.unwrap() else { panic!("a row") };
+            restoring.row(&key, &value).unwrap();
+        }
+        restoring.rows_end(&moment).unwrap();
+        rolled_back.iter().for_each(|range| restoring.note_rolled_back(range.replica, range.upto));
+        restoring.finish(disk.as_ref(), "test", node(index), None).unwrap();
+        self.restart(index);
     }
 
     /// Links a member with all others again.

@@ -34,6 +34,7 @@ mod remote_rows;
 mod renewals;
 mod repair;
 mod request;
+mod restored_rollback;
 mod settling;
 mod small_disk;
 mod split;

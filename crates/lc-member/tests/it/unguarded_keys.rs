@@ -162,26 +162,17 @@ fn with_transferred_checkout() -> (Cluster, u64) {
     (cluster, last)
 }
 
-fn pass_with_flushes(cluster: &mut Cluster, ms: u64) {
-    for _ in 0..ms / 100 {
-        cluster.pass(100);
-        for member in &mut cluster.members {
-            flush_rows(member, true);
-        }
-    }
-}
-
 #[test]
 fn a_state_transfer_tells_which_keys_wait() {
     let (mut cluster, _) = with_transferred_checkout();
     let waiting = |cluster: &mut Cluster| ["cart", "key1"].map(|key| waits(cluster, 1, key));
     assert_eq!(waiting(&mut cluster), [true, false]);
-    pass_with_flushes(&mut cluster, 500);
+    cluster.pass_with_flushes(500);
     assert_eq!(cluster.members[1].snapshot().counters.catch_ups, 1);
     cluster.restart(1);
     assert_eq!(waiting(&mut cluster), [true, false]);
     cluster.isolated.clear();
-    pass_with_flushes(&mut cluster, 5000);
+    cluster.pass_with_flushes(5000);
     assert_eq!(waiting(&mut cluster), [false, false]);
 }
 
@@ -192,7 +183,7 @@ fn a_failover_during_a_state_transfer_discards_the_transferred_transaction() {
     cluster.adopt(in_five_regions(after_failover(0, last)));
     cluster.pass(100);
     cluster.isolated.clear();
-    pass_with_flushes(&mut cluster, 20_000);
+    cluster.pass_with_flushes(20_000);
     assert_eq!(cluster.get(1, "cart").as_deref(), Some("full"));
     assert!(cluster.is_settled());
 }

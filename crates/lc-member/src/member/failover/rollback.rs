@@ -23,7 +23,7 @@ use crate::member::storage::missing::{Missing, element_span};
 use crate::placement::encoded;
 
 /// Identifies a range of discarded writes by table, replica and last sequence number. Two ranges can start at the same
-/// number, if no other node received the writes between them.
+/// number, if no other node received the writes between them. A replica's later ranges end at higher numbers.
 type Name = (String, u16, u64);
 
 /// The progress of rolling back the discarded writes that this node had applied.
@@ -42,6 +42,18 @@ pub(crate) struct Rollback {
 }
 
 impl Rollback {
+    /// The row for restored records, which lack the discarded writes of each replica's ranges up to these numbers.
+    pub(crate) fn restored_row(left_out: &VersionVector) -> Bytes {
+        let done = left_out.iter().map(|(replica, upto)| (ALL_TABLES.to_owned(), replica.0, upto)).collect();
+        Rollback { done, ..Rollback::default() }.encode()
+    }
+
+    /// Whether the effects of a range are out of the rows.
+    fn has_handled(&self, name: &Name) -> bool {
+        let restored = (ALL_TABLES.to_owned(), name.1, name.2)..=(ALL_TABLES.to_owned(), name.1, u64::MAX);
+        self.done.contains(name) || self.noting.contains(name) || self.done.range(restored).next().is_some()
+    }
+
     /// Refuses a write that would get a discarded sequence number.
     pub(crate) fn check_skipped(&self) -> Result<(), lc_db::Error> {
         self.skip_error.clone().map_or(Ok(()), Err)
@@ -127,7 +139,7 @@ impl Member {
             .flat_map(|(table, discards)| discards.iter().map(move |discard| (table, discard)))
         {
             let name = (table.clone(), discard.replica.0, discard.upto);
-            if self.upkeep.rollback.done.contains(&name) || self.upkeep.rollback.noting.contains(&name) {
+            if self.upkeep.rollback.has_handled(&name) {
                 continue;
             }
             match self.roll_back(table, *discard) {
@@ -301,6 +313,8 @@ pub(crate) fn is_listed(entry: &Entry, ops: &[Op]) -> bool {
 
 /// The row that lists the ranges that were rolled back.
 pub(crate) const ROLLBACK_ROW: &[u8] = b"m\0voids";
+/// In place of a table's name: every range of the replica that ends up to this number.
+const ALL_TABLES: &str = "";
 const VERSION: u8 = 1;
 const NAME_BYTES_MAX: usize = 1024;
 /// The ranges that are collected before they are joined: about 40 MB.

@@ -455,9 +455,14 @@ impl Ranges {
         if self.contexts.is_empty() { applied.clone() } else { self.contexts.most(&Span::all(), applied) }
     }
 
+    /// Whether this node stores tables that no other node has.
+    pub(crate) fn has_tables_alone(&self) -> bool {
+        !self.alone.is_empty()
+    }
+
     /// Whether range versions exist that do not apply to all tables.
     fn is_apart(&self) -> bool {
-        !self.contexts.is_empty() && !self.alone.is_empty()
+        !self.contexts.is_empty() && self.has_tables_alone()
     }
 
     /// The vector of the records that a crash lost although local writes depend on them.

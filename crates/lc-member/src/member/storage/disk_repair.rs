@@ -31,6 +31,7 @@ use crate::log::unreadable_upto;
 use crate::member::Member;
 use crate::member::state_transfer::adopted_bytes;
 use crate::member::state_transfer::ranges::{Purpose, Ranges};
+use crate::placement::Alone;
 use crate::watches::Change;
 
 /// A member's state of disk repair.
@@ -55,6 +56,8 @@ pub(crate) struct DiskRepair {
     now: Time,
     again_at: Time,
     trouble: Option<String>,
+    /// Since when no node can supply the missing records.
+    without_source_since: Option<Time>,
     /// How many keys the rebuilt store lacks.
     keys_missing: u64,
     /// `Records::misses` when the transfer of the missing records began.
@@ -115,6 +118,11 @@ impl DiskRepair {
             (repairing.lost, repairing.stage, repairing.has_failed) = (lost, Stage::Flush, true);
         }
         Ok(repairing)
+    }
+
+    /// Whether records are missing, and no node could supply them during all of `period`.
+    pub(crate) fn has_lacked_source(&self, now: Time, period: Time) -> bool {
+        self.without_source_since.is_some_and(|since| now.saturating_sub(since) >= period)
     }
 
     /// How many gaps among the rows were found when the store was opened.
@@ -200,7 +208,13 @@ pub(crate) fn change_readable<T>(
 pub(crate) fn is_applied_to_missing(records: &Records, ranges: &Ranges, op: &Op) -> bool {
     // After a rollback all rows are readable, and deleting a map is faster than replacing it.
     records.missing.has_target_of(op)
-        && (is_fetching_missing(ranges) || records.rolled_back && deleted_partial_map(records, op).is_some())
+        && (applies_all_ops(records, ranges) || records.rolled_back && deleted_partial_map(records, op).is_some())
+}
+
+/// Whether every op is applied, also to missing keys. No transfer would bring its effect on a table that only this node
+/// stores, whose rows a rollback leaves in place.
+fn applies_all_ops(records: &Records, ranges: &Ranges) -> bool {
+    is_fetching_missing(ranges) || records.rolled_back && ranges.has_tables_alone()
 }
 
 pub(crate) fn is_fetching_missing(ranges: &Ranges) -> bool {
@@ -209,7 +223,7 @@ pub(crate) fn is_fetching_missing(ranges: &Ranges) -> bool {
 
 /// Whether [`apply_readable`] deletes no key for a clear, and has all records fetched instead.
 pub(crate) fn clear_marks_all_missing(records: &Records, ranges: &Ranges) -> bool {
-    !records.missing.is_empty() && !is_fetching_missing(ranges)
+    !records.missing.is_empty() && !applies_all_ops(records, ranges)
 }
 
 /// The key of an op on missing elements that also changes the rest of their map.
@@ -462,11 +476,13 @@ impl Member {
     /// Starts fetching the missing records from another region; returns whether there are any.
     pub(crate) fn fetch_missing(&mut self, now: Time) -> bool {
         let awaits_scan = self.upkeep.disk_repair.stage == Stage::Look || self.records.has_placeholders;
+        let since = self.upkeep.disk_repair.without_source_since.take();
         if self.records.missing.is_empty() || self.is_rebuilding() || awaits_scan {
             return !self.records.missing.is_empty();
         }
         let sources = self.sources_of_missing();
         self.upkeep.disk_repair.trouble = sources.is_empty().then(|| self.why_nobody());
+        self.upkeep.disk_repair.without_source_since = sources.is_empty().then(|| since.unwrap_or(now));
         if !sources.is_empty() {
             self.upkeep.disk_repair.misses = self.records.misses;
             self.begin_filling(now, Purpose::RepairDisk(self.records.missing.spans().to_vec()), sources);
@@ -486,6 +502,13 @@ impl Member {
         // Where the missing keys are known, a region with their tables is enough.
         let keys = self.records.missing.keys().filter(|_| !self.tables.restricted().is_empty());
         let sources = match keys.filter(|keys| !keys.is_empty()) {
+            // A rollback without the journal, as after a restore, cannot tell the keys. The rows of the tables that only
+            // this region stores are readable and stay, because no failover has replaced their primary.
+            None if self.records.rolled_back && self.has_something_alone() => {
+                let here = &self.settings.region;
+                let alone = Alone::of(&self.tables, here, self.settings.regions());
+                peers.into_iter().filter(|&node| alone.can_refill_others(self.region_of(node), here)).collect()
+            }
             None => self.holders_of_all(&peers),
             Some(keys) => {
                 let has = |node: &NodeId| keys.iter().all(|key| self.tables.may_hold(self.region_of(*node), key));

@@ -168,7 +168,7 @@ def test_the_spare_of_a_cancelled_restore_never_starts(first: Node, new_spare: N
     fill(first.redis())
     lost = new_spare().stand_by()
     shard(first, "add")
-    wait_until(lambda: len(list(archive.glob("*/shard-1.*/*/*/log/*"))) > 1, "the new shard is archived")
+    wait_until(lambda: list(archive.glob("*/shard-1.*/*/*/snapshots/*")), "the new shard has a snapshot")
     lost.stop()
     spare = new_spare().stand_by()
     (obstacle := spare.directory / "data" / "obstacle").mkdir(parents=True)

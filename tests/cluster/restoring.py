@@ -121,6 +121,12 @@ class Node:
         ms = ms or moment()
         wait_until(lambda: any((it[field] or 0) >= ms for it in self.timelines()), f"the archive reaches {utc(ms)}")
 
+    def archived_moment(self) -> int:
+        """A `moment` that the archive can restore. A new timeline covers no time before its first snapshot."""
+        self.wait_archived()
+        self.wait_archived(at := moment())
+        return at
+
 
 class Nodes:
     """Makes nodes, and kills them at the end of the test."""

@@ -363,7 +363,7 @@ def test_the_archive_of_a_former_region_does_not_bring_a_key_back(nodes: Nodes, 
     eu.redis.hset("users:1", "plan", secret)
     wait_until(lambda: us.redis.hget("users:1", "plan") == secret, "us-east has the value")
     us.cli("backup", "--region", "us-east", "--to", tmp_path / "backups")
-    us.wait_archived(before := moment())
+    before = us.archived_moment()
     wait_until(lambda: lightcone("table", *changed, "--at", eu.url).stdout, "the table is narrowed")
     name = json.loads(eu.cli("erase", "users:1", "--json", *options))["id"]
     wait_until(lambda: "restores leave the keys out" in eu.cli("erase", "status", name, "--backups", archive), "it is listed")

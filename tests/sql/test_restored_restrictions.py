@@ -26,7 +26,7 @@ def regional(node, name):
 
 
 def now(node):
-    node.wait_archived(at := moment())
+    at = node.archived_moment()
     return "--from", node.archive, "--to-time", utc(at)
 
 

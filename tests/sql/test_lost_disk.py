@@ -80,3 +80,35 @@ def test_the_node_names_its_lost_writes_and_serves_again_once_they_are_given_up(
     order(europe.connect(), 5)
     admin.execute("INSERT INTO products VALUES (1)")
     assert value(admin, "SELECT count(*) FROM totals") == 5
+
+
+def test_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes, tmp_path):
+    server = serve_sql(first := nodes.init(US))
+    first.start()
+    lost, third = (nodes.join(first, region) for region in (EU, AP))
+    europe, _ = (replace(serve_sql(node), name="shop") for node in (lost, third))
+    wait_agreeing(first, lost.start(), third.start())
+    server.connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}" REGIONS "{EU}", "{AP}"')
+    admin = replace(server, name="shop").connect()
+    for statement in [*SCHEMA, "CREATE TABLE lines (n int CHECK (n > 0), total int REFERENCES totals) LOCALITY REGIONAL BY ROW"]:
+        admin.execute(statement)
+    order(client := europe.connect(), 1)
+    client.execute("INSERT INTO lines VALUES (7, 1), (7, 1)")
+    lost.cli("backup", "--region", EU, "--to", tmp_path / "backup")
+    for statement in ("DELETE FROM lines", "DELETE FROM totals", "CREATE UNIQUE INDEX once ON lines (n, crdb_region)"):
+        client.execute(statement)
+    client.execute("CREATE INDEX ON orders (id)")
+    lost.stop(is_crash=True)
+    shutil.rmtree(lost.data)
+    must("restore", "--config", lost.config, "--from", tmp_path / "backup")
+    first.cli("region", "reinitialize-node", 2)
+    lost.start("--give-up-lost-writes")
+
+    not_valid = "SELECT array_agg(conname::text) FROM pg_constraint WHERE NOT convalidated"
+    wait_until(lambda: value(admin, not_valid) == ["lines_total_fkey"], "the orphans are found", timeout_s=60)
+    wait_until(lambda: "public.once" in str(first.alarms()), "an alarm names the index with duplicates")
+    client = europe.connect()
+    assert value(client, "SELECT array_agg(indexrelid::regclass::text) FROM pg_index WHERE indcheckxmin") == ["once"]
+    assert value(client, f"SELECT count(*) FROM orders WHERE id = 1 AND crdb_region = '{EU}'") == 1
+    with pytest.raises(psycopg.errors.UniqueViolation):
+        client.execute("INSERT INTO lines VALUES (7, NULL)")

@@ -1,12 +1,14 @@
-//! Rebuilds the indexes that new rules have made unusable, in the databases of which this node is the main primary.
+//! Rebuilds the indexes that new rules or lost disks have made unusable, in the databases of which this node is the main primary.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_catalogue::DatabaseState;
+use lc_catalogue::{Catalogue, DatabaseState};
 use lc_core::Level;
 use lc_node::OPERATOR;
+use lc_policy::{Placement, sql_partition_table};
+use lc_sql_txn::Partition;
 use lc_sql_types::{Error, Result, RuleSet, SqlState};
 use parking_lot::Mutex;
 
@@ -18,6 +20,8 @@ use crate::threads::{self, Origin};
 /// Between two searches of a database that has no unusable index.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 const BUSY_INTERVAL: Duration = Duration::from_secs(5);
+/// A partition that serves again may give wrong results until its indexes are invalid.
+const LOSS_INTERVAL: Duration = Duration::from_millis(200);
 /// A rebuild blocks writers, so one that has failed on the rows is seldom repeated.
 const FAILURE_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -30,6 +34,8 @@ type SharedProgress = Arc<Mutex<Progress>>;
 #[derive(Default)]
 struct Progress {
     next_search: Duration,
+    /// The result of [`losses`] at the last search.
+    losses: Vec<(Partition, u32)>,
     /// By the index's oid.
     failures: BTreeMap<u32, Failure>,
 }
@@ -67,18 +73,39 @@ pub(crate) fn review(server: &Arc<SqlServer>) {
         }
         let key = (name.to_owned(), database.oid);
         let progress = before.remove(&key).unwrap_or_default();
-        if Arc::strong_count(&progress) == 1 && progress.lock().next_search <= server.now() {
+        let losses = losses(&catalogue, name);
+        let is_due = |it: &Progress| it.next_search <= server.now() || it.losses != losses;
+        if Arc::strong_count(&progress) == 1 && is_due(&progress.lock()) {
+            progress.lock().losses = losses;
             let (key, progress) = (key.clone(), progress.clone());
             threads::spawn(server, Origin::Node, move |server| {
                 let is_done = repair(server, key, &progress).unwrap_or(false);
-                progress.lock().next_search = server.now() + if is_done { IDLE_INTERVAL } else { BUSY_INTERVAL };
+                let mut progress = progress.lock();
+                let is_urgent = !progress.losses.is_empty() && progress.failures.is_empty();
+                let busy = if is_urgent { LOSS_INTERVAL } else { BUSY_INTERVAL };
+                progress.next_search = server.now() + if is_done { IDLE_INTERVAL } else { busy };
             });
         }
         all.insert(key, progress);
     }
 }
 
-/// True if the database has no unusable index.
+/// The restricted partitions all of whose nodes have been reinitialized, each with the sum of their incarnations.
+fn losses(catalogue: &Catalogue, database: &str) -> Vec<(Partition, u32)> {
+    if catalogue.nodes().all(|node| node.incarnation == 0) {
+        return Vec::new();
+    }
+    let loss = |number: u8| {
+        let placement = &catalogue.history(&sql_partition_table(database, number))?.policy()?.placement;
+        let holders = catalogue.nodes().filter(|node| node.is_active() && placement.holds(&node.region));
+        let incarnations = Vec::from_iter(holders.map(|node| u32::from(node.incarnation)));
+        let is_lost = *placement != Placement::Everywhere && !incarnations.contains(&0);
+        is_lost.then(|| (Partition(number), incarnations.iter().sum()))
+    };
+    catalogue.partitions_of_database(database).filter_map(loss).collect()
+}
+
+/// True if the database has no unusable index, and no constraint to check.
 fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mutex<Progress>) -> Result<bool> {
     let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
     let identity = Arc::new(Identity {
@@ -92,8 +119,23 @@ fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mu
         addresses: None,
     });
     let mut session = sessions::open(server, &identity, Client::Node(Box::new(|| false)))?;
+    let losses = progress.lock().losses.clone();
+    let unchecked = session.note_losses(&losses)?;
     let unusable = session.unusable_indexes()?;
     progress.lock().failures.retain(|oid, _| unusable.iter().any(|it| it.0 == *oid));
+    // Without the index of its parent, the check of a foreign key would be slow.
+    if unusable.len() == progress.lock().failures.len() {
+        for oid in &unchecked {
+            if let Some(constraint) = session.check_after_loss(*oid)? {
+                let database = &identity.database;
+                tracing::error!(
+                    database,
+                    constraint,
+                    "after a loss of writes, rows violate a constraint; it is now NOT VALID"
+                );
+            }
+        }
+    }
     if unusable.is_empty() || !has_common_rules(server) {
         return Ok(unusable.is_empty());
     }
@@ -102,7 +144,7 @@ fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mu
             continue;
         }
         match session.repair_index(oid) {
-            Ok(()) => tracing::info!(database = identity.database, index, "rebuilt an index with this release's rules"),
+            Ok(()) => tracing::info!(database = identity.database, index, "rebuilt an index"),
             Err(error) if is_transient(&error) => {}
             Err(error) => {
                 let failure = Failure { index, state: error.state, retry_at: server.now() + FAILURE_INTERVAL };

@@ -16,6 +16,7 @@ mod enum_type;
 mod index;
 mod locality;
 mod lookup;
+pub(crate) mod lost_disks;
 mod names;
 mod namespace;
 mod options;

@@ -44,7 +44,7 @@ pub(crate) use reader::{Reader, fetch, likely_partition};
 pub(crate) use restored::{RowCopy, copy_partition};
 pub(crate) use row_lock::{RowLock, lock_row, update_mode};
 pub(crate) use rules::{Rules, RulesCache, bind_default, rules};
-pub(crate) use stale::must_invalidate;
+pub(crate) use stale::{invalidate, must_invalidate};
 pub(crate) use task::run_task;
 pub(crate) use unique::{is_wide, key_partition, may_be_random};
 pub(crate) use writer::{Random, Writer};

@@ -258,7 +258,7 @@ fn merge_failures(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
 
 fn invalid_indexes(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     reading.invalid_indexes.iter().map(|(database, index, cause)| {
-        let text = format!("index {index} of database {database} cannot be rebuilt with this release's rules: {cause}");
+        let text = format!("index {index} of database {database} cannot be rebuilt: {cause}");
         let action = "run REINDEX INDEX to see the error, correct the rows, and run it again: docs/guides/sql-text.md";
         Finding::new(Kind::InvalidIndex, Severity::Warning, &format!("{database}.{index}"), text, action)
     })

@@ -150,6 +150,8 @@ impl RegionPlan {
             regions: Vec::new(),
             super_regions: Vec::new(),
             zones: Vec::new(),
+            losses: Vec::new(),
+            unchecked: Vec::new(),
             enforced: Default::default(),
         });
         new.enforced.clear();

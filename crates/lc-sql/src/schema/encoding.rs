@@ -325,7 +325,7 @@ records! {
     Sequence { header storage ty start increment min max cache cycle owned_by }
     Enum { header labels label_oids }
     EnumLabel { rank label }
-    Regions { header enum_type primary survival regions super_regions zones } [enforced]
+    Regions { header enum_type primary survival regions super_regions zones } + { losses unchecked } [enforced]
     Region { name partition }
     SuperRegion { name regions }
     ZoneConfig { home regions }

@@ -28,6 +28,10 @@ pub(crate) struct Regions {
     pub super_regions: Vec<SuperRegion>,
     /// Tables with the same configuration share a partition.
     pub zones: Vec<(ZoneConfig, Partition)>,
+    /// For each restricted partition, the last loss of all its disks after which its indexes were rebuilt.
+    pub losses: Vec<(Partition, u32)>,
+    /// The constraints that are still to be checked after those losses.
+    pub unchecked: Vec<Oid>,
     /// Not stored: the catalogue's restrictions that differ from these, after a restore or during a change.
     pub enforced: Restrictions,
 }

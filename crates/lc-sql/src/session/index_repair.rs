@@ -1,7 +1,8 @@
-//! Finds and rebuilds the indexes that other rules have made unusable. The main primary does this without a client.
+//! Finds and rebuilds the indexes that other rules or lost disks have made unusable. The main primary does this without a client.
 
 use std::time::Duration;
 
+use lc_sql_txn::Partition;
 use lc_sql_types::Result;
 
 use super::Session;
@@ -30,6 +31,21 @@ impl Session {
     /// Rebuilds one of them, and commits. Fails with 23505 if it is unique, and its rows now have duplicates.
     pub fn repair_index(&mut self, oid: u32) -> Result<()> {
         self.in_own_transaction(|cx| ddl::repair_index(cx, oid))
+    }
+
+    /// Makes the indexes invalid whose restricted partitions have lost all their disks; each has a number for its last
+    /// loss. Returns the constraints for [`Session::check_after_loss`].
+    pub fn note_losses(&mut self, losses: &[(Partition, u32)]) -> Result<Vec<u32>> {
+        self.in_own_transaction(|cx| ddl::lost_disks::distrust(cx, losses))
+    }
+
+    /// Checks a constraint again. If a row violates it, marks it as `NOT VALID`, and returns its name.
+    pub fn check_after_loss(&mut self, oid: u32) -> Result<Option<String>> {
+        let is_violated = match self.in_own_transaction(|cx| ddl::lost_disks::check(cx, oid)) {
+            Err(error) if matches!(&error.state.code()[..2], "22" | "23") => true,
+            checked => checked.map(|()| false)?,
+        };
+        self.in_own_transaction(|cx| ddl::lost_disks::finish(cx, oid, is_violated))
     }
 
     fn in_own_transaction<T>(&mut self, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {

@@ -62,7 +62,7 @@ pub(crate) fn must_invalidate(table: &Table, rules: &Rules) -> bool {
 }
 
 /// Drops the entries, which would otherwise keep the values of deleted rows.
-pub(super) fn invalidate(txn: &Transaction, index: &mut Index) -> Result<()> {
+pub(crate) fn invalidate(txn: &Transaction, index: &mut Index) -> Result<()> {
     (index.is_invalid, index.versions) = (true, Vec::new());
     txn.drop_storage(std::mem::replace(&mut index.storage, txn.create_storage()?))
 }

@@ -93,6 +93,26 @@ def test_any_node_shows_and_ends_the_sessions_of_all(regional_cluster, database_
     assert value(observer, f"SELECT pg_terminate_backend({pids[0]})")
     wait_closed(holder)
     assert value(waiter, "UPDATE t SET n = n + 2 RETURNING n") == 2
+    assert value(observer, f"SELECT state FROM pg_stat_activity WHERE pid = {pids[1]}") == "idle"
+    observer.execute(f"CREATE ROLE {database_name}_clerk")
+    observer.execute(f"SET ROLE {database_name}_clerk")
+    assert failure(observer, f"SELECT pg_terminate_backend({pids[1]})") == "42501"
+
+
+def test_every_partition_returns_to_its_home_after_a_failover(start_cluster):
+    cluster = start_cluster(regions=[US, EU, AP])
+    at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}" REGIONS "{EU}", "{AP}"')
+    at(cluster, US).connect().execute("CREATE TABLE t (n int) LOCALITY GLOBAL")
+
+    def has_temporary_primary() -> bool:
+        return "sql@shop" in str([it for it in cluster.json("alarms", node=EU)["alarms"] if "temporary" in str(it)])
+
+    cluster.fault("kill", US)
+    wait_until(lambda: not refusal(at(cluster, EU)), "a client connects")
+    at(cluster, EU).connect().execute("INSERT INTO t VALUES (1)")
+    wait_until(has_temporary_primary, "an alarm shows the failover")
+    cluster.fault("start", US)
+    wait_until(lambda: not has_temporary_primary(), "all partitions are back", timeout_s=120)
 
 
 def test_the_log_has_failed_and_slow_statements_without_their_values(nodes):

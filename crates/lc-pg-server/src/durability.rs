@@ -103,10 +103,7 @@ fn improvements<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Ve
         let is_outdated = chosen_ms(table, dials) <= last_change_ms;
         let mut change =
             better.filter(|_| is_outdated && !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
-        if partition != Partition::GLOBAL
-            && old.failback == Failback::Manual
-            && !is_set_by_operator(table, created_ms, |it| it.failback)
-        {
+        if old.failback == Failback::Manual && !is_set_by_operator(table, created_ms, |it| it.failback) {
             change.failback = Some(Failback::Auto);
         }
         Some(Improvement { table, strength: reached, change })

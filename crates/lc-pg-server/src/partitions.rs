@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use lc_catalogue::{DatabaseChange, TableHistory};
 use lc_policy::{
-    Ack, Failback, Failover, Home, Placement, Policy, PolicyChange, REGIONS_FOR_FAILOVER, Topology, Writers,
-    sql_partition_table,
+    Ack, Failover, Home, Placement, Policy, PolicyChange, REGIONS_FOR_FAILOVER, Topology, Writers, sql_partition_table,
 };
 use lc_sql::{Cluster, PartitionPlan, PlanPart, RegionInfo, Survival};
 use lc_sql_txn::{Partition, Partitions};
@@ -65,9 +64,6 @@ impl Cluster for PartitionTables {
         if let Some(partition) = found.filter(|partition| policy_of(*partition).is_none()) {
             let mut policy = moved_to(&plan.home).apply(&self.server.node.new_policy());
             policy = durability(partition, plan, &policy, &catalogue.topology()).apply(&policy);
-            if partition == Partition::GLOBAL {
-                policy.failback = Failback::Manual;
-            }
             let change = DatabaseChange::AddPartition { number: partition.0, policy: Box::new(policy) };
             databases::propose(&self.server, user, database, *oid, change)?;
         }

@@ -149,6 +149,12 @@ impl Session {
         self.state.settings.statement_timeout
     }
 
+    /// Another copy of the session has run its request, and shows its state from now on.
+    pub fn show_handled_elsewhere(&self) {
+        let mut activity = self.state.process.activity.lock();
+        (activity.state, activity.transaction_micros) = ("idle".into(), None);
+    }
+
     /// Fails if a connection that has been idle for this long must be closed.
     pub fn check_idle(&self, idle: Duration) -> Result<()> {
         let exceeds = |name| self.state.settings.timeout(name).is_some_and(|limit| idle >= limit);

@@ -291,6 +291,7 @@ impl Connection<'_> {
 
     fn accept(&mut self, done: &Done) -> Result<()> {
         self.backend.phase = done.phase;
+        self.backend.session.show_handled_elsewhere();
         self.consume(done.consumed);
         self.send(&done.output)
     }

@@ -192,7 +192,7 @@ impl Engine {
 
 impl State {
     fn viewer(&self) -> Viewer {
-        Viewer { user: (!self.is_superuser()).then(|| self.user.clone()), regions: vec![self.region.clone()] }
+        Viewer { user: (!self.is_superuser()).then(|| self.role().to_owned()), regions: vec![self.region.clone()] }
     }
 
     /// The sessions and locks of all reachable nodes.

@@ -1,5 +1,7 @@
 """Gateways get their certificates from Pebble, which asks the cluster's name server. The tests share one cluster."""
 
+import http.client
+import shutil
 import socket
 import ssl
 import subprocess
@@ -71,7 +73,13 @@ class Site:
         return ssl.get_server_certificate(self.address, timeout=60)
 
     def names(self) -> set[str]:
-        return verified_names(self.address, self.name, self.pebble.root)
+        """The certificate's names besides the one that only this gateway has."""
+        names = verified_names(self.address, self.name, self.pebble.root)
+        names.remove(self.own_name())
+        return names
+
+    def own_name(self) -> str:
+        return f"{(self.state / 'number').read_text().strip()}.gateway.{self.name}"
 
     def alarm(self, node: str = EU) -> dict[str, Any]:
         alarms = self.cluster.http("GET", "/v1/alarms", node=node)[1]["alarms"]
@@ -91,10 +99,10 @@ def site(cluster: Cluster, dns: int, stack: ExitStack, ports: Iterator[int], tmp
 def test_a_certificate_with_a_wildcard_is_obtained_and_survives_a_restart(site: Site, dns: int) -> None:
     site.pebble.start()
     gateway = site.gateway("--redirect", f"https://{{region}}.{site.name}", "--acme-email", "ops@lightcone.test")
-    assert verified_names(site.address, f"{EU}.{site.name}", site.pebble.root) == {site.name, f"*.{site.name}"}
+    assert verified_names(site.address, f"{EU}.{site.name}", site.pebble.root) == {site.name, f"*.{site.name}", site.own_name()}
     wait_until(lambda: not dig(dns, f"_acme-challenge.{site.name}", "TXT").answers, "the challenges are removed")
     modes = {path.name: path.stat().st_mode & 0o777 for path in (site.state, *site.state.iterdir())}
-    assert modes == {"acme": 0o700, "account.json": 0o600, "certificate.pem": 0o600}
+    assert modes == {"acme": 0o700, "account.json": 0o600, "certificate.pem": 0o600, "number": 0o600}
     assert "is in use" in site.refusal(*site.acme)
 
     first = site.certificate()
@@ -102,6 +110,20 @@ def test_a_certificate_with_a_wildcard_is_obtained_and_survives_a_restart(site: 
     gateway.kill()
     gateway.start()
     assert site.certificate() == first
+
+
+def test_six_gateways_order_different_names_and_redirect_plain_http(site: Site, ports: Iterator[int]) -> None:
+    site.pebble.start()
+    ordered, plain = set(), next(ports)
+    for _ in range(6):
+        gateway = site.gateway("--http-listen", f"127.0.0.1:{plain}")
+        ordered.add(frozenset(verified_names(site.address, site.name, site.pebble.root)))
+        connection = http.client.HTTPConnection("127.0.0.1", plain, timeout=60)
+        connection.request("GET", "/cart?id=1", headers={"Host": site.name})
+        assert connection.getresponse().getheader("Location") == f"https://{site.name}/cart?id=1"
+        gateway.kill()
+        shutil.rmtree(site.state)
+    assert len(ordered) == 6
 
 
 def test_a_running_gateway_renews_also_at_an_authority_that_has_lost_its_account(site: Site) -> None:

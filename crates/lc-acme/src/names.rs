@@ -21,6 +21,13 @@ impl Names {
         Names { service: service.to_owned(), all }
     }
 
+    /// The same names, and one that only this gateway has. Authorities issue few certificates for the same set of names:
+    /// Let's Encrypt five in a week. It is two labels below the service's name, so that no wildcard covers it.
+    pub fn with_own(&self, gateway: u32) -> Names {
+        let own = Some(format!("{gateway:08x}.{OWN_LABEL}.{}", self.service)).filter(|name| name.len() <= 253);
+        Names::new(&self.service, self.all.iter().cloned().chain(own))
+    }
+
     /// The names, sorted.
     pub fn all(&self) -> &[String] {
         &self.all
@@ -52,6 +59,8 @@ pub fn certificate_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
+const OWN_LABEL: &str = "gateway";
+
 #[cfg(test)]
 mod tests {
     use super::{Names, certificate_name};
@@ -60,6 +69,13 @@ mod tests {
     fn a_wildcard_replaces_only_the_names_that_it_covers() {
         let others = ["eu.shop.test", "*.shop.test", "a.eu.shop.test", "shop.test"].map(str::to_owned);
         assert_eq!(Names::new("shop.test", others).all(), ["*.shop.test", "a.eu.shop.test", "shop.test"]);
+    }
+
+    #[test]
+    fn each_gateway_has_another_set_of_names() {
+        let own = Names::new("shop.test", ["*.shop.test".to_owned()]).with_own(42);
+        assert_eq!(own.all(), ["*.shop.test", "0000002a.gateway.shop.test", "shop.test"]);
+        assert_eq!(own.challenge_domain(&own.all()[1]), own.all()[1]);
     }
 
     #[test]

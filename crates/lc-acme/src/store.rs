@@ -105,6 +105,20 @@ impl Store {
         Ok(Stored { heading, validity })
     }
 
+    /// This gateway's number for [`Names::with_own`], which is `random` at first. It stays, because authorities exempt
+    /// the renewal of the same names from their other limits. Safe to cancel.
+    ///
+    /// # Errors
+    /// The file cannot be read or written.
+    pub async fn gateway_number(&self, random: u32) -> Result<u32, Error> {
+        let stored = read(&self.directory.join(NUMBER)).await?;
+        if let Some(number) = stored.and_then(|text| u32::from_str_radix(text.trim(), 16).ok()) {
+            return Ok(number);
+        }
+        let draft = self.write_draft(&format!("{random:08x}\n")).await?;
+        self.commit(&draft, NUMBER).await.map(|()| random)
+    }
+
     /// The account at this authority. A damaged file counts as none, because a new account serves as well.
     pub(crate) async fn account(&self, directory_url: &str) -> Result<Option<AccountCredentials>, Error> {
         let text = read(&self.directory.join(ACCOUNT)).await?.unwrap_or_default();
@@ -159,6 +173,7 @@ async fn read(path: &Path) -> Result<Option<String>, Error> {
 
 const ACCOUNT: &str = "account.json";
 const CERTIFICATE: &str = "certificate.pem";
+const NUMBER: &str = "number";
 const DRAFT: &str = "draft";
 /// More than a key and a chain of three certificates.
 const CERTIFICATE_BYTES: usize = 16 * 1024;

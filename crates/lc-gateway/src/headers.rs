@@ -1,6 +1,6 @@
 //! The headers that a proxy must remove or add.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Uri, Version};
@@ -148,9 +148,13 @@ pub(crate) fn add_forwarded(headers: &mut HeaderMap, address: &HeaderValue, is_t
     headers.entry(FORWARDED_PROTO).or_insert(HeaderValue::from_static(if is_tls { "https" } else { "http" }));
 }
 
-/// The address that the nearest proxy saw. Earlier entries come from the client, and prove nothing.
-pub(crate) fn forwarded_for(headers: &HeaderMap) -> Option<IpAddr> {
-    str::from_utf8(items(headers, &FORWARDED_FOR).last()?).ok()?.parse().ok()
+/// The address that the outermost trusted proxy saw, if the proxies have appended this many. Earlier entries come from
+/// the client, and prove nothing. Some load balancers add the port.
+pub(crate) fn forwarded_for(headers: &HeaderMap, appended: usize) -> Option<IpAddr> {
+    let all = || items(headers, &FORWARDED_FOR);
+    let text = str::from_utf8(all().nth(all().count().saturating_sub(appended))?).ok()?;
+    let address = text.trim_matches(['[', ']']).parse().or_else(|_| text.parse().map(|it: SocketAddr| it.ip()));
+    address.ok().map(|address: IpAddr| address.to_canonical())
 }
 
 pub(crate) fn is_https(headers: &HeaderMap) -> bool {
@@ -235,11 +239,24 @@ mod tests {
     }
 
     #[test]
+    fn the_user_is_found_behind_each_load_balancer() {
+        for (value, appended, user) in [
+            ("10.0.0.1,192.0.2.7,198.51.100.1", 2, "192.0.2.7"),
+            ("10.0.0.1, 192.0.2.7:50123", 1, "192.0.2.7"),
+            ("[2001:db8::7]:50123", 1, "2001:db8::7"),
+            ("2001:db8::7", 2, "2001:db8::7"),
+            ("192.0.2.7, unknown", 1, ""),
+        ] {
+            assert_eq!(forwarded_for(&headers(&[("x-forwarded-for", value)]), appended), user.parse().ok(), "{value}");
+        }
+    }
+
+    #[test]
     fn only_a_trusted_proxy_may_name_the_client() {
         let forwarded = [("x-forwarded-for", "10.0.0.1, 192.0.2.7"), ("x_forwarded_proto", "https")];
         let mut all = headers(&[&forwarded[..], &[("lightcone_session_lost", "1")]].concat());
         remove_reserved(&mut all, true);
-        assert_eq!((forwarded_for(&all), &all), (Some([192, 0, 2, 7].into()), &headers(&forwarded)));
+        assert_eq!((forwarded_for(&all, 1), &all), (Some([192, 0, 2, 7].into()), &headers(&forwarded)));
         remove_reserved(&mut all, false);
         assert!(all.is_empty());
     }

@@ -18,6 +18,7 @@ mod destination;
 mod error;
 mod headers;
 mod hop;
+mod https_redirect;
 mod key_template;
 mod metrics;
 mod proxy;

@@ -42,6 +42,8 @@ pub struct Settings {
     pub cookies: CookieSettings,
     /// Whether to trust the `X-Forwarded-*` headers of clients.
     pub is_behind_proxy: bool,
+    /// How many addresses the trusted proxies append to `X-Forwarded-For`; the first of them is the user's.
+    pub proxy_addresses: usize,
     /// TLS for connections to other gateways.
     pub peer_tls: Option<VisitorTls>,
     /// Whether requests may go to other machines' gateways without TLS.

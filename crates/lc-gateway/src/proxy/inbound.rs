@@ -69,7 +69,8 @@ impl Proxy {
         headers::remove_hop_by_hop(&mut headers);
         let trusts_forwarded = hop.is_some() || self.settings.is_behind_proxy;
         headers::remove_reserved(&mut headers, trusts_forwarded);
-        let address = trusts_forwarded.then(|| headers::forwarded_for(&headers)).flatten().unwrap_or(client.address);
+        let address = trusts_forwarded.then(|| headers::forwarded_for(&headers, self.settings.proxy_addresses));
+        let address = address.flatten().unwrap_or(client.address);
         headers::add_forwarded(&mut headers, &client.address_header, client.is_tls);
         headers::add_via(&mut headers, head.version);
         headers.insert(HOST, host);

@@ -27,6 +27,11 @@ pub async fn run(options: GatewayOptions) -> Result<(), Error> {
     let (hangups, stop) = (stop_signal::hangups()?, stop_signal::of_node(options.exit_with_stdin)?);
     logging::start("info")?;
     let (settings, acme) = (settings(&options)?, Acme::open(&options)?);
+    if options.http_listen.is_some() && acme.is_none() && options.tls_certificate.is_none() {
+        return Err(Error::Usage(
+            "--http-listen redirects to HTTPS; pass --tls-certificate or --acme-directory".to_owned(),
+        ));
+    }
     let mut stop = pin!(stop);
     let provided = options.tls_certificate.zip(options.tls_key);
     let mut files = provided.map(|(certificate, key)| CertificateFiles::load(certificate, key)).transpose()?;
@@ -50,6 +55,9 @@ pub async fn run(options: GatewayOptions) -> Result<(), Error> {
     }
     // The port opens last, so that a TCP health check passes only when requests can be served.
     let listener = listen("--listen", options.listen)?;
+    if let Some(address) = options.http_listen {
+        gateway.redirect_to_https(listen("--http-listen", address)?);
+    }
     tracing::info!(service = options.service, region = options.region, listen = %options.listen, "ready");
     readiness::tell();
     gateway.serve(listener, tls, async { _ = stop.await }).await;
@@ -118,6 +126,7 @@ fn settings(options: &GatewayOptions) -> Result<Settings, Error> {
             session_lifetime: Duration::from_millis(options.session_lifetime),
         },
         is_behind_proxy: options.behind_proxy,
+        proxy_addresses: options.proxy_addresses.unwrap_or(1).into(),
         peer_tls: options.peer_authority.as_deref().map(VisitorTls::load).transpose()?,
         allows_plaintext_peers: options.plaintext_peers,
         connect_timeout: Duration::from_millis(options.connect_timeout),

@@ -118,8 +118,9 @@ impl Acme {
         let mut challenges = Vec::new();
         let attempt = async {
             self.store.check_writable().await.map_err(text)?;
-            let mut order = self.authority.order(&self.store, names).await.map_err(text)?;
-            challenges = order.challenges(names).await.map_err(text)?;
+            let ordered = names.with_own(self.store.gateway_number(RealRandom.u64() as u32).await.map_err(text)?);
+            let mut order = self.authority.order(&self.store, &ordered).await.map_err(text)?;
+            challenges = order.challenges(&ordered).await.map_err(text)?;
             self.nodes.publish(&challenges).await.map_err(|error| error.to_string())?;
             let pem = order.finish().await.map_err(text)?;
             self.store.save_certificate(self.authority.directory(), names, &pem, clock.wall_ms()).await.map_err(text)

@@ -79,6 +79,13 @@ pub struct GatewayOptions {
     /// Trust X-Forwarded-For and X-Forwarded-Proto, because only your own proxy can connect to this gateway.
     #[arg(long)]
     pub behind_proxy: bool,
+    /// How many addresses your proxies append to X-Forwarded-For; the first of them is the user's. Default: 1. Google's
+    /// Application Load Balancer appends 2.
+    #[arg(long, value_name = "N", requires = "behind_proxy", value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub proxy_addresses: Option<u8>,
+    /// Redirect plain HTTP on this address to HTTPS, usually on port 80.
+    #[arg(long, value_name = "IP:PORT")]
+    pub http_listen: Option<SocketAddr>,
     /// Serve HTTPS with this certificate chain (PEM). It is reloaded when it changes.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub tls_certificate: Option<PathBuf>,
